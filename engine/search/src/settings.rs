@@ -43,7 +43,7 @@ impl Default for Settings {
             max_aggregate_results: 1 << 31,
             min_prefix: 2,
             cursor_idle_ms: 300_000,
-            step: 150_000,
+            step: 100_000,
         }
     }
 }

@@ -164,6 +164,7 @@ impl Core {
                     // The thread of their reader is the bottleneck.
                     OpKind::Packed if !is_own => return None,
                     OpKind::Script(_) if !is_own && self.script_times.are_long() => return None,
+                    OpKind::Step(_) if !is_own && !self.queries.are_brief() => return None,
                     OpKind::Run(_) if !is_own => words += op.words(),
                     _ => {}
                 }

@@ -23,8 +23,6 @@ impl Core {
             OpKind::Run(command) | OpKind::Gather { command, .. } => {
                 self.is_brief_command(command, block, op)
             }
-            // Steps are worth a wake-up, as they then run in parallel.
-            OpKind::Step(_) => false,
             _ => true,
         };
         let saves_values = errand == Errand::Commands && self.shard_ref().is_walking();

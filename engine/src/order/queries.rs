@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use search::{Budget, Next, Query};
 
 use super::block::{Block, OpKind, ReplyTo};
+use super::borrowing::LoanRole;
 use super::core::{Core, Request, Submitted, answer_error};
 use super::hops::LOOKED_UP;
 use super::participant::Participant;
@@ -31,6 +32,9 @@ use crate::resp::elements::{array_elements, bulk};
 use crate::shard::context::ShardContext;
 use crate::shard::indexes::Disk;
 use crate::time::UnixMillis;
+
+/// The steps in a loan run one after the other, so each gets only this part of the usual budget.
+const LOAN_SHARE: usize = 4;
 
 /// The identity of a query on its core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,6 +71,13 @@ impl Queries {
     #[inline]
     pub fn need_core(&self) -> bool {
         self.are_ready() || self.are_resting()
+    }
+
+    /// True if the next steps may run in a loan. Those of a long query, or of many, are worth a wake-up, as they
+    /// then run in parallel.
+    pub(super) fn are_brief(&self) -> bool {
+        let mut queries = self.running.values().filter_map(|it| it.query.as_ref());
+        self.running.len() == 1 && !queries.any(|it| it.is_long())
     }
 
     pub(super) fn under_way(&self) -> usize {
@@ -129,10 +140,10 @@ impl Participant {
         let (began, is_alone) = (shard.meter.now(), matches!(op.kind, OpKind::Step(_)));
         let payload = match payload {
             Payload::Task(mut task) => {
-                let (disk, units) = if is_alone {
-                    (Disk::Later, shard.limits.search.step)
-                } else {
-                    (Disk::Blocks, LOCKED_STEP)
+                let (disk, units) = match (is_alone, self.loan) {
+                    (false, _) => (Disk::Blocks, LOCKED_STEP),
+                    (true, LoanRole::None) => (Disk::Later, shard.limits.search.step),
+                    (true, _) => (Disk::Later, shard.limits.search.step / LOAN_SHARE),
                 };
                 shard.step(&mut task, now, disk, &mut Budget::new(units));
                 Payload::Task(task)

@@ -21,9 +21,9 @@ pub(crate) const DEFINITION: Gate = Gate {
 };
 
 /// Number of documents that a shard deletes at once.
-const BATCH: u64 = 32;
+const BATCH: u64 = 6;
 /// A batch grows by one after this many, so that no writer can keep a drop from ending.
-const BATCHES_TO_GROW: u64 = 256;
+const BATCHES_TO_GROW: u64 = 8192;
 const NOT_QUEUED: CommandError = CommandError::new(
     "CROSSSLOT A change of an index on several nodes can't be a part of a transaction",
 );

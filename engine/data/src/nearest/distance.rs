@@ -26,6 +26,7 @@ pub enum Scalar {
 
 impl Scalar {
     /// Size of a number in bytes.
+    #[inline]
     pub fn size(self) -> usize {
         match self {
             Scalar::Float64 => 8,
@@ -90,15 +91,6 @@ impl Scalar {
 /// The Hamming distance of two vectors whose length is a multiple of 8 bytes.
 pub fn differing_bits(one: &[u8], other: &[u8]) -> u32 {
     dispatch!(Level::new(), _ => count_differing(one, other))
-}
-
-/// Begins to fetch a vector, up to 4 KiB of it. Fetching only its start is slower than fetching nothing.
-#[inline]
-pub fn prefetch_vector(vector: &[u8]) {
-    // Backwards, or the processor would go on to fetch what follows the vector.
-    for line in vector[..vector.len().min(4096)].chunks(64).rev() {
-        crate::table::cell::prefetch(line.as_ptr());
-    }
 }
 
 #[inline(always)]

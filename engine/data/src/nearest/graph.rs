@@ -7,6 +7,7 @@
 //! - If a node links to another in a layer, that one has the layer, and links back.
 //! - No node links to itself, or twice to the same node in one layer.
 
+use super::fetch::fetch_nodes;
 use super::{Near, Space, Walk};
 use crate::ids::{Column, IdSet};
 
@@ -183,9 +184,7 @@ impl Graph {
         for layer in (layer + 1..=self.level()).rev() {
             loop {
                 let others = self.links(best.id()).layer(layer);
-                others
-                    .iter()
-                    .for_each(|id| space.prefetch(space.point(*id)));
+                fetch_nodes(space, others);
                 match others.iter().map(|id| Near::of(space, target, *id)).min() {
                     Some(next) if next.distance() < best.distance() => best = next,
                     _ => break,
@@ -298,6 +297,7 @@ impl Graph {
         if others.len() < self.room(layer) {
             return true;
         }
+        fetch_nodes(space, others);
         let mut longer = Vec::from_iter(
             others
                 .iter()
@@ -365,7 +365,7 @@ impl Graph {
     /// Adds the shortest links that connect the former neighbours of a node, and that keep each of
     /// them from having too few.
     fn reconnect<S: Space>(&mut self, nodes: &[u32], layer: usize, space: &S) {
-        nodes.iter().for_each(|id| space.prefetch(space.point(*id)));
+        fetch_nodes(space, nodes);
         let (mut groups, mut pairs) = (Vec::from_iter(0..nodes.len()), Vec::new());
         let join = |groups: &mut [usize], one: usize, other: usize| {
             let (from, to) = (groups[one], groups[other]);

@@ -1,12 +1,14 @@
 //! The search for nearest neighbours among vectors, for search indexes and vector sets.
 
 mod distance;
+mod fetch;
 mod graph;
 #[cfg(test)]
 mod tests;
 mod walk;
 
-pub use distance::{Scalar, differing_bits, prefetch_vector};
+pub use distance::{Scalar, differing_bits};
+pub use fetch::{SIDE_BY_SIDE, fetch_vectors};
 pub use graph::{Graph, Insertion, Links};
 pub use walk::{Near, Walk};
 
@@ -21,6 +23,6 @@ pub trait Space {
     /// The distance, which must be symmetric.
     fn distance(&self, one: &Self::Point, other: &Self::Point) -> f32;
 
-    /// Begins to fetch a vector's numbers into the cache.
-    fn prefetch(&self, point: &Self::Point);
+    /// The memory that a distance reads.
+    fn bytes(point: &Self::Point) -> &[u8];
 }

@@ -16,7 +16,9 @@ impl Space for Plane {
         (one[0] - other[0]).hypot(one[1] - other[1])
     }
 
-    fn prefetch(&self, _: &[f32; 2]) {}
+    fn bytes(_: &[f32; 2]) -> &[u8] {
+        &[]
+    }
 }
 
 /// Fills a graph, and replaces each node three times. Returns the share of true neighbours that walks find.

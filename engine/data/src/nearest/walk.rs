@@ -3,14 +3,17 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use super::fetch::fetch_nodes;
 use super::{Graph, Space};
 use crate::ids::IdSet;
+use crate::table::cell::prefetch;
 
 /// A node with its distance. Nearer ones are less.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Near(i64);
 
 /// Converts between the bits of a float and an integer of the same order, in both directions.
+#[inline]
 fn flip(bits: i32) -> i32 {
     bits ^ (bits >> 31 & i32::MAX)
 }
@@ -116,19 +119,26 @@ impl Walk {
             {
                 break;
             }
-            let links = graph.links(next.id()).layer(self.layer).iter();
-            unseen.extend(
-                links
-                    .filter(|id| self.seen.insert(**id))
-                    .map(|id| (*id, space.point(*id))),
-            );
-            unseen.iter().for_each(|(_, point)| space.prefetch(point));
-            for (id, point) in unseen.drain(..) {
-                let near = Near::new(space.distance(target, point), id);
+            if let Some(Reverse(likely)) = self.open.peek() {
+                prefetch(graph.links(likely.id()).layer(self.layer).as_ptr().cast());
+            }
+            graph
+                .links(next.id())
+                .layer(self.layer)
+                .clone_into(&mut unseen);
+            // A branch on each node would be mispredicted half of the time.
+            let mut count = 0;
+            for at in 0..unseen.len() {
+                unseen[count] = unseen[at];
+                count += usize::from(self.seen.insert(unseen[at]));
+            }
+            fetch_nodes(space, &unseen[..count]);
+            for &id in &unseen[..count] {
+                let near = Near::of(space, target, id);
                 if near.distance() <= self.radius
                     || self.bound().is_none_or(|bound| near.distance() < bound)
                 {
-                    crate::table::cell::prefetch(graph.links(id).layer(self.layer).as_ptr().cast());
+                    prefetch(std::ptr::from_ref(graph.links(id)).cast());
                     self.offer(near, &mut accepts);
                 }
             }

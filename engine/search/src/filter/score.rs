@@ -96,7 +96,7 @@ impl Scoring {
         match self.scorer {
             Scorer::Bm25 => rarity * count / (count + K1 * (0.5 + 0.5 * self.mean_length)),
             scorer if scorer.is_okapi() && rarity > 0.0 => {
-                let length = part.texts.get(id).map_or(0, |it| it.length);
+                let length = part.lengths.get(id).copied().unwrap_or(0);
                 rarity * count * (K1 + 1.0)
                     / (count + K1 * (1.0 - B) + self.length_weight * f64::from(length))
             }
@@ -122,7 +122,9 @@ impl Scoring {
             Scorer::Bm25Std | Scorer::Bm25Norm | Scorer::Bm25 => own * sum,
             Scorer::Bm25Tanh => (own * sum / TANH_FACTOR).tanh(),
             Scorer::TfIdf => own * sum / f64::from(text().highest_count.max(1.0)),
-            Scorer::TfIdfDocNorm => own * sum / f64::from(text().length.max(1)),
+            Scorer::TfIdfDocNorm => {
+                own * sum / f64::from(part.lengths.get(id).map_or(1, |it| 1.max(*it)))
+            }
             Scorer::DisMax => sum,
             Scorer::DocScore => own,
         }

@@ -1,9 +1,12 @@
-//! The layout of a FLOAT32 vector in a FLAT index: first the upper halves of all numbers, then the lower ones.
+//! A FLAT index keeps the upper and the lower halves of its FLOAT32 numbers apart.
 //!
 //! A scan is as fast as memory delivers the vectors. The upper halves are a BFLOAT16 vector, which is
 //! enough to show for nearly all documents that they are too far away. So a scan reads half as much,
 //! and stays exact.
 
+use std::ops::Range;
+
+use data::ids::Column;
 use data::nearest::Scalar;
 
 use crate::schema::Metric;
@@ -11,33 +14,77 @@ use crate::schema::Metric;
 /// The share of a number that its lower half can be (2^-7), with a margin for the rounding of long sums.
 const ERROR: f64 = 0.0085;
 /// Squared lengths for which no sum overflows, or loses its precision near zero.
-const USUAL_SQUARES: std::ops::Range<f64> = 1e-20..1e30;
+const USUAL_SQUARES: Range<f64> = 1e-20..1e30;
 
-pub(super) fn split(vector: &[u8]) -> Box<[u8]> {
+/// Number of ids whose upper halves share an allocation.
+const PAGE: u32 = u16::BITS;
+
+/// The half of each number that begins at this byte.
+fn half(vector: &[u8], start: usize) -> Box<[u8]> {
     let numbers = vector.as_chunks::<4>().0.iter();
-    let halves = numbers
-        .clone()
-        .map(|it| [it[2], it[3]])
-        .chain(numbers.map(|it| [it[0], it[1]]));
-    Vec::from_iter(halves).into_flattened().into()
+    Vec::from_iter(numbers.map(|it| [it[start], it[start + 1]]))
+        .into_flattened()
+        .into()
 }
 
-pub(super) fn join(halves: &[u8]) -> Vec<u8> {
-    let (upper, lower) = halves.as_chunks::<2>().0.split_at(halves.len() / 4);
+pub(super) fn upper(vector: &[u8]) -> Box<[u8]> {
+    half(vector, 2)
+}
+
+pub(super) fn lower(vector: &[u8]) -> Box<[u8]> {
+    half(vector, 0)
+}
+
+pub(super) fn join(upper: &[u8], lower: &[u8]) -> Vec<u8> {
     let bits = |half: &[u8; 2]| u32::from(u16::from_le_bytes(*half));
-    let numbers = upper
-        .iter()
-        .zip(lower)
-        .map(|it| (bits(it.0) << 16 | bits(it.1)).to_le_bytes());
-    Vec::from_iter(numbers).into_flattened()
+    let pairs = upper.as_chunks().0.iter().zip(lower.as_chunks().0);
+    Vec::from_iter(pairs.map(|it| (bits(it.0) << 16 | bits(it.1)).to_le_bytes())).into_flattened()
 }
 
-#[inline]
-pub(super) fn upper(halves: &[u8]) -> &[u8] {
-    &halves[..halves.len() / 2]
+/// The upper halves of vectors with one length, in the order of their ids.
+#[derive(Default)]
+pub(super) struct Uppers(Column<Page>);
+
+#[derive(Clone, Default)]
+struct Page {
+    /// A bit for each id that has a vector.
+    ids: u16,
+    bytes: Box<[u8]>,
 }
 
-/// A number that the distance of two split vectors is not below. Each comes with its squared length.
+impl Page {
+    /// The bytes of an id, which are none if it has no vector.
+    #[inline]
+    fn place(&self, id: u32, len: usize) -> Range<usize> {
+        let bit = 1 << (id % PAGE);
+        let start = (self.ids & (bit - 1)).count_ones() as usize * len;
+        start..start + len * usize::from(self.ids & bit != 0)
+    }
+}
+
+impl Uppers {
+    #[inline]
+    pub(super) fn get(&self, id: u32, len: usize) -> &[u8] {
+        let page = &self.0[id / PAGE];
+        &page.bytes[page.place(id, len)]
+    }
+
+    /// `upper` has `len` bytes, or none.
+    pub(super) fn set(&mut self, id: u32, len: usize, upper: &[u8]) {
+        let page = self.0.at(id / PAGE);
+        let Range { start, end } = page.place(id, len);
+        page.bytes = [&page.bytes[..start], upper, &page.bytes[end..]]
+            .concat()
+            .into();
+        page.ids = page.ids & !(1 << (id % PAGE)) | u16::from(!upper.is_empty()) << (id % PAGE);
+    }
+
+    pub(super) fn release_some(&mut self, count: usize) -> bool {
+        self.0.release_some(count)
+    }
+}
+
+/// A number that the distance of two vectors is not below, from their upper halves and their squared lengths.
 #[inline]
 pub(super) fn least_distance(
     metric: Metric,
@@ -47,7 +94,7 @@ pub(super) fn least_distance(
     if !USUAL_SQUARES.contains(&square) || !USUAL_SQUARES.contains(&other_square) {
         return f32::NEG_INFINITY;
     }
-    let (one, other, lengths) = (upper(one), upper(other), (square * other_square).sqrt());
+    let lengths = (square * other_square).sqrt();
     let highest_product = || Scalar::BFloat16.product(one, other) + 2.0 * ERROR * lengths;
     (match metric {
         Metric::InnerProduct => 1.0 - highest_product(),

@@ -28,7 +28,7 @@ pub(crate) use numbers::Numbers;
 use part::Scratch;
 pub(crate) use part::{EXACT_TAG, FOLDED_TAG, Failures, Part, Values};
 pub(crate) use postings::Reader;
-pub(crate) use vectors::{Probe, VECTORS_AHEAD};
+pub(crate) use vectors::Probe;
 
 /// Buffers are not kept after a value of this many bytes.
 const LARGE_VALUE: usize = 16 << 10;

@@ -22,7 +22,7 @@ pub(crate) const EXACT_TAG: u32 = 2;
 pub(crate) const FOLDED_TAG: u32 = 1;
 
 /// The work of adding or removing a posting.
-const TERM: usize = 400;
+const TERM: usize = 700;
 
 pub(crate) enum Values {
     Tags(Box<Dictionary>),
@@ -32,11 +32,10 @@ pub(crate) enum Values {
     Elsewhere,
 }
 
-/// What scorers need to know about the text of a document.
+/// What is rarely needed about the text of a document.
 #[derive(Clone, Copy, Debug, Default)]
+#[repr(C, packed(4))]
 pub(crate) struct TextFacts {
-    /// Number of words, each multiplied by the weight of its field.
-    pub length: u32,
     pub highest_count: f32,
     /// A hash of all texts.
     fingerprint: u64,
@@ -56,6 +55,8 @@ pub(crate) struct Part {
     pub documents: Documents,
     pub words: Dictionary,
     pub texts: Column<TextFacts>,
+    /// Numbers of words, each multiplied by the weight of its field.
+    pub lengths: Column<u32>,
     pub total_length: u64,
     /// For each field its values, and with INDEXMISSING the documents that lack it.
     pub fields: Vec<(Values, IdSet)>,
@@ -196,7 +197,7 @@ impl Part {
             Values::Elsewhere => 0,
         });
         let texts = if self.texts.end() > 0 {
-            self.documents.len() * size_of::<TextFacts>()
+            self.documents.len() * size_of::<(TextFacts, u32)>()
         } else {
             0
         };
@@ -249,7 +250,8 @@ impl Part {
         }
         scratch.work += TERM * self.words.length(id);
         self.words.set(id, &mut scratch.draft);
-        self.total_length -= u64::from(self.texts.take(id).length);
+        self.total_length -= u64::from(self.lengths.take(id));
+        self.texts.take(id);
         self.documents.remove(id);
     }
 
@@ -374,13 +376,13 @@ impl Part {
                 }
             }
         }
-        let facts = TextFacts {
-            length: f32::ceil(length) as u32,
+        let length = f32::ceil(length) as u32;
+        *self.texts.at(id) = TextFacts {
             highest_count: self.words.set(id, draft),
             fingerprint,
         };
-        self.total_length += u64::from(facts.length);
-        self.total_length -= u64::from(std::mem::replace(self.texts.at(id), facts).length);
+        self.total_length += u64::from(length);
+        self.total_length -= u64::from(std::mem::replace(self.lengths.at(id), length));
     }
 
     /// Frees about `count` entries of a part that is being dropped. Returns true if little is left.
@@ -394,6 +396,7 @@ impl Part {
         self.fields.is_empty()
             && self.words.release_some(count)
             && self.texts.release_some(count * 16)
+            && self.lengths.release_some(count * 16)
             && self.documents.release_some(count)
             && self.alarms.release_some(count)
     }

@@ -6,29 +6,26 @@
 //! Invariant: with a graph, each document with a vector is either in the graph, or `outside` it.
 
 use data::ids::{Column, IdSet};
-use data::nearest::{Graph, Insertion, Scalar, Space, prefetch_vector};
+use data::nearest::{Graph, Insertion, SIDE_BY_SIDE, Scalar, Space, fetch_vectors};
 use data::random::Random;
 
-use super::halves;
+use super::halves::{self, Uppers};
 use crate::Budget;
 use crate::schema::{Algorithm, Metric, Shape};
-
-/// A vector arrives from memory while this many others are compared.
-pub(crate) const VECTORS_AHEAD: usize = 4;
 
 /// The vector of a query.
 pub(crate) struct Probe {
     pub point: Point,
-    /// Its other layout, if the index has that.
-    halves: Box<[u8]>,
+    /// Its upper halves, if the index keeps those apart.
+    upper: Box<[u8]>,
 }
 
 impl Probe {
     /// Invariant: `bytes` is one whole vector.
     pub(crate) fn new(shape: &Shape, bytes: &[u8]) -> Probe {
         Probe {
-            halves: if is_split(shape, bytes) {
-                halves::split(bytes)
+            upper: if is_split(shape, bytes) {
+                halves::upper(bytes)
             } else {
                 Box::default()
             },
@@ -71,6 +68,7 @@ impl Point {
 pub(crate) struct Points {
     pub shape: Shape,
     column: Column<Point>,
+    uppers: Uppers,
 }
 
 impl Points {
@@ -102,15 +100,22 @@ impl Points {
         }
     }
 
-    /// Begins to fetch what [`Points::distance_to`] is going to read.
+    /// The upper halves of a document's vector, if `point` has only the lower ones.
     #[inline]
-    pub(crate) fn prepare(&self, id: u32) {
-        if let Some(Point { bytes, .. }) = self.get(id) {
-            prefetch_vector(if is_split(&self.shape, bytes) {
-                halves::upper(bytes)
-            } else {
-                bytes
-            });
+    fn upper(&self, id: u32, point: &Point) -> Option<&[u8]> {
+        (point.bytes.len() < self.shape.size()).then(|| self.uppers.get(id, point.bytes.len()))
+    }
+
+    /// Fetches what [`Points::distance_to`] is going to read. The processor needs no help with halves that follow each other.
+    #[inline]
+    pub(crate) fn fetch(&self, ids: [u32; SIDE_BY_SIDE]) {
+        let bytes = |id| {
+            self.get(id)
+                .map(|it| self.upper(id, it).unwrap_or(&it.bytes))
+        };
+        let is_run = ids[SIDE_BY_SIDE - 1] - ids[0] < SIDE_BY_SIDE as u32;
+        if let Some(first) = bytes(ids[0]).filter(|it| !is_run || it.len() >= self.shape.size()) {
+            fetch_vectors(ids.map(|id| bytes(id).unwrap_or(first)));
         }
     }
 
@@ -125,18 +130,18 @@ impl Points {
         work: &mut usize,
     ) -> Option<f64> {
         let (point, target) = (self.get(id)?, &probe.point);
-        if is_split(&self.shape, &point.bytes) {
-            *work += 40 + point.bytes.len() / 20;
+        if let Some(upper) = self.upper(id, point) {
+            *work += 20 + upper.len() / 10;
             let least = halves::least_distance(
                 self.shape.metric,
-                (&probe.halves, target.square),
-                (&point.bytes, point.square),
+                (&probe.upper, target.square),
+                (upper, point.square),
             );
             if f64::from(least) > limit {
                 return Some(least.into());
             }
             *work += self.cost();
-            return Some(self.between(target, &halves::join(&point.bytes), point.square));
+            return Some(self.between(target, &halves::join(upper, &point.bytes), point.square));
         }
         let (first, others) = point.bytes.split_at(target.bytes.len());
         let mut nearest = self.between(target, first, point.square);
@@ -163,8 +168,8 @@ impl Space for Points {
     }
 
     #[inline]
-    fn prefetch(&self, point: &Point) {
-        prefetch_vector(&point.bytes);
+    fn bytes(point: &Point) -> &[u8] {
+        &point.bytes
     }
 }
 
@@ -190,6 +195,7 @@ impl Vectors {
             points: Points {
                 shape,
                 column: Column::default(),
+                uppers: Uppers::default(),
             },
             graph,
             outside: IdSet::default(),
@@ -215,7 +221,12 @@ impl Vectors {
             .map_or(0, |it| it.links(id).layer(0).len().pow(2))
             * self.points.cost()
             / 4;
-        if self.points.get(id).is_some() {
+        let half = self.points.shape.size() / 2;
+        if let Some(old) = self.points.get(id) {
+            if old.bytes.len() == half {
+                self.points.uppers.set(id, half, &[]);
+                self.point_bytes -= half;
+            }
             self.point_bytes -= self.points.column.take(id).bytes.len();
             self.len -= 1;
             self.outside.remove(id);
@@ -227,7 +238,11 @@ impl Vectors {
         }
         let Some(mut point) = point else { return work };
         if is_split(&self.points.shape, &point.bytes) {
-            point.bytes = halves::split(&point.bytes);
+            self.points
+                .uppers
+                .set(id, half, &halves::upper(&point.bytes));
+            self.point_bytes += half;
+            point.bytes = halves::lower(&point.bytes);
         }
         if self.graph.is_some() {
             self.outside.insert(id);
@@ -281,6 +296,7 @@ impl Vectors {
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {
         self.points.column.release_some(count)
+            && self.points.uppers.release_some(count)
             && self.graph.as_mut().is_none_or(|it| it.release_some(count))
     }
 }
@@ -321,17 +337,21 @@ mod tests {
                 let exact = vectors
                     .points
                     .between(&probe.point, &point.bytes, point.square);
-                vectors.set(0, Some(point));
+                let id = random.below(40) as u32;
+                vectors.set(id, Some(point));
+                vectors.set(id ^ 5, None);
                 let within = |limit| {
                     vectors
                         .points
-                        .distance_to(&probe, 0, limit, &mut 0)
+                        .distance_to(&probe, id, limit, &mut 0)
                         .unwrap()
                 };
                 assert_eq!(within(exact), exact, "{metric} {exponent}");
                 excluded += usize::from(within(exact - exact.abs() / 2.0) < exact);
             }
             assert!(excluded > 500, "{metric} {excluded}");
+            (0..40).for_each(|id| _ = vectors.set(id, None));
+            assert_eq!(vectors.bytes(), 0);
         }
     }
 }

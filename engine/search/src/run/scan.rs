@@ -6,6 +6,7 @@ mod graph;
 use std::collections::BTreeMap;
 
 use data::ids::IdSet;
+use data::nearest::SIDE_BY_SIDE;
 use data::time::UnixMillis;
 
 use super::{Aim, Content, Partial, Round, Source};
@@ -14,7 +15,7 @@ use crate::document::Document;
 use crate::error::Result;
 use crate::expression::{Value, of_ordered_bits, ordered_bits};
 use crate::filter::{Clause, END, Match, Matcher};
-use crate::index::{Part, VECTORS_AHEAD};
+use crate::index::Part;
 use crate::pipeline::{Hit, Load, Loader, Pipeline, Row, Sort};
 use crate::plan::{Leg, Plan};
 use facets::Facets;
@@ -275,8 +276,12 @@ impl<'a> Scan<'a> {
                 nearness: None,
             };
             if let Some((number, target)) = nearest {
-                if let Some(later) = batch.get(VECTORS_AHEAD - 1) {
-                    part.vectors(target.field).points.prepare(later.id);
+                if batch.len().is_multiple_of(SIDE_BY_SIDE)
+                    && let Some(next) = batch.first_chunk()
+                {
+                    part.vectors(target.field)
+                        .points
+                        .fetch(next.map(|it| it.id));
                 }
                 let mut work = 0;
                 let Some(distance) = target.distance(part, id, self.highest_distance, &mut work)

@@ -8,7 +8,7 @@ use std::ops::Bound;
 use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::ids::Roster;
-use crate::nearest::{Graph, Links, Near, Space, Walk, prefetch_vector};
+use crate::nearest::{Graph, Links, Near, Space, Walk};
 use crate::table::hash::{HashSeed, hash};
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
@@ -59,8 +59,8 @@ impl Space for Elements {
     }
 
     #[inline]
-    fn prefetch(&self, point: &Vector) {
-        prefetch_vector(&point.bytes);
+    fn bytes(point: &Vector) -> &[u8] {
+        &point.bytes
     }
 }
 

@@ -5,7 +5,7 @@ use data::ids::IdSet;
 use super::leaves::{Expanded, Span, Terms, is_vague};
 use super::{END, Shared};
 use crate::filter::{Clause, Proximity, Reach, Scope, Target};
-use crate::index::{Occurrence, Part, VECTORS_AHEAD};
+use crate::index::{Occurrence, Part};
 
 /// The work of visiting a node.
 const VISIT: usize = 6;
@@ -18,8 +18,7 @@ pub(super) enum Node<'a> {
     Terms(Terms<'a>),
     Expanded(Box<Expanded<'a>>),
     Span(Span<'a>),
-    /// With the id after the one that was tested last.
-    Within(&'a Target, u32),
+    Within(&'a Target),
     And(Intersection<'a>),
     Or(Vec<Node<'a>>),
     Not(Box<Node<'a>>),
@@ -82,7 +81,7 @@ impl<'a> Node<'a> {
             }
             Clause::Geo(field, circle) => Span::of_circle(part.numbers(*field), circle, shared),
             Clause::Missing(field) => Node::Set(&part.fields[*field].1),
-            Clause::Within(target) => Node::Within(&filter.targets[*target], 0),
+            Clause::Within(target) => Node::Within(&filter.targets[*target]),
             Clause::Keys(keys) => {
                 shared.work += 60 * keys.len();
                 Node::of_ids(
@@ -158,7 +157,7 @@ impl<'a> Node<'a> {
             Node::Weighted(inner, _) => inner.estimate(part),
             Node::All | Node::Span(_) | Node::Not(_) => part.documents.len(),
             // These are expensive or exclude nothing, so they come last.
-            Node::Expanded(_) | Node::Within(..) | Node::Optional(_) => part.documents.len() + 1,
+            Node::Expanded(_) | Node::Within(_) | Node::Optional(_) => part.documents.len() + 1,
         }
     }
 
@@ -175,9 +174,7 @@ impl<'a> Node<'a> {
 
     fn skip_other(&mut self, from: u32, shared: &mut Shared<'a>) -> u32 {
         match self {
-            Node::All | Node::Terms(_) | Node::Not(_) | Node::Optional(_) | Node::Within(..) => {
-                from
-            }
+            Node::All | Node::Terms(_) | Node::Not(_) | Node::Optional(_) | Node::Within(_) => from,
             Node::Ids(ids) => ids
                 .get(ids.partition_point(|it| *it < from))
                 .copied()
@@ -201,18 +198,26 @@ impl<'a> Node<'a> {
         }
     }
 
+    #[inline(always)]
     pub(super) fn test(&mut self, id: u32, shared: &mut Shared<'a>) -> Option<f64> {
         shared.work += VISIT;
+        match self {
+            Node::All => Some(shared.scoring.term(1.0, 1.0, shared.part, id)),
+            _ => self.test_other(id, shared),
+        }
+    }
+
+    fn test_other(&mut self, id: u32, shared: &mut Shared<'a>) -> Option<f64> {
         let Shared { part, scoring, .. } = *shared;
         match self {
-            Node::All => Some(scoring.term(1.0, 1.0, part, id)),
+            Node::All => self.test(id, shared),
             Node::Ids(ids) => ids.binary_search(&id).is_ok().then_some(0.0),
             Node::Set(ids) => ids.contains(id).then_some(0.0),
             Node::Terms(terms) => terms.test(id, shared),
             Node::Expanded(expanded) => expanded.test(id, shared),
             Node::Span(span) => span.has(id, shared).then_some(0.0),
             // A walk that looks for this very radius also has to keep nodes outside it.
-            Node::Within(target, _)
+            Node::Within(target)
                 if shared.is_random
                     && shared
                         .filter
@@ -221,16 +226,9 @@ impl<'a> Node<'a> {
             {
                 Some(0.0)
             }
-            Node::Within(target, next) => {
-                if std::mem::replace(next, id + 1) == id {
-                    part.vectors(target.field)
-                        .points
-                        .prepare(id + VECTORS_AHEAD as u32);
-                }
-                target
-                    .distance(part, id, f64::INFINITY, &mut shared.work)
-                    .map(|_| 0.0)
-            }
+            Node::Within(target) => target
+                .distance(part, id, f64::INFINITY, &mut shared.work)
+                .map(|_| 0.0),
             Node::And(all) => all.test(id, shared),
             Node::Or(all) => all
                 .iter_mut()
