@@ -15,6 +15,7 @@ use engine::search::schema::Index;
 use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 use runtime::clock::{Instant, uptime};
+use runtime::net::ConnId;
 
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -34,6 +35,10 @@ pub(crate) struct CoreSearch {
     pub(super) pause: Option<Instant>,
     /// For each client that drops an index with its documents: the number of batches so far, or None after the last.
     pub(super) purges: BTreeMap<u64, Option<u64>>,
+    /// Those of them that go on in the next tick.
+    pub(super) between_batches: Vec<ConnId>,
+    /// Number of reads from clients at the last step of indexing. None if the last tick has left its step out.
+    reads_at_step: Option<u64>,
     /// On core 0, for each temporary index: the stamp of its last use, and the time at which that was seen.
     last_uses: BTreeMap<Vec<u8>, (u64, SteadyMillis)>,
     /// On core 0: the last node that was sent all definitions.
@@ -46,6 +51,12 @@ impl CoreSearch {
     pub(super) fn index_some(&mut self, context: &mut CoreContext) {
         self.end_pause(context);
         log_denials(context);
+        // The replies of this tick leave first, but only every other time.
+        let reads = context.statistics.counts.reads;
+        if self.reads_at_step.take().is_some_and(|it| it != reads) {
+            return;
+        }
+        self.reads_at_step = Some(reads);
         // Graphs can wait until the data is loaded.
         let is_busy = !context.process.loading.is_under_way()
             && context.engine.shard().index_some(context.now);

@@ -85,7 +85,7 @@ fn purge(candidate: &mut Candidate<'_>, change: &Args<'_>) -> Result<(), Stop> {
                     conn.bits(),
                     (integer(&reply) > Some(0)).then_some(batches + 1),
                 );
-                core.context.release(conn, Hold::Answer);
+                core.search.between_batches.push(conn);
             }
         });
     Err(Stop::Hold(Hold::Answer))

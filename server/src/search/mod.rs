@@ -15,6 +15,7 @@ use runtime::clock;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::modules::Module;
+use crate::sessions::Hold;
 pub(crate) use core_state::{CoreSearch, take_view};
 
 pub(crate) const MODULE: Module = Module {
@@ -26,13 +27,17 @@ pub(crate) const MODULE: Module = Module {
     },
     periodic: core_state::drop_unused,
     before_clients: |core| {
+        while let Some(conn) = core.search.between_batches.pop() {
+            core.context.release(conn, Hold::Answer);
+        }
         if core.context.engine.queries.need_core() {
             core_state::continue_queries(core)
         }
     },
     has_work: |core| {
         let engine = &core.context.engine;
-        engine.queries.are_ready() && !core.context.is_paused()
+        !core.search.between_batches.is_empty()
+            || engine.queries.are_ready() && !core.context.is_paused()
             || (engine.queries.are_resting()
                 || engine.shard_ref().indexes.has_work() && !core.cron.paused)
                 && core.search.pause.is_none()

@@ -295,8 +295,11 @@ impl<'a> Scan<'a> {
                 self.collector.result.best_score = score;
             }
             match facets {
+                _ if hit.nearness.is_some_and(|it| it.1 > self.highest_distance) => {
+                    self.collector.result.total += 1
+                }
                 Some(facets) => facets.add(self, &hit, budget)?,
-                None => self.offer(hit, budget)?,
+                None => self.offer(&hit, budget)?,
             }
             if budget.is_spent() {
                 break;
@@ -329,22 +332,22 @@ impl<'a> Scan<'a> {
     }
 
     #[inline]
-    fn offer(&mut self, hit: Hit<'a>, budget: &mut Budget) -> Result {
+    fn offer(&mut self, hit: &Hit<'a>, budget: &mut Budget) -> Result {
         let Collector { leg, loader, .. } = self.collector;
         let Some(sort) = leg.preselection() else {
-            return self.load(&hit, budget);
+            return self.load(hit, budget);
         };
         self.collector.result.total += 1;
         // Most hits lose by their first number, for which no rank has to be made.
         if let Some((column, is_descending)) = sort.keys.first()
             && let Some(cutoff) = self.cutoff_bits()
-            && let Some(bits) = loader.number(&leg.loads[*column], &hit).map(ordered_bits)
+            && let Some(bits) = loader.number(&leg.loads[*column], hit).map(ordered_bits)
             && (if *is_descending { !bits } else { bits }) > cutoff
         {
             return Ok(());
         }
         if self.room > 0 {
-            self.choose(hit, sort, budget)
+            self.choose(*hit, sort, budget)
         } else {
             Ok(())
         }

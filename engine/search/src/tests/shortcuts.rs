@@ -90,3 +90,23 @@ fn groups() {
         assert_eq!(indexed, read, "{keys}");
     }
 }
+
+#[test]
+fn a_narrow_walk_grows_in_the_store_that_has_all_near_vectors() {
+    let mut data = Data::with(0);
+    for number in 0..1600 {
+        let (x, y) = (number % 50 + (1 - number % 2) * 70, number / 50);
+        data.set(number, Some(&format!(r#"{{"v":[{x},{y}]}}"#)));
+    }
+    data.stores
+        .iter_mut()
+        .for_each(|it| it.link_some(&mut Budget::new(usize::MAX)));
+    let found = keys(&data.search("`*=>[KNN 20 @v $q]` LIMIT 0 20 PARAMS 2 q #!", |_, _| ()));
+    assert_eq!(
+        found
+            .iter()
+            .filter(|it| it.ends_with(['1', '3', '5', '7', '9']))
+            .count(),
+        20
+    );
+}

@@ -40,6 +40,21 @@ pub(super) fn is_vague(scope: Scope) -> bool {
     scope.fields != u128::MAX && scope.fields >> 15 != 0
 }
 
+/// Visits the set bits in one loop. The end of a loop for each word would usually be mispredicted.
+#[inline(always)]
+fn for_each_bit(words: [u64; WINDOW / 64], mut visit: impl FnMut(usize)) {
+    let (mut used, mut count, mut at) = ([(0, 0); WINDOW / 64], 0, 0);
+    for (word, bits) in words.into_iter().enumerate() {
+        used[count] = (word * 64, bits);
+        count += usize::from(bits != 0);
+    }
+    while let Some((first, bits)) = used[..count].get_mut(at) {
+        visit(*first + bits.trailing_zeros() as usize);
+        *bits &= *bits - 1;
+        at += usize::from(*bits == 0);
+    }
+}
+
 #[inline(always)]
 fn advance(mut first: PeekMut<'_, Reverse<u64>>, reader: &mut Reader<'_>, from: u32) {
     match reader.seek(from) {
@@ -151,15 +166,13 @@ impl<'a> Terms<'a> {
                     .push(Reverse(u64::from(next.id) << 32 | u64::from(number)));
             }
         }
-        for (word, mut bits) in found.into_iter().enumerate() {
-            while bits != 0 {
-                let at = word * 64 + bits.trailing_zeros() as usize;
+        if !is_single {
+            for_each_bit(found, |at| {
                 batch.push(Match {
                     id: start + at as u32,
                     score: std::mem::take(&mut sums[at]),
-                });
-                bits &= bits - 1;
-            }
+                })
+            });
         }
         end
     }

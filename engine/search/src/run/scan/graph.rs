@@ -3,7 +3,7 @@
 //! if they have changed since.
 
 use data::ids::IdSet;
-use data::nearest::Walk;
+use data::nearest::{Growth, Walk};
 use data::random::Random;
 
 use super::Scan;
@@ -15,6 +15,8 @@ use crate::index::Part;
 const SAMPLE: usize = 64;
 /// A walk costs about as much as this many distances of a scan, for each node that it has to keep.
 const WALK_FACTOR: usize = 20;
+/// A narrower walk often ends far from its target.
+const MIN_WIDTH: usize = 3;
 /// Nodes between two looks at the budget.
 const BATCH: usize = 64;
 
@@ -32,6 +34,8 @@ pub(super) struct Walking {
     walk: Walk,
     /// The documents that were outside the graph at the start. They may be linked behind the walk.
     outside: IdSet,
+    /// A walk that finds fewer documents has failed.
+    needed: usize,
     /// After this many nodes a scan would have been cheaper.
     limit: usize,
 }
@@ -57,18 +61,12 @@ impl Candidates {
         let Some(graph) = vectors.graph.as_ref().filter(|_| !target.is_exact) else {
             return true;
         };
-        let (count, radius) = match target.reach {
-            Reach::Nearest(count) => (count, None),
-            Reach::Within(radius) => (1, Some((radius as f32).next_up())),
-        };
         let is_filtered = !matches!(
             scan.collector.leg.filter.root,
             Clause::All | Clause::Within(_)
         );
         if let Candidates::Undecided = self {
-            // A part has only some of the nearest vectors, and a smaller graph.
-            let width = ((target.width as f64 / f64::from(scan.all_stores).cbrt()).ceil() as usize)
-                .max(count);
+            let (walk, width, needed) = new_walk(target, scan);
             let pays = |passing: usize| {
                 passing.pow(2) > width.saturating_mul(WALK_FACTOR * vectors.len)
                     && vectors.outside.len() < vectors.len / 2
@@ -78,7 +76,8 @@ impl Candidates {
                 passing = passing.min(sample(part, matcher));
             }
             let walking = || Walking {
-                walk: Walk::new(width, radius),
+                walk,
+                needed,
                 outside: vectors.outside.clone(),
                 limit: passing,
             };
@@ -102,7 +101,7 @@ impl Candidates {
                 found.retain(|it| vectors.points.get(it.id()).is_some());
                 ids.unite(&vectors.outside);
                 found.iter().for_each(|it| _ = ids.insert(it.id()));
-                *self = if found.len() >= count {
+                *self = if found.len() >= walking.needed {
                     Candidates::Listed(ids)
                 } else {
                     Candidates::All
@@ -117,6 +116,34 @@ impl Candidates {
         }
         true
     }
+}
+
+/// A walk, its likely width, and the number of documents that it has to find. Most of many parts have none of
+/// the nearest vectors, so it begins narrow. Yet keys with one hash tag are all in one part.
+fn new_walk(target: &Target, scan: &Scan<'_>) -> (Walk, usize, usize) {
+    let count = match target.reach {
+        Reach::Nearest(count) => count.max(1),
+        Reach::Within(radius) => {
+            return (
+                Walk::new(target.width, Some((radius as f32).next_up())),
+                target.width,
+                1,
+            );
+        }
+    };
+    let most = target.width.max(count);
+    if scan.highest_distance == f64::INFINITY {
+        return (Walk::new(most, None), most, count);
+    }
+    let growth = Growth {
+        useful: scan.highest_distance as f32,
+        step: (most / count).div_ceil(2),
+        most,
+    };
+    let width = (most / usize::from(scan.all_stores).isqrt().max(2))
+        .max(MIN_WIDTH)
+        .min(most);
+    (Walk::growing(width, growth), width, width.min(count))
 }
 
 /// About the number of documents that match.
