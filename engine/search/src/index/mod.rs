@@ -84,16 +84,21 @@ struct Parts {
 }
 
 impl Parts {
+    /// The only way to change a part, so that `bytes` and `linking` stay true. It gets new fields first.
     fn change(&mut self, index: &Index, change: impl FnOnce(&mut Part, &mut Scratch)) {
         let part = self.all.entry(index.serial).or_default();
-        part.add_fields(&index.definition);
         self.bytes -= part.bytes();
+        part.add_fields(&index.definition);
         change(part, &mut self.scratch);
         self.bytes += part.bytes();
         match part.unlinked() {
             0 => self.linking.remove(&index.serial),
             _ => self.linking.insert(index.serial),
         };
+        debug_assert_eq!(
+            self.bytes,
+            self.all.values().map(|it| it.bytes()).sum::<usize>()
+        );
     }
 
     fn set(&mut self, index: &Index, write: &Write<'_>) -> usize {
@@ -155,8 +160,8 @@ impl Store {
             match new.next_if(|it| it.serial == serial) {
                 Some(index) if Arc::ptr_eq(index, former) => {}
                 Some(index) => {
-                    if let Some(part) = self.parts.all.get_mut(&serial) {
-                        part.add_fields(&index.definition);
+                    if self.parts.all.contains_key(&serial) {
+                        self.parts.change(index, |_, _| ());
                     }
                     if has_keys && index.scans > former.scans {
                         self.scans.insert(serial, 0);
@@ -199,10 +204,11 @@ impl Store {
     /// Reports that nothing but the expiry of a key has changed.
     pub fn set_expiry(&mut self, key: &[u8], expiry: Option<UnixMillis>) {
         for index in self.catalog.of_key(key) {
-            if let Some(part) = self.parts.all.get_mut(&index.serial)
+            if let Some(part) = self.part(index.serial)
                 && let Some(id) = part.documents.keys.find(key)
             {
-                part.documents.set_expiry(id, expiry);
+                self.parts
+                    .change(index, |part, _| part.documents.set_expiry(id, expiry));
             }
         }
     }
