@@ -464,6 +464,8 @@ impl CoreTask for Driver {
                 if self.core.receive(conn, bytes) == Awaited::LargeArgument {
                     let read = |into: &mut _, most| ops.receive_into(conn, into, most);
                     self.core.receive_directly(conn, read);
+                } else if ops.has_filled_buffer() && self.core.is_single_client(conn) {
+                    ops.pace_flood(conn);
                 }
             }
             // The tick takes all results.

@@ -414,6 +414,14 @@ impl ServerCore {
         awaited
     }
 
+    /// False for links between servers. They carry the requests of many clients, so they need more than one client's share.
+    pub(crate) fn is_single_client(&self, conn: ConnId) -> bool {
+        self.context
+            .connections
+            .get(conn)
+            .is_some_and(|it| !it.forwarding.is_link())
+    }
+
     /// Lets `read` append at most the given number of bytes to the large argument that [`ServerCore::receive`] awaits.
     ///
     /// The line end after the argument is left to a later tick. These bytes may have been sent after this tick has taken its

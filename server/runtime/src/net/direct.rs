@@ -24,7 +24,11 @@ const SINGLE_BYTES: u32 = 2 << 10;
 /// The same with TLS, where the owner sees nothing before a whole record.
 const SINGLE_RECORD: u32 = crate::tls::RECORD as u32;
 /// Largest number of bytes in a paced reception.
-const PACED_BYTES: u32 = 16 << 10;
+pub(super) const PACED_BYTES: u32 = 16 << 10;
+/// Number of full buffers in a row that show a peer to send without pause. Ordinary pipelines are shorter.
+const FLOOD: usize = 8;
+/// Number of receptions with room to spare after which such a peer is no longer paced.
+const PACED_AFTER_FLOOD: u8 = 4;
 /// Number of single receptions without a long run after which a connection changes back.
 const SINGLES: u8 = 16;
 /// Largest number of bytes in one direct read, so that other connections do not wait long.
@@ -70,6 +74,34 @@ impl Receptions {
 }
 
 impl NetOps {
+    /// True if the bytes of the current `Received` event have filled their buffer.
+    #[inline]
+    pub fn has_filled_buffer(&self) -> bool {
+        self.full_receptions > 0
+    }
+
+    /// For an event that [has filled its buffer](NetOps::has_filled_buffer): while the peer sends without pause, each
+    /// turn takes one buffer from it. Otherwise other connections would wait for a megabyte of its requests.
+    pub fn pace_flood(&mut self, conn: ConnId) {
+        let is_receiving = |it: &&mut Connection| it.is_open() && it.receive == Receive::Armed;
+        let Some(Connection { receptions, .. }) = self.conns.get_mut(conn).filter(is_receiving)
+        else {
+            return;
+        };
+        if receptions.is_single || self.full_receptions >= FLOOD {
+            receptions.paced_left = receptions.paced_left.max(PACED_AFTER_FLOOD);
+            if !receptions.is_single {
+                self.restart_receive(conn);
+            }
+        }
+    }
+
+    /// Ends the present receive operation, so that one of another kind can follow.
+    fn restart_receive(&mut self, conn: ConnId) {
+        self.pause_receive(conn);
+        self.change_receive(conn, Receive::resume);
+    }
+
     /// Appends at most `most` bytes that have arrived after those of the current `Received` event to `into`, within its capacity.
     /// Appends nothing outside such an event of `conn`, or if further bytes may be in receive buffers already. All other bytes
     /// arrive by later events.
@@ -99,8 +131,7 @@ impl NetOps {
             }
         }
         if must_change {
-            self.pause_receive(conn);
-            self.change_receive(conn, Receive::resume);
+            self.restart_receive(conn);
         }
     }
 }

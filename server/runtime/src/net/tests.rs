@@ -140,6 +140,35 @@ fn bytes_go_both_ways() {
 }
 
 #[test]
+fn a_flood_arrives_in_order_and_one_buffer_at_a_time() {
+    let mut net = net();
+    let (_, mut peer) = adopted(&mut net);
+    let sent: Vec<u8> = (0..1_500_000_u32).map(|at| (at % 251) as u8).collect();
+    let mut all = Vec::new();
+    for (round, burst) in sent.chunks(150_000).enumerate() {
+        peer.write_all(burst).unwrap();
+        let end = all.len() + burst.len();
+        while all.len() < end {
+            let before = all.len();
+            let mut on = |ops: &mut NetOps, event: NetEvent<'_>| {
+                let NetEvent::Received { conn, bytes } = event else {
+                    panic!("unexpected {event:?}");
+                };
+                all.extend_from_slice(bytes);
+                if ops.has_filled_buffer() {
+                    ops.pace_flood(conn);
+                }
+            };
+            net.turn(Wait::Until(None), &mut on).unwrap();
+            // The first burst shows the flood.
+            assert!(round == 0 || all.len() - before <= 16 << 10);
+        }
+        assert_eq!(listen_to(&mut net), []);
+    }
+    assert!(all == sent);
+}
+
+#[test]
 fn direct_reads_keep_the_order_of_the_bytes() {
     let mut net = net();
     let (_, mut peer) = adopted(&mut net);
