@@ -496,7 +496,7 @@ impl<'a> ShardContext<'a> {
 
     /// Finds a key that is about to change, with one table lookup. Deletes an expired key, and updates the access bits
     /// of others.
-    #[inline]
+    #[inline(always)]
     fn handle_of(&mut self, key: Key<'_>) -> Option<EntryHandle> {
         let Shard {
             databases,

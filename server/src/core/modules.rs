@@ -5,40 +5,41 @@
 //!                                                                    sleep <─ deadline <─ has_work <─ output <─ flush <─┘
 //! ```
 //!
-//! The list is constant, so the compiler turns each loop into direct calls. A step that a module omits costs nothing.
+//! The list is code and no array, as the compiler unrolls only short loops. So a step that a module omits costs nothing.
 
 use super::ServerCore;
 use crate::sessions::Connection;
 use engine::time::SteadyMillis;
 use runtime::clock::Instant;
 
-/// All modules, in the order in which each step calls them.
-const MODULES: [Module; 20] = [
+/// Visits all modules, in the order in which each step calls them.
+#[inline(always)]
+fn each_module(mut visit: impl FnMut(&Module)) {
     // Save points precede a rewrite, and both precede a full sync: only one snapshot runs at a time.
-    crate::snapshot::MODULE,
-    crate::aof::MODULE,
-    crate::tier::MODULE,
-    crate::sentinel::MODULE,
+    visit(&crate::snapshot::MODULE);
+    visit(&crate::aof::MODULE);
+    visit(&crate::tier::MODULE);
+    visit(&crate::sentinel::MODULE);
     // A closed client's wait ends while the other modules still know the client.
-    crate::sessions::MODULE,
-    crate::log::MODULE,
-    crate::replication::MODULE,
+    visit(&crate::sessions::MODULE);
+    visit(&crate::log::MODULE);
+    visit(&crate::replication::MODULE);
     // The cluster acts on the transactions that scripts have let finish.
-    crate::scripting::MODULE,
-    crate::cluster::MODULE,
+    visit(&crate::scripting::MODULE);
+    visit(&crate::cluster::MODULE);
     // Keyspace notifications precede the invalidations of the same writes.
-    crate::pubsub::MODULE,
-    crate::tracking::MODULE,
-    crate::monitoring::MODULE,
-    crate::http::MODULE,
-    crate::memcached::MODULE,
-    crate::migration::MODULE,
-    crate::search::MODULE,
-    crate::forwarding::MODULE,
-    crate::peers::MODULE,
-    crate::tls::MODULE,
-    crate::balance::MODULE,
-];
+    visit(&crate::pubsub::MODULE);
+    visit(&crate::tracking::MODULE);
+    visit(&crate::monitoring::MODULE);
+    visit(&crate::http::MODULE);
+    visit(&crate::memcached::MODULE);
+    visit(&crate::migration::MODULE);
+    visit(&crate::search::MODULE);
+    visit(&crate::forwarding::MODULE);
+    visit(&crate::peers::MODULE);
+    visit(&crate::tls::MODULE);
+    visit(&crate::balance::MODULE);
+}
 
 type Step = fn(&mut ServerCore);
 type Deadline<T> = fn(&ServerCore) -> Option<T>;
@@ -101,15 +102,21 @@ impl Module {
 /// Runs one step of all modules.
 #[inline(always)]
 pub(crate) fn run(core: &mut ServerCore, step: impl Fn(&Module) -> Step) {
-    for module in &MODULES {
-        step(module)(core);
-    }
+    each_module(
+        #[inline(always)]
+        |module| step(module)(core),
+    );
 }
 
 /// True if a module needs another tick at once.
 #[inline]
 pub(super) fn has_work(core: &ServerCore) -> bool {
-    MODULES.iter().any(|module| (module.has_work)(core))
+    let mut has_work = false;
+    each_module(
+        #[inline(always)]
+        |module| has_work = has_work || (module.has_work)(core),
+    );
+    has_work
 }
 
 /// The first deadline of all modules.
@@ -118,8 +125,16 @@ pub(super) fn earliest<T: Ord>(
     core: &ServerCore,
     deadline: impl Fn(&Module) -> Deadline<T>,
 ) -> Option<T> {
-    let deadlines = MODULES.each_ref().map(|module| deadline(module)(core));
-    deadlines.into_iter().fold(None, earlier)
+    let mut first = None;
+    each_module(
+        #[inline(always)]
+        |module| {
+            if let Some(next) = deadline(module)(core) {
+                first = earlier(first.take(), Some(next));
+            }
+        },
+    );
+    first
 }
 
 /// The first of two deadlines, of which either may be absent.
@@ -133,23 +148,21 @@ pub(crate) fn earlier<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
 
 /// Lets all modules forget a client.
 pub(crate) fn client_closed(core: &mut ServerCore, client: &mut Connection) {
-    for module in &MODULES {
-        (module.client_closed)(core, client);
-    }
+    each_module(|module| (module.client_closed)(core, client));
 }
 
 pub(super) fn is_needed(core: &ServerCore) -> bool {
-    MODULES.iter().any(|module| (module.is_needed)(core))
+    let mut is_needed = false;
+    each_module(|module| is_needed = is_needed || (module.is_needed)(core));
+    is_needed
 }
 
 pub(super) fn activate(core: &mut ServerCore, first: &ServerCore) {
-    MODULES
-        .iter()
-        .for_each(|module| (module.activate)(core, first));
+    each_module(|module| (module.activate)(core, first));
 }
 
 pub(super) fn park(core: &mut ServerCore, first: &mut ServerCore) {
-    MODULES.iter().for_each(|module| (module.park)(core, first));
+    each_module(|module| (module.park)(core, first));
 }
 
 #[cfg(test)]
