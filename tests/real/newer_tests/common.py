@@ -94,7 +94,9 @@ def value(link: Link, key: str) -> Any:
             return link.ask("XRANGE", key, "-", "+"), groups, pending
         case "ReJSON-RL":
             return json.loads(link.ask("JSON.GET", key))
-        case "MBbloom--":
+        case "MBbloom--" | "trietype0":
             return link.ask("DUMP", key)
+        case "vectorset":
+            return link.ask("VDIM", key), {name: link.ask("VGETATTR", key, name) for name in link.ask("VRANGE", key, "-", "+")}
         case other:
             raise AssertionError(f"{key} has the type {other}")

@@ -15,10 +15,11 @@ AS_7_4 = [word for name in AFTER_7_4.split() for word in ("--rename-command", na
 REPLICAS = [
     (["redis-server"], set()),
     ([os.environ.get("REDIS_SERVER", "redis-server")], set()),
-    ([os.environ["REDIS74_SERVER"]] if "REDIS74_SERVER" in os.environ else [REDIS8, *AS_7_4], {"fields"}),
-    ([REDIS8], {"fields", "streams"}),
+    # The commands of vector sets belong to a module, and can't be renamed.
+    ([os.environ["REDIS74_SERVER"]], {"fields"}) if "REDIS74_SERVER" in os.environ else ([REDIS8, *AS_7_4], {"fields", "vectors"}),
+    ([REDIS8], {"fields", "streams", "vectors"}),
     ([VALKEY], {"fields", "valkey"}),
-    ([DARTER], {"fields", "streams", "valkey", "modules"}),
+    ([DARTER], {"fields", "streams", "valkey", "vectors", "modules"}),
 ]
 
 # The data before each line of writes.
@@ -70,6 +71,9 @@ XNACK x g SILENT|FAIL|FATAL IDS 1 1 RETRYCOUNT 2 FORCE
 EVAL redis.call('incr','s')redis.call('xadd','x','idmp','p',1,'*','f','v') 0
 """,
     "valkey": "FUNCTION LOAD <valkey-library>",
+    "vectors": """
+VADD + VALUES 2 1 2 e Q8|BIN|NOQUANT CAS M 5 EF 9; VADD v REDUCE 2 FP32 abcAabcAabcA e|f|g SETATTR {}; VSETATTR v e {"n":1}; VREM v f
+""",
     "modules": """
 JSON.SET j $ [1,true,"a",[1]] NX|XX FPHA FP32; JSON.NUMINCRBY|JSON.NUMMULTBY|JSON.NUMPOWBY j $[0] 2; JSON.TOGGLE|JSON.ARRPOP j $[*]
 JSON.MSET j $ [1,2,3,4,"a"]; JSON.ARRINSERT|JSON.ARRAPPEND|JSON.ARRTRIM j $ 1 9; JSON.DEL|JSON.FORGET|JSON.CLEAR j $[0]
@@ -77,6 +81,9 @@ JSON.MERGE|JSON.STRAPPEND j $ "a"
 RESTORE + 0 <document>
 BF.ADD|BF.MADD + a; BF.RESERVE + 0.1 9 EXPANSION 3; BF.RESERVE + 0.1 9 NONSCALING; BF.INSERT f CAPACITY 9 ERROR 0.1 EXPANSION 3 ITEMS a
 BF.LOADCHUNK f 1 <chunk>; BF.INSERT f NOCREATE|NONSCALING ITEMS a
+FT.CREATE i|j SCHEMA a TEXT; FT.ALTER i SKIPINITIALSCAN SCHEMA ADD b TAG; FT.SYNUPDATE i 1 a b; FT.DROP j KEEPDOCS; FT.DROPINDEX i DD
+_FT.APPLY FT.CREATE i SCHEMA a TEXT; FT.ALIASADD|FT.ALIASUPDATE k i; FT.ALIASDEL k; _FT.PURGE 9 FT.DROPINDEX i DD
+FT.SUGADD f one|other|one 2 INCR PAYLOAD p; FT.SUGDEL f other
 """,
 }
 # These run only in a cluster, where they are logged as ordinary writes of keys.

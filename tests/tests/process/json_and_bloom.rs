@@ -283,7 +283,8 @@ fn lines_that_load_these_modules_are_accepted() {
         "/opt/redis-stack/lib/rejson.so",
         "./redisbloom.so",
         "/usr/lib/valkey/libjson.so",
+        "/opt/redis-stack/lib/redisearch.so",
     ];
     let (_server, mut client) = start(1, files.map(|file| ["--loadmodule", file]).as_flattened());
-    assert_eq!(ask(&mut client, "MODULE LIST").elements().len(), 2);
+    assert_eq!(ask(&mut client, "MODULE LIST").elements().len(), 4);
 }
