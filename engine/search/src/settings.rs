@@ -28,6 +28,8 @@ pub struct Settings {
     pub min_prefix: usize,
     /// Longest time between the reads of a cursor, in milliseconds.
     pub cursor_idle_ms: u64,
+    /// Most memory of all cursors, in bytes.
+    pub cursor_bytes: usize,
     /// The [`crate::Budget`] of a step.
     pub step: usize,
 }
@@ -43,6 +45,7 @@ impl Default for Settings {
             max_aggregate_results: 1 << 31,
             min_prefix: 2,
             cursor_idle_ms: 300_000,
+            cursor_bytes: crate::Cursors::budget(0),
             step: 100_000,
         }
     }

@@ -91,6 +91,7 @@ fn search(settings: &Settings) -> engine::search::Settings {
             .unwrap_or(usize::MAX),
         min_prefix: settings.search.min_prefix as usize,
         cursor_idle_ms: settings.search.cursor_max_idle.into(),
+        cursor_bytes: engine::search::Cursors::budget(settings.memory.maxmemory.bytes()),
         step: settings.search.step as usize,
     }
 }

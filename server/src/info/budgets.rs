@@ -102,7 +102,7 @@ pub(crate) const BUDGETS: &[Budget] = &[
     Budget {
         name: "search_cursors",
         used: |it| it.process.search.cursors.bytes() as u64,
-        limit: |_| engine::search::Cursors::MAX_BYTES as u64,
+        limit: |it| engine::search::Cursors::budget(it.settings.memory.maxmemory.bytes()) as u64,
     },
     Budget {
         name: "lua",

@@ -13,6 +13,7 @@ use engine::key::placement::ShardId;
 use engine::search::Slots;
 use engine::search::schema::Index;
 use engine::shard::DbIndex;
+use engine::shard::eviction::Room;
 use engine::time::SteadyMillis;
 use runtime::clock::{Instant, uptime};
 use runtime::net::ConnId;
@@ -26,6 +27,8 @@ use crate::scripting::traces::DeniedTo;
 
 /// Pause of work that waits for the disk.
 const DISK_PAUSE: Duration = Duration::from_micros(150);
+/// Pause of an index that waits for memory.
+const MEMORY_PAUSE: Duration = Duration::from_millis(5);
 /// Pause of a query in a cluster, where it may wait for slots to settle.
 const CLUSTER_PAUSE: Duration = Duration::from_millis(2);
 
@@ -39,6 +42,8 @@ pub(crate) struct CoreSearch {
     pub(super) between_batches: Vec<ConnId>,
     /// Number of reads from clients at the last step of indexing. None if the last tick has left its step out.
     reads_at_step: Option<u64>,
+    /// Time before which full memory is not logged again.
+    next_warning: SteadyMillis,
     /// On core 0, for each temporary index: the stamp of its last use, and the time at which that was seen.
     last_uses: BTreeMap<Vec<u8>, (u64, SteadyMillis)>,
     /// On core 0: the last node that was sent all definitions.
@@ -60,10 +65,18 @@ impl CoreSearch {
         // Graphs can wait until the data is loaded.
         let is_busy = !context.process.loading.is_under_way()
             && context.engine.shard().index_some(context.now);
-        if !is_busy && context.engine.shard_ref().indexes.has_work() {
-            self.pause
-                .get_or_insert_with(|| Instant::now() + DISK_PAUSE);
+        let shard = context.engine.shard_ref();
+        if is_busy || !shard.indexes.has_work() {
+            return;
         }
+        let is_full = shard.room() == Room::Exhausted;
+        if is_full && shard.tier.is_none() && context.steady >= self.next_warning {
+            tracing::warn!("The building of a search index waits, as maxmemory is reached");
+            self.next_warning = SteadyMillis(context.steady.0 + 60_000);
+        }
+        self.pause.get_or_insert_with(|| {
+            Instant::now() + if is_full { MEMORY_PAUSE } else { DISK_PAUSE }
+        });
     }
 
     fn end_pause(&mut self, context: &mut CoreContext) {

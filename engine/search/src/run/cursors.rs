@@ -24,8 +24,13 @@ type Table = BTreeMap<u64, (Box<Query>, Duration)>;
 pub struct Cursors(Mutex<Table>);
 
 impl Cursors {
-    /// Most memory of all cursors, in bytes.
-    pub const MAX_BYTES: usize = 2 * MAX_QUERY_BYTES;
+    /// Most memory of all cursors in bytes, with this `maxmemory`.
+    pub fn budget(maxmemory: u64) -> usize {
+        match maxmemory {
+            0 => 2 * MAX_QUERY_BYTES,
+            _ => (maxmemory as usize / 8).clamp(32 << 20, 2 * MAX_QUERY_BYTES),
+        }
+    }
 
     fn table(&self) -> MutexGuard<'_, Table> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -50,10 +55,11 @@ impl Cursors {
                 "INDEX_CURSOR_LIMIT of {MAX_OF_INDEX} has been reached for an index"
             ));
         }
-        if query.cursor.is_none() && self.bytes() + query.bytes() > Self::MAX_BYTES {
+        if query.cursor.is_none() && self.bytes() + query.bytes() > query.plan.settings.cursor_bytes
+        {
             return Err(error!(
                 "ERR All cursors together may hold {} MiB",
-                Self::MAX_BYTES >> 20
+                query.plan.settings.cursor_bytes >> 20
             ));
         }
         let (mut table, mut random) = (self.table(), Random::new(until.as_nanos() as u64));

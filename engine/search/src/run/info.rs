@@ -77,7 +77,9 @@ impl Report {
             Sum::ScannedPermille,
             match readiness {
                 Readiness::Ready => 1000,
-                Readiness::Behind(share) | Readiness::Waiting(share) => (share * 999.0) as usize,
+                Readiness::Behind(share)
+                | Readiness::Waiting(share)
+                | Readiness::Starved(share) => (share * 999.0) as usize,
             },
         );
         add(

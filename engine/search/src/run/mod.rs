@@ -70,6 +70,8 @@ pub enum Readiness {
     Behind(f64),
     /// The same, and it waits for the disk.
     Waiting(f64),
+    /// The same, and there is no memory for more.
+    Starved(f64),
 }
 
 /// The place of a key's value.

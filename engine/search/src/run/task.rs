@@ -16,6 +16,7 @@ use crate::pipeline::{Pipeline, Role, Row};
 use crate::plan::{Output, Plan};
 use crate::{Budget, Error};
 
+const STARVED: &str = "OOM The index is incomplete, as memory is full. Raise maxmemory, delete keys, or drop an index";
 const DROPPED: &str = "The index was dropped while the query was running";
 
 /// Some of a query's work.
@@ -166,6 +167,7 @@ impl Task {
                     readiness,
                 ),
                 (Readiness::Ready, _) => {}
+                (Readiness::Starved(_), _) => return Err(STARVED.into()),
                 (Readiness::Behind(_), _) => return Ok(State::Early),
                 (Readiness::Waiting(_), _) => return Ok(State::Waiting),
             }

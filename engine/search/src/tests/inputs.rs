@@ -138,11 +138,13 @@ fn deep_and_large_input_is_refused() {
     }
     assert_eq!(
         keys(&data.search(
-            &format!("`{}run{}`", "(run|x ".repeat(127), ")".repeat(127)),
+            &format!("`{}run{}`", "(run|x ".repeat(128), ")".repeat(128)),
             |_, _| ()
         )),
         ["0"]
     );
+    let widest = format!("FT.SEARCH i {}x", "running|".repeat(32_767));
+    assert!(data.plan(Request::Search, &widest).is_ok());
     for expression in [
         "(".repeat(1 << 20),
         "2^".repeat(200) + "2",

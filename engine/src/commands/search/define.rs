@@ -334,14 +334,18 @@ fn delete_some(
         ));
     }
     let (now, shard) = (context.now(), context.shard());
-    if !shard.complete_index(
+    let is_complete = shard.complete_index(
         serial,
         now,
         disk,
         &mut Budget::new(shard.limits.search.step),
-    ) {
-        return Ok(false);
-    }
+    );
+    let count = match is_complete {
+        true => count,
+        // More than a step adds, so the index does not grow any further.
+        false if shard.is_over_limit() => count.max(256),
+        false => return Ok(false),
+    };
     let keys = shard
         .indexes
         .stores()
@@ -358,5 +362,5 @@ fn delete_some(
     deleted
         .iter()
         .for_each(|key| context.log().instead(&[b"UNLINK", key]));
-    Ok(keys.len() < count || deleted.is_empty())
+    Ok(is_complete && (keys.len() < count || deleted.is_empty()))
 }

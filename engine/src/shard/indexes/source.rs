@@ -10,6 +10,7 @@ use super::INDEXED;
 use crate::key::partition::Partition;
 use crate::keyspace::key::Key;
 use crate::shard::Shard;
+use crate::shard::eviction::Room;
 use crate::time::UnixMillis;
 use crate::value::Value;
 
@@ -33,6 +34,8 @@ struct Reads<'a> {
     shard: &'a mut Shard,
     now: UnixMillis,
     disk: Disk,
+    /// True if the documents are read to be deleted, which has to work when memory is full.
+    frees_memory: bool,
 }
 
 impl Source for Reads<'_> {
@@ -53,6 +56,14 @@ impl Source for Reads<'_> {
             let has_work = cursor.is_some() || self.store(store).is_outdated(serial, now);
             if !has_work && awaited.iter().all(|it| it.0 != serial) {
                 return Readiness::Ready;
+            }
+            if cursor.is_some() && !self.frees_memory && self.shard.room() == Room::Exhausted {
+                let share = self.shard.share_before(partition, cursor);
+                // A tier is likely to make room soon.
+                return match self.shard.tier.is_some() && self.disk == Disk::Later {
+                    true => Readiness::Waiting(share),
+                    false => Readiness::Starved(share),
+                };
             }
             if budget.is_spent() {
                 return Readiness::Behind(self.shard.share_before(partition, cursor));
@@ -284,12 +295,13 @@ impl Shard {
                 shard: self,
                 now,
                 disk,
+                frees_memory: false,
             },
             budget,
         );
     }
 
-    /// Lets an index read the keys that it has yet to read. Returns true if it has all.
+    /// Lets an index whose documents are to be deleted read the keys that it lacks. Returns true if it has all.
     pub(crate) fn complete_index(
         &mut self,
         serial: Serial,
@@ -302,6 +314,7 @@ impl Shard {
             shard: self,
             now,
             disk,
+            frees_memory: true,
         };
         partitions
             .iter()
@@ -309,7 +322,7 @@ impl Shard {
     }
 
     /// Takes a step of the background work: scans first, and then the links of vectors. Returns false
-    /// if there was less to do, or if the rest waits for the disk.
+    /// if there was less to do, or if the rest waits for the disk or for memory.
     pub fn index_some(&mut self, now: UnixMillis) -> bool {
         let (budget, stores) = (
             &mut Budget::new(self.limits.search.step),
@@ -319,6 +332,7 @@ impl Shard {
             shard: self,
             now,
             disk: Disk::Later,
+            frees_memory: false,
         };
         reads.take_awaited(budget);
         for store in stores.clone() {

@@ -97,16 +97,19 @@ impl<'a> Parser<'a> {
         )
     }
 
+    /// A word counts as two clauses and as one level, and has up to three terms unless it has synonyms.
     fn count_clause(&mut self) -> Result {
         self.clauses += 1;
-        match self.depth <= MAX_DEPTH
-            && self.clauses + self.filter.terms.len() <= 2 * MAX_CLAUSES
-            && self.bytes <= MAX_BYTES
+        if self.depth > MAX_DEPTH + 1 {
+            Err(error!("ERR A query may have {MAX_DEPTH} levels of nesting"))
+        } else if self.clauses > 2 * MAX_CLAUSES + MAX_DEPTH
+            || self.filter.terms.len() > 3 * MAX_CLAUSES
         {
-            true => Ok(()),
-            false => Err(error!(
-                "ERR A query may have {MAX_BYTES} bytes and {MAX_CLAUSES} terms, nested {MAX_DEPTH} deep"
-            )),
+            Err(error!("ERR A query may have {MAX_CLAUSES} terms"))
+        } else if self.bytes > MAX_BYTES {
+            Err(error!("ERR A query may have {MAX_BYTES} bytes"))
+        } else {
+            Ok(())
         }
     }
 
