@@ -24,11 +24,13 @@ const SINGLE_BYTES: u32 = 2 << 10;
 /// The same with TLS, where the owner sees nothing before a whole record.
 const SINGLE_RECORD: u32 = crate::tls::RECORD as u32;
 /// Largest number of bytes in a paced reception.
-pub(super) const PACED_BYTES: u32 = 16 << 10;
+const PACED_BYTES: u32 = 16 << 10;
 /// Number of full buffers in a row that show a peer to send without pause. Ordinary pipelines are shorter.
 const FLOOD: usize = 8;
 /// Number of receptions with room to spare after which such a peer is no longer paced.
 const PACED_AFTER_FLOOD: u8 = 4;
+/// Number of full buffers for which floods are paced after a request of another peer.
+const PACED_FOR_OTHERS: usize = 256;
 /// Number of single receptions without a long run after which a connection changes back.
 const SINGLES: u8 = 16;
 /// Largest number of bytes in one direct read, so that other connections do not wait long.
@@ -43,6 +45,33 @@ pub(super) struct Receptions {
     is_single: bool,
     /// Number of further operations that take at most one buffer.
     paced_left: u8,
+    /// True if the peer has ever sent without pause.
+    has_flooded: bool,
+}
+
+/// Tells from a core's receptions whether a peer sends without pause, and whether others suffer from it.
+#[derive(Default)]
+pub(super) struct Floods {
+    /// Number of the last receptions that have all filled their buffers.
+    full_in_a_row: usize,
+    /// Number of further full buffers for which floods are paced. Pacing takes a third more CPU or even twice as much, so
+    /// it needs a peer that gains from it.
+    paced_left: usize,
+}
+
+impl Floods {
+    #[inline]
+    pub(super) fn count(&mut self, bytes: usize, peer: Receptions) {
+        if bytes >= PACED_BYTES as usize {
+            self.full_in_a_row += 1;
+            self.paced_left = self.paced_left.saturating_sub(1);
+        } else {
+            self.full_in_a_row = 0;
+            if !peer.has_flooded {
+                self.paced_left = PACED_FOR_OTHERS;
+            }
+        }
+    }
 }
 
 impl Receptions {
@@ -77,18 +106,20 @@ impl NetOps {
     /// True if the bytes of the current `Received` event have filled their buffer.
     #[inline]
     pub fn has_filled_buffer(&self) -> bool {
-        self.full_receptions > 0
+        self.floods.full_in_a_row > 0
     }
 
-    /// For an event that [has filled its buffer](NetOps::has_filled_buffer): while the peer sends without pause, each
-    /// turn takes one buffer from it. Otherwise other connections would wait for a megabyte of its requests.
+    /// For an event that [has filled its buffer](NetOps::has_filled_buffer): while the peer sends without pause beside
+    /// others, each turn takes one buffer from it. Otherwise they would wait for a megabyte of its requests.
     pub fn pace_flood(&mut self, conn: ConnId) {
         let is_receiving = |it: &&mut Connection| it.is_open() && it.receive == Receive::Armed;
         let Some(Connection { receptions, .. }) = self.conns.get_mut(conn).filter(is_receiving)
         else {
             return;
         };
-        if receptions.is_single || self.full_receptions >= FLOOD {
+        let is_flood = self.floods.full_in_a_row >= FLOOD;
+        receptions.has_flooded |= is_flood;
+        if (is_flood || receptions.is_single) && self.floods.paced_left > 0 {
             receptions.paced_left = receptions.paced_left.max(PACED_AFTER_FLOOD);
             if !receptions.is_single {
                 self.restart_receive(conn);

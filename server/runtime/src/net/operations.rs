@@ -32,8 +32,7 @@ pub struct NetOps {
     pub(super) in_haste: bool,
     /// Connection of the current `Received` event, if all its later bytes are still in its socket.
     pub(super) readable: Option<ConnId>,
-    /// Number of the last receptions that have all filled their buffers.
-    pub(super) full_receptions: usize,
+    pub(super) floods: super::direct::Floods,
     /// Descriptor that other threads write to in order to wake this core.
     eventfd: Option<EventFd>,
     keepalive: Option<Duration>,
@@ -101,7 +100,7 @@ impl NetOps {
             prompt: VecDeque::new(),
             in_haste: false,
             readable: None,
-            full_receptions: 0,
+            floods: Default::default(),
             eventfd: None,
             keepalive,
         }

@@ -140,9 +140,12 @@ fn bytes_go_both_ways() {
 }
 
 #[test]
-fn a_flood_arrives_in_order_and_one_buffer_at_a_time() {
+fn a_flood_beside_other_peers_arrives_one_buffer_at_a_time() {
     let mut net = net();
     let (_, mut peer) = adopted(&mut net);
+    let (_, mut other) = adopted(&mut net);
+    other.write_all(b"request").unwrap();
+    assert_eq!(listen_to(&mut net).len(), 1);
     let sent: Vec<u8> = (0..1_500_000_u32).map(|at| (at % 251) as u8).collect();
     let mut all = Vec::new();
     for (round, burst) in sent.chunks(150_000).enumerate() {

@@ -2,7 +2,6 @@
 
 use super::buffers::Buffers;
 use super::connection::Stage;
-use super::direct::PACED_BYTES;
 use super::epoll::Poll;
 use super::kernel::{Completion, Kernel, Timeout};
 use super::listener;
@@ -305,10 +304,7 @@ impl Net {
         };
         let bytes = self.buffers.bytes(buffer, completion.result as usize);
         self.ops.traffic.received += bytes.len() as u64;
-        self.ops.full_receptions = match bytes.len() >= PACED_BYTES as usize {
-            true => self.ops.full_receptions + 1,
-            false => 0,
-        };
+        self.ops.floods.count(bytes.len(), connection.receptions);
         // The operation that follows an ended one is submitted with the next turn.
         self.ops.readable = (!completion.more()).then_some(conn);
         match connection.tls {
