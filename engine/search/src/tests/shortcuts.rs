@@ -110,3 +110,23 @@ fn a_narrow_walk_grows_in_the_store_that_has_all_near_vectors() {
         20
     );
 }
+
+#[test]
+fn a_range_around_another_vector_filters_the_walk() {
+    let mut data = Data::with(0);
+    for number in 0..1600 {
+        data.set(
+            number,
+            Some(&format!(
+                r#"{{"v":[{},{}]}}"#,
+                33 + number % 50,
+                33 + number / 50
+            )),
+        );
+    }
+    data.stores
+        .iter_mut()
+        .for_each(|it| it.link_some(&mut Budget::new(usize::MAX)));
+    let query = "`(@v:[VECTOR_RANGE 900 $far])=>[KNN 5 @v $q]` PARAMS 4 q !! far R@";
+    assert_eq!(keys(&data.search(query, |_, _| ())).len(), 5);
+}

@@ -62,8 +62,8 @@ impl Candidates {
             return true;
         };
         let is_filtered = !matches!(
-            scan.collector.leg.filter.root,
-            Clause::All | Clause::Within(_)
+            (&scan.collector.leg.filter.root, target.reach),
+            (Clause::All, _) | (Clause::Within(_), Reach::Within(_))
         );
         if let Candidates::Undecided = self {
             let (walk, width, needed) = new_walk(target, scan);
