@@ -64,6 +64,9 @@ struct Stores {
     all: Vec<Store>,
     /// True if a store has an index.
     is_active: bool,
+    /// Cold values that an index has to read. A change of the key ends the wait: the place of a value does not
+    /// show a change, as the new one may take the same.
+    awaited: Vec<(Serial, Vec<u8>, Extent, Fetch)>,
 }
 
 /// The indexes of a shard.
@@ -80,8 +83,6 @@ pub struct Indexes {
     bytes: usize,
     /// False only if no store has background work.
     has_work: bool,
-    /// Cold values that an index has to read.
-    awaited: Vec<(Serial, Vec<u8>, Extent, Fetch)>,
     garbage: Garbage,
     /// Callers that may not use an index, each with the pattern of the keys that it lacks. The server takes them for ACL LOG.
     pub denials: Vec<(Caller, Vec<u8>)>,
@@ -163,6 +164,7 @@ impl Indexes {
         } else {
             Vec::new()
         };
+        self.served.awaited.clear();
         new.resize_with(new.len().max(self.served.all.len()), Store::default);
         for (store, partition) in new.into_iter().zip(0..) {
             self.served
@@ -343,11 +345,14 @@ impl Shard {
             stamp,
             now: self.command_time,
         };
-        self.indexes.change(partition, |store| {
-            match is_write && entry.is_some_and(|it| it.is_cold()) {
-                true => store.set_expiry(write.key, write.expiry),
-                false => self.heavy_work += store.set(&write, None),
-            }
+        let keeps_value = is_write && entry.is_some_and(|it| it.is_cold());
+        self.indexes
+            .served
+            .awaited
+            .retain(|(_, name, ..)| keeps_value || name != write.key);
+        self.indexes.change(partition, |store| match keeps_value {
+            true => store.set_expiry(write.key, write.expiry),
+            false => self.heavy_work += store.set(&write, None),
         });
     }
 }

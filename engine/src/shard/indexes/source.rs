@@ -45,12 +45,12 @@ impl Source for Reads<'_> {
 
     fn catch_up(&mut self, store: u16, serial: Serial, budget: &mut Budget) -> Readiness {
         let (partition, now) = (Partition(store), self.now);
-        if !self.shard.indexes.awaited.is_empty() {
+        if !self.shard.indexes.served.awaited.is_empty() {
             self.take_awaited(budget);
         }
         loop {
             let (awaited, cursor) = (
-                &self.shard.indexes.awaited,
+                &self.shard.indexes.served.awaited,
                 self.store(store).scans.get(&serial).copied(),
             );
             let has_work = cursor.is_some() || self.store(store).is_outdated(serial, now);
@@ -177,6 +177,7 @@ impl Reads<'_> {
                 None => self
                     .shard
                     .indexes
+                    .served
                     .awaited
                     .push((serial, name, cold.extent, fetch)),
                 read => self.index(serial, name, read, budget),
@@ -201,14 +202,15 @@ impl Reads<'_> {
     }
 
     fn take_awaited(&mut self, budget: &mut Budget) {
-        for (serial, name, extent, fetch) in std::mem::take(&mut self.shard.indexes.awaited) {
+        for (serial, name, extent, fetch) in std::mem::take(&mut self.shard.indexes.served.awaited)
+        {
             let read = if budget.is_spent() {
                 None
             } else {
                 fetch.take()
             };
             if read.is_some() || self.disk == Disk::Blocks {
-                // The key may have changed since, or its value may have moved in the file.
+                // The value may have moved since, in the file or into memory.
                 let is_current = self
                     .shard
                     .database(INDEXED)
@@ -218,6 +220,7 @@ impl Reads<'_> {
             } else {
                 self.shard
                     .indexes
+                    .served
                     .awaited
                     .push((serial, name, extent, fetch));
             }
@@ -341,7 +344,7 @@ impl Shard {
                 && reads.catch_up(store, serial, budget) == Readiness::Ready
             {}
         }
-        self.indexes.has_work = !self.indexes.awaited.is_empty();
+        self.indexes.has_work = !self.indexes.served.awaited.is_empty();
         stores.for_each(|store| {
             self.indexes
                 .change(Partition(store), |it| it.link_some(budget))

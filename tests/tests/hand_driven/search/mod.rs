@@ -182,13 +182,12 @@ impl Run {
                 .take(3)),
             "{query}"
         );
-        assert!(
-            listed(nearest)
-                .1
-                .iter()
-                .map(|it| it.1["d"].parse::<u64>().unwrap())
-                .eq(distances.into_iter().take(3)),
-            "{query}"
+        distances.truncate(3);
+        let (_, nearest) = listed(nearest);
+        assert_eq!(
+            Vec::from_iter(nearest.iter().map(|it| it.1["d"].parse::<u64>().unwrap())),
+            distances,
+            "{query}: {nearest:?} of {expected:?}"
         );
         let mut sums = BTreeMap::<String, u64>::new();
         expected.values().for_each(|it| {
@@ -210,6 +209,7 @@ impl Run {
 fn queries_agree_with_a_scan() {
     let seeds = std::env::var("SEARCH_SEEDS").map_or(6, |it| it.parse().expect("a number"));
     for (seed, shards) in (0..seeds).flat_map(|seed| [(seed, 1), (seed, 2), (seed, 16)]) {
+        println!("seed {seed}, {shards} shards");
         let (mut run, mut matches) = (Run::new(shards, seed), 0);
         run.ask(&[format!("FT.CREATE i {SCHEMA}")]);
         for round in 0..30 {
@@ -223,6 +223,30 @@ fn queries_agree_with_a_scan() {
             matches > 20,
             "seed {seed} finds too little to prove anything"
         );
+    }
+}
+
+/// A changed value often returns to its former place in the file, while the scan still has a copy of the old one.
+#[test]
+fn a_new_index_follows_cold_documents_that_change_during_its_scan() {
+    for (seed, shards) in [(5, 1), (11, 2), (23, 2), (17, 4)] {
+        let mut run = Run::new(shards, seed);
+        let writes = |round: u16| (0..KEYS).map(move |key| format!("HSET d{key} n {round}"));
+        run.ask(&Vec::from_iter(writes(0)));
+        for round in 1..20 {
+            let mut lines = vec![format!("FT.CREATE i {SCHEMA}")];
+            lines.extend(writes(round).step_by(2));
+            lines.extend([0, round].map(|it| format!("FT.SEARCH i @n=={it} LIMIT 0 0")));
+            let totals = Vec::from_iter(
+                run.ask(&lines)
+                    .iter()
+                    .rev()
+                    .take(2)
+                    .map(|it| listed(it).0 as u64),
+            );
+            assert_eq!(totals, [KEYS / 2; 2], "seed {seed}, round {round}");
+            run.ask(&["FT.DROPINDEX i".into()]);
+        }
     }
 }
 
