@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::sessions::Hold;
 use acl::log::{Context, Denied, Reason};
 use cluster::forwarding::Reach;
 use cluster::view::View;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::route::Merge;
 use engine::key::placement::ShardId;
+use engine::resp::elements::integer;
 use engine::search::Slots;
 use engine::search::schema::Index;
 use engine::shard::DbIndex;
-use engine::shard::eviction::Room;
 use engine::time::SteadyMillis;
 use runtime::clock::{Instant, uptime};
 use runtime::net::ConnId;
@@ -32,14 +33,20 @@ const MEMORY_PAUSE: Duration = Duration::from_millis(5);
 /// Pause of a query in a cluster, where it may wait for slots to settle.
 const CLUSTER_PAUSE: Duration = Duration::from_millis(2);
 
+/// The deletion of an index's documents.
+pub(super) enum Purge {
+    ByClient(ConnId),
+    OfTemporary(Arc<Index>),
+}
+
 #[derive(Default)]
 pub(crate) struct CoreSearch {
     /// The end of the pause of work that waits.
     pub(super) pause: Option<Instant>,
     /// For each client that drops an index with its documents: the number of batches so far, or None after the last.
     pub(super) purges: BTreeMap<u64, Option<u64>>,
-    /// Those of them that go on in the next tick.
-    pub(super) between_batches: Vec<ConnId>,
+    /// The deletions that go on in the next tick.
+    pub(super) between_batches: Vec<Purge>,
     /// Number of reads from clients at the last step of indexing. None if the last tick has left its step out.
     reads_at_step: Option<u64>,
     /// Time before which full memory is not logged again.
@@ -69,8 +76,8 @@ impl CoreSearch {
         if is_busy || !shard.indexes.has_work() {
             return;
         }
-        let is_full = shard.room() == Room::Exhausted;
-        if is_full && shard.tier.is_none() && context.steady >= self.next_warning {
+        let is_full = shard.lacks_room_for_scans();
+        if is_full && !shard.tier_makes_room() && context.steady >= self.next_warning {
             tracing::warn!("The building of a search index waits, as maxmemory is reached");
             self.next_warning = SteadyMillis(context.steady.0 + 60_000);
         }
@@ -195,32 +202,64 @@ pub(super) fn drop_unused(core: &mut ServerCore) {
 }
 
 /// As in Redis, the documents of a temporary index go with it.
-fn drop_if_idle(core: &mut ServerCore, index: &Index, last_use: u64) {
-    let (context, name) = (&mut core.context, &index.definition.name);
+fn drop_if_idle(core: &mut ServerCore, index: &Arc<Index>, last_use: u64) {
+    let (now, name) = (core.context.steady, &index.definition.name);
     let seen = core
         .search
         .last_uses
         .entry(name.clone())
-        .or_insert((last_use, context.steady));
-    let may_write = !context.engine.shard_ref().keeps_expired(context.now)
-        && !context.process.loading.is_under_way();
-    if seen.0 != last_use || !may_write {
-        *seen = (last_use, context.steady);
-    } else if Some(context.steady.since(seen.1).as_millis() as u64) >= index.definition.lifetime_ms
-        && context
-            .engine
-            .shard_ref()
+        .or_insert((last_use, now));
+    if seen.0 != last_use || !may_expire(&core.context, index) {
+        *seen = (last_use, now);
+    } else if Some(now.since(seen.1).as_millis() as u64) >= index.definition.lifetime_ms {
+        core.search.last_uses.remove(name);
+        core.search
+            .between_batches
+            .push(Purge::OfTemporary(index.clone()));
+    }
+}
+
+/// One of several primaries can't tell whether an index is idle.
+fn may_expire(context: &CoreContext, index: &Index) -> bool {
+    let shard = context.engine.shard_ref();
+    !shard.keeps_expired(context.now)
+        && !context.process.loading.is_under_way()
+        && !shard.indexes.are_on_several_nodes()
+        && shard
             .catalog()
             .get(index.serial)
-            .is_some()
-    {
-        core.search.last_uses.remove(name);
-        context.run_as_one(
-            vec![own_command("ft.dropindex", DbIndex(0), &[name, b"DD"])],
-            None,
-            |_, _| (),
-        );
+            .is_some_and(|it| it.definition == index.definition)
+}
+
+/// Begins the next batch of each deletion.
+#[cold]
+pub(super) fn continue_purges(core: &mut ServerCore) {
+    for purge in std::mem::take(&mut core.search.between_batches) {
+        match purge {
+            Purge::ByClient(conn) => core.context.release(conn, Hold::Answer),
+            Purge::OfTemporary(index) if may_expire(&core.context, &index) => {
+                purge_temporary(core, index)
+            }
+            Purge::OfTemporary(_) => {}
+        }
     }
+    core.take_finished();
+}
+
+fn purge_temporary(core: &mut ServerCore, index: Arc<Index>) {
+    let batch = own_command(
+        "_ft.purge",
+        DbIndex(0),
+        &[b"16", b"FT.DROPINDEX", &index.definition.name, b"DD"],
+    );
+    core.context.run_for(None, batch, move |core, reply| {
+        if integer(&reply) > Some(0) {
+            core.search.between_batches.push(Purge::OfTemporary(index));
+        } else if may_expire(&core.context, &index) {
+            let drop = own_command("ft.dropindex", DbIndex(0), &[&index.definition.name, b"DD"]);
+            core.context.run_for(None, drop, |_, _| ());
+        }
+    });
 }
 
 /// Tells the shard for which slots it answers. A node that gets keys one by one is sent all definitions.

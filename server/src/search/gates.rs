@@ -9,7 +9,7 @@ use engine::order::core::Queued;
 use engine::resp::elements::{integer, is_error};
 use engine::shard::caller::UserTicket;
 
-use super::core_state::spread;
+use super::core_state::{Purge, spread};
 use crate::core::ServerCore;
 use crate::core::own_units::own_command;
 use crate::sessions::Hold;
@@ -85,7 +85,7 @@ fn purge(candidate: &mut Candidate<'_>, change: &Args<'_>) -> Result<(), Stop> {
                     conn.bits(),
                     (integer(&reply) > Some(0)).then_some(batches + 1),
                 );
-                core.search.between_batches.push(conn);
+                core.search.between_batches.push(Purge::ByClient(conn));
             }
         });
     Err(Stop::Hold(Hold::Answer))

@@ -15,7 +15,6 @@ use runtime::clock;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::modules::Module;
-use crate::sessions::Hold;
 pub(crate) use core_state::{CoreSearch, take_view};
 
 pub(crate) const MODULE: Module = Module {
@@ -27,8 +26,8 @@ pub(crate) const MODULE: Module = Module {
     },
     periodic: core_state::drop_unused,
     before_clients: |core| {
-        while let Some(conn) = core.search.between_batches.pop() {
-            core.context.release(conn, Hold::Answer);
+        if !core.search.between_batches.is_empty() {
+            core_state::continue_purges(core);
         }
         if core.context.engine.queries.need_core() {
             core_state::continue_queries(core)

@@ -119,6 +119,7 @@ impl CoreTier {
             is_always: settings.tier.always,
             memory: Fill::of(used, max_memory),
             files,
+            is_exhausted: trouble == Some(Trouble::KeysFillMemory),
             is_stuck: is_failing || trouble == Some(Trouble::Full),
             refuses_promotions: is_failing
                 && !process.loading.keeps_clients()

@@ -9,6 +9,8 @@ const PAGE: usize = 1024;
 #[derive(Debug, Default)]
 pub struct Column<T> {
     pages: Vec<Vec<T>>,
+    /// Sum of their lengths.
+    places: usize,
     past: Option<Box<Past<T>>>,
 }
 
@@ -24,6 +26,7 @@ impl<T: Clone> Clone for Column<T> {
     fn clone(&self) -> Self {
         Column {
             pages: self.pages.clone(),
+            places: self.places,
             past: None,
         }
     }
@@ -45,6 +48,7 @@ impl<T: Clone + Default> Column<T> {
         }
         let page = &mut self.pages[page];
         if place >= page.len() {
+            self.places += place + 1 - page.len();
             page.reserve_exact((place + 1).next_power_of_two() - page.len());
             page.resize_with(place + 1, T::default);
         }
@@ -60,6 +64,11 @@ impl<T: Clone + Default> Column<T> {
             Some(_) => std::mem::take(self.at(id)),
             None => T::default(),
         }
+    }
+
+    /// Bytes of all places, also of those whose values were taken.
+    pub fn bytes(&self) -> usize {
+        self.places * size_of::<T>()
     }
 
     /// An id above all that have values.
@@ -82,6 +91,7 @@ impl<T: Clone + Default> Column<T> {
     /// Frees up to `count` values with the highest ids. Returns true if none is left.
     pub fn release_some(&mut self, count: usize) -> bool {
         if let Some(last) = self.pages.last_mut() {
+            self.places -= last.len().min(count);
             last.truncate(last.len().saturating_sub(count));
         }
         self.pages.pop_if(|last| last.is_empty());

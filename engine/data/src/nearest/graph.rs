@@ -148,6 +148,11 @@ impl Graph {
             + self.ends * size_of::<u32>()
     }
 
+    /// Bytes of those places.
+    pub fn vacant_bytes(&self) -> usize {
+        self.links.bytes() - self.nodes.len() * size_of::<Links>()
+    }
+
     /// The links of a node; none if there is no such node.
     #[inline]
     pub fn links(&self, id: u32) -> &Links {
@@ -261,9 +266,13 @@ impl Graph {
             if chosen.len() >= self.room(layer) * 3 / 4 {
                 break;
             }
-            if chosen
-                .iter()
-                .all(|other| space.distance(point, space.point(*other)) > near.distance())
+            // A copy of the new node is as far from all others as that, and leads no nearer to them.
+            let leads_there = |other: &S::Point| {
+                let distance = space.distance(point, other);
+                distance < near.distance()
+                    || distance == near.distance() && S::are_equal(point, other)
+            };
+            if !chosen.iter().any(|other| leads_there(space.point(*other)))
                 && self.make_room(near.id(), layer, near.distance(), space)
             {
                 self.link(id, near.id(), layer);

@@ -25,4 +25,9 @@ pub trait Space {
 
     /// The memory that a distance reads.
     fn bytes(point: &Self::Point) -> &[u8];
+
+    /// True for copies of one vector.
+    fn are_equal(one: &Self::Point, other: &Self::Point) -> bool {
+        Self::bytes(one) == Self::bytes(other)
+    }
 }

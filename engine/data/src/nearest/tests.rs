@@ -16,6 +16,10 @@ impl Space for Plane {
         (one[0] - other[0]).hypot(one[1] - other[1])
     }
 
+    fn are_equal(one: &[f32; 2], other: &[f32; 2]) -> bool {
+        one == other
+    }
+
     fn bytes(_: &[f32; 2]) -> &[u8] {
         &[]
     }

@@ -8,6 +8,9 @@ use super::{Graph, Space};
 use crate::ids::IdSet;
 use crate::table::cell::prefetch;
 
+/// Most copies of other vectors that a walk keeps besides its width.
+const MAX_COPIES: usize = 2000;
+
 /// A node with its distance. Nearer ones are less.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Near(i64);
@@ -71,6 +74,8 @@ pub struct Walk {
     /// Nodes whose links have not been followed.
     open: BinaryHeap<Reverse<Near>>,
     best: BinaryHeap<Near>,
+    /// Nodes with the same vector as the one that led to them. In `best` they would leave no room for other directions.
+    copies: Vec<Near>,
     seen: IdSet,
 }
 
@@ -84,6 +89,7 @@ impl Walk {
             growth: None,
             open: BinaryHeap::new(),
             best: BinaryHeap::new(),
+            copies: Vec::new(),
             seen: IdSet::default(),
         }
     }
@@ -108,9 +114,11 @@ impl Walk {
         self.seen.len()
     }
 
-    /// The nodes found so far, the nearest first.
+    /// The nodes found so far, the nearest first. With copies of vectors they may exceed the width.
     pub fn take_found(&mut self) -> Vec<Near> {
+        let farthest = self.bound().map_or(f32::INFINITY, |it| it.max(self.radius));
         let mut found = std::mem::take(&mut self.best).into_vec();
+        found.extend(self.copies.drain(..).filter(|it| it.distance() <= farthest));
         found.sort_unstable();
         found
     }
@@ -156,7 +164,14 @@ impl Walk {
             fetch_nodes(space, &unseen[..count]);
             for &id in &unseen[..count] {
                 let near = Near::of(space, target, id);
-                if near.distance() <= self.radius
+                if near.distance() == next.distance()
+                    && self.copies.len() < MAX_COPIES
+                    && S::are_equal(space.point(id), space.point(next.id()))
+                    && accepts(id)
+                {
+                    self.open.push(Reverse(near));
+                    self.copies.push(near);
+                } else if near.distance() <= self.radius
                     || self.bound().is_none_or(|bound| near.distance() < bound)
                 {
                     prefetch(std::ptr::from_ref(graph.links(id)).cast());

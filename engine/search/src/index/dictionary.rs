@@ -25,6 +25,7 @@ struct Tokens {
     /// For tags: the documents that have one value with one term, as most do. The others have zeros.
     singles: Option<Column<[u32; 2]>>,
     others: Column<Box<[u32]>>,
+    /// Of the allocations in `others`.
     bytes: usize,
 }
 
@@ -40,8 +41,8 @@ impl Tokens {
     fn bytes_of(&self, tokens: &[u32]) -> usize {
         match tokens.len() {
             0 => 0,
-            2 if self.singles.is_some() => size_of_val(tokens),
-            _ => size_of::<Box<[u32]>>() + size_class(size_of_val(tokens)),
+            2 if self.singles.is_some() => 0,
+            _ => size_class(size_of_val(tokens)),
         }
     }
 
@@ -237,7 +238,9 @@ impl Dictionary {
         self.terms.bytes()
             + self.starts.bytes()
             + self.documents.bytes
-            + terms * size_of::<Postings>()
+            + self.documents.others.bytes()
+            + self.documents.singles.as_ref().map_or(0, Column::bytes)
+            + self.postings.bytes()
             + (self.records - terms / 2) * posting
     }
 

@@ -100,10 +100,7 @@ impl Documents {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.keys.bytes()
-            + self.len() * size_of::<Facts>()
-            + self.expiring * size_of::<i64>()
-            + self.len().min(self.scores.end() as usize) * size_of::<f32>()
+        self.keys.bytes() + self.facts.bytes() + self.expiries.bytes() + self.scores.bytes()
     }
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {
@@ -148,6 +145,10 @@ impl Alarms {
 
     pub(super) fn bytes(&self) -> usize {
         self.keys.bytes() + 2 * self.by_time.bytes()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.times.is_empty()
     }
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {

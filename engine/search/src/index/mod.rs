@@ -81,6 +81,8 @@ struct Parts {
     linking: BTreeSet<Serial>,
     bytes: usize,
     scratch: Scratch,
+    /// The storage of parts that have lost their last document.
+    emptied: Garbage,
 }
 
 impl Parts {
@@ -90,6 +92,12 @@ impl Parts {
         self.bytes -= part.bytes();
         part.add_fields(&index.definition);
         change(part, &mut self.scratch);
+        if part.documents.len() == 0 && part.bytes() > 0 {
+            let storage = part.take_storage(&index.definition);
+            self.emptied
+                .0
+                .extend(Some(storage).filter(|it| it.bytes() > LARGE_VALUE));
+        }
         self.bytes += part.bytes();
         match part.unlinked() {
             0 => self.linking.remove(&index.serial),
@@ -147,6 +155,7 @@ impl Store {
                 ..new
             },
         );
+        garbage.0.extend(old.parts.emptied.0);
         garbage.0.extend(old.parts.all.into_values().map(|it| *it));
     }
 
@@ -272,13 +281,16 @@ impl Store {
         ]
     }
 
-    /// True if a scan is unfinished, or a vector waits for its links.
+    /// True if a scan is unfinished, or [`Store::link_some`] has work.
     pub fn has_work(&self) -> bool {
-        !self.scans.is_empty() || !self.parts.linking.is_empty()
+        !self.scans.is_empty() || !self.parts.linking.is_empty() || !self.parts.emptied.0.is_empty()
     }
 
-    /// Adds vectors to their graphs until the budget is spent.
+    /// Frees unused storage and adds vectors to their graphs, until the budget is spent.
     pub fn link_some(&mut self, budget: &mut Budget) {
+        while !budget.is_spent() && self.parts.emptied.free_some(256) {
+            budget.spend(1000);
+        }
         while !budget.is_spent()
             && let Some(index) = self
                 .parts

@@ -45,6 +45,7 @@ pub(crate) struct Names {
     used: IdSet,
     /// The last one is reused first, so a key that is deleted and written again keeps its id.
     free: Vec<u32>,
+    /// Of the long names.
     bytes: usize,
 }
 
@@ -56,13 +57,11 @@ fn spread(hash: u32) -> u64 {
 }
 
 fn bytes_of(name: &[u8]) -> usize {
-    size_of::<Name>()
-        + ENTRY_BYTES
-        + if name.len() > INLINE {
-            name.len().next_multiple_of(16)
-        } else {
-            0
-        }
+    if name.len() > INLINE {
+        name.len().next_multiple_of(16)
+    } else {
+        0
+    }
 }
 
 impl Names {
@@ -77,6 +76,9 @@ impl Names {
 
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+            + self.names.bytes()
+            + self.end() as usize * ENTRY_BYTES
+            + size_of_val(&self.free[..])
     }
 
     #[inline]

@@ -10,11 +10,14 @@ use super::ordered::Ordered;
 const NONE: u64 = 0;
 /// The numbers are in [`Numbers::arrays`].
 const ARRAY: u64 = 1;
+/// The memory of an array besides its numbers.
+const ARRAY_BYTES: usize = 48;
 
 #[derive(Default)]
 pub(crate) struct Numbers {
     column: Column<u64>,
     arrays: BTreeMap<u32, Box<[u64]>>,
+    array_bytes: usize,
     pub by_value: Ordered,
 }
 
@@ -37,6 +40,7 @@ impl Numbers {
             ARRAY => self
                 .arrays
                 .remove(&id)
+                .inspect(|old| self.array_bytes -= ARRAY_BYTES + size_of_val(&**old))
                 .iter()
                 .flatten()
                 .for_each(|old| self.by_value.remove(*old, id)),
@@ -49,6 +53,7 @@ impl Numbers {
             [] => NONE,
             [only] => *only,
             _ => {
+                self.array_bytes += ARRAY_BYTES + size_of_val(numbers);
                 self.arrays.insert(id, numbers.into());
                 ARRAY
             }
@@ -64,7 +69,7 @@ impl Numbers {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.by_value.bytes() + self.by_value.len() * size_of::<u64>() + self.arrays.len() * 48
+        self.by_value.bytes() + self.column.bytes() + self.array_bytes
     }
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {

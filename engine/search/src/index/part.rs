@@ -188,7 +188,7 @@ impl Part {
         self.all_vectors().map(|it| it.waiting.len()).sum()
     }
 
-    /// Memory in bytes. The places of deleted documents don't count, or eviction would free too little.
+    /// Memory in bytes. The places of deleted documents and terms count until [`Part::take_storage`].
     pub(crate) fn bytes(&self) -> usize {
         let fields = self.fields.iter().map(|(values, _)| match values {
             Values::Tags(tags) => tags.bytes(),
@@ -196,16 +196,24 @@ impl Part {
             Values::Vectors(vectors) => vectors.bytes(),
             Values::Elsewhere => 0,
         });
-        let texts = if self.texts.end() > 0 {
-            self.documents.len() * size_of::<(TextFacts, u32)>()
-        } else {
-            0
-        };
         self.documents.bytes()
             + self.words.bytes()
             + self.alarms.bytes()
-            + texts
+            + self.texts.bytes()
+            + self.lengths.bytes()
             + fields.sum::<usize>()
+    }
+
+    /// Takes the memory of a part without documents.
+    pub(super) fn take_storage(&mut self, definition: &Definition) -> Part {
+        let mut old = std::mem::take(self);
+        self.add_fields(definition);
+        self.documents.written = old.documents.written;
+        self.failures = std::mem::take(&mut old.failures);
+        if !old.alarms.is_empty() {
+            self.alarms = std::mem::take(&mut old.alarms);
+        }
+        old
     }
 
     /// Makes the part agree with a key. One value that can't be indexed excludes its whole document.

@@ -290,8 +290,11 @@ impl Vectors {
 
     pub(crate) fn bytes(&self) -> usize {
         self.point_bytes
-            + self.len * size_of::<Point>()
-            + self.graph.as_ref().map_or(0, Graph::allocated)
+            + self.points.column.bytes()
+            + self
+                .graph
+                .as_ref()
+                .map_or(0, |it| it.allocated() + it.vacant_bytes())
     }
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {
@@ -351,7 +354,7 @@ mod tests {
             }
             assert!(excluded > 500, "{metric} {excluded}");
             (0..40).for_each(|id| _ = vectors.set(id, None));
-            assert_eq!(vectors.bytes(), 0);
+            assert_eq!(vectors.bytes(), 40 * size_of::<Point>());
         }
     }
 }

@@ -6,7 +6,7 @@ use std::hash::BuildHasher;
 
 use data::ids::Column;
 
-use super::{ENTRY_BYTES, KEEP, Row};
+use super::{ENTRY_BYTES, KEEP, Row, check_size};
 use crate::Budget;
 use crate::error::{Result, error};
 use crate::expression::Value;
@@ -265,6 +265,14 @@ impl State {
         }
     }
 
+    fn bytes(&self) -> usize {
+        match self {
+            State::Moments(_) => 0,
+            State::Numbers(numbers) => size_of_val(&numbers[..]),
+            State::Ranked(values, _) => values.iter().map(|it| entry_bytes(it.0, it.1)).sum(),
+        }
+    }
+
     fn result(self, reduction: Reduction) -> Value {
         Value::Number(match (self, reduction) {
             (State::Ranked(values, _), Reduction::CountDistinct) => values.len() as f64,
@@ -357,6 +365,7 @@ impl Groups {
                             }
                         })
                         .collect();
+                    check_size(self.bytes)?;
                     let number = self.groups.end();
                     *self.groups.at(number) =
                         (keys, grouping.reducers.iter().map(State::new).collect());
@@ -374,6 +383,7 @@ impl Groups {
                     ),
                     false => state.add(reducer, row, &mut (&mut self.bytes, budget)),
                 }
+                check_size(self.bytes)?;
             }
         }
         Ok(())
@@ -404,6 +414,7 @@ impl Groups {
             false => values.extend(
                 states
                     .drain(..)
+                    .inspect(|it| self.bytes -= it.bytes())
                     .zip(&grouping.reducers)
                     .map(|it| it.0.result(it.1.reduction)),
             ),

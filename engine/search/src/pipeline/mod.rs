@@ -216,12 +216,15 @@ impl Pipeline {
     }
 
     fn pass(&mut self, steps: &[Step], first: usize, row: &mut Row, budget: &mut Budget) -> Result {
+        let mut computed = 0;
         for (at, (step, held)) in steps.iter().zip(&mut self.held).enumerate().skip(first) {
             self.reached[at] += 1;
             match (step, held) {
                 (Step::Compute(expression, len, column), _) => {
                     let value = expression.evaluate(&row.values)?.into_owned();
                     budget.spend(60 + 6 * len + value.size());
+                    computed += value.size();
+                    check_size(computed)?;
                     match column {
                         Some(column) if *column == row.values.len() => row.values.push(value),
                         Some(column) => row.values[*column] = value,
@@ -242,6 +245,10 @@ impl Pipeline {
                     return Ok(());
                 }
                 (Step::Group(grouping), Held::Groups(groups)) => {
+                    if !self.role.is_partial {
+                        // These rows have been put in order, which FIRST_VALUE has to follow.
+                        row.written = self.reached[at];
+                    }
                     self.bytes -= groups.bytes;
                     groups.add(grouping, row, self.role.merges, budget)?;
                     self.bytes += groups.bytes;

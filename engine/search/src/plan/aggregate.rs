@@ -212,7 +212,12 @@ fn load(builder: &mut Builder<'_>, mut names: Arguments<'_>) -> Result {
             {
                 builder.shown.retain(|it| it.0 != name)
             }
-            Some(column) if matches!(load, Load::Path(..)) && builder.named(name).is_none() => {
+            // It names a distance, a score or a computed value, which no document has.
+            Some(column)
+                if matches!(load, Load::Path(..))
+                    && !matches!(builder.loads[column], Load::Path(..) | Load::Field(..))
+                    && builder.named(name).is_none() =>
+            {
                 builder.shown.push((name.into(), column))
             }
             _ => {}

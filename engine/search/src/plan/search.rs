@@ -56,7 +56,11 @@ pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> R
     }
     let mut filter = builder.filter(text)?;
     if !clauses.is_empty() {
-        clauses.push(filter.root);
+        match filter.root {
+            // Some scorers look at the distances between the words of the outermost clause.
+            Clause::And(words, None) => clauses.extend(words),
+            root => clauses.push(root),
+        }
         filter.root = Clause::And(clauses, None);
     }
     listing.score = shows_scores.then(|| builder.column(Load::Score));

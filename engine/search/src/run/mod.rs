@@ -141,8 +141,6 @@ struct Partial {
     rows: VecDeque<Row>,
     /// Number of rows that have reached the merging step, whether it has kept them or not.
     total: u64,
-    /// Number of those after [`Round::last`].
-    beyond: u64,
     best_score: f64,
     statistics: Statistics,
     report: Option<Box<info::Report>>,
@@ -150,10 +148,7 @@ struct Partial {
 
 impl Partial {
     fn add(&mut self, mut other: Partial) {
-        (self.total, self.beyond) = (
-            self.total.saturating_add(other.total),
-            self.beyond.saturating_add(other.beyond),
-        );
+        self.total = self.total.saturating_add(other.total);
         self.best_score = self.best_score.max(other.best_score);
         self.statistics.add(other.statistics);
         if let Some(report) = other.report {

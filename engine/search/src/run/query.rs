@@ -19,6 +19,8 @@ use crate::plan::{Leg, Output, Plan};
 
 /// From this offset on, the bounds of a page are found first.
 const DEEP_OFFSET: usize = 64;
+/// Most bytes of the rows before a page that are loaded, if the page has changed since its bounds were found.
+const EARLIER_BYTES: usize = 32 << 20;
 pub(super) const TIMEOUT: &str = "Timeout limit was reached";
 pub(super) const SLOTS_MOVE: &str = "TRYAGAIN Slots are moving, so the answer might be incomplete";
 
@@ -75,6 +77,8 @@ pub struct Query {
     merge: Pipeline,
     /// The ranks of the first and the last row that the merge has given.
     bounds: (Option<Vec<u8>>, Option<Vec<u8>>),
+    /// Number of the rows that were within the bounds of this round, when those were found.
+    bounded_rows: u64,
     /// The rows of FT.HYBRID by their keys.
     fused: BTreeMap<Vec<u8>, Row>,
     tail: Pipeline,
@@ -142,6 +146,7 @@ impl Query {
             sum: Partial::default(),
             merge: Pipeline::default(),
             bounds: (None, None),
+            bounded_rows: 0,
             fused: BTreeMap::new(),
             cursor: None,
         });
@@ -307,23 +312,25 @@ impl Query {
                 .iter_mut()
                 .for_each(|it| it.state = State::Running);
             return Ok(Next::Pause);
-        } else if self.is_page_short(leg) {
-            Arc::make_mut(&mut self.round).last = None;
-            self.begin_round();
+        } else if self.round.last.is_some() && self.merge.reached(0) < self.bounded_rows {
+            self.repeat_page(leg);
         } else if !self.merge.flush_one(leg.merge(), budget)? {
             self.end_round(plan, leg);
         }
         check_size(self.reply.body.len()).map(|()| Next::Again)
     }
 
-    /// True if rows have left the bounds of the page, so that later ones belong to it now.
-    fn is_page_short(&self, leg: &Leg) -> bool {
-        self.mode != Mode::Part
-            && self.round.last.is_some()
-            && self.sum.beyond > 0
-            && leg
-                .preselection()
-                .is_some_and(|sort| self.merge.reached(0) < sort.count as u64)
+    /// Rows have left the bounds of the page. They may still belong to it, as each write changes a rank, so the
+    /// round is repeated without bounds. Where that takes too much memory, later rows fill the page.
+    fn repeat_page(&mut self, leg: &Leg) {
+        let row_bytes = self.merge.bytes.checked_div(self.merge.reached(0) as usize);
+        let affordable = EARLIER_BYTES / row_bytes.unwrap_or(4096).max(1);
+        let round = Arc::make_mut(&mut self.round);
+        round.last = None;
+        if leg.preselection().is_some_and(|it| it.offset <= affordable) {
+            round.first = None;
+        }
+        self.begin_round();
     }
 
     fn take_merged(&mut self, mut row: Row, plan: &Plan, leg: &Leg, budget: &mut Budget) -> Result {
@@ -365,6 +372,7 @@ impl Query {
                 )
             }
             Aim::Bounds if self.bounds.0.is_some() => {
+                self.bounded_rows = self.merge.reached(1);
                 ((round.first, round.last), round.aim) =
                     (std::mem::take(&mut self.bounds), Aim::Rows)
             }

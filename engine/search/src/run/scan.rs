@@ -114,19 +114,10 @@ impl<'a> Collector<'a> {
         Ok(())
     }
 
-    fn is_on_page(&mut self, rank: &[u8]) -> bool {
-        let is_beyond = self
-            .round
-            .last
-            .as_ref()
-            .is_some_and(|last| rank > &last[..]);
-        self.result.beyond += u64::from(is_beyond);
-        !is_beyond
-            && self
-                .round
-                .first
-                .as_ref()
-                .is_none_or(|first| rank >= &first[..])
+    fn is_on_page(&self, rank: &[u8]) -> bool {
+        let Round { first, last, .. } = self.round;
+        first.as_deref().is_none_or(|first| rank >= first)
+            && last.as_deref().is_none_or(|last| rank <= last)
     }
 }
 
@@ -243,8 +234,15 @@ impl<'a> Scan<'a> {
             if !self.visibility.shows_all(part) {
                 batch.retain(|it| self.visibility.shows(part, it.id));
             }
+            let before = self.collector.result.total;
             if let [first_left, ..] = self.take(part, &batch, &mut facets, budget)? {
                 position.id = first_left.id;
+            }
+            position
+                .candidates
+                .count((self.collector.result.total - before) as usize);
+            if position.id == END && position.candidates.turn_to_others(part) {
+                position.id = 0;
             }
             budget.spend(matcher.take_work());
             if position.id == END || budget.is_spent() {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! question  command | fingerprint of the plan | leg | aim | statistics | first rank | last rank
-//! answer    bitmap of slots | total | beyond | best score | statistics | report | row ..
+//! answer    bitmap of slots | total | best score | statistics | report | row ..
 //! ```
 //!
 //! A number has 8 bytes, in little-endian order. A string, a list and an option begin with their length.
@@ -173,7 +173,7 @@ pub(super) fn answer(sum: &Partial, slots: Option<&Slots>, rows: &[u8]) -> Vec<u
         &mut out,
         number,
     );
-    for item in [sum.total, sum.beyond, sum.best_score.to_bits()] {
+    for item in [sum.total, sum.best_score.to_bits()] {
         number(item, &mut out);
     }
     write_statistics(&sum.statistics, &mut out);
@@ -206,7 +206,7 @@ fn read_partial(reader: &mut Reader<'_>) -> Option<Partial> {
     };
     Some(Partial {
         total: reader.number()?,
-        beyond: reader.number()?,
+
         best_score: f64::from_bits(reader.number()?),
         statistics: read_statistics(reader)?,
         report: reader.option(report)?,

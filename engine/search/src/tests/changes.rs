@@ -38,6 +38,33 @@ fn a_deep_page_is_full_although_its_rows_are_deleted_between_the_rounds() {
 }
 
 #[test]
+fn a_deep_page_keeps_rows_that_are_written_between_the_rounds() {
+    let page = Data::with(100).search("* SORTBY n DESC LIMIT 70 3", |data, _| {
+        data.write(29, "again")
+    });
+    assert_eq!(numbers(&page), [29, 28, 27]);
+}
+
+#[test]
+fn the_nearest_are_complete_although_those_of_the_walk_have_changed() {
+    let mut data = Data::with(0);
+    (0..1000).step_by(2).for_each(|it| data.write(it, "old"));
+    data.stores[0].link_some(&mut Budget::new(usize::MAX));
+    let query = "`old=>[KNN 10 @v $q]` PARAMS 2 q !!";
+    let mut steps = 0;
+    let nearest = numbers(&data.search(query, |_, step| steps = step));
+    for moment in 1..steps {
+        let found = data.search(query, |data, step| {
+            if step == moment {
+                nearest.iter().for_each(|it| data.write(*it, "new"))
+            }
+        });
+        assert_eq!(numbers(&found).len(), 10, "step {moment}");
+        nearest.iter().for_each(|it| data.write(*it, "old"));
+    }
+}
+
+#[test]
 fn a_query_fails_if_its_index_goes_or_its_time_ends() {
     let replace = |data: &mut Data, _| {
         data.stores
@@ -109,6 +136,13 @@ fn a_large_index_answers_wholly_and_returns_its_memory() {
     );
     (0..2500).for_each(|number| data.set(number * 7 % 2500, None));
     assert_eq!(data.stores.each_ref().map(Store::bytes), [0, 0]);
+    for store in &mut data.stores {
+        store.link_some(&mut Budget::new(1));
+        assert!(store.has_work(), "its storage is freed in steps");
+        store.link_some(&mut Budget::new(usize::MAX));
+        assert!(!store.has_work());
+    }
+    let mut data = Data::with(2500);
     data.define(Verb::DropIndex, "FT.DROPINDEX i").unwrap();
     assert!((0..).take_while(|_| data.garbage.free_some(100)).count() > 50);
 }

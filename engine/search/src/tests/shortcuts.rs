@@ -130,3 +130,75 @@ fn a_range_around_another_vector_filters_the_walk() {
     let query = "`(@v:[VECTOR_RANGE 900 $far])=>[KNN 5 @v $q]` PARAMS 4 q !! far R@";
     assert_eq!(keys(&data.search(query, |_, _| ())).len(), 5);
 }
+
+#[test]
+fn copies_of_vectors_do_not_trap_a_walk() {
+    let (mut data, mut random) = (Data::default(), Random::new(1));
+    data.define(
+        Verb::Create,
+        "FT.CREATE i ON JSON SCHEMA $ AS v VECTOR HNSW 6 TYPE INT8 DIM 16 DISTANCE_METRIC L2",
+    )
+    .unwrap();
+    let vectors = [(); 30].map(|()| [(); 16].map(|()| b'a' + random.below(26) as u8));
+    for number in 0..vectors.len() * 40 {
+        data.set(
+            2 * number,
+            Some(&format!("{:?}", vectors[number % vectors.len()])),
+        );
+    }
+    data.stores[0].link_some(&mut Budget::new(usize::MAX));
+    for vector in vectors {
+        let query = format!(
+            "`@v:[VECTOR_RANGE 0.5 $q]` LIMIT 0 99 PARAMS 2 q {}",
+            vector.escape_ascii()
+        );
+        assert_eq!(keys(&data.search(&query, |_, _| ())).len(), 40);
+    }
+}
+
+#[test]
+fn steps_see_the_values_and_the_order_that_precede_them() {
+    let mut data = Data::with(9);
+    data.set(9, Some(r#"{"t":"array","n":[5],"a":"one","b":"two"}"#));
+    for (line, end) in [
+        ("* SORTBY 2 @n DESC GROUPBY 0 REDUCE FIRST_VALUE 1 @n", "8"),
+        ("array LOAD 1 @n", "[5]"),
+        ("array LOAD 6 $.a AS $.b $.b AS c", "two"),
+    ] {
+        let plan = data
+            .plan(Request::Aggregate, &format!("FT.AGGREGATE i {line}"))
+            .unwrap();
+        let reply = data.run(
+            Query::local(plan, 2, Protocol::Resp2, Duration::ZERO),
+            1,
+            |_, _| (),
+        );
+        assert!(
+            reply.ends_with(format!("\n{end}\r\n").as_bytes()),
+            "{line}: {}",
+            reply.escape_ascii()
+        );
+    }
+}
+
+#[test]
+fn filters_and_weights_keep_the_penalty_for_distant_words() {
+    let mut data = Data::with(0);
+    data.write(0, "quick brown fox jumps");
+    let [plain, others @ ..] = [
+        "`quick jumps`",
+        "`quick jumps` INKEYS 1 0",
+        "`(quick jumps)=>{$weight:1}`",
+    ]
+    .map(|it| keys(&data.search(&format!("{it} SCORER TFIDF WITHSCORES"), |_, _| ())));
+    assert_eq!(others, [plain.clone(), plain]);
+}
+
+#[test]
+fn repeated_numbers_count_as_memory() {
+    let mut data = Data::with(0);
+    data.set(0, Some(&format!(r#"{{"n":{:?}}}"#, [1; 1000])));
+    assert!(data.stores[0].bytes() > 8000);
+    data.set(0, None);
+    assert_eq!(data.stores[0].bytes(), 0);
+}

@@ -19,6 +19,8 @@ use crate::shard::indexes::{Disk, INDEXED};
 const DEFINES: Flags = Flags::WRITE.union(Flags::DEFINES_INDEX);
 const GROWS: Flags = DEFINES.union(Flags::DENYOOM);
 const FIELDS: Argument = text("field-and-options").multiple();
+const NO_TEMPORARY: CommandError =
+    CommandError::new("ERR TEMPORARY is not supported with several primaries");
 const SCANS: &str = "O(N) for N existing keys, in the background";
 const DELETES: &str = "O(1), or O(N) if N documents are deleted";
 
@@ -236,14 +238,8 @@ fn define(
     if verb == Verb::Create && context.db() != INDEXED {
         return Err(CommandError::new("Cannot create index on db != 0"));
     }
-    if context.caller().is_script()
-        && context
-            .shard()
-            .indexes
-            .slots
-            .as_ref()
-            .is_some_and(|it| it.served.len() < it.in_cluster)
-    {
+    let is_shared = context.shard().indexes.are_on_several_nodes();
+    if context.caller().is_script() && is_shared {
         return Err(CommandError::new(
             "CROSSSLOT A script can't change an index on several nodes",
         ));
@@ -255,8 +251,11 @@ fn define(
     };
     let (change, old) = (Change::parse(verb, args)?, context.shard().catalog());
     change.subjects(&old).try_for_each(|it| {
-        let deletes =
-            change.deletes_documents() || verb == Verb::Create && it.lifetime_ms.is_some();
+        let is_temporary = verb == Verb::Create && it.lifetime_ms.is_some();
+        if is_temporary && is_shared && matches!(origin, Origin::Client) {
+            return Err(NO_TEMPORARY);
+        }
+        let deletes = change.deletes_documents() || is_temporary;
         check_access(
             context,
             args,

@@ -112,6 +112,13 @@ impl Indexes {
         self.has_work
     }
 
+    /// True if other nodes of a cluster have further documents.
+    pub fn are_on_several_nodes(&self) -> bool {
+        self.slots
+            .as_ref()
+            .is_some_and(|it| it.served.len() < it.in_cluster)
+    }
+
     /// The stores of the served data.
     pub fn stores(&self) -> &[Store] {
         &self.served.all

@@ -57,10 +57,9 @@ impl Source for Reads<'_> {
             if !has_work && awaited.iter().all(|it| it.0 != serial) {
                 return Readiness::Ready;
             }
-            if cursor.is_some() && !self.frees_memory && self.shard.room() == Room::Exhausted {
+            if cursor.is_some() && !self.frees_memory && self.shard.lacks_room_for_scans() {
                 let share = self.shard.share_before(partition, cursor);
-                // A tier is likely to make room soon.
-                return match self.shard.tier.is_some() && self.disk == Disk::Later {
+                return match self.shard.tier_makes_room() && self.disk == Disk::Later {
                     true => Readiness::Waiting(share),
                     false => Readiness::Starved(share),
                 };
@@ -245,6 +244,13 @@ pub struct Figures {
 }
 
 impl Shard {
+    /// True if new indexes have to wait for memory. They may exceed the limit a little, as the last write did. An
+    /// index that has filled the memory could otherwise not be built again after a restart.
+    pub fn lacks_room_for_scans(&self) -> bool {
+        self.room() == Room::Exhausted
+            && self.used_memory() - self.limits.max_memory > self.limits.max_memory / 16
+    }
+
     /// The share of a partition's slots that a scan has passed.
     fn share_before(&self, partition: Partition, cursor: Option<u64>) -> f64 {
         let partitioning = self.owned_slots.placement().partitioning();

@@ -75,6 +75,13 @@ impl Shard {
         copy
     }
 
+    /// True if there is a tier, and it can relieve the memory.
+    pub fn tier_makes_room(&self) -> bool {
+        self.tier
+            .as_ref()
+            .is_some_and(|it| !it.policy.is_stuck && !it.policy.is_exhausted)
+    }
+
     /// True if a read of a cold value with these access bits should bring it back. A scan over all keys then displaces nothing.
     pub(crate) fn read_promotes(&self, extent: Extent, access: u32, now: UnixMillis) -> bool {
         self.tier

@@ -53,6 +53,8 @@ pub struct Policy {
     pub files: Fill,
     /// True while values can't leave memory, as a disk is full or failing.
     pub is_stuck: bool,
+    /// True if memory is full of keys, and of values that can't move.
+    pub is_exhausted: bool,
     /// True if a value that has to return to memory counts as unreadable, as there is no room.
     pub refuses_promotions: bool,
     /// True if the caller handles [`crate::order::DeferredRead`]s.

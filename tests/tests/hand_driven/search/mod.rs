@@ -161,13 +161,14 @@ impl Run {
             .map(|(key, it)| (format!("d{key}"), fields(it)));
         let expected = BTreeMap::from_iter(documents.filter(|it| is_indexed(&it.1) && test(&it.1)));
 
-        let (total, found) = listed(all);
-        assert_eq!(
-            (total, &BTreeMap::from_iter(found)),
-            (expected.len(), &expected),
-            "{lines:?}"
-        );
-        assert_eq!(listed(array_elements(executed)[0]), listed(all), "{query}");
+        // Their order may differ, as the deletion of an expired field between them is a write.
+        for (total, found) in [listed(all), listed(array_elements(executed)[0])] {
+            assert_eq!(
+                (total, found.len(), &BTreeMap::from_iter(found)),
+                (expected.len(), expected.len(), &expected),
+                "{lines:?}"
+            );
+        }
         let (mut numbers, mut distances) = (
             Vec::from_iter(expected.values().map(number)),
             Vec::from_iter(expected.values().filter_map(distance)),
@@ -201,14 +202,20 @@ impl Run {
             sums,
             "{query}"
         );
-        total
+        expected.len()
     }
 }
 
 #[test]
+#[expect(
+    clippy::print_stdout,
+    reason = "the output of a failure then ends with its seed"
+)]
 fn queries_agree_with_a_scan() {
     let seeds = std::env::var("SEARCH_SEEDS").map_or(6, |it| it.parse().expect("a number"));
-    for (seed, shards) in (0..seeds).flat_map(|seed| [(seed, 1), (seed, 2), (seed, 16)]) {
+    let first = std::env::var("SEARCH_SEED").map_or(0, |it| it.parse().expect("a number"));
+    for (seed, shards) in (first..first + seeds).flat_map(|seed| [(seed, 1), (seed, 2), (seed, 16)])
+    {
         println!("seed {seed}, {shards} shards");
         let (mut run, mut matches) = (Run::new(shards, seed), 0);
         run.ask(&[format!("FT.CREATE i {SCHEMA}")]);

@@ -120,7 +120,7 @@ impl<'a> Matcher<'a> {
                 && let Some(mut score) = root.test(id, shared)
             {
                 if scoring.scorer.prefers_near_words()
-                    && let Node::And(all) = root
+                    && let Node::And(all) = root.unweighted()
                 {
                     score /= proximity::spread(all.positions(id, shared));
                 }

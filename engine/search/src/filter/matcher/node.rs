@@ -161,6 +161,13 @@ impl<'a> Node<'a> {
         }
     }
 
+    pub(super) fn unweighted(&self) -> &Node<'a> {
+        match self {
+            Node::Weighted(inner, _) => inner.unweighted(),
+            node => node,
+        }
+    }
+
     /// The two most common nodes need no call.
     #[inline(always)]
     pub(super) fn skip(&mut self, from: u32, shared: &mut Shared<'a>) -> u32 {

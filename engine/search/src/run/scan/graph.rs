@@ -1,6 +1,5 @@
 //! Lets a graph propose the documents that are near a vector, where that is cheaper than comparing all
-//! that pass the filter. The scan then treats the proposals like any documents, so it does not matter
-//! if they have changed since.
+//! that pass the filter. The scan then treats the proposals like any documents, as they may have changed since.
 
 use data::ids::IdSet;
 use data::nearest::{Growth, Walk};
@@ -26,7 +25,8 @@ pub(super) enum Candidates {
     #[default]
     Undecided,
     Walking(Box<Walking>),
-    Listed(IdSet),
+    /// With the number of further matches that they have to contain.
+    Listed(IdSet, usize),
     All,
 }
 
@@ -43,9 +43,27 @@ pub(super) struct Walking {
 impl Candidates {
     pub(super) fn listed(&self) -> Option<&IdSet> {
         match self {
-            Candidates::Listed(ids) => Some(ids),
+            Candidates::Listed(ids, _) => Some(ids),
             _ => None,
         }
+    }
+
+    /// Notes that the scan has found this many matches with a vector.
+    pub(super) fn count(&mut self, matches: usize) {
+        if let Candidates::Listed(_, lacking) = self {
+            *lacking = lacking.saturating_sub(matches);
+        }
+    }
+
+    /// After the last candidate: if too many have changed since the walk, lists all other documents and returns true.
+    pub(super) fn turn_to_others(&mut self, part: &Part) -> bool {
+        let Candidates::Listed(examined, 1..) = self else {
+            return false;
+        };
+        let mut others = part.documents.keys.ids().clone();
+        examined.iter().for_each(|id| _ = others.remove(id));
+        *self = Candidates::Listed(others, 0);
+        true
     }
 
     /// Returns true once the candidates are known.
@@ -102,7 +120,9 @@ impl Candidates {
                 ids.unite(&vectors.outside);
                 found.iter().for_each(|it| _ = ids.insert(it.id()));
                 *self = if found.len() >= walking.needed {
-                    Candidates::Listed(ids)
+                    let is_counted = matches!(target.reach, Reach::Nearest(_))
+                        && scan.highest_distance == f64::INFINITY;
+                    Candidates::Listed(ids, if is_counted { walking.needed } else { 0 })
                 } else {
                     Candidates::All
                 };
