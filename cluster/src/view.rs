@@ -78,6 +78,13 @@ impl View {
         }
     }
 
+    /// True if a node with slots has failed.
+    pub fn has_failed_owner(&self) -> bool {
+        self.targets
+            .iter()
+            .any(|owner| self.members.iter().all(|it| it.0.id != owner.id))
+    }
+
     /// Adds an owner with its slots.
     pub fn add_owner(&mut self, target: Target, slots: &SlotSet) {
         // More owners than slots are impossible, so the index is never `UNOWNED`.

@@ -24,6 +24,8 @@ pub(crate) const DEFINITION: Gate = Gate {
 const BATCH: u64 = 6;
 /// A batch grows by one after this many, so that no writer can keep a drop from ending.
 const BATCHES_TO_GROW: u64 = 8192;
+const PRIMARY_DOWN: CommandError =
+    CommandError::new("CLUSTERDOWN Indexes can't be changed while a primary is down");
 const NOT_QUEUED: CommandError = CommandError::new(
     "CROSSSLOT A change of an index on several nodes can't be a part of a transaction",
 );
@@ -40,6 +42,16 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         } else {
             Ok(())
         };
+    }
+    // That node would return with its old definitions.
+    if is_shared
+        && candidate
+            .core
+            .cluster
+            .as_ref()
+            .is_some_and(|it| it.view.has_failed_owner())
+    {
+        return Err(PRIMARY_DOWN.into());
     }
     if let Some(change) = deleting_change(candidate.args) {
         purge(candidate, &change)?;

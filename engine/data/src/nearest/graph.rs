@@ -243,7 +243,8 @@ impl Graph {
                 upper: Some(vec![Vec::new(); *level].into()),
             },
         );
-        for (layer, found) in found.iter().enumerate() {
+        for (layer, found) in found.iter_mut().enumerate() {
+            self.thin_copies(found, layer, space);
             self.connect(*id, layer, found, space);
         }
         true
@@ -255,6 +256,20 @@ impl Graph {
         }
         *self.links.at(id) = links;
         assert!(self.nodes.insert(id), "a node is added once");
+    }
+
+    /// Keeps only a few copies of each vector, those with the most room. Making room in all would take long.
+    fn thin_copies<S: Space>(&self, found: &mut Vec<Near>, layer: usize, space: &S) {
+        for run in found.chunk_by_mut(|one, other| one.distance() == other.distance()) {
+            run.sort_by_cached_key(|it| self.links(it.id()).layer(layer).len());
+        }
+        let mut copies = 0;
+        found.dedup_by(|next, kept| {
+            let is_copy = next.distance() == kept.distance()
+                && S::are_equal(space.point(next.id()), space.point(kept.id()));
+            copies = if is_copy { copies + 1 } else { 0 };
+            copies >= self.min_links(layer)
+        });
     }
 
     /// Links a new node with some of the nodes `found`.

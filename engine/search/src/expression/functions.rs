@@ -142,10 +142,12 @@ fn format_time(operands: &Operands<'_>) -> Option<Value> {
         .get(1)
         .map_or(Some(&b"%FT%TZ"[..]), |it| it.text())
         .filter(|it| it.len() <= 1024)?;
-    let text = operands[0]
-        .number()
-        .and_then(time)
-        .and_then(|at| strtime::format(format, &at).ok());
+    let text = operands[0].number().and_then(time).and_then(|at| {
+        let posix = strtime::Config::new().custom(strtime::PosixCustom::new());
+        strtime::BrokenDownTime::from(&at)
+            .to_string_with_config(&posix, format)
+            .ok()
+    });
     Some(
         text.filter(|it| !it.is_empty())
             .map_or(Value::Null, |it| Value::Text(it.into())),
@@ -154,7 +156,12 @@ fn format_time(operands: &Operands<'_>) -> Option<Value> {
 
 fn parse_time(operands: &Operands<'_>) -> Option<Value> {
     let parts = strtime::BrokenDownTime::parse_prefix(operands[1].text()?, operands[0].text()?);
-    let at = parts.and_then(|(parts, _)| {
+    let at = parts.and_then(|(mut parts, _)| {
+        if parts.to_date().is_err() {
+            parts.set_year(parts.year().or(Some(1900)))?;
+            parts.set_month(parts.month().or(Some(1)))?;
+            parts.set_day(parts.day().or(Some(1)))?;
+        }
         parts
             .to_timestamp()
             .or_else(|_| TimeZone::UTC.to_timestamp(parts.to_datetime()?))
@@ -179,8 +186,15 @@ fn occurrences(operands: &Operands<'_>) -> Option<Value> {
         operands[0].text()?,
         memchr::memmem::Finder::new(operands[1].text()?),
     );
+    let (part, mut shift) = (finder.needle(), usize::MAX);
     let places = std::iter::successors(finder.find(text), |last| {
-        Some(last + 1 + finder.find(text.get(last + 1..)?)?)
+        // Two that overlap by half show the period of the part. Only that many bytes of the next one are new.
+        if shift > part.len() / 2
+            || !text[last + part.len()..].starts_with(&part[part.len() - shift..])
+        {
+            shift = 1 + finder.find(text.get(last + 1..)?)?;
+        }
+        Some(last + shift)
     });
     Some(Value::Number(places.count() as f64))
 }
@@ -218,9 +232,13 @@ fn format(operands: &Operands<'_>) -> Option<Value> {
 fn split(operands: &Operands<'_>) -> Option<Value> {
     let bytes =
         |at: usize, usual: &'static [u8]| operands.get(at).map_or(Some(usual), |it| it.text());
-    let (separators, padding) = (bytes(1, b",")?, bytes(2, b" ")?);
+    let [separators, padding] = [bytes(1, b",")?, bytes(2, b" ")?].map(|bytes| {
+        let mut set = [false; 256];
+        bytes.iter().for_each(|it| set[usize::from(*it)] = true);
+        set
+    });
     let trimmed = |part: &[u8]| {
-        let is_kept = |byte| !padding.contains(byte);
+        let is_kept = |byte: &u8| !padding[usize::from(*byte)];
         Some(Value::Text(
             part[part.iter().position(is_kept)?..=part.iter().rposition(is_kept)?].into(),
         ))
@@ -228,7 +246,7 @@ fn split(operands: &Operands<'_>) -> Option<Value> {
     let parts = Vec::from_iter(
         operands[0]
             .text()?
-            .split(|it| separators.contains(it))
+            .split(|it| separators[usize::from(*it)])
             .filter_map(trimmed)
             .take(MAX_SPLIT + 1),
     );

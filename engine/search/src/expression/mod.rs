@@ -12,6 +12,7 @@ use data::table::hash::HashSeed;
 use data::value::json::{self, Json, Kind};
 
 use crate::error::{Result, error, shown};
+use crate::settings::MAX_QUERY_BYTES;
 pub(crate) use functions::position;
 pub(crate) use parse::{MATCHED_TERMS, Syntax};
 pub(crate) use value::{Value, number_text, of_ordered_bits, ordered_bits};
@@ -41,6 +42,29 @@ pub(crate) enum Operator {
     Arithmetic(fn(f64, f64) -> f64),
 }
 
+/// The surroundings in which a part of an expression is evaluated.
+#[derive(Clone, Copy)]
+struct Scope<'a> {
+    row: &'a [Value],
+    /// Bytes of the operands that wait for this one.
+    held: usize,
+    /// What a text counts as beside a number, if it is none itself. None makes that an error.
+    text_as_number: Option<f64>,
+}
+
+impl Scope<'_> {
+    fn holding(mut self, operand: &Value) -> Result<Self> {
+        self.held += operand.size();
+        match self.held <= MAX_QUERY_BYTES {
+            true => Ok(self),
+            false => Err(error!(
+                "ERR The operands of an expression exceed {} MiB",
+                MAX_QUERY_BYTES >> 20
+            )),
+        }
+    }
+}
+
 impl Expression {
     /// Parses an expression, and numbers its variables by the returned names.
     pub(crate) fn with_names(text: &[u8], syntax: Syntax) -> Result<(Expression, Vec<Vec<u8>>)> {
@@ -53,36 +77,55 @@ impl Expression {
     }
 
     pub(crate) fn evaluate<'a>(&'a self, row: &'a [Value]) -> Result<Cow<'a, Value>> {
+        self.value_in(Scope {
+            row,
+            held: 0,
+            text_as_number: None,
+        })
+    }
+
+    fn value_in<'a>(&'a self, mut scope: Scope<'a>) -> Result<Cow<'a, Value>> {
         Ok(Cow::Owned(match self {
             Expression::Constant(value) => return Ok(Cow::Borrowed(value)),
             Expression::Variable(number, name) => {
-                return match &row[*number] {
+                return match &scope.row[*number] {
                     Value::Missing => Err(error!(
                         "Could not find the value for a parameter name, consider using EXISTS if applicable for {name}"
                     )),
                     value => Ok(Cow::Borrowed(value)),
                 };
             }
-            Expression::Not(inner) => (!inner.holds(row)?).into(),
+            Expression::Not(inner) => (!inner.value_in(scope)?.is_true()).into(),
             Expression::Exists(inner) => match &**inner {
-                Expression::Variable(number, _) => (!row[*number].is_absent()).into(),
-                other => (!other.evaluate(row)?.is_absent()).into(),
+                Expression::Variable(number, _) => (!scope.row[*number].is_absent()).into(),
+                other => (!other.value_in(scope)?.is_absent()).into(),
             },
             Expression::Case(parts) => {
-                return parts[if parts[0].holds(row)? { 1 } else { 2 }].evaluate(row);
+                return parts[if parts[0].value_in(scope)?.is_true() {
+                    1
+                } else {
+                    2
+                }]
+                .value_in(scope);
             }
-            Expression::Call(function, arguments) => function.call(
-                &arguments
-                    .iter()
-                    .map(|it| it.evaluate(row))
-                    .collect::<Result<Vec<_>>>()?,
-            )?,
+            Expression::Call(function, arguments) => {
+                let mut operands = Vec::with_capacity(arguments.len());
+                for argument in arguments {
+                    let operand = argument.value_in(scope)?;
+                    scope = scope.holding(&operand)?;
+                    operands.push(operand);
+                }
+                function.call(&operands)?
+            }
             Expression::Chain(first, others) => {
-                return others
-                    .iter()
-                    .try_fold(first.evaluate(row)?, |left, (operator, right)| {
-                        operator.apply(&left, right, row).map(Cow::Owned)
-                    });
+                return others.iter().try_fold(
+                    first.value_in(scope)?,
+                    |left, (operator, right)| {
+                        operator
+                            .apply(&left, right, scope.holding(&left)?)
+                            .map(Cow::Owned)
+                    },
+                );
             }
         }))
     }
@@ -93,28 +136,38 @@ impl Expression {
 }
 
 impl Operator {
-    fn apply(self, left: &Value, right: &Expression, row: &[Value]) -> Result<Value> {
+    fn apply(self, left: &Value, right: &Expression, scope: Scope<'_>) -> Result<Value> {
         let is_equal = |right: &Value| compare(left, right) == Some(Ordering::Equal);
         Ok(match self {
-            Operator::Or => (left.is_true() || right.holds(row)?).into(),
-            Operator::And => (left.is_true() && right.holds(row)?).into(),
-            Operator::Equal => is_equal(&*right.evaluate(row)?).into(),
-            Operator::Unequal => (!is_equal(&*right.evaluate(row)?)).into(),
-            Operator::In => match (left, &*right.evaluate(row)?) {
+            Operator::Or => (left.is_true() || right.value_in(scope)?.is_true()).into(),
+            Operator::And => (left.is_true() && right.value_in(scope)?.is_true()).into(),
+            Operator::Equal => is_equal(&*right.value_in(scope)?).into(),
+            Operator::Unequal => (!is_equal(&*right.value_in(scope)?)).into(),
+            Operator::In => match (left, &*right.value_in(scope)?) {
                 (_, Value::List(elements)) => elements.iter().any(is_equal).into(),
                 (Value::Text(part), Value::Text(whole)) => {
                     memchr::memmem::find(whole, part).is_some().into()
                 }
                 _ => false.into(),
             },
-            Operator::Order(admits) => admits(
-                compare(left, &*right.evaluate(row)?).ok_or("Error converting string to number")?,
-            )
-            .into(),
+            Operator::Order(admits) => {
+                let right = &*right.value_in(scope)?;
+                let number = |it: &Value| it.number().or(scope.text_as_number);
+                let order = match (left.plain(), right.plain()) {
+                    // As in Redis, NaN is neither above nor below a number.
+                    (Value::Number(left), Value::Number(right)) => {
+                        left.partial_cmp(right).or(Some(Ordering::Equal))
+                    }
+                    _ => {
+                        compare(left, right).or_else(|| number(left)?.partial_cmp(&number(right)?))
+                    }
+                };
+                admits(order.ok_or("Error converting string to number")?).into()
+            }
             Operator::Arithmetic(compute) => {
                 let (left, right) = left
                     .number()
-                    .zip(right.evaluate(row)?.number())
+                    .zip(right.value_in(scope)?.number())
                     .ok_or("Could not convert value to a number")?;
                 Value::Number(compute(left, right))
             }
@@ -168,6 +221,13 @@ impl AttributeFilter {
             .iter()
             .map(|name| value(root.view().member(name)?.1))
             .collect();
-        row.is_some_and(|row| self.expression.holds(&row) == Ok(true))
+        row.is_some_and(|row| {
+            let scope = Scope {
+                row: &row,
+                held: 0,
+                text_as_number: Some(0.0),
+            };
+            self.expression.value_in(scope).is_ok_and(|it| it.is_true())
+        })
     }
 }

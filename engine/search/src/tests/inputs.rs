@@ -158,3 +158,35 @@ fn deep_and_large_input_is_refused() {
         );
     }
 }
+
+#[test]
+fn one_row_cannot_exceed_the_memory_of_a_query() {
+    let mut data = Data::with(0);
+    data.set(
+        0,
+        Some(&format!(
+            r#"{{"long":"{}","list":"{:?}"}}"#,
+            "x".repeat(4 << 20),
+            Vec::from_iter(0..250)
+        )),
+    );
+    for steps in [
+        format!("APPLY format('x'{})", ",to_str(@long)".repeat(70)),
+        "APPLY split(@list) AS x GROUPBY 1 @x REDUCE FIRST_VALUE 1 @long".into(),
+    ] {
+        let line = format!("FT.AGGREGATE i * LOAD 6 $.long AS long $.list AS list {steps}");
+        let query = Query::local(
+            data.plan(Request::Aggregate, &line).unwrap(),
+            2,
+            Protocol::Resp2,
+            Duration::ZERO,
+        );
+        assert!(String::from_utf8_lossy(&data.run(query, 1, |_, _| ())).contains("256 MiB"));
+    }
+}
+
+#[test]
+fn a_text_among_numbers_does_not_end_the_filter_of_a_vector_set() {
+    let filter = AttributeFilter::parse(b".a > 5 or .a == 'abc'").unwrap();
+    assert!(filter.accepts(br#"{"a":"abc"}"#, HashSeed(0)));
+}

@@ -157,12 +157,16 @@ fn copies_of_vectors_do_not_trap_a_walk() {
 }
 
 #[test]
-fn steps_see_the_values_and_the_order_that_precede_them() {
+fn steps_give_these_last_values() {
     let mut data = Data::with(9);
     data.set(9, Some(r#"{"t":"array","n":[5],"a":"one","b":"two"}"#));
     for (line, end) in [
         ("* SORTBY 2 @n DESC GROUPBY 0 REDUCE FIRST_VALUE 1 @n", "8"),
         ("array LOAD 1 @n", "[5]"),
+        ("array APPLY 0/0>5", "0"),
+        ("array APPLY contains('abababxababab','abab')", "4"),
+        ("array APPLY timefmt(0,'%x')", "01/01/70"),
+        ("array APPLY parsetime('1970-02','%Y-%m')", "2678400"),
         ("array LOAD 6 $.a AS $.b $.b AS c", "two"),
     ] {
         let plan = data
