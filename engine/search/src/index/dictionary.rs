@@ -6,11 +6,12 @@
 //! Invariant: a term exists exactly while a document has it.
 
 use data::ids::Column;
+use data::table::cell::prefetch;
 use data::table::size_class::size_class;
 
 use super::names::Names;
 use super::ordered::Ordered;
-use super::postings::{Posting, Postings};
+use super::postings::{Posting, Postings, Reader};
 
 /// Positions between two values of one field, as in Redis.
 const VALUE_GAP: u32 = 100;
@@ -200,6 +201,20 @@ impl Dictionary {
                 position,
             })
         })
+    }
+
+    /// Brings the terms of the next documents of `reader` into the cache: first their addresses, later themselves.
+    #[inline]
+    pub(crate) fn fetch_ahead(&self, reader: &Reader<'_>) {
+        let tokens = |count| self.documents.others.get(reader.ahead(count)?);
+        if let Some(far) = tokens(6) {
+            prefetch(std::ptr::from_ref(far).cast());
+        }
+        if let Some(near) = tokens(3) {
+            near.chunks(16)
+                .take(3)
+                .for_each(|line| prefetch(line.as_ptr().cast()));
+        }
     }
 
     /// True if these words follow each other in one value of one of the `fields`.

@@ -188,6 +188,12 @@ impl<'a> Reader<'a> {
         self.block.first().copied()
     }
 
+    /// The id that is this many postings further on, if it is in the same block.
+    #[inline]
+    pub(super) fn ahead(&self, count: usize) -> Option<u32> {
+        Some(self.block.get(count)?.id)
+    }
+
     fn leap(&mut self, from: u32) -> Option<()> {
         if self.block.last().is_none_or(|last| last.id < from) {
             let (first, later) =

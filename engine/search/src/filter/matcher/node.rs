@@ -5,7 +5,7 @@ use data::ids::IdSet;
 use super::leaves::{Expanded, Span, Terms, is_vague};
 use super::{END, Shared};
 use crate::filter::{Clause, Proximity, Reach, Scope, Target};
-use crate::index::{Occurrence, Part};
+use crate::index::{Occurrence, Part, Reader};
 
 /// The work of visiting a node.
 const VISIT: usize = 6;
@@ -33,8 +33,16 @@ pub(super) struct Intersection<'a> {
     /// Their indices, the rarest first.
     order: Vec<usize>,
     proximity: Option<Proximity>,
-    /// The text fields and the terms, if the nodes are single words that have to follow each other.
-    phrase: Option<(u128, Vec<u32>)>,
+    /// Set if the nodes are single words that have to follow each other.
+    phrase: Option<Phrase<'a>>,
+}
+
+struct Phrase<'a> {
+    /// A bit for each text field.
+    fields: u128,
+    terms: Vec<u32>,
+    /// The postings of the rarest term, which tell the documents that are tested next.
+    rarest: Reader<'a>,
 }
 
 /// The scope and all terms of clauses that are only terms of one scope.
@@ -51,18 +59,30 @@ fn terms_of(clauses: &[Clause]) -> Option<(Scope, Vec<usize>)> {
     Some((common?, all))
 }
 
-fn phrase_of(
+fn phrase_of<'a>(
     clauses: &[Clause],
     proximity: Option<Proximity>,
-    shared: &Shared<'_>,
-) -> Option<(u128, Vec<u32>)> {
+    shared: &Shared<'a>,
+) -> Option<Phrase<'a>> {
     proximity.filter(|it| it.is_ordered && it.slop == 0)?;
     let (scope, terms) =
         terms_of(clauses).filter(|it| it.0.tags.is_none() && it.1.len() == clauses.len())?;
     let ids = terms
         .iter()
         .map(|it| shared.part.words.terms.find(&shared.filter.terms[*it].1));
-    Some((scope.fields, ids.collect::<Option<_>>()?))
+    let (terms, postings) = (
+        ids.collect::<Option<Vec<_>>>()?,
+        &shared.part.words.postings,
+    );
+    let rarest = terms
+        .iter()
+        .map(|it| &postings[*it])
+        .min_by_key(|it| it.len())?;
+    Some(Phrase {
+        fields: scope.fields,
+        rarest: rarest.reader(),
+        terms,
+    })
 }
 
 impl<'a> Node<'a> {
@@ -272,8 +292,14 @@ impl<'a> Intersection<'a> {
         for at in &self.order {
             self.nodes[*at].1 = self.nodes[*at].0.test(id, shared)?;
         }
-        let are_near = match &self.phrase {
-            Some((fields, terms)) => {
+        let are_near = match &mut self.phrase {
+            Some(Phrase {
+                fields,
+                terms,
+                rarest,
+            }) => {
+                rarest.seek(id);
+                shared.part.words.fetch_ahead(rarest);
                 shared.work += 40 + shared.part.words.length(id);
                 shared.part.words.has_phrase(id, terms, *fields)
             }
