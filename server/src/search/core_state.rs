@@ -219,7 +219,8 @@ fn drop_if_idle(core: &mut ServerCore, index: &Arc<Index>, last_use: u64) {
     }
 }
 
-/// One of several primaries can't tell whether an index is idle.
+/// True if this node may drop a temporary index now. With several primaries it may not, as it does
+/// not see the writes on the other nodes.
 fn may_expire(context: &CoreContext, index: &Index) -> bool {
     let shard = context.engine.shard_ref();
     !shard.keeps_expired(context.now)

@@ -43,7 +43,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
             Ok(())
         };
     }
-    // That node would return with its old definitions.
+    // A failed primary would miss the change, and return with its old definitions.
     if is_shared
         && candidate
             .core

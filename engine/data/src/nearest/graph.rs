@@ -148,7 +148,7 @@ impl Graph {
             + self.ends * size_of::<u32>()
     }
 
-    /// Bytes of those places.
+    /// Bytes that the table of links keeps for ids without a node.
     pub fn vacant_bytes(&self) -> usize {
         self.links.bytes() - self.nodes.len() * size_of::<Links>()
     }
@@ -281,7 +281,9 @@ impl Graph {
             if chosen.len() >= self.room(layer) * 3 / 4 {
                 break;
             }
-            // A copy of the new node is as far from all others as that, and leads no nearer to them.
+            // A chosen neighbour with the same vector as the new node is no nearer to any
+            // candidate. So an equal distance excludes only a candidate that is a copy of that
+            // neighbour.
             let leads_there = |other: &S::Point| {
                 let distance = space.distance(point, other);
                 distance < near.distance()

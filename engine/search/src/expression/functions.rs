@@ -188,7 +188,8 @@ fn occurrences(operands: &Operands<'_>) -> Option<Value> {
     );
     let (part, mut shift) = (finder.needle(), usize::MAX);
     let places = std::iter::successors(finder.find(text), |last| {
-        // Two that overlap by half show the period of the part. Only that many bytes of the next one are new.
+        // If two matches overlap by at least half, `part` repeats every `shift` bytes. Only the
+        // last `shift` bytes of the next match then have to be compared.
         if shift > part.len() / 2
             || !text[last + part.len()..].starts_with(&part[part.len() - shift..])
         {

@@ -46,9 +46,10 @@ pub(crate) enum Operator {
 #[derive(Clone, Copy)]
 struct Scope<'a> {
     row: &'a [Value],
-    /// Bytes of the operands that wait for this one.
+    /// Bytes of the operands that enclosing calls and operators have evaluated, and still hold.
     held: usize,
-    /// What a text counts as beside a number, if it is none itself. None makes that an error.
+    /// The number that replaces a non-numeric text in `<`, `<=`, `>` or `>=` with a number. If
+    /// None, such a comparison is an error.
     text_as_number: Option<f64>,
 }
 

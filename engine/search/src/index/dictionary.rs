@@ -26,7 +26,7 @@ struct Tokens {
     /// For tags: the documents that have one value with one term, as most do. The others have zeros.
     singles: Option<Column<[u32; 2]>>,
     others: Column<Box<[u32]>>,
-    /// Of the allocations in `others`.
+    /// Bytes of the allocations in `others`.
     bytes: usize,
 }
 
@@ -203,7 +203,8 @@ impl Dictionary {
         })
     }
 
-    /// Brings the terms of the next documents of `reader` into the cache: first their addresses, later themselves.
+    /// Prefetches the term lists of the next documents of `reader`. The pointer to a list is
+    /// fetched three documents earlier than the list.
     #[inline]
     pub(crate) fn fetch_ahead(&self, reader: &Reader<'_>) {
         let tokens = |count| self.documents.others.get(reader.ahead(count)?);

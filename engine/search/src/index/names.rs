@@ -45,7 +45,7 @@ pub(crate) struct Names {
     used: IdSet,
     /// The last one is reused first, so a key that is deleted and written again keeps its id.
     free: Vec<u32>,
-    /// Of the long names.
+    /// Bytes of the names that are too long to be stored inline.
     bytes: usize,
 }
 

@@ -60,7 +60,7 @@ impl Loader<'_> {
         match load {
             Load::Score => Some(hit.score),
             Load::Distance(target) => hit.nearness.filter(|it| it.0 == *target).map(|it| it.1),
-            // The index can't tell a number from an array with one.
+            // The index stores `5` and `[5]` alike, but LOAD has to show the difference.
             Load::Field(_, Form::Loaded) if self.definition.is_json => None,
             Load::Field(field, Form::Sortable | Form::Loaded)
                 if matches!(self.definition.fields[*field].kind, Kind::Numeric)

@@ -70,7 +70,7 @@ pub enum Readiness {
     Behind(f64),
     /// The same, and it waits for the disk.
     Waiting(f64),
-    /// The same, and there is no memory for more.
+    /// The index has read this share of the keys, and waits because memory is full.
     Starved(f64),
 }
 

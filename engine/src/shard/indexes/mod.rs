@@ -64,8 +64,8 @@ struct Stores {
     all: Vec<Store>,
     /// True if a store has an index.
     is_active: bool,
-    /// Cold values that an index has to read. A change of the key ends the wait: the place of a value does not
-    /// show a change, as the new one may take the same.
+    /// Cold values that an index has to read. A write of the key removes its entry. Comparing
+    /// extents is not enough, as the new value may reuse the extent of the old value.
     awaited: Vec<(Serial, Vec<u8>, Extent, Fetch)>,
 }
 

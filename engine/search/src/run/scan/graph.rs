@@ -25,7 +25,7 @@ pub(super) enum Candidates {
     #[default]
     Undecided,
     Walking(Box<Walking>),
-    /// With the number of further matches that they have to contain.
+    /// The candidates, and the number of matches that the scan still has to find among them.
     Listed(IdSet, usize),
     All,
 }
