@@ -99,6 +99,8 @@ pub trait Facts {
     fn credentials(&self, identity: &Identity) -> Vec<Vec<u8>>;
     /// True if a server with this history belongs to another group.
     fn is_foreign(&self, history: ReplicationId) -> bool;
+    /// The history of the stream that this replica receives now; None without a link to its primary.
+    fn followed_history(&self) -> Option<ReplicationId>;
     /// This server's position in the replication stream.
     fn position(&self) -> (ReplicationId, ReplicationOffset);
     /// Appends FORWARD SCRIPTS with the cached scripts that `requests` name.

@@ -59,6 +59,7 @@ impl Forwarder {
             is_final,
         };
         let tracks = link.identity.tracking.is_some();
+        let is_primary = self.topology.primary.as_ref() == Some(&link.origin.node);
         let result = match reply {
             // The rest of this error repeats the greeting, with its password.
             _ if reply.starts_with(b"-ERR unknown command") => Err(fail(
@@ -75,7 +76,7 @@ impl Forwarder {
             )),
             _ if reply.starts_with(b"?") => Err(fail(&text_of(reply), false)),
             _ if missing != 1 + u8::from(tracks) => Ok(()),
-            _ => match read_welcome(facts, &link.origin.node, reply) {
+            _ => match read_welcome(facts, &link.origin.node, is_primary, reply) {
                 None => Err(fail("another server has this address", false)),
                 Some(_) if tracks && is_legacy(reply) => {
                     Err(fail("it is too old for client-side caching", true))
@@ -110,8 +111,8 @@ impl Forwarder {
 }
 
 /// Checks the reply to FORWARD OPEN. Returns the number of the owner's process, or None if a
-/// stranger has the owner's address.
-fn read_welcome(facts: &dyn Facts, node: &Node, reply: &[u8]) -> Option<u64> {
+/// stranger has the owner's address. `is_primary` is true for the address that this replica follows.
+fn read_welcome(facts: &dyn Facts, node: &Node, is_primary: bool, reply: &[u8]) -> Option<u64> {
     let Node::At(address) = node else {
         return Some(0);
     };
@@ -120,5 +121,11 @@ fn read_welcome(facts: &dyn Facts, node: &Node, reply: &[u8]) -> Option<u64> {
     let process = u64::from_str_radix(words.next()?.get(..16)?, 16).ok()?;
     let history = ReplicationId::parse(words.next()?.as_bytes())?;
     let is_expected = words.next() == address.id.as_ref().map(|id| id.as_str());
-    (is_expected && !facts.is_foreign(history)).then_some(process)
+    // Without a node's ID, only the stream shows who is meant. A balancer or a name with several
+    // addresses may lead this link to another primary than the replica's own link.
+    let followed = facts
+        .followed_history()
+        .filter(|_| is_primary && address.id.is_none());
+    let is_stranger = facts.is_foreign(history) || followed.is_some_and(|own| own != history);
+    (is_expected && !is_stranger).then_some(process)
 }

@@ -31,6 +31,12 @@ impl Facts for CoreContext {
         state.guard.is_foreign(own, history)
     }
 
+    fn followed_history(&self) -> Option<ReplicationId> {
+        let state = &self.process.replication;
+        let report = state.following.report()?;
+        (report.was_joined && report.lost.is_none()).then(|| state.history().id())
+    }
+
     fn position(&self) -> (ReplicationId, ReplicationOffset) {
         let history = self.process.replication.history();
         (history.id(), history.offset())

@@ -258,6 +258,19 @@ class Pair(PlainTest):
                 self.client("AUTH one")
             self.assertEqual(self.client("INCR n"), count)
 
+    def test_no_write_goes_to_a_stranger_behind_the_address_of_the_primary(self) -> None:
+        stranger = self.servers.replicate()
+        balancer = self.enterContext(Balancer(lambda: receiver.port))
+        receiver = self.primary
+        self.replica.ask("REPLICAOF", "127.0.0.1", balancer.port)
+        until("the link", lambda: self.replica.fields("INFO")["master_link_status"] == "up")
+        receiver = stranger
+        self.replica.set("plain-timeout", 500)
+        self.assertRegex(self.client("INCR n"), "^-UNAVAILABLE .*another server has this address")
+        receiver = self.primary
+        self.replica.set("plain-timeout", 60_000)
+        self.assertEqual((self.client("INCR n"), stranger.ask("DBSIZE")), (1, 0))
+
     def test_redis_as_the_primary_is_reported(self) -> None:
         redis = self.enterContext(Node("redis-server", self.servers.folder / "redis", self.servers.next_port))
         redis.await_ready()

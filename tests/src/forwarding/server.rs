@@ -59,6 +59,10 @@ impl Facts for Replica {
         other != history()
     }
 
+    fn followed_history(&self) -> Option<ReplicationId> {
+        None
+    }
+
     fn position(&self) -> (ReplicationId, ReplicationOffset) {
         (history(), ReplicationOffset(self.offset as _))
     }
