@@ -1,6 +1,7 @@
 //! State shared by the nodes of a cluster. See README.md.
 
 pub mod bus;
+pub mod definitions;
 pub mod describe;
 pub mod file;
 pub mod forwarding;

@@ -3,9 +3,11 @@
 import contextlib
 import itertools
 import pathlib
+import shlex
+from collections.abc import Iterable
 
 from cluster_nodes import DARTER, PATIENCE, Cluster, Node, open_slot, until
-from resp_link import Link
+from resp_link import Link, ReplyError
 
 # The ports of a killed server are in use a moment longer, so each set of servers has new ones.
 FIRST_PORTS = itertools.count(15000, 10)
@@ -111,3 +113,15 @@ def ask_sentinel(node: Node, *words: object) -> list:
     """Reply of a server's Sentinel to a subcommand of SENTINEL."""
     with contextlib.closing(Link(node.port + SENTINEL_OFFSET, PATIENCE)) as link:
         return link.ask("SENTINEL", *words)
+
+
+def run(port: int, lines: Iterable[str]) -> list:
+    """The replies to commands on one connection. Errors are texts that begin with `-`."""
+    replies = []
+    with contextlib.closing(Link(port, PATIENCE)) as link:
+        for line in lines:
+            try:
+                replies.append(link.ask(*shlex.split(line)))
+            except ReplyError as error:
+                replies.append(f"-{error}")
+    return replies

@@ -12,7 +12,8 @@
 //!        3  id of the group 40                        since Redis 7.2, in every message
 //!     4, 5  IPv4, IPv6 for clients, end with a zero   Valkey's, only sent if configured
 //!     6, 7  port, TLS port for clients 2              likewise
-//!   0x4454  open slots: version 8, then for each      Darter's own, only sent to Darters
+//!   0x4453  summary of definitions, ends with a zero  Darter's own, only sent to Darters
+//!   0x4454  open slots: version 8, then for each      likewise
 //!           move: imports 8, node 40, slots 2048
 //!   0x4455  note about an atomic move, see note.rs    likewise
 //!   0x4456  report of a member, ends with a zero      likewise, within a group
@@ -23,11 +24,13 @@
 use super::bytes::{Reader, put_text, until_zero};
 use super::message::MessageFault;
 use super::note::Note;
+use crate::definitions::Summary;
 use crate::nodes::{ClientEndpoint, GroupId, HostName, NodeId, NodeName};
 use crate::slots::{Direction, Move, Moves, SlotSet};
 use replication::members::Report;
 
 const HEAD: usize = 8;
+const DEFINITIONS: u16 = 0x4453;
 /// Type of the open slots, far from the numbers that Redis and Valkey count up.
 const MOVES: u16 = 0x4454;
 const NOTE: u16 = 0x4455;
@@ -46,6 +49,8 @@ pub struct Extensions {
     pub forgotten: Vec<(NodeId, u64)>,
     /// Group of the sender.
     pub group: Option<GroupId>,
+    /// Search indexes and function libraries of the sender.
+    pub definitions: Option<Summary>,
     /// Open slots of the sender.
     pub moves: Option<Moves>,
     /// Message about an atomic move.
@@ -72,6 +77,9 @@ impl Extensions {
             write_head(3, GroupId::LEN, out);
             out.extend_from_slice(group.as_bytes());
         }
+        if let Some(summary) = &self.definitions {
+            write_text(DEFINITIONS, &summary.to_string(), out);
+        }
         if let Some(moves) = &self.moves {
             write_moves(moves, out);
         }
@@ -85,6 +93,7 @@ impl Extensions {
         }
         let names = usize::from(self.host_name.is_some()) + usize::from(self.name.is_some());
         let others = usize::from(self.group.is_some())
+            + usize::from(self.definitions.is_some())
             + usize::from(self.moves.is_some())
             + usize::from(self.note.is_some())
             + usize::from(self.report.is_some());
@@ -121,6 +130,7 @@ impl Extensions {
                 5 => all.for_clients.ipv6 = String::from_utf8_lossy(until_zero(data)).parse().ok(),
                 6 => all.for_clients.port = Reader(data).u16().unwrap_or(0),
                 7 => all.for_clients.tls_port = Reader(data).u16().unwrap_or(0),
+                DEFINITIONS => all.definitions = Summary::parse(until_zero(data)),
                 NOTE => all.note = Note::read(Reader(data)).map(Box::new),
                 REPORT => {
                     all.report = String::from_utf8_lossy(until_zero(data))

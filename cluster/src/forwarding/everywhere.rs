@@ -27,6 +27,8 @@ const ROUNDS_WITH_OPEN_SLOTS: u32 = 3;
 /// The servers that get a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
+    /// The owner of the first slot that has one.
+    FirstOwner,
     /// The primaries with slots.
     Owners,
     /// All that have keys, even while these move. The command may run several times.
@@ -90,6 +92,9 @@ impl Everywhere {
         let pause = i64::from(self.round).pow(2);
         self.round += 1;
         (self.since, self.goals) = (SteadyMillis(now.0 + pause), topology.all_primaries());
+        if self.reach == Reach::FirstOwner {
+            self.goals.truncate(1);
+        }
         if self.round > 1 || matches!(self.reach, Reach::Primaries | Reach::Servers) {
             self.goals
                 .extend(topology.besides_owners(self.reach != Reach::Servers));

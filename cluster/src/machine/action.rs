@@ -100,6 +100,8 @@ pub enum Action {
     DeleteSlots(SlotSet),
     /// Work on the data of an atomic move.
     Transfer(JobName, Task),
+    /// Copy the definitions of another primary. It is repeated until [`super::Event::Definitions`] shows the effect.
+    Fetch(crate::definitions::Fetch),
     /// Delete all data.
     DeleteAll,
     /// Become a new member without a group; see [`super::Member`].

@@ -104,6 +104,8 @@ pub enum Event<'a> {
     Replication(Replication),
     /// State as a member; None without `replicas-before-reply`. Must precede each [`Event::Replication`].
     Member(Option<super::Member>),
+    /// The search indexes or function libraries are loaded, or have changed.
+    Definitions(crate::definitions::Summary),
     /// The stored data is loaded, or there is none. Must come once, after an [`Event::Replication`] with its offset.
     Loaded(&'a Stored),
     /// This replica has connected to the address of its primary, and waits for [`super::Action::Verdict`].

@@ -212,6 +212,7 @@ impl Machine {
             .clone()
             .map(|it| Box::new((*it, self.now.steady)));
         node.contact.reads_extensions = reads_extensions;
+        node.contact.definitions = extensions.definitions;
         if is_changed {
             (node.host_name, node.name) = (host_name.clone(), name.clone());
             node.for_clients = extensions.for_clients;

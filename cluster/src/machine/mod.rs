@@ -17,6 +17,7 @@
 //! | `Follow`, `Promote` | changes the role of the server; after `Promote` also `Promoted`, once the last step is done |
 //! | `Verdict`, `Unlink` | lets the replica's connection continue with PSYNC, or closes it |
 //! | `PauseWrites` | holds back writes on all cores; then `WritesPaused`, once all earlier writes are in the replication stream |
+//! | `Fetch` | copies the search indexes and function libraries of another primary; then `Definitions`, if they have changed |
 //! | `Transfer` | works on the data of an atomic move, see [`Task`] |
 //! | `DeleteSlots`, `DeleteAll`, `LeaveMembers`, `Deliver`, `Reply`, `Log` | what they say |
 //!
@@ -28,6 +29,7 @@
 
 mod action;
 mod claim;
+mod definitions;
 mod election;
 mod epoch;
 mod event;
@@ -119,6 +121,7 @@ pub struct Machine {
     joining: Option<Joining>,
     links: Links,
     search: Search,
+    definitions: definitions::Definitions,
     /// The part of this node's claim to slots that is durable, and that others may know.
     durable: Claim,
     saves: Saves,
@@ -168,6 +171,7 @@ impl Machine {
             Event::NotSaved(save, why) => self.not_saved(save, why),
             Event::Replication(replication) => self.take_replication(replication),
             Event::Member(member) => self.take_member(member),
+            Event::Definitions(summary) => self.take_definitions(summary),
             Event::Loaded(stored) => self.loaded(stored),
             Event::Reached(source) => self.check_source(*source),
             Event::Promoted { epoch } => self.promoted(epoch),

@@ -11,6 +11,17 @@ use crate::slots::{Slot, SlotSet};
 use crate::view::{Target, View};
 
 impl Machine {
+    /// The address of a node.
+    pub(super) fn target(&self, key: NodeKey) -> Target {
+        let node = &self.table[key];
+        Target {
+            id: node.id,
+            endpoint: node.endpoint.clone(),
+            host_name: node.host_name.clone(),
+            for_clients: node.for_clients,
+        }
+    }
+
     /// State for the replies to CLUSTER.
     pub fn overview(&mut self, now: Now) -> Overview {
         self.now = now;
@@ -137,15 +148,7 @@ impl Machine {
         if self.saves.fault.is_none() {
             view.claiming = self.owners.slots_of(NodeKey::ME).difference(&view.mine);
         }
-        let target = |key: &NodeKey| {
-            let node = &self.table[*key];
-            Target {
-                id: node.id,
-                endpoint: node.endpoint.clone(),
-                host_name: node.host_name.clone(),
-                for_clients: node.for_clients,
-            }
-        };
+        let target = |key: &NodeKey| self.target(*key);
         for (key, slots) in self.owners.iter() {
             let slots = if key == NodeKey::ME {
                 &view.mine.clone()

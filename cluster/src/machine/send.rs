@@ -190,6 +190,7 @@ impl Machine {
             extensions.forgotten = self.forgotten.seconds_left(self.now.steady);
             extensions.group = Some(self.me().group);
             let is_darter = to.is_some_and(|to| !self.table[to].contact.delays_elections);
+            extensions.definitions = self.definitions.own.filter(|_| is_darter);
             extensions.moves = is_darter.then(|| self.moves.clone());
             extensions.report = to.filter(|_| is_darter).and_then(|to| self.report_for(to));
             extensions.note = to

@@ -181,7 +181,7 @@ impl Machine {
     }
 
     /// Time until which this node may serve without further messages. It has no limit for replicas and for a single primary.
-    fn served_until(&self) -> SteadyMillis {
+    pub(super) fn served_until(&self) -> SteadyMillis {
         if !self.is_voter() {
             return SteadyMillis::NEVER;
         }

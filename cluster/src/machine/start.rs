@@ -78,6 +78,7 @@ impl Machine {
             joining: None,
             links: Default::default(),
             search: Default::default(),
+            definitions: Default::default(),
             durable: Default::default(),
             saves: Default::default(),
             service: Service::new(now.steady, SteadyMillis(silent_until)),

@@ -27,6 +27,7 @@ impl Machine {
             self.tend_node(key);
         }
         self.tend_search();
+        self.tend_definitions();
         match self.me().primary() {
             Some(primary) => self.watch_primary(primary),
             None if self.ticks.is_multiple_of(1000 / TICK as u64) => self.ping_random(),

@@ -79,6 +79,8 @@ pub struct Contact {
     pub tried: Option<SteadyMillis>,
     /// MEETs that are sent at most until the node shows with a PING that it knows this one.
     pub meets_left: u8,
+    /// Its search indexes and libraries. None while it loads its data, and if it is no Darter with versions.
+    pub definitions: Option<crate::definitions::Summary>,
     /// It reads all extensions of messages.
     pub reads_extensions: bool,
     /// It waits at least half a second before an election, as Redis does.

@@ -354,8 +354,12 @@ impl Core {
         }
     }
 
-    /// Takes the joined replies to one of [`Queries::questions`]. While slots move, it is asked again.
+    /// Takes the joined replies to one of [`Queries::questions`]. It is asked again while slots move
+    /// or a node catches up on the definitions, unless the index has changed here.
     pub fn take_replies_of_nodes(&mut self, id: QueryId, reply: &[u8]) {
+        let shard = &self.participant.shard;
+        // A core without partitions has no definitions.
+        let catalog = shard.first_partition().map(|_| shard.catalog());
         let indexes = &self.participant.shard.indexes;
         let Some(query) = self
             .queries
@@ -380,6 +384,7 @@ impl Core {
                 if ["TRYAGAIN", "UNCERTAIN"]
                     .iter()
                     .any(|it| error.0.starts_with(it))
+                    && catalog.as_ref().is_none_or(|catalog| query.fits(catalog))
                     && !query.is_late((indexes.host.clock)()) =>
             {
                 self.queries.resting.push(id)

@@ -13,6 +13,7 @@ use crate::rdb::values::{parts, version_for};
 use engine::command::args::OwnedArgs;
 use engine::effect::stream::encode;
 use engine::resp::double::precise_text;
+use engine::search::schema;
 use engine::time::UnixMillis;
 use engine::value::hash::Hash;
 use engine::value::list::End;
@@ -120,8 +121,13 @@ impl Script {
         mut reader: SnapshotReader<R>,
         mut ahead: SnapshotReader<R>,
     ) -> Result<(), LoadFault> {
+        let mut definitions = None;
         loop {
             match reader.next_record()? {
+                Record::Aux(name, text) if name == schema::Version::AUX_FIELD.as_bytes() => {
+                    let version = schema::Version::parse(&text);
+                    definitions = version.filter(|version| version.changes > 0);
+                }
                 Record::Aux(..) | Record::Dropped(..) => {}
                 Record::Function(source) => self.command(&[b"FUNCTION", b"LOAD", &source]),
                 Record::Indexes(all) => {
@@ -133,7 +139,12 @@ impl Script {
                         .for_each(|it| encode(&it.as_args(), &mut self.bytes));
                 }
                 Record::Key(key) => self.key(&key, &mut ahead)?,
-                Record::End => break,
+                Record::End => {
+                    if let Some(version) = definitions {
+                        self.command(&[b"PING", version.note().as_bytes()]);
+                    }
+                    break;
+                }
             }
             if self.bytes.len() >= BLOCK {
                 self.write()?;

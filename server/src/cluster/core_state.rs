@@ -1,5 +1,6 @@
 //! State of cluster mode on one core.
 
+use super::definitions::{self, CoreDefinitions};
 use super::exchange::{Asker, Duty, ToBus, ToCore};
 use super::lost_slots::delete_lost_keys;
 use super::open_slots::{OpenSlots, use_turns};
@@ -15,7 +16,7 @@ use crate::pubsub::delivery::Message;
 use crate::pubsub::{Kind, Scope};
 use crate::replication::replica::link::{kill_link, take_verdict};
 use crate::sessions::Hold;
-use cluster::machine::{Facts, Needs, Order};
+use cluster::machine::{Facts, Needs, Order, SlotChange};
 use cluster::redirect::{Access, Route, Service};
 use cluster::slots::{Slot, SlotSet};
 use cluster::view::View;
@@ -60,6 +61,8 @@ pub(crate) struct CoreCluster {
     pub(super) import: Option<Import>,
     /// On core 0: number of running transactions with imported data.
     pub(super) importing: usize,
+    /// The copying of other primaries' definitions.
+    pub(super) definitions: CoreDefinitions,
     /// True while scripts may still use the paused slots. They may have been admitted before the pause, and can't wait.
     has_script_grace: bool,
 }
@@ -81,6 +84,7 @@ impl CoreCluster {
             export: None,
             import: None,
             importing: 0,
+            definitions: CoreDefinitions::default(),
             has_script_grace: false,
         }
     }
@@ -151,8 +155,32 @@ pub(crate) fn configure_bus(context: &CoreContext) {
     }
 }
 
-/// Passes an operator's command to the bus thread, with the facts about keys that it depends on.
+/// Passes an operator's command to the bus thread. A primary copies the cluster's definitions before its first slot.
 pub(crate) fn order_cluster(core: &mut ServerCore, order: Order, waiting: Waiting) {
+    // A script holds all locks, for which the copy would wait.
+    let is_script = matches!(waiting, Waiting::Script(..));
+    let view = core.cluster.as_ref().map(|cluster| &cluster.view);
+    let first = view.filter(|_| !is_script).and_then(|view| {
+        let slots = match &order {
+            Order::AddSlots(slots) => slots.iter().copied().collect(),
+            Order::SetSlot(slot, SlotChange::Importing(_)) => SlotSet::range(*slot, *slot),
+            Order::SetSlot(slot, SlotChange::Node(id)) if view.me == Some(*id) => {
+                SlotSet::range(*slot, *slot)
+            }
+            _ => return None,
+        };
+        definitions::for_first_slots(view, &slots)
+    });
+    match first {
+        Some(request) => {
+            definitions::fetch(core, request, move |core| pass_order(core, order, waiting))
+        }
+        None => pass_order(core, order, waiting),
+    }
+}
+
+/// Sends an operator's command with the facts about keys that it depends on.
+fn pass_order(core: &mut ServerCore, order: Order, waiting: Waiting) {
     let needs = order.needs();
     let send = move |core: &mut ServerCore, waiting, has_keys| {
         let asker = Asker {
@@ -256,6 +284,7 @@ fn take_bus_messages(core: &mut ServerCore) {
                 .lost
                 .get_or_insert_default()
                 .extend(slots.iter()),
+            ToCore::Fetch(request) => definitions::catch_up(core, request),
             ToCore::Verdict(attempt, verdict) => take_verdict(core, attempt, verdict),
             ToCore::Transfer(name, task) => begin_task(core, name, task),
             ToCore::Unlink => _ = kill_link(core),

@@ -79,6 +79,7 @@ impl CoreCluster {
                 });
             }
             Duty::CheckKeys { is_from_log } => find_used_slots(context, move |core, slots| {
+                super::definitions::report(core);
                 let stored = Box::new(Stored { slots, is_from_log });
                 node(&mut core.cluster).end_duty(&mut core.context, Some(ToBus::Loaded(stored)));
             }),

@@ -58,6 +58,8 @@ pub(crate) enum ToBus {
     WritesPaused { offset: u64 },
     /// [`Duty::CheckKeys`] has found this data.
     Loaded(Box<Stored>),
+    /// The search indexes or function libraries have changed.
+    Definitions(cluster::definitions::Summary),
     /// The replica has connected to the address of its primary.
     Reached(Box<Source>),
     /// Result of [`ToCore::Transfer`].
@@ -75,6 +77,8 @@ pub(crate) enum ToBus {
 /// Message for core 0.
 #[derive(Debug)]
 pub(crate) enum ToCore {
+    /// Copy the definitions of another primary.
+    Fetch(cluster::definitions::Fetch),
     /// A new view for all cores.
     View(Arc<View>),
     /// A message of another node's client; true for a sharded channel.

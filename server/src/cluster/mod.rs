@@ -16,6 +16,7 @@ mod blocked_readers;
 mod bus;
 pub(crate) mod client_state;
 pub(crate) mod core_state;
+mod definitions;
 mod duties;
 pub(crate) mod emulated;
 pub(crate) mod exchange;
@@ -23,6 +24,7 @@ pub(crate) mod gates;
 mod lost_slots;
 mod nodes_file;
 pub(crate) mod open_slots;
+mod peer;
 pub(crate) mod question;
 pub(crate) mod routing;
 pub(crate) mod script_slots;
@@ -37,6 +39,7 @@ use crate::core::modules::Module;
 /// Handles the messages of the bus thread, and turns on open slots, in cluster mode.
 pub(crate) const MODULE: Module = Module {
     start: core_state::start_cluster,
+    periodic: definitions::report,
     before_clients: core_state::run_cluster,
     has_work: |core| core.cluster.as_ref().is_some_and(|it| it.has_work()),
     deadline: |core| core.cluster.as_ref()?.next_deletion(&core.context),

@@ -48,6 +48,28 @@ impl CoreContext {
         Ok(())
     }
 
+    /// As [`CoreContext::on_thread`], but `then` also gets the error of a thread that can't be created.
+    pub(crate) fn on_thread_or_fail<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&Process) -> std::io::Result<T> + Send + 'static,
+        then: impl FnOnce(&mut ServerCore, std::io::Result<T>) + 'static,
+    ) {
+        let then = std::rc::Rc::new(std::cell::Cell::new(Some(then)));
+        let call = move |core: &mut ServerCore, result| {
+            if let Some(then) = then.take() {
+                then(core, result);
+            }
+        };
+        if let Err(error) = self.on_thread(work, call.clone()) {
+            let mut failure = Some((call, error));
+            self.tasks.background.threads.push(Box::new(move || {
+                let (call, error) = failure.take()?;
+                Some(Box::new(move |core: &mut ServerCore| call(core, Err(error))) as Then)
+            }));
+            self.process.wake(self.me());
+        }
+    }
+
     /// Runs `work` as soon as no snapshot is in progress, at the end of this tick at the earliest.
     pub(crate) fn when_free(&mut self, work: impl FnOnce(&mut ServerCore) + 'static) {
         self.tasks.background.when_free.push_back(Box::new(work));

@@ -56,17 +56,18 @@ impl CoreContext {
         self.engine.submit_exec(request, commands, watching);
     }
 
-    /// Runs one command with the permissions of a client's user, and calls `then` with its reply.
+    /// Runs one command for a caller, with the permissions of its user, and calls `then` with its reply.
     pub(crate) fn run_for(
         &mut self,
-        user: Option<engine::shard::caller::UserTicket>,
+        caller: Caller,
         command: Queued,
         then: impl FnOnce(&mut ServerCore, Vec<u8>) + 'static,
     ) {
         let mut request = self.begin_own_unit(Box::new(|core, replies| {
             then(core, replies.unwrap_or_default().concat())
         }));
-        request.caller.user = user;
+        request.caller = caller;
+        request.caller.no_touch = true;
         self.engine.submit_exec(request, vec![command], None);
     }
 

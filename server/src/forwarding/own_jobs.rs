@@ -24,7 +24,8 @@ pub(super) struct OwnJobs {
     serial: u32,
 }
 
-/// Runs a command that does no harm if it is repeated, and calls `then` with the merged reply.
+/// Runs a command, and calls `then` with the merged reply. It is repeated after the loss of a link,
+/// except with [`Reach::FirstOwner`]: then the reply is UNCERTAIN.
 pub(crate) fn ask_primaries(
     core: &mut ServerCore,
     args: &Args<'_>,
@@ -49,7 +50,7 @@ pub(crate) fn ask_primaries(
         request: Vec::new(),
         goal: Goal::Primary,
         kind: JobKind::Ordinary,
-        writes: false,
+        writes: reach == Reach::FirstOwner,
     };
     write_args(&mut job.request, args);
     state.handle(context, Event::Joined(client, Writes::new(context.steady)));

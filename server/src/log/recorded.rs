@@ -214,6 +214,7 @@ fn admit_session(id: CommandId, args: &Args<'_>) -> Result<Admitted, CommandErro
     };
     let row = table().row(id);
     match row.known() {
+        Some(Known::Ping) => Ok(version_of_definitions(args).unwrap_or(Admitted::Nothing)),
         _ if row.has(Traits::SKIPPED_IN_REPLAY) => Ok(Admitted::Nothing),
         Some(Known::TrimSlots) => trimmed_slots(args).map(deletion),
         Some(Known::ClusterFlushSlot) => flushed_slot(args).map(deletion),
@@ -227,6 +228,16 @@ fn admit_session(id: CommandId, args: &Args<'_>) -> Result<Admitted, CommandErro
         }
         _ => Err(CommandError::new("ERR only clients can send this command")),
     }
+}
+
+/// The command for a PING that records the version of the search indexes.
+fn version_of_definitions(ping: &Args<'_>) -> Option<Admitted> {
+    let version = engine::search::schema::Version::of_note(ping.get(1)?)?.to_string();
+    let words = OwnedArgs::from_iter([b"_FT.ADOPT", version.as_bytes()]);
+    Some(Admitted::Translated(
+        table().by_original_name(b"_ft.adopt")?,
+        words,
+    ))
 }
 
 /// Admits a command that clients can't call here: one of a later version, or one that `rename-command` has taken from them.

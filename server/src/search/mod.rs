@@ -1,19 +1,19 @@
 //! The adapter of search: gives queries and indexing their time in a tick, and connects them with
 //! users and with the other nodes of a cluster. The commands run on shards, see [`engine::search`].
 
+mod changes;
 mod core_state;
 pub(crate) mod gates;
+mod temporary;
 
 use std::sync::Arc;
 
 use acl::check::may_use_prefix;
-use engine::command::args::OwnedArgs;
 use engine::search::Cursors;
 use engine::shard::indexes::Host;
 use runtime::clock;
 
 use crate::core::ServerCore;
-use crate::core::context::CoreContext;
 use crate::core::modules::Module;
 pub(crate) use core_state::{CoreSearch, take_view};
 
@@ -26,8 +26,11 @@ pub(crate) const MODULE: Module = Module {
     },
     periodic: core_state::drop_unused,
     before_clients: |core| {
-        if !core.search.between_batches.is_empty() {
-            core_state::continue_purges(core);
+        if !core.search.changes.is_empty() {
+            changes::continue_changes(core);
+        }
+        if core.search.temporary.has_work() {
+            temporary::continue_deletion(core);
         }
         if core.context.engine.queries.need_core() {
             core_state::continue_queries(core)
@@ -35,23 +38,22 @@ pub(crate) const MODULE: Module = Module {
     },
     has_work: |core| {
         let engine = &core.context.engine;
-        !core.search.between_batches.is_empty()
+        core.search.temporary.has_work()
+            || !core.search.changes.is_empty() && core.search.changes.is_due(core.context.steady)
             || engine.queries.are_ready() && !core.context.is_paused()
             || (engine.queries.are_resting()
                 || engine.shard_ref().indexes.has_work() && !core.cron.paused)
                 && core.search.pause.is_none()
     },
+    deadline: |core| core.search.changes.deadline(),
     short_deadline: |core| {
         core.search.pause.filter(|_| {
             core.context.engine.queries.need_core()
                 || core.context.engine.shard_ref().indexes.has_work()
         })
     },
-    client_closed: |core, client| {
-        core.context.engine.queries.cancel(client.conn.bits());
-        core.search.purges.remove(&client.conn.bits());
-    },
-    is_needed: |core| core.context.engine.queries.need_core(),
+    client_closed: |core, client| core.context.engine.queries.cancel(client.conn.bits()),
+    is_needed: |core| core.context.engine.queries.need_core() || !core.search.changes.is_empty(),
     ..Module::IDLE
 };
 
@@ -85,15 +87,4 @@ fn connect_shard(core: &mut ServerCore) {
                 .is_some_and(|user| may_use_prefix(user, args, prefix, writes))
         }),
     };
-}
-
-/// On core 0: the commands that create all indexes.
-pub(crate) fn definitions(context: &CoreContext) -> Vec<OwnedArgs> {
-    context
-        .engine
-        .shard_ref()
-        .catalog()
-        .all()
-        .flat_map(|it| it.definition.commands())
-        .collect()
 }

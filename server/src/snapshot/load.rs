@@ -7,7 +7,7 @@ use std::time::Duration;
 use engine::command::error::CommandError;
 use engine::key::partition::Partition;
 use engine::key::partition::Partitioning;
-use engine::search::schema::{Catalog, Definition};
+use engine::search::schema::{self, Catalog, Definition};
 use engine::value::json::Source;
 use persistence::rdb::format::Version;
 use persistence::rdb::values::stored_rounding;
@@ -171,6 +171,8 @@ struct Router<'p> {
     /// every `n` keys.
     delay: i32,
     keys: u64,
+    /// The version of the search indexes, from its auxiliary field until they are sent.
+    definitions: Option<schema::Version>,
 }
 
 impl<'p> Router<'p> {
@@ -182,6 +184,7 @@ impl<'p> Router<'p> {
             brought: Brought::default(),
             delay,
             keys: 0,
+            definitions: None,
         }
     }
 
@@ -224,6 +227,8 @@ impl<'p> Router<'p> {
                 Record::Indexes(all) => self.send_indexes(&all)?,
                 Record::Function(source) => self.brought.functions.push(source),
                 Record::End => {
+                    // A snapshot without indexes has their version, too.
+                    self.send_indexes(&[])?;
                     self.brought.end = reader.offset();
                     break;
                 }
@@ -247,7 +252,7 @@ impl<'p> Router<'p> {
         Ok(self.brought)
     }
 
-    fn send_indexes(&self, definitions: &[Definition]) -> Result<(), LoadFault> {
+    fn send_indexes(&mut self, definitions: &[Definition]) -> Result<(), LoadFault> {
         let mut catalog = Catalog::default();
         for definition in definitions {
             catalog
@@ -261,10 +266,14 @@ impl<'p> Router<'p> {
                 );
             }
         }
+        match self.definitions.take() {
+            Some(version) => catalog.set_version(version),
+            None if catalog.is_empty() => return Ok(()),
+            None => {}
+        }
         let catalog = Arc::new(catalog);
         self.partitioning
             .all()
-            .filter(|_| !catalog.is_empty())
             .try_for_each(|it| self.send(it, Batch::of_indexes(it, catalog.clone())))
     }
 
@@ -300,6 +309,9 @@ impl<'p> Router<'p> {
     }
 
     fn aux(&mut self, name: &[u8], text: &[u8], format: Version) {
+        if name == schema::Version::AUX_FIELD.as_bytes() {
+            self.definitions = schema::Version::parse(text);
+        }
         let text = String::from_utf8_lossy(text);
         self.brought.position.take(name, &text);
         self.brought.author.take(name, &text, format);

@@ -13,6 +13,7 @@ use crate::replication::position::{Position, own_position};
 use crate::replication::replica::link::{pause_stream, resume_stream};
 use config::topic::memory::EvictionPolicy;
 use engine::order::{Exclusive, ShardId, ShardTask};
+use engine::search::schema;
 use engine::shard::Shard;
 use engine::shard::context::Caller;
 
@@ -225,6 +226,10 @@ fn snapshot_header(
         .json_source(&context.settings);
     aux.push((crate::log::json_source::AUX_FIELD, source.name().to_owned()));
     aux.extend(position.into_iter().flat_map(Position::aux));
+    if context.process.cluster.is_some() && job.form.content == Content::Everything {
+        let version = transfer.cut().catalog.version();
+        aux.push((schema::Version::AUX_FIELD, version.to_string()));
+    }
     let functions = match job.form.content {
         Content::Nothing => Vec::new(),
         Content::Everything | Content::Functions => context.process.libraries.sources(),

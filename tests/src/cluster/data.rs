@@ -3,6 +3,8 @@
 use cluster::slots::{Slot, SlotSet};
 use replication::members::Notice;
 
+use super::definitions::Indexes;
+
 /// Entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Entry {
@@ -10,6 +12,7 @@ enum Entry {
     Remove { number: u32 },
     Delete(Box<SlotSet>),
     Notice(Box<Notice>),
+    Define(Box<Indexes>),
 }
 
 /// Data of a server.
@@ -18,6 +21,8 @@ pub(super) struct Data {
     log: Vec<Entry>,
     /// Numbers of the writes in the log whose slots were not deleted later, as bits.
     present: Vec<u64>,
+    /// The last definitions in the log.
+    indexes: Indexes,
     /// Acknowledged writes that are not in the log yet.
     unlogged: Vec<Entry>,
     /// Name of the history, and that of the former one with the length up to which they are equal.
@@ -83,6 +88,16 @@ impl Data {
         self.unlogged.push(Entry::Delete(Box::new(slots)));
     }
 
+    pub(super) fn indexes(&self) -> Indexes {
+        self.indexes.clone()
+    }
+
+    /// Replaces the search indexes.
+    pub(super) fn define(&mut self, indexes: Indexes) {
+        self.unlogged.push(Entry::Define(Box::new(indexes)));
+        self.flush();
+    }
+
     /// Appends a notice to the members. Returns its end.
     pub(super) fn put_notice(&mut self, notice: Notice) -> u64 {
         self.unlogged.push(Entry::Notice(Box::new(notice)));
@@ -104,6 +119,7 @@ impl Data {
     pub(super) fn truncate(&mut self, offset: u64) {
         let log = std::mem::take(&mut self.log);
         self.present.clear();
+        self.indexes = Indexes::default();
         self.append(&log[..offset as usize - 1]);
     }
 
@@ -119,6 +135,7 @@ impl Data {
                 Entry::Write { number, .. } => self.set(*number, true),
                 Entry::Remove { number } => self.set(*number, false),
                 Entry::Notice(_) => {}
+                Entry::Define(indexes) => self.indexes = (**indexes).clone(),
                 Entry::Delete(slots) => {
                     for index in 0..self.log.len() {
                         if let Entry::Write { number, slot } = self.log[index]

@@ -19,6 +19,8 @@ pub enum Failure {
     BrokenMove(String),
     /// The nodes do not agree although the troubles are over.
     Disagreement(String),
+    /// The search indexes of the primaries differ, or a change of them has broken a rule.
+    Definitions(String),
     /// An assertion failed.
     Panic(String),
 }
@@ -33,6 +35,7 @@ impl fmt::Display for Failure {
             Failure::WrongSource(what) => ("wrong source", what),
             Failure::BrokenMove(what) => ("broken move", what),
             Failure::Disagreement(what) => ("no agreement", what),
+            Failure::Definitions(what) => ("wrong definitions", what),
             Failure::Panic(what) => ("panic", what),
         };
         write!(f, "{kind}: {what}")

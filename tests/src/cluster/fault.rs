@@ -15,6 +15,10 @@ pub enum Fault {
     VoteForgotten,
     /// Cores serve their slots for longer than they may.
     LeaseIgnored,
+    /// A primary takes a change of a search index whatever its version.
+    VersionIgnored,
+    /// A primary never catches up on search indexes.
+    FetchSkipped,
     /// Cores get a new view of the cluster late.
     ViewLate,
     /// A primary reports the end of its stream before all writes are in it.

@@ -16,6 +16,7 @@ mod checks;
 mod clients;
 mod copies;
 mod data;
+mod definitions;
 mod failure;
 mod fault;
 mod incidents;

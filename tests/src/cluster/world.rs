@@ -19,6 +19,7 @@ use super::checks::Checks;
 use super::clients::Clients;
 use super::copies::Link;
 use super::data::Data;
+use super::definitions::Definers;
 use super::failure::Failure;
 use super::fault::Fault;
 use super::members::Stop;
@@ -74,6 +75,7 @@ pub(super) struct World {
     links: BTreeMap<SocketId, LinkId>,
     /// Answers of the name server.
     pub(super) names: BTreeMap<String, Vec<IpAddr>>,
+    pub(super) definers: Definers,
     pub(super) checks: Checks,
     pub(super) clients: Clients,
     /// The ways in which members may end.
@@ -120,6 +122,7 @@ impl World {
             sockets: BTreeMap::new(),
             links: BTreeMap::new(),
             names: BTreeMap::new(),
+            definers: Definers::default(),
             checks: Checks::default(),
             clients: Clients::default(),
             stops: &[],
@@ -295,6 +298,7 @@ impl World {
         self.schedule(TICK, server, Item::Tick);
         // The cores of a server that was frozen run before its bus thread notices it.
         self.serve_clients(server);
+        self.tend_definitions(server);
         self.servers[server].data.flush();
         self.copy_data(server);
         self.report_member(server);
@@ -382,6 +386,7 @@ impl World {
                 Action::DeleteAll => self.servers[server].data = Data::new(self.dice.next_u64()),
                 Action::Transfer(name, task) => self.begin_task(server, name, task),
                 Action::LeaveMembers => self.leave_members(server),
+                Action::Fetch(fetch) => self.begin_fetch(server, fetch),
                 Action::Deliver { .. } => {}
                 Action::Reply { reply, .. } => self.answers[server] = Some(reply),
                 Action::Log { line, .. } => self.say(|_| format!("{server}: {line}")),

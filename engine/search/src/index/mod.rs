@@ -110,8 +110,10 @@ impl Parts {
     }
 
     fn set(&mut self, index: &Index, write: &Write<'_>) -> usize {
+        // A write after the end of a temporary index saves its key from the deletion.
         let document = write
             .value
+            .filter(|_| index.ended_at.is_none())
             .and_then(|it| Document::of(it, write.now))
             .filter(|it| matches!(it, Document::Json(_)) == index.definition.is_json);
         if document.is_some() || self.all.contains_key(&index.serial) {
@@ -144,6 +146,15 @@ impl Store {
 
     pub(crate) fn part(&self, serial: Serial) -> Option<&Part> {
         self.parts.all.get(&serial).map(|it| &**it)
+    }
+
+    /// An empty store with the catalog that FLUSHALL leaves of this one's.
+    #[must_use]
+    pub fn flushed(&self) -> Store {
+        Store {
+            catalog: Arc::new(self.catalog.flushed()),
+            ..Store::default()
+        }
     }
 
     /// Drops all indexes with their definitions, and takes those of `new`.
@@ -245,15 +256,17 @@ impl Store {
         Some(key)
     }
 
-    /// The keys of an index that have not expired.
+    /// The keys that go with an index: those that have not expired, and were not written after its end.
     pub fn keys(&self, serial: Serial, now: UnixMillis) -> impl Iterator<Item = &[u8]> {
-        self.part(serial).into_iter().flat_map(move |it| {
-            it.documents
-                .keys
-                .ids()
-                .iter()
-                .filter(move |id| it.documents.is_alive(*id, now))
-                .map(|id| it.documents.keys.get(id))
+        let ended_at = self.catalog.get(serial).and_then(|index| index.ended_at);
+        self.part(serial).into_iter().flat_map(move |part| {
+            let documents = &part.documents;
+            let is_doomed = move |id: &u32| {
+                let written = documents.facts.get(*id).map_or(0, |facts| facts.written);
+                documents.is_alive(*id, now) && ended_at.is_none_or(|end| written <= end)
+            };
+            let ids = documents.keys.ids().iter().filter(is_doomed);
+            ids.map(|id| documents.keys.get(id))
         })
     }
 

@@ -16,6 +16,7 @@ use crate::expression::Value;
 use crate::filter::{Scorer, Statistics};
 use crate::pipeline::{Load, Pipeline, Role, Row, Step, check_size};
 use crate::plan::{Leg, Output, Plan};
+use crate::schema::Catalog;
 
 /// From this offset on, the bounds of a page are found first.
 const DEEP_OFFSET: usize = 64;
@@ -241,6 +242,15 @@ impl Query {
     /// Ends it with an error.
     pub fn fail(&mut self, error: Error) {
         self.stage = Stage::Failed(error);
+    }
+
+    /// True if its index still has the same fields in this catalog.
+    pub fn fits(&self, catalog: &Catalog) -> bool {
+        let planned = &self.plan.index;
+        catalog.get(planned.serial).is_some_and(|index| {
+            index.continues(planned)
+                && index.definition.fields.len() == planned.definition.fields.len()
+        })
     }
 
     /// True if its time is over.

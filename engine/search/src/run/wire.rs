@@ -149,7 +149,7 @@ impl Request {
 pub(super) fn read_question(question: &[u8], plan: &Plan) -> Result<Round> {
     let reader = &mut Reader(question);
     if reader.number().and(reader.number()) != Some(fingerprint(plan)) {
-        return Err("ERR The nodes differ in the definition of the index, or in their search-default-* parameters".into());
+        return Err("TRYAGAIN The nodes differ in the definition of the index, or in their search-default-* parameters".into());
     }
     let mut read = || {
         Some(Round {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use data::value::json::path::Path;
 
-use super::Definition;
+use super::change::drop_digest;
+use super::version::digest;
+use super::{Definition, Version};
 use crate::error::{Result, error, shown};
 use crate::expression::{Expression, Syntax};
 
@@ -16,7 +18,7 @@ const MAX_INDEXES: usize = 10_000;
 
 /// The identity of an index in its catalog. A later one with the same name has another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Serial(u64);
+pub struct Serial(pub u64);
 
 /// A definition that was checked, with what follows from it.
 #[derive(Clone, Debug)]
@@ -25,6 +27,9 @@ pub struct Index {
     pub serial: Serial,
     /// Its definition.
     pub definition: Definition,
+    /// For a temporary index whose lifetime is over: the stamp of its last use. Clients no longer
+    /// see it, and the documents that were written up to then are being deleted.
+    pub ended_at: Option<u64>,
     /// Grows whenever existing keys have to be read for it.
     pub(crate) scans: u32,
     /// FILTER, with the names of its variables.
@@ -69,6 +74,7 @@ impl Index {
         Ok(Index {
             serial,
             definition,
+            ended_at: None,
             scans,
             filter,
         })
@@ -85,6 +91,7 @@ pub struct Catalog {
     /// Lengths that a prefix may have.
     lengths: BTreeSet<usize>,
     last: Serial,
+    version: Version,
 }
 
 impl Catalog {
@@ -93,7 +100,57 @@ impl Catalog {
         self.indexes.is_empty()
     }
 
-    /// All indexes, the oldest first.
+    /// The version of the definitions.
+    pub fn version(&self) -> Version {
+        self.version
+    }
+
+    /// Gives it the version that was recorded with its definitions.
+    pub fn set_version(&mut self, version: Version) {
+        self.version = version;
+    }
+
+    /// The catalog after FLUSHALL.
+    #[must_use]
+    pub fn flushed(&self) -> Catalog {
+        Catalog {
+            last: self.last,
+            version: self.version.flushed(),
+            ..Catalog::default()
+        }
+    }
+
+    /// The catalog after FT.DROPINDEX of this index.
+    #[must_use]
+    pub fn without(&self, index: &Index) -> Catalog {
+        let mut catalog = self.clone();
+        catalog.remove(index.serial);
+        catalog.version = self.version.next(drop_digest(&index.definition.name));
+        catalog
+    }
+
+    /// The catalog in which a temporary index [has ended](Index::ended_at), or with None lives again.
+    #[must_use]
+    pub fn with_end(&self, index: &Index, ended_at: Option<u64>) -> Catalog {
+        let mut catalog = self.clone();
+        catalog.put(Index {
+            ended_at,
+            // An index that has ended has missed the writes since then.
+            scans: index.scans + u32::from(ended_at.is_none()),
+            ..index.clone()
+        });
+        catalog
+    }
+
+    /// True if both have the same definitions.
+    pub fn is_like(&self, other: &Catalog) -> bool {
+        let is_same = |(own, others): (&Arc<Index>, &Arc<Index>)| {
+            Arc::ptr_eq(own, others) || own.definition == others.definition
+        };
+        self.indexes.len() == other.indexes.len() && self.all().zip(other.all()).all(is_same)
+    }
+
+    /// All indexes, the oldest first. That includes those that have ended.
     pub fn all(&self) -> impl ExactSizeIterator<Item = &Arc<Index>> {
         self.indexes.values()
     }
@@ -103,8 +160,13 @@ impl Catalog {
         self.indexes.get(&serial)
     }
 
-    /// The index with this name or alias.
+    /// The index with this name or alias, unless it has ended.
     pub fn find(&self, name: &[u8]) -> Option<&Arc<Index>> {
+        self.holder(name).filter(|index| index.ended_at.is_none())
+    }
+
+    /// The index that occupies this name or alias, even if it has ended.
+    pub fn holder(&self, name: &[u8]) -> Option<&Arc<Index>> {
         self.get(*self.names.get(name)?)
     }
 
@@ -121,10 +183,15 @@ impl Catalog {
     /// # Errors
     /// The definition is invalid, or there are too many.
     pub fn restore(&mut self, definition: &Definition) -> Result {
-        match self.find(&definition.name) {
-            Some(index) if index.definition.name == definition.name => Ok(()),
-            _ => self.create(definition.clone(), true),
+        let holder = self.holder(&definition.name);
+        if holder.is_some_and(|index| index.definition.name == definition.name) {
+            return Ok(());
         }
+        // A file of Redis has no version. Nodes whose files differ must not get the same one.
+        let commands = definition.commands();
+        let words = commands.iter().flat_map(|command| command.as_args().iter());
+        self.version = self.version.next(digest(0, words));
+        self.create(definition.clone(), true)
     }
 
     pub(super) fn create(&mut self, definition: Definition, scans: bool) -> Result {

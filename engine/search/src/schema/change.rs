@@ -2,12 +2,13 @@
 
 use data::resp::args::Args;
 
+use super::version::digest;
 use super::{Catalog, Definition, Field, Index, Serial, syntax};
 use crate::arguments::Arguments;
 use crate::error::Result;
 use crate::text::folded;
 
-/// A command that changes a definition.
+/// A command that changes a definition. The numbers of the variants are a part of each [`Version`](super::Version).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
     /// FT.CREATE.
@@ -42,6 +43,8 @@ pub struct Change<'a> {
     /// Name or alias of the index.
     name: &'a [u8],
     action: Action<'a>,
+    /// The same for a client's command and for its form in the log.
+    digest: u64,
 }
 
 enum Action<'a> {
@@ -76,6 +79,10 @@ impl<'a> Change<'a> {
     pub fn parse(verb: Verb, args: &Args<'a>) -> Result<Self> {
         let words = &mut Arguments::new(args.skip(1));
         let mut name = words.word()?;
+        let digest = match verb {
+            Verb::DropIndex | Verb::Drop => drop_digest(name),
+            _ => digest(verb as u64, args.skip(1).iter()),
+        };
         let action = match verb {
             Verb::Create => {
                 let (definition, scans) = syntax::definition(name, words)?;
@@ -110,6 +117,7 @@ impl<'a> Change<'a> {
                 words.take("SKIPINITIALSCAN");
                 return Ok(Change {
                     name,
+                    digest,
                     action: Action::Synonyms {
                         group,
                         words: words.rest(),
@@ -118,12 +126,25 @@ impl<'a> Change<'a> {
             }
         };
         words.end()?;
-        Ok(Change { name, action })
+        Ok(Change {
+            name,
+            action,
+            digest,
+        })
     }
 
     /// True if the documents of the index have to be deleted with it.
     pub fn deletes_documents(&self) -> bool {
         matches!(self.action, Action::Drop { deletes: true })
+    }
+
+    /// The name or alias that it gives to an index.
+    pub fn new_name(&self) -> Option<&'a [u8]> {
+        match self.action {
+            Action::Create { .. } => Some(self.name),
+            Action::Alias { alias, .. } => Some(alias),
+            _ => None,
+        }
     }
 
     /// The definitions that it creates or changes.
@@ -199,8 +220,16 @@ impl<'a> Change<'a> {
                 return Err("Unknown index name".into());
             }
         }
+        if !catalog.is_like(old) {
+            catalog.set_version(old.version().next(self.digest));
+        }
         Ok(catalog)
     }
+}
+
+/// The digest of a drop, which is logged without its options.
+pub(super) fn drop_digest(name: &[u8]) -> u64 {
+    digest(Verb::DropIndex as u64, [name])
 }
 
 /// Returns true if there was such an alias.

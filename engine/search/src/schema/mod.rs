@@ -1,16 +1,20 @@
 //! Definitions of indexes. Only these are logged and saved: an index is a function of the keys.
 
+mod adoption;
 mod catalog;
 mod change;
 mod field;
 pub mod stored;
 mod syntax;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use adoption::Adoption;
 pub use catalog::{Catalog, Index, Serial};
 pub use change::{Change, Origin, Verb};
 pub(crate) use field::*;
+pub use version::Version;
 
 use crate::text::{Language, is_default_stop_word};
 
@@ -79,6 +83,17 @@ impl Definition {
     pub fn covers(&self, key: &[u8], type_name: &str) -> bool {
         type_name == if self.is_json { "ReJSON-RL" } else { "hash" }
             && self.prefixes.iter().any(|it| key.starts_with(it))
+    }
+
+    /// Differs for indexes that may have different documents. A deletion in batches checks it, as the
+    /// name may be given to another index meanwhile.
+    pub fn scope(&self) -> u64 {
+        let filter = self.filter.as_deref().unwrap_or_default();
+        let prefixes = self.prefixes.iter().map(Vec::as_slice);
+        version::digest(
+            self.is_json.into(),
+            [&self.name[..], filter].into_iter().chain(prefixes),
+        )
     }
 
     /// Checks that all its features work here. Another server may have defined it.

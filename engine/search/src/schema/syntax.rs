@@ -230,7 +230,13 @@ impl Definition {
     /// The commands that create this index.
     pub fn commands(&self) -> Vec<OwnedArgs> {
         let mut commands = self.creation();
-        commands.extend(
+        commands.extend(self.additions());
+        commands
+    }
+
+    /// The commands that give it its aliases and synonyms.
+    pub(super) fn additions(&self) -> Vec<OwnedArgs> {
+        let mut commands = Vec::from_iter(
             self.aliases
                 .iter()
                 .map(|alias| OwnedArgs::from_iter([b"FT.ALIASUPDATE", &alias[..], &self.name])),

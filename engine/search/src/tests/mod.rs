@@ -1,6 +1,7 @@
 //! Tests of the whole crate on JSON documents in a map. `tests/tests/hand_driven/search` has a model of
 //! the results, on a whole server.
 
+mod adoption;
 mod changes;
 mod inputs;
 mod shortcuts;

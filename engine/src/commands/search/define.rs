@@ -1,20 +1,19 @@
 //! The commands that change definitions. They run on all shards at one position of the order.
 
-use search::Budget;
-use search::schema::{Change, Origin, Serial, Verb};
+use std::sync::Arc;
 
-use super::{Done, INDEX, OPTIONS, Use, check_access, docs, row, text};
+use search::schema::{Catalog, Change, Definition, Index, Origin, Verb};
+
+use super::deletion::{delete_all, drop_with_documents};
+use super::{Done, INDEX, OPTIONS, Use, check_access, docs, row, speaks_for_all, text};
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
-use crate::command::number::integer;
 use crate::command::spec::{Argument, Arity, Command, Handler, Join, Run, anything};
 use crate::command::syntax::Check;
-use crate::effect::event::Event;
 use crate::resp::args::Args;
-use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-use crate::shard::indexes::{Disk, INDEXED};
+use crate::shard::indexes::INDEXED;
 
 const DEFINES: Flags = Flags::WRITE.union(Flags::DEFINES_INDEX);
 const GROWS: Flags = DEFINES.union(Flags::DENYOOM);
@@ -36,7 +35,7 @@ const VERBS: [(&str, &str, Verb); 8] = [
     ("FT.SYNUPDATE", "FT.SYNUPDATE", Verb::AddSynonyms),
 ];
 
-const fn head(name: &'static str, check: Check) -> Head {
+pub(super) const fn head(name: &'static str, check: Check) -> Head {
     Head::write(name, Needs::Nothing, Route::ByKey).effect(WriteEffect {
         undo: Undo::Impossible,
         removes: Removes::Anything,
@@ -44,7 +43,7 @@ const fn head(name: &'static str, check: Check) -> Head {
     })
 }
 
-const fn everywhere(part: Handler, join: Join) -> Run {
+pub(super) const fn everywhere(part: Handler, join: Join) -> Run {
     Run::EveryShard {
         validate: anything,
         part,
@@ -60,7 +59,7 @@ macro_rules! defining {
             $arity,
             $flags,
             everywhere(
-                |context, args, reply| define($verb, false, context, args, reply),
+                |context, args, reply| define($verb, false, context, args).map(|()| reply.ok()),
                 Join::First,
             ),
             $docs,
@@ -176,31 +175,20 @@ pub(super) const APPLY: Command = row(
     Arity::AtLeast(3),
     DEFINES.union(Flags::ADMIN).union(Flags::NOSCRIPT),
     everywhere(
-        |context, args, reply| define(verb_of(args.at(1))?.1, true, context, &args.skip(1), reply),
+        |context, args, reply| {
+            define(verb_of(args.at(1))?.1, true, context, &args.skip(1)).map(|()| reply.ok())
+        },
         Join::First,
     ),
     docs(
         DELETES,
-        "Repeats another node's change of a search index",
+        "Repeats a change of a search index in a cluster with nodes of an earlier release",
         &[text("command"), OPTIONS],
     )
     .internal(),
 );
 
-pub(super) const PURGE: Command = row(
-    head("_ft.purge", |args, _| integer(args.at(1)).map(drop)),
-    Arity::AtLeast(4),
-    Flags::WRITE.union(Flags::ADMIN).union(Flags::NOSCRIPT),
-    everywhere(purge, Join::Sum),
-    docs(
-        "O(count)",
-        "Deletes some of the documents that a command is about to drop",
-        &[text("count"), text("command"), INDEX, OPTIONS],
-    )
-    .internal(),
-);
-
-fn verb_of(name: &[u8]) -> Done<(&'static str, Verb)> {
+pub(super) fn verb_of(name: &[u8]) -> Done<(&'static str, Verb)> {
     // From version 8 on, Redis logs them with an underscore before.
     let is_meant = |known: &str| {
         name.strip_prefix(b"_")
@@ -219,22 +207,28 @@ pub fn public_name(logged: &[u8]) -> Option<&'static str> {
     Some(verb_of(logged).ok()?.0)
 }
 
-/// The words of a change that deletes documents, if the command is or repeats one.
-pub fn deleting_change<'a>(args: &Args<'a>) -> Option<Args<'a>> {
-    let args = args.skip(args.is(0, "_ft.apply").into());
-    Change::parse(verb_of(args.at(0)).ok()?.1, &args)
-        .ok()?
-        .deletes_documents()
-        .then_some(args)
+/// True if the command drops an index with its documents.
+pub fn deletes_documents(args: &Args<'_>) -> bool {
+    let change = verb_of(args.at(0)).and_then(|(_, verb)| Ok(Change::parse(verb, args)?));
+    change.is_ok_and(|change| change.deletes_documents())
 }
 
-fn define(
+/// A change that was checked against the shard's catalog.
+pub(super) struct Checked {
+    /// A temporary index that has ended, and has to free its name first.
+    in_the_way: Option<Arc<Index>>,
+    /// The index whose documents the change deletes.
+    pub(super) purged: Option<Arc<Index>>,
+    pub(super) catalog: Catalog,
+}
+
+/// Checks a change and the permissions of its caller. It changes nothing.
+pub(super) fn check(
     verb: Verb,
-    is_repeated: bool,
+    origin: Origin,
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> Done<Checked> {
     if verb == Verb::Create && context.db() != INDEXED {
         return Err(CommandError::new("Cannot create index on db != 0"));
     }
@@ -244,60 +238,68 @@ fn define(
             "CROSSSLOT A script can't change an index on several nodes",
         ));
     }
+    let change = Change::parse(verb, args)?;
+    let mut old = context.shard().catalog();
+    let holder = change.new_name().and_then(|name| old.holder(name));
+    let in_the_way = holder.filter(|index| index.ended_at.is_some()).cloned();
+    if let Some(index) = &in_the_way {
+        old = Arc::new(old.without(index));
+    }
+    for definition in change.subjects(&old) {
+        let is_temporary = verb == Verb::Create && definition.lifetime_ms.is_some();
+        if is_temporary && is_shared && origin == Origin::Client {
+            return Err(NO_TEMPORARY);
+        }
+        let deletes = change.deletes_documents() || is_temporary;
+        let purpose = if deletes { Use::Deletion } else { Use::Change };
+        check_access(context, args, definition, purpose)?;
+    }
+    let subject = old.find(args.at(1));
+    Ok(Checked {
+        in_the_way,
+        purged: subject.filter(|_| change.deletes_documents()).cloned(),
+        catalog: change.apply(&old, origin)?,
+    })
+}
+
+/// Makes a change. With `is_repeated`, another node has sent it, perhaps for the second time.
+pub(super) fn define(
+    verb: Verb,
+    is_repeated: bool,
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+) -> Done {
     let origin = if is_repeated || context.caller().applies() {
         Origin::Log
     } else {
         Origin::Client
     };
-    let (change, old) = (Change::parse(verb, args)?, context.shard().catalog());
-    change.subjects(&old).try_for_each(|it| {
-        let is_temporary = verb == Verb::Create && it.lifetime_ms.is_some();
-        if is_temporary && is_shared && matches!(origin, Origin::Client) {
-            return Err(NO_TEMPORARY);
-        }
-        let deletes = change.deletes_documents() || is_temporary;
-        check_access(
-            context,
-            args,
-            it,
-            if deletes { Use::Deletion } else { Use::Change },
-        )
-    })?;
-    let new = change.apply(&old, origin)?;
-    if let Some(index) = old.find(args.at(1)).filter(|_| change.deletes_documents()) {
-        while !delete_some(context, index.serial, 1024, Disk::Blocks)? {}
+    let Checked {
+        in_the_way,
+        purged,
+        catalog,
+    } = check(verb, origin, context, args)?;
+    if let Some(index) = in_the_way {
+        drop_with_documents(context, &index)?;
     }
-    // One shard speaks for all.
-    let is_first = context.owned_slots().holds(b"");
-    if is_first
-        && let Some(index) = new.find(args.at(1))
-        && let Err(error) = index.definition.check_support()
-    {
-        context.shard().warn(|| {
-            format!(
-                "Some queries of the index \"{}\" will fail: {}",
-                index.definition.name.escape_ascii(),
-                error.0
-            )
-        });
+    if let Some(index) = purged {
+        delete_all(context, index.serial)?;
     }
-    let created = new
-        .find(args.at(1))
-        .filter(|_| verb == Verb::Create)
-        .map(|it| it.serial);
-    let has_changed = !is_repeated
-        || old
-            .all()
-            .map(|it| &it.definition)
-            .ne(new.all().map(|it| &it.definition));
-    reply.ok();
-    if !has_changed {
+    if is_repeated && catalog.is_like(&context.shard().catalog()) {
         return Ok(());
     }
-    context.shard().adopt_catalog(new);
+    let subject = catalog.find(args.at(1)).cloned();
+    context.shard().adopt_catalog(catalog);
+    if speaks_for_all(context) {
+        context.shard().changes += 1;
+        if let Some(index) = &subject {
+            warn_of_unsupported(context, &index.definition);
+        }
+    }
     // The lifetime of a temporary index begins now, even if an earlier one had its name.
-    created.inspect(|it| context.shard().note_index_use(*it, 0));
-    context.shard().changes += u64::from(is_first);
+    if let Some(index) = subject.filter(|_| verb == Verb::Create) {
+        context.shard().note_index_use(index.serial, 0);
+    }
     match verb {
         Verb::Drop | Verb::DropIndex => context.log().instead(&[b"FT.DROPINDEX", args.at(1)]),
         _ => context.log().instead(&Vec::from_iter(args.iter())),
@@ -305,61 +307,11 @@ fn define(
     Ok(())
 }
 
-/// Replies 0 if the shard has no further documents.
-fn purge(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let (catalog, count, args) = (
-        context.shard().catalog(),
-        integer(args.at(1))?.max(1),
-        &args.skip(2),
-    );
-    let index = catalog
-        .find(args.at(1))
-        .ok_or(CommandError::new("Unknown Index name"))?;
-    check_access(context, args, &index.definition, Use::Deletion)?;
-    reply.integer((!delete_some(context, index.serial, count as usize, Disk::Later)?).into());
-    Ok(())
-}
-
-/// Deletes up to `count` documents of an index. Returns true if it has no more.
-fn delete_some(
-    context: &mut ShardContext<'_>,
-    serial: Serial,
-    count: usize,
-    disk: Disk,
-) -> Done<bool> {
-    if context.db() != INDEXED {
-        return Err(CommandError::new(
-            "ERR Documents can only be deleted while database 0 is selected",
-        ));
+fn warn_of_unsupported(context: &mut ShardContext<'_>, definition: &Definition) {
+    if let Err(error) = definition.check_support() {
+        let name = definition.name.escape_ascii();
+        let why = error.0;
+        let line = || format!("Some queries of the index \"{name}\" will fail: {why}");
+        context.shard().warn(line);
     }
-    let (now, shard) = (context.now(), context.shard());
-    let is_complete = shard.complete_index(
-        serial,
-        now,
-        disk,
-        &mut Budget::new(shard.limits.search.step),
-    );
-    let count = match is_complete {
-        true => count,
-        // More than a step adds, so the index does not grow any further.
-        false if shard.is_over_limit() => count.max(256),
-        false => return Ok(false),
-    };
-    let keys = shard
-        .indexes
-        .stores()
-        .iter()
-        .flat_map(|it| it.keys(serial, now))
-        .filter(|key| !shard.hidden.hides(key));
-    let keys = Vec::from_iter(keys.take(count).map(Vec::from));
-    let deleted = keys
-        .iter()
-        .map(Vec::as_slice)
-        .filter(|key| context.delete(key, Event::DEL));
-    let deleted = Vec::from_iter(deleted);
-    context.log().nothing();
-    deleted
-        .iter()
-        .for_each(|key| context.log().instead(&[b"UNLINK", key]));
-    Ok(is_complete && (keys.len() < count || deleted.is_empty()))
 }

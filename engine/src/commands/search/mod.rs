@@ -1,6 +1,8 @@
 //! `FT.*`: the rows of the commands that the crate [`search`] implements.
 
+mod agreement;
 mod define;
+mod deletion;
 mod read;
 mod suggestions;
 
@@ -13,7 +15,7 @@ use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::key::partition::Partition;
 use crate::resp::args::Args;
 use crate::shard::context::ShardContext;
-pub use define::{deleting_change, public_name};
+pub use define::{deletes_documents, public_name};
 
 pub(super) const FAMILY: &[&Command] = &[
     &define::CREATE,
@@ -25,7 +27,12 @@ pub(super) const FAMILY: &[&Command] = &[
     &define::ALIASDEL,
     &define::SYNUPDATE,
     &define::APPLY,
-    &define::PURGE,
+    &agreement::DEFINITIONS,
+    &agreement::CHECK,
+    &agreement::CHANGE,
+    &agreement::ADOPT,
+    &deletion::PURGE,
+    &deletion::EXPIRE,
     &read::SEARCH,
     &read::AGGREGATE,
     &read::HYBRID,
@@ -73,6 +80,14 @@ const fn row(head: Head, arity: Arity, flags: Flags, run: Run, docs: Docs) -> Co
         run,
         subcommands: &[],
     }
+}
+
+/// Flags of the writes that only servers send.
+const INTERNAL_WRITE: Flags = Flags::WRITE.union(Flags::ADMIN).union(Flags::NOSCRIPT);
+
+/// True on one of the shards that run a command. It reports and counts what all of them do.
+fn speaks_for_all(context: &ShardContext<'_>) -> bool {
+    context.owned_slots().holds(b"")
 }
 
 /// The first prefix of an index whose keys the caller may not read, or with `writes` change.

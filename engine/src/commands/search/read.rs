@@ -243,7 +243,7 @@ fn part(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Box<Query>> {
     let request = Request::of_question(args.at(1))?;
     if context.shard().catalog().find(args.at(3)).is_none() {
         return Err(CommandError::with(format!(
-            "ERR A primary lacks the index {}. Run FT.CREATE on it, or FT.DROPINDEX here",
+            "TRYAGAIN A primary lacks the index {}. If that lasts, its log says why",
             printed(args.at(3))
         )));
     }
@@ -284,6 +284,7 @@ fn list(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter
     let visible = Vec::from_iter(
         catalog
             .all()
+            .filter(|it| it.ended_at.is_none())
             .filter(|it| denied_prefix(context, args, &it.definition, false).is_none()),
     );
     reply.set(visible.len());

@@ -169,7 +169,7 @@ impl Indexes {
         let mut new = if by_stage {
             std::mem::take(&mut self.staged.all)
         } else {
-            Vec::new()
+            self.served.all.iter().map(Store::flushed).collect()
         };
         self.served.awaited.clear();
         new.resize_with(new.len().max(self.served.all.len()), Store::default);
@@ -281,12 +281,14 @@ impl Shard {
     /// Builds all indexes anew, as the database has other keys now.
     pub(super) fn rebuild_indexes(&mut self) {
         if self.indexes.served.is_active {
-            let mut catalog = Catalog::default();
-            self.catalog().all().for_each(|it| {
+            let old = self.catalog();
+            let mut catalog = old.flushed();
+            old.all().for_each(|it| {
                 catalog
                     .restore(&it.definition)
                     .expect("they were in a catalog before")
             });
+            catalog.set_version(old.version());
             self.indexes.replace(false);
             self.adopt_catalog(catalog);
         }

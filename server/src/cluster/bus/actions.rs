@@ -72,6 +72,7 @@ impl Bus<'_> {
             Action::ResumeWrites => self.assign(Duty::ResumeWrites),
             Action::DeleteSlots(slots) => self.for_core.push(ToCore::Lost(slots)),
             Action::Transfer(name, task) => self.for_core.push(ToCore::Transfer(name, task)),
+            Action::Fetch(request) => self.for_core.push(ToCore::Fetch(request)),
             Action::LeaveMembers => self.assign(Duty::LeaveMembers),
             Action::DeleteAll => self.assign(Duty::DeleteAll),
             Action::Deliver {

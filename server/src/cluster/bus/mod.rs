@@ -293,6 +293,7 @@ impl Bus<'_> {
                 self.report_replication();
                 self.on(Event::Loaded(&stored));
             }
+            ToBus::Definitions(summary) => self.on(Event::Definitions(summary)),
             ToBus::Reached(source) => self.on(Event::Reached(source)),
             ToBus::Saved(save, Ok(())) => self.on(Event::Saved(save)),
             ToBus::Saved(save, Err(error)) => self.on(Event::NotSaved(save, &error.to_string())),

@@ -81,9 +81,7 @@ fn export(core: &mut ServerCore, name: JobName) -> Option<&mut Export> {
 }
 
 pub(super) fn begin(core: &mut ServerCore, name: JobName, slots: SlotSet, endpoint: &Endpoint) {
-    let mut link = Link::new(&core.context, name, slots.clone(), endpoint);
-    // A new node needs the search indexes before it answers for a slot.
-    link.begin_with(&crate::search::definitions(&core.context));
+    let link = Link::new(&core.context, name, slots.clone(), endpoint);
     let mark = core.context.process.append_only.next_mark();
     node(&mut core.cluster).export = Some(Export {
         name,

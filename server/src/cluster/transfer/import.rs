@@ -20,6 +20,7 @@ use replication::replica::{Unit, Units};
 use super::{after_running_commands, fail, report};
 use crate::aof::state::Phase;
 use crate::cluster::core_state::node;
+use crate::cluster::definitions;
 use crate::cluster::exchange::Asker;
 use crate::core::ServerCore;
 use crate::log::recorded::{Admitted, admit};
@@ -166,6 +167,7 @@ impl Import {
             let keys = found_at_all(row, &args);
             let is_write = row.flags.intersects(Flags::WRITE | Flags::MAY_REPLICATE)
                 && !matches!(row.run, Run::Session(_) | Run::Script);
+            // Earlier releases send the search indexes with the keys.
             if !is_write
                 || keys.is_empty() && !row.flags.contains(Flags::DEFINES_INDEX)
                 || keys
@@ -212,7 +214,23 @@ pub(super) fn flush(core: &mut ServerCore, name: JobName, bytes: u64, is_final: 
     }
 }
 
+/// A primary copies the source's definitions before its first slots, so that its replicas have them with the keys. It looks again
+/// in the last step, as clients load a library only on primaries with slots.
 fn report_offset(core: &mut ServerCore, name: JobName) {
+    let cluster = node(&mut core.cluster);
+    let running = cluster
+        .import
+        .as_ref()
+        .filter(|running| running.name == name);
+    match running.and_then(|running| definitions::for_first_slots(&cluster.view, &running.slots)) {
+        Some(request) => {
+            definitions::fetch(core, request, move |core| report_end_of_log(core, name))
+        }
+        None => report_end_of_log(core, name),
+    }
+}
+
+fn report_end_of_log(core: &mut ServerCore, name: JobName) {
     after_running_commands(
         &mut core.context,
         |_| (),

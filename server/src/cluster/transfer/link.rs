@@ -14,11 +14,10 @@ use data::resp::value_reader::ValueLimits;
 use persistence::snapshot::commands::{Commands, encode};
 use runtime::clock::Instant;
 
-use crate::cluster::settings::sends_data_with_tls;
+use crate::cluster::peer::connect_and_log_in;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::peers::blocking::{BlockingPeer, PeerOptions};
-use crate::peers::resolve::resolve;
 use config::Settings;
 
 /// Bytes in one request. The target's other clients wait while it runs.
@@ -74,13 +73,6 @@ impl Link {
         }
     }
 
-    /// Lets these commands precede the data.
-    pub(super) fn begin_with(&mut self, commands: &[engine::command::args::OwnedArgs]) {
-        commands
-            .iter()
-            .for_each(|it| encode(&Vec::from_iter(it.as_args().iter()), &mut self.unsent));
-    }
-
     /// Sends encoded commands, and waits until the target has applied everything. Returns the number of all bytes so far.
     pub(super) fn complete(&mut self, commands: &[u8]) -> Result<u64, String> {
         let unsent = std::mem::take(&mut self.unsent);
@@ -126,40 +118,19 @@ impl Link {
         self.await_replies(WINDOW)
     }
 
-    /// Connects and logs in as a replica does.
     fn connect(&mut self) -> io::Result<()> {
-        let (settings, host) = (self.settings.clone(), self.endpoint.address_text());
-        let uses_tls = sends_data_with_tls(&settings, &self.endpoint);
-        let timeout = Duration::from_millis(settings.cluster.node_timeout.max(5000) as u64);
-        let limits = ValueLimits {
-            depth: 0,
-            elements: 0,
-            bytes: 64 << 10,
-        };
-        let addresses = resolve(host, self.endpoint.port_for(uses_tls))?;
-        let session = self.process.tls.certificates.session_if(uses_tls, host)?;
-        let peer = BlockingPeer::connect(
-            &addresses,
-            session,
-            PeerOptions {
-                timeout,
-                buffer: 4 << 10,
-                limits,
+        let timeout = Duration::from_millis(self.settings.cluster.node_timeout.max(5000) as u64);
+        let options = PeerOptions {
+            timeout,
+            buffer: 4 << 10,
+            limits: ValueLimits {
+                depth: 0,
+                elements: 0,
+                bytes: 64 << 10,
             },
-        )?;
-        self.peer.insert(peer).set_timeout(GLANCE, timeout)?;
-        match (
-            &settings.replication.masteruser,
-            &settings.replication.masterauth,
-        ) {
-            (Some(user), Some(password)) => {
-                self.request(&[b"AUTH", user.as_bytes(), password.as_bytes()])?
-            }
-            (None, Some(password)) => self.request(&[b"AUTH", password.as_bytes()])?,
-            // A long request would only close a connection that needs a password.
-            (_, None) => self.request(&[b"PING"])?,
-        }
-        self.await_replies(0)
+        };
+        let peer = connect_and_log_in(&self.process, &self.settings, &self.endpoint, options)?;
+        self.peer.insert(peer).set_timeout(GLANCE, timeout)
     }
 
     fn request(&mut self, words: &[&[u8]]) -> io::Result<()> {
@@ -179,11 +150,6 @@ impl Link {
                 return Err(ErrorKind::TimedOut.into());
             }
             match self.peer.as_mut().ok_or(ErrorKind::NotConnected)?.reply() {
-                Ok(Value::Error(why)) if why.starts_with(b"NOAUTH") => {
-                    return Err(io::Error::other(
-                        "NOAUTH It needs a password. Set masterauth on the source",
-                    ));
-                }
                 Ok(Value::Error(why)) => {
                     return Err(io::Error::other(String::from_utf8_lossy(&why)));
                 }

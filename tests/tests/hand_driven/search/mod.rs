@@ -3,6 +3,7 @@
 //!
 //! `SEARCH_SEEDS=N` runs more seeds.
 
+mod deletion;
 mod model;
 
 use std::collections::BTreeMap;

@@ -1,0 +1,145 @@
+//! A node that has missed changes takes all definitions of another node at once.
+//!
+//! ```text
+//!   dump  version | encoding | item ..        the items of `stored`: n and a number, d and the bits of a double, s and a string
+//! ```
+//!
+//! Invariant: adoption deletes no document, and rebuilds only indexes whose schema differs.
+
+use std::collections::BTreeMap;
+
+use data::resp::args::{Args, OwnedArgs};
+
+use super::stored::{self, Item};
+use super::{Catalog, Definition, Index, Version};
+use crate::error::Result;
+
+const MALFORMED: &str = "ERR A node has sent malformed definitions";
+
+/// The result of [`Catalog::adopt`].
+pub struct Adoption {
+    /// The new catalog.
+    pub catalog: Catalog,
+    /// Public commands with the same effect on the definitions, for replicas and the AOF.
+    pub commands: Vec<OwnedArgs>,
+    /// Names of the indexes that are gone, or whose schema was replaced.
+    pub dropped: Vec<Vec<u8>>,
+}
+
+impl Catalog {
+    /// The words from which another node makes the same catalog.
+    pub fn dump(&self) -> OwnedArgs {
+        let definitions = Vec::from_iter(self.all().map(|index| index.definition.clone()));
+        let (encoding, items) = stored::write(&definitions);
+        let mut words = OwnedArgs::new();
+        words.push(self.version().to_string().as_bytes());
+        words.push(encoding.to_string().as_bytes());
+        for item in items {
+            words.push(&match item {
+                Item::Number(number) => format!("n{number}").into_bytes(),
+                Item::Double(number) => format!("d{}", number.to_bits()).into_bytes(),
+                Item::Text(text) => [b"s", &text[..]].concat(),
+            });
+        }
+        words
+    }
+
+    /// The catalog with the definitions and the version of another node's [dump](Catalog::dump).
+    ///
+    /// # Errors
+    /// The dump is malformed.
+    pub fn adopt(&self, dump: &Args<'_>) -> Result<Adoption> {
+        let version = dump.get(0).and_then(Version::parse).ok_or(MALFORMED)?;
+        let encoding = dump.get(1).and_then(number).ok_or(MALFORMED)?;
+        let items: Option<Vec<Item>> = dump.skip(2).iter().map(item).collect();
+        let wanted = stored::read(encoding, &items.ok_or(MALFORMED)?)?;
+
+        let mut adoption = Adoption {
+            catalog: self.clone(),
+            commands: Vec::new(),
+            dropped: Vec::new(),
+        };
+        // Names and aliases are freed first, as another index may get them.
+        let by_name = BTreeMap::from_iter(wanted.iter().map(|new| (&new.name, new)));
+        for index in self.all() {
+            adoption.remove_surplus(index, by_name.get(&index.definition.name).copied());
+        }
+        for definition in &wanted {
+            adoption.add_missing(definition)?;
+        }
+        adoption.catalog.set_version(version);
+        Ok(adoption)
+    }
+}
+
+impl Adoption {
+    fn remove_surplus(&mut self, index: &Index, wanted: Option<&Definition>) {
+        let old = &index.definition;
+        let Some(wanted) = wanted.filter(|new| index.ended_at.is_none() && can_become(old, new))
+        else {
+            self.catalog.remove(index.serial);
+            self.log([b"FT.DROPINDEX", &old.name]);
+            return self.dropped.push(old.name.clone());
+        };
+        if !old.aliases.is_subset(&wanted.aliases) {
+            let mut index = index.clone();
+            for alias in old.aliases.difference(&wanted.aliases) {
+                index.definition.aliases.remove(alias);
+                self.log([b"FT.ALIASDEL", alias]);
+            }
+            self.catalog.put(index);
+        }
+    }
+
+    fn add_missing(&mut self, wanted: &Definition) -> Result {
+        let kept = self.catalog.find(&wanted.name);
+        match kept.filter(|index| index.definition.name == wanted.name) {
+            Some(index) if index.definition == *wanted => {}
+            Some(index) => {
+                let index = Index {
+                    definition: wanted.clone(),
+                    ..Index::clone(index)
+                };
+                self.catalog.put(index);
+                self.commands.extend(wanted.additions());
+            }
+            None => {
+                self.catalog.create(wanted.clone(), true)?;
+                self.commands.extend(wanted.commands());
+            }
+        }
+        Ok(())
+    }
+
+    fn log(&mut self, words: [&[u8]; 2]) {
+        self.commands.push(OwnedArgs::from_iter(words));
+    }
+}
+
+/// True if the commands for aliases and synonyms turn one definition into the other. No command
+/// removes a synonym.
+fn can_become(old: &Definition, new: &Definition) -> bool {
+    let keeps_synonyms = old.synonyms.iter().all(|(word, groups)| {
+        let later = new.synonyms.get(word);
+        later.is_some_and(|later| later.starts_with(groups))
+    });
+    let schema = |definition: &Definition| Definition {
+        aliases: Default::default(),
+        synonyms: Default::default(),
+        ..definition.clone()
+    };
+    keeps_synonyms && schema(old) == schema(new)
+}
+
+fn number(word: &[u8]) -> Option<u64> {
+    str::from_utf8(word).ok()?.parse().ok()
+}
+
+fn item(word: &[u8]) -> Option<Item> {
+    match word.split_first()? {
+        (b'n', digits) => number(digits).map(Item::Number),
+        (b'd', bits) => number(bits).map(|bits| Item::Double(f64::from_bits(bits))),
+        (b's', text) => Some(Item::Text(text.to_vec())),
+        _ => None,
+    }
+}

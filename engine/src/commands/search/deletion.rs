@@ -1,0 +1,161 @@
+//! The deletion of an index's documents, at once or in batches that the server sends.
+
+use search::Budget;
+use search::schema::{Index, Serial};
+
+use super::define::{everywhere, head};
+use super::{
+    Done, INDEX, INTERNAL_WRITE, OPTIONS, Use, check_access, docs, row, speaks_for_all, text,
+};
+use crate::command::error::CommandError;
+use crate::command::number::integer;
+use crate::command::spec::{Arity, Command, Join};
+use crate::effect::event::Event;
+use crate::resp::args::Args;
+use crate::resp::reply::ReplyWriter;
+use crate::shard::context::ShardContext;
+use crate::shard::indexes::{Disk, INDEXED};
+
+/// Number of documents of a temporary index that a shard deletes at once.
+const TEMPORARY_BATCH: usize = 16;
+
+/// `_FT.PURGE count command index [option] [SCOPE scope]`
+pub(super) const PURGE: Command = row(
+    head("_ft.purge", |args, _| integer(args.at(1)).map(drop)),
+    Arity::AtLeast(4),
+    INTERNAL_WRITE,
+    everywhere(purge, Join::Sum),
+    docs(
+        "O(count)",
+        "Deletes some of the documents that a command is about to drop",
+        &[text("count"), text("command"), INDEX, OPTIONS],
+    )
+    .internal(),
+);
+
+/// `_FT.EXPIRE serial BEGIN last-use | DELETE | DROP | CANCEL`
+pub(super) const EXPIRE: Command = row(
+    head("_ft.expire", |args, _| integer(args.at(1)).map(drop)),
+    Arity::AtLeast(3),
+    INTERNAL_WRITE,
+    everywhere(expire, Join::Sum),
+    docs(
+        "O(1), or O(N) if N documents are left at the last step",
+        "Takes a step in the removal of a temporary index",
+        &[text("serial"), text("step"), text("last-use").optional()],
+    )
+    .internal(),
+);
+
+/// Replies 0 if the shard has no further documents.
+fn purge(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let count = integer(args.at(1))?.max(1) as usize;
+    let change = &args.skip(2);
+    let catalog = context.shard().catalog();
+    let last = args.len() - 1;
+    let is_meant = |index: &Index| {
+        let is_named = last > 4 && args.is(last - 1, "scope");
+        !is_named || args.at(last) == index.definition.scope().to_string().as_bytes()
+    };
+    let index = catalog.find(change.at(1)).filter(|index| is_meant(index));
+    let index = index.ok_or(CommandError::new("Unknown Index name"))?;
+    check_access(context, change, &index.definition, Use::Deletion)?;
+    let is_done = delete_some(context, index.serial, count, Disk::Later)?;
+    reply.integer((!is_done).into());
+    Ok(())
+}
+
+/// Replies 0 unless DELETE has left documents on the shard. A step that is too late does nothing,
+/// as a new index may have needed the name.
+fn expire(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let catalog = context.shard().catalog();
+    let index = catalog.get(Serial(integer(args.at(1))? as u64));
+    let index = index.filter(|index| index.definition.lifetime_ms.is_some());
+    let ended = index.filter(|index| index.ended_at.is_some());
+    if let Some(index) = index {
+        check_access(context, args, &index.definition, Use::Deletion)?;
+    }
+    context.log().nothing();
+    let mut is_done = true;
+    match (&args.at(2).to_ascii_lowercase()[..], args.len(), ended) {
+        (b"begin", 4, None) => {
+            let last_use = integer(args.at(3))? as u64;
+            if let Some(index) = index {
+                let catalog = catalog.with_end(index, Some(last_use));
+                context.shard().adopt_catalog(catalog);
+            }
+        }
+        (b"delete", 3, Some(index)) => {
+            is_done = delete_some(context, index.serial, TEMPORARY_BATCH, Disk::Later)?;
+        }
+        (b"drop", 3, Some(index)) => drop_with_documents(context, index)?,
+        (b"cancel", 3, Some(index)) => context.shard().adopt_catalog(catalog.with_end(index, None)),
+        (b"begin", 4, _) | (b"delete" | b"drop" | b"cancel", 3, None) => {}
+        _ => return Err(CommandError::SYNTAX),
+    }
+    reply.integer((!is_done).into());
+    Ok(())
+}
+
+/// Drops a temporary index that has ended.
+pub(super) fn drop_with_documents(context: &mut ShardContext<'_>, index: &Index) -> Done {
+    delete_all(context, index.serial)?;
+    let catalog = context.shard().catalog().without(index);
+    context.shard().adopt_catalog(catalog);
+    if speaks_for_all(context) {
+        context.shard().changes += 1;
+    }
+    context
+        .log()
+        .instead(&[b"FT.DROPINDEX", &index.definition.name]);
+    Ok(())
+}
+
+pub(super) fn delete_all(context: &mut ShardContext<'_>, serial: Serial) -> Done {
+    while !delete_some(context, serial, 1024, Disk::Blocks)? {}
+    Ok(())
+}
+
+/// Deletes up to `count` documents of an index. Returns true if it has no more.
+fn delete_some(
+    context: &mut ShardContext<'_>,
+    serial: Serial,
+    count: usize,
+    disk: Disk,
+) -> Done<bool> {
+    if context.db() != INDEXED {
+        return Err(CommandError::new(
+            "ERR Documents can only be deleted while database 0 is selected",
+        ));
+    }
+    let (now, shard) = (context.now(), context.shard());
+    let is_complete = shard.complete_index(
+        serial,
+        now,
+        disk,
+        &mut Budget::new(shard.limits.search.step),
+    );
+    let count = match is_complete {
+        true => count,
+        // More than a step adds, so the index does not grow any further.
+        false if shard.is_over_limit() => count.max(256),
+        false => return Ok(false),
+    };
+    let keys = shard
+        .indexes
+        .stores()
+        .iter()
+        .flat_map(|it| it.keys(serial, now))
+        .filter(|key| !shard.hidden.hides(key));
+    let keys = Vec::from_iter(keys.take(count).map(Vec::from));
+    let deleted = keys
+        .iter()
+        .map(Vec::as_slice)
+        .filter(|key| context.delete(key, Event::DEL));
+    let deleted = Vec::from_iter(deleted);
+    context.log().nothing();
+    deleted
+        .iter()
+        .for_each(|key| context.log().instead(&[b"UNLINK", key]));
+    Ok(is_complete && (keys.len() < count || deleted.is_empty()))
+}

@@ -1,0 +1,287 @@
+//! Copies the search indexes and function libraries of another primary.
+//! [`cluster::definitions`] says when.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::definitions::{Fetch, Summary, Version};
+use cluster::slots::SlotSet;
+use cluster::view::View;
+use config::Settings;
+use data::resp::value::Value;
+use data::resp::value_reader::ValueLimits;
+use engine::command::args::OwnedArgs;
+use engine::order::ShardId;
+use engine::resp::elements::integer;
+use engine::shard::DbIndex;
+use engine::shard::context::Caller;
+use lua::Library;
+use persistence::rdb::functions_payload;
+use persistence::snapshot::commands::encode;
+
+use super::core_state::{node, tell_bus};
+use super::exchange::ToBus;
+use super::peer::connect_and_log_in;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
+use crate::core::own_units::own_command;
+use crate::core::process::Process;
+use crate::peers::blocking::{BlockingPeer, PeerOptions};
+use crate::scripting::pool::read_library;
+
+/// An operator's command may wait for a fetch, so a silent node is given up soon.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// Enough for the largest catalog: 10,000 indexes with many fields or synonyms.
+const LIMITS: ValueLimits = ValueLimits {
+    depth: 1,
+    elements: 1 << 26,
+    bytes: 1 << 30,
+};
+
+/// State of a core. Only core 0 reports and catches up.
+#[derive(Default)]
+pub(super) struct CoreDefinitions {
+    /// The last summary that the bus thread was told.
+    reported: Option<Summary>,
+    /// True while a fetch that the bus thread has asked for runs.
+    is_catching_up: bool,
+    /// The last failure, which is not logged again until a fetch has succeeded.
+    failure: Option<String>,
+}
+
+/// The definitions of the other node in which it differs from this one.
+#[derive(Default)]
+struct Fetched {
+    /// The dump of its search indexes.
+    indexes: Option<Vec<Vec<u8>>>,
+    libraries: Vec<Arc<Library>>,
+}
+
+fn own_version(context: &CoreContext) -> Version {
+    context.engine.shard_ref().catalog().version()
+}
+
+/// True if the server may write by itself now: it is a primary, and writes are not paused.
+fn may_write(context: &CoreContext) -> bool {
+    !context.engine.shard_ref().keeps_expired(context.now)
+        && !context.process.loading.is_under_way()
+}
+
+/// Tells the bus thread of a change of this node's definitions.
+pub(super) fn report(core: &mut ServerCore) {
+    let context = &core.context;
+    let Some(cluster) = core.cluster.as_mut().filter(|_| context.me() == ShardId(0)) else {
+        return;
+    };
+    if cluster.is_starting || context.process.loading.is_under_way() {
+        return;
+    }
+    let (libraries, _) = context.process.libraries.size();
+    let summary = Summary {
+        version: own_version(context),
+        has_libraries: libraries > 0,
+    };
+    if cluster.definitions.reported.replace(summary) != Some(summary) {
+        tell_bus(context, ToBus::Definitions(summary));
+    }
+}
+
+/// Carries out [`cluster::machine::Action::Fetch`]. The bus thread repeats it until it has had its effect.
+pub(super) fn catch_up(core: &mut ServerCore, request: Fetch) {
+    let state = &mut node(&mut core.cluster).definitions;
+    if !std::mem::replace(&mut state.is_catching_up, true) {
+        fetch(core, request, |core| {
+            node(&mut core.cluster).definitions.is_catching_up = false;
+        });
+    }
+}
+
+/// The fetch that a primary needs before it gets these slots, if they are its first ones.
+pub(super) fn for_first_slots(view: &View, slots: &SlotSet) -> Option<Fetch> {
+    if view.replica_of.is_some() || !view.mine.is_empty() || !view.importing.is_empty() {
+        return None;
+    }
+    let is_up = |owner: &&_| view.members.iter().any(|(member, _)| member == *owner);
+    // Slots without an owner are served like those of any other primary.
+    let all = SlotSet::all();
+    let owners = slots
+        .iter()
+        .chain(all.iter())
+        .filter_map(|slot| view.owner(slot));
+    let from = owners
+        .filter(|owner| Some(owner.id) != view.me)
+        .find(is_up)?;
+    Some(Fetch {
+        from: from.clone(),
+        is_owner: false,
+        wants_libraries: true,
+    })
+}
+
+/// Copies the definitions of another node, and then calls `then`. A failure is logged.
+pub(super) fn fetch(
+    core: &mut ServerCore,
+    request: Fetch,
+    then: impl FnOnce(&mut ServerCore) + 'static,
+) {
+    let (own, settings) = (own_version(&core.context), core.context.settings.clone());
+    let source = request.from.id;
+    let work = move |process: &Process| read(process, &settings, &request, own);
+    let take = move |core: &mut ServerCore, result: io::Result<Fetched>| {
+        let state = &mut node(&mut core.cluster).definitions;
+        let fetched = match result {
+            Ok(fetched) => {
+                state.failure = None;
+                fetched
+            }
+            Err(error) => {
+                let line = format!(
+                    "Can't copy the search indexes and functions of node {source}: {error}"
+                );
+                if state.failure.replace(line.clone()).as_ref() != Some(&line) {
+                    tracing::warn!("{line}");
+                }
+                Fetched::default()
+            }
+        };
+        adopt_indexes(core, own, fetched.indexes, move |core| {
+            add_libraries(core, fetched.libraries, then)
+        });
+    };
+    core.context.on_thread_or_fail(work, take);
+}
+
+/// Asks the other node. This blocks.
+fn read(
+    process: &Process,
+    settings: &Settings,
+    request: &Fetch,
+    own: Version,
+) -> io::Result<Fetched> {
+    let options = PeerOptions {
+        timeout: TIMEOUT,
+        buffer: 64 << 10,
+        limits: LIMITS,
+    };
+    let peer = &mut connect_and_log_in(process, settings, &request.from.endpoint, options)?;
+    if ask(peer, &[b"CLUSTER", b"MYID"])?.text() != Some(request.from.id.as_bytes()) {
+        return Err(io::Error::other("another server has its address"));
+    }
+    let mut fetched = Fetched::default();
+    if request.wants_libraries {
+        fetched.libraries = read_libraries(peer, process)?;
+    }
+    let is_wanted = |words: &[Vec<u8>]| {
+        let found = words.first().and_then(|word| Version::parse(word));
+        found.is_some_and(|found| request.replaces(own, found))
+    };
+    match ask(peer, &[b"_FT.DEFINITIONS"]).map(words_of) {
+        Ok(words) if is_wanted(&words) => {
+            let dump = words_of(ask(peer, &[b"_FT.DEFINITIONS", b"DUMP"])?);
+            fetched.indexes = Some(dump).filter(|dump| is_wanted(dump));
+        }
+        // Redis has no versions, and earlier releases send their indexes with the slots.
+        Err(error) if !error.to_string().contains("unknown command") => return Err(error),
+        Ok(_) | Err(_) => {}
+    }
+    Ok(fetched)
+}
+
+/// Compiles the libraries of the other node that this one lacks, or has in another version.
+fn read_libraries(peer: &mut BlockingPeer, process: &Process) -> io::Result<Vec<Arc<Library>>> {
+    let payload = ask(peer, &[b"FUNCTION", b"DUMP"])?;
+    let sources = functions_payload::read(payload.text().unwrap_or_default());
+    let sources = sources.ok().flatten();
+    let sources = sources.ok_or_else(|| io::Error::other("its FUNCTION DUMP can't be read"))?;
+    let own = process.libraries.sources();
+    let missing = sources.iter().filter(|source| !own.contains(source));
+    missing
+        .map(|source| {
+            read_library(source).map_err(|error| io::Error::other(error.line().to_owned()))
+        })
+        .collect()
+}
+
+fn ask(peer: &mut BlockingPeer, words: &[&[u8]]) -> io::Result<Value> {
+    let mut request = Vec::new();
+    encode(words, &mut request);
+    peer.write_all(&request)?;
+    match peer.reply()? {
+        Value::Error(why) => Err(io::Error::other(String::from_utf8_lossy(&why))),
+        reply => Ok(reply),
+    }
+}
+
+fn words_of(reply: Value) -> Vec<Vec<u8>> {
+    let Value::Array(words) = reply else {
+        return Vec::new();
+    };
+    let text = |word: &Value| word.text().unwrap_or_default().to_vec();
+    words.iter().map(text).collect()
+}
+
+/// Replaces the search indexes, unless they have changed since they had the version `own`.
+fn adopt_indexes(
+    core: &mut ServerCore,
+    own: Version,
+    dump: Option<Vec<Vec<u8>>>,
+    then: impl FnOnce(&mut ServerCore) + 'static,
+) {
+    let Some(dump) = dump.filter(|_| may_write(&core.context)) else {
+        return then(core);
+    };
+    let own = own.to_string();
+    let mut words = vec![own.as_bytes()];
+    words.extend(dump.iter().map(Vec::as_slice));
+    let command = own_command("_ft.adopt", DbIndex(0), &words);
+    core.context
+        .run_for(Caller::default(), command, |core, reply| {
+            match integer(&reply) {
+                Some(0) => {}
+                Some(_) => {
+                    tracing::info!("The search indexes have caught up with those of the cluster")
+                }
+                None => tracing::warn!(
+                    "Can't take the search indexes of the cluster: {}",
+                    reply.trim_ascii_end().escape_ascii()
+                ),
+            }
+            then(core);
+        });
+}
+
+fn add_libraries(
+    core: &mut ServerCore,
+    libraries: Vec<Arc<Library>>,
+    then: impl FnOnce(&mut ServerCore) + 'static,
+) {
+    if libraries.is_empty() || !may_write(&core.context) {
+        return then(core);
+    }
+    core.context
+        .lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
+            let context = &mut core.context;
+            for library in libraries {
+                let name = library.name.escape_ascii();
+                match context.process.libraries.add(library.clone(), true) {
+                    Ok(()) => {
+                        let words = [&b"FUNCTION"[..], b"LOAD", b"REPLACE", &library.source];
+                        let words = OwnedArgs::from_iter(words);
+                        context
+                            .engine
+                            .log_under(locks, DbIndex(0), &words.as_args());
+                        tracing::info!("Copied the function library {name} from the cluster");
+                    }
+                    Err(error) => {
+                        tracing::warn!(
+                            "Can't copy the function library {name} from the cluster: {}",
+                            error.line()
+                        )
+                    }
+                }
+            }
+            context.unlock_everything(locks, |_| None, then);
+        });
+}

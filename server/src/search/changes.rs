@@ -1,0 +1,214 @@
+//! Sends the requests of the [`Change`]s that this core's clients have begun.
+
+use std::collections::BTreeMap;
+
+use cluster::definitions::{Answer, Change, Extent, Progress, Request, Version};
+use cluster::forwarding::Reach;
+use engine::command::args::OwnedArgs;
+use engine::command::route::Merge;
+use engine::order::block::Client;
+use engine::resp::elements::{array_elements, bulk, integer};
+use engine::shard::DbIndex;
+use engine::shard::context::Caller;
+use engine::time::SteadyMillis;
+use runtime::net::ConnId;
+
+use crate::core::ServerCore;
+use crate::core::own_units::own_command;
+use crate::forwarding::own_jobs::ask_primaries;
+use crate::replication::refusals::{NO_WRITES, is_read_only};
+use crate::sessions::Hold;
+
+/// Milliseconds after which a change looks again whether writes are still paused.
+const PAUSE_CHECK: i64 = 10;
+
+/// A client's command.
+pub(super) struct Command {
+    pub(super) client: Client,
+    /// The client's connection and user, for the check of its permissions.
+    pub(super) caller: Caller,
+    pub(super) db: DbIndex,
+    pub(super) words: OwnedArgs,
+    /// True if a node of an earlier release repeats a drop, which may have been made already.
+    pub(super) is_repeated: bool,
+}
+
+struct Running {
+    command: Command,
+    change: Change,
+    /// The time of the next request; None while one is under way.
+    due: Option<SteadyMillis>,
+}
+
+/// The changes of one core, the oldest first. They go on if their clients leave.
+#[derive(Default)]
+pub(super) struct Changes {
+    running: BTreeMap<u64, Running>,
+    last: u64,
+}
+
+impl Changes {
+    pub(super) fn begin(&mut self, command: Command, change: Change, now: SteadyMillis) {
+        self.last += 1;
+        let running = Running {
+            command,
+            change,
+            due: Some(now),
+        };
+        self.running.insert(self.last, running);
+    }
+
+    #[inline]
+    pub(super) fn is_empty(&self) -> bool {
+        self.running.is_empty()
+    }
+
+    /// The changes that may send a request, each with its time. Only one of several competing
+    /// changes can win, so the others wait for their turn.
+    fn turns(&self) -> impl Iterator<Item = (u64, SteadyMillis)> {
+        let mut is_taken = false;
+        let has_turn = move |(_, running): &(&u64, &Running)| {
+            !running.change.competes() || !std::mem::replace(&mut is_taken, true)
+        };
+        let turns = self.running.iter().filter(has_turn);
+        turns.filter_map(|(id, running)| Some((*id, running.due?)))
+    }
+
+    pub(super) fn is_due(&self, now: SteadyMillis) -> bool {
+        self.deadline().is_some_and(|due| due <= now)
+    }
+
+    /// The time of the next request.
+    pub(super) fn deadline(&self) -> Option<SteadyMillis> {
+        self.turns().map(|(_, due)| due).min()
+    }
+}
+
+/// Sends the requests that are due.
+#[cold]
+pub(super) fn continue_changes(core: &mut ServerCore) {
+    let now = core.context.steady;
+    let turns = core.search.changes.turns().filter(|(_, due)| *due <= now);
+    for (id, _) in Vec::from_iter(turns) {
+        send(core, id);
+    }
+    core.take_finished();
+}
+
+fn send(core: &mut ServerCore, id: u64) {
+    let context = &mut core.context;
+    let Some(running) = core.search.changes.running.get_mut(&id) else {
+        return;
+    };
+    let request = running.change.request();
+    let is_local = running.change.extent() == Extent::Server;
+    // Commands of the server pass no gates, so a pause or a failover has to stop them here.
+    if is_local && is_read_only(&context.process, &context.settings) {
+        return take(core, id, Answer::Error(NO_WRITES.to_owned()));
+    }
+    if is_local
+        && context.engine.shard_ref().keeps_expired(context.now)
+        && !context.process.replication.following.is_replica()
+    {
+        return running.due = Some(SteadyMillis(context.steady.0 + PAUSE_CHECK));
+    }
+    running.due = None;
+    let words = words_of(request, &running.command.words);
+    let words = words.as_args();
+    let then = move |core: &mut ServerCore, reply: &[u8]| take(core, id, answer_of(request, reply));
+    match request {
+        _ if is_local || matches!(request, Request::Check { .. }) => {
+            let name = String::from_utf8_lossy(words.at(0));
+            let arguments = Vec::from_iter(words.skip(1).iter());
+            let command = own_command(&name, running.command.db, &arguments);
+            let caller = running.command.caller;
+            context.run_for(caller, command, move |core, reply| then(core, &reply));
+        }
+        Request::Decide { .. } => {
+            ask_primaries(core, &words, (Merge::First, Reach::FirstOwner), then)
+        }
+        Request::Purge { .. } => ask_primaries(core, &words, (Merge::Sum, Reach::Primaries), then),
+        Request::SpreadUnversioned => {
+            ask_primaries(core, &words, (Merge::First, Reach::Primaries), then)
+        }
+        Request::Survey | Request::Spread { .. } | Request::Check { .. } => {
+            ask_primaries(core, &words, (Merge::Concat, Reach::Primaries), then)
+        }
+    }
+}
+
+fn words_of(request: Request, command: &OwnedArgs) -> OwnedArgs {
+    let (before, after) = match request {
+        Request::Survey => return OwnedArgs::from_iter([&b"_ft.definitions"[..]]),
+        Request::Check { expected: None } => ("_ft.check *".to_owned(), String::new()),
+        Request::Check {
+            expected: Some(version),
+        } => (format!("_ft.check {version}"), String::new()),
+        Request::Purge { scope, count } => (format!("_ft.purge {count}"), format!("SCOPE {scope}")),
+        Request::Decide { base } | Request::Spread { base } => {
+            (format!("_ft.change {base}"), String::new())
+        }
+        Request::SpreadUnversioned => ("_ft.apply".to_owned(), String::new()),
+    };
+    let before = before.split_whitespace().map(str::as_bytes);
+    let after = after.split_whitespace().map(str::as_bytes);
+    before
+        .chain(command.as_args().iter())
+        .chain(after)
+        .collect()
+}
+
+fn answer_of(request: Request, reply: &[u8]) -> Answer {
+    if let Some(why) = reply.strip_prefix(b"-") {
+        return Answer::Error(String::from_utf8_lossy(why.trim_ascii_end()).into_owned());
+    }
+    let words = Vec::from_iter(array_elements(reply).into_iter().filter_map(bulk));
+    let answer = match (request, &words[..]) {
+        (Request::SpreadUnversioned, _) => Some(Answer::Done),
+        (Request::Purge { .. }, _) => integer(reply).map(|shards| Answer::Purged {
+            has_more: shards > 0,
+        }),
+        (Request::Check { .. }, [base, next, scope @ ..]) => {
+            checked(base, next, scope.first().copied())
+        }
+        _ => {
+            let versions: Option<_> = words.iter().map(|word| Version::parse(word)).collect();
+            versions.map(Answer::Versions)
+        }
+    };
+    answer.unwrap_or_else(|| Answer::Error("ERR A primary has sent a malformed reply".to_owned()))
+}
+
+fn checked(base: &[u8], next: &[u8], scope: Option<&[u8]>) -> Option<Answer> {
+    let scope = match scope {
+        Some(digits) => Some(str::from_utf8(digits).ok()?.parse().ok()?),
+        None => None,
+    };
+    Some(Answer::Checked {
+        base: Version::parse(base)?,
+        next: Version::parse(next)?,
+        scope,
+    })
+}
+
+fn take(core: &mut ServerCore, id: u64, answer: Answer) {
+    let all = &mut core.search.changes.running;
+    let Some(mut running) = all.remove(&id) else {
+        return;
+    };
+    let reply = match running.change.take(answer, core.context.steady) {
+        Progress::ContinueAt(time) => {
+            running.due = Some(time);
+            all.insert(id, running);
+            return;
+        }
+        Progress::End(Err(why)) if !running.command.is_repeated || why != "Unknown Index name" => {
+            format!("-{why}\r\n")
+        }
+        Progress::End(_) => "+OK\r\n".to_owned(),
+    };
+    let client = running.command.client;
+    core.answer(client, reply.into_bytes());
+    core.context
+        .release(ConnId::from_bits(client.connection), Hold::Answer);
+}
