@@ -120,6 +120,9 @@ nodeSelector: {}
 tolerations: []
 # By default the pods prefer different machines.
 affinity: {}
+# As in a pod's spec. A constraint without labelSelector counts the servers of this release. For example:
+#   - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}
+topologySpreadConstraints: []
 priorityClassName: ""
 # Additions to the pods of the servers.
 initContainers: []

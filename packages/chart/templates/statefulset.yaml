@@ -36,6 +36,17 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "darter.selector" . | nindent 20 }}
         {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        {{- $constraint := deepCopy . }}
+        {{- /* Without a selector Kubernetes would count no pods, and so spread none. */}}
+        {{- if kindIs "invalid" .labelSelector }}
+          {{- $_ := set $constraint "labelSelector" (dict "matchLabels" (include "darter.selector" $ | fromYaml)) }}
+        {{- end }}
+        - {{ toYaml $constraint | nindent 10 | trim }}
+        {{- end }}
+      {{- end }}
       {{- with .Values.initContainers }}
       initContainers: {{- toYaml . | nindent 8 }}
       {{- end }}

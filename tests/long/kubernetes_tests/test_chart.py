@@ -1,10 +1,11 @@
 """The chart's values, the manifests, and the commands of the manual."""
 
 import itertools
+import json
 import unittest
 
 from manual_pages import blocks
-from release import CHART, ROOT, WORK, Namespace, run
+from release import CHART, ROOT, WORK, Namespace, run, until
 
 ARCHITECTURES = ("single", "sentinel", "cluster")
 VARIANTS = (
@@ -16,6 +17,7 @@ VARIANTS = (
     "architecture=cluster,plainService.enabled=true,plainService.type=LoadBalancer,plainService.annotations.a=b",
     "sentinel.pods=5,cluster.shards=5,cluster.replicasPerShard=0,persistence.storageClass=fast",
     "image.pullSecrets[0].name=a,nodeSelector.b=c,tolerations[0].operator=Exists,podLabels.d=e,podAnnotations.f=g,priorityClassName=h",
+    ",".join(f"topologySpreadConstraints[0].{field}" for field in ("topologyKey=zone", "maxSkew=1", "whenUnsatisfiable=ScheduleAnyway")),
 )
 REFUSED = {
     "architecture=ring": "architecture",
@@ -32,6 +34,7 @@ REFUSED = {
     "backup.schedule=@daily": "needs backup.existingClaim",
     "architecture=cluster,cluster.replicasBeforeReply=1": "must exceed",
     "tier.size=8G": "size",
+    "topologySpreadConstraints[0].topologyKey=zone": "maxSkew",
     "config=port 7000": "must not set ports",
     "architecture=cluster,persistence.enabled=false": "needs persistence",
     "architecture=sentinel,sentinel.replicasBeforeReply=2": "must exceed",
@@ -59,6 +62,36 @@ class Values(unittest.TestCase):
         run(ROOT / "packages/manifests/generate", WORK)
         for name in ARCHITECTURES:
             run("diff", ROOT / f"packages/manifests/{name}.yaml", WORK)
+
+
+class Spreading(unittest.TestCase):
+    def test_only_a_constraint_without_a_selector_gets_that_of_the_servers(self) -> None:
+        namespace = self.enterContext(Namespace("selectors"))
+        common = {"maxSkew": 2, "whenUnsatisfiable": "DoNotSchedule"}
+        plain = common | {"topologyKey": "zone", "minDomains": 3}
+        with_labels = common | {"topologyKey": "rack", "labelSelector": {"matchLabels": {"team": "a"}}}
+        for_all_pods = common | {"topologyKey": "room", "labelSelector": {}}
+        values = json.dumps({"topologySpreadConstraints": [plain, with_labels, for_all_pods]})
+        text = run("helm", "template", CHART, "--show-only", "templates/statefulset.yaml", "-f", "-", input=values)
+        spec = json.loads(namespace.kubectl("create", "--dry-run=server", "-o", "json", "-f", "-", input=text))["spec"]
+        wanted = [plain | {"labelSelector": spec["selector"]}, with_labels, for_all_pods]
+        self.assertEqual(spec["template"]["spec"]["topologySpreadConstraints"], wanted)
+
+    def test_the_scheduler_counts_the_servers_with_the_values_of_the_manual(self) -> None:
+        def scheduled() -> list[str]:
+            conditions = "jsonpath={.items[*].status.conditions[?(@.type=='PodScheduled')].status}"
+            return sorted(namespace.kubectl("get", "pods", "-o", conditions).split())
+
+        namespace = self.enterContext(Namespace("zones"))
+        run("kubectl", "label", "node", "node", "topology.kubernetes.io/zone=a")
+        self.addCleanup(run, "kubectl", "label", "node", "node", "topology.kubernetes.io/zone-")
+        # With minDomains a second zone counts as empty, so the only node may take one pod. That pod need not start.
+        values = blocks("kubernetes.md", "Zones")[0].replace("maxSkew", "minDomains: 2, maxSkew")
+        flags = ["--set", "architecture=sentinel,persistence.enabled=false,image.tag=absent,image.pullPolicy=Never"]
+        run("helm", "-n", namespace.name, "install", "darter", CHART, *flags, "-f", "-", input=values)
+        until("a decision on each pod", lambda: len(scheduled()) == 3)
+        self.assertEqual(scheduled(), ["False", "False", "True"])
+        self.assertIn("topology spread constraints", namespace.kubectl("get", "pods", "-o", "jsonpath={..message}"))
 
 
 class Manual(unittest.TestCase):
