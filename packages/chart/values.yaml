@@ -54,7 +54,7 @@ plainService:
   type: ClusterIP
   annotations: {}
 
-# A volume for each pod, with an append-only file. These values can't change after the installation.
+# A volume for each pod, with an append-only file. A plain upgrade can't change these values: see "Larger volumes" in docs/kubernetes.md.
 persistence:
   enabled: true
   size: 8Gi

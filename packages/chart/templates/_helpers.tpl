@@ -26,6 +26,26 @@ app.kubernetes.io/component: server
 {{- if eq .Values.architecture "sentinel" }} with group {{ .Values.sentinel.group }}{{ end }}
 {{- end }}
 
+{{/* A size in bytes. Kubernetes stores 1.5Gi as 1536Mi, and 1.2Gi in thousandths of a byte, so the texts of sizes can't be compared. */}}
+{{- define "darter.bytes" -}}
+{{- $decimal := dict "m" 1e-3 "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 }}
+{{- $binary := dict "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 }}
+{{- $number := regexFind "^[0-9.]+" . }}
+{{- get (merge $decimal $binary) (trimPrefix $number .) | mulf $number | ceil | int64 }}
+{{- end }}
+
+{{/* What to type before an upgrade to a larger persistence.size. */}}
+{{- define "darter.growthSteps" -}}
+{{- $kubectl := printf "kubectl -n %s" .Release.Namespace -}}
+Run these commands, which leave the pods running, and then repeat the upgrade:
+
+    {{ $kubectl }} patch $({{ $kubectl }} get pvc -o name -l app.kubernetes.io/instance={{ .Release.Name }},app.kubernetes.io/name={{ .Values.nameOverride | default "darter" }},app.kubernetes.io/component=server) \
+        -p '{"spec": {"resources": {"requests": {"storage": "{{ .Values.persistence.size }}"}}}}' &&
+        {{ $kubectl }} delete statefulset {{ include "darter.name" . }} --cascade=orphan
+
+See "Larger volumes" in docs/kubernetes.md
+{{- end }}
+
 {{/* Name of the Secret with the password; empty without one. With --reuse-values, values that are newer than the release are missing. */}}
 {{- define "darter.secret" -}}
 {{ if dig "enabled" true .Values.auth }}{{ .Values.auth.existingSecret | default (include "darter.name" .) }}{{ end }}

@@ -42,6 +42,25 @@
   {{- if ne $installed (include "darter.layout" $) }}
     {{- fail (printf "The release can't change from %s to %s" $installed (include "darter.layout" $)) }}
   {{- end }}
+  {{- /* Kubernetes would refuse other volumes, too, but without a remedy, and after Helm has changed the other objects. */}}
+  {{- $persistence := $.Values.persistence }}
+  {{- if ne $persistence.enabled (not (empty .spec.volumeClaimTemplates)) }}
+    {{- fail "persistence.enabled can't change. Install a new release, and restore a backup into it" }}
+  {{- end }}
+  {{- range .spec.volumeClaimTemplates }}
+    {{- $size := toString .spec.resources.requests.storage }}
+    {{- $class := .spec.storageClassName | default "" }}
+    {{- $hadBytes := include "darter.bytes" $size | int64 }}
+    {{- $newBytes := include "darter.bytes" $persistence.size | int64 }}
+    {{- $replace := "Keep the value, or replace the volumes: see \"New volumes\" in docs/kubernetes.md" }}
+    {{- if ne $class ($persistence.storageClass | default "") }}
+      {{- fail (printf "An upgrade can't change persistence.storageClass from %q to %q. %s" $class ($persistence.storageClass | default "") $replace) }}
+    {{- else if lt $newBytes $hadBytes }}
+      {{- fail (printf "An upgrade can't lower persistence.size from %s to %s. %s" $size $persistence.size $replace) }}
+    {{- else if gt $newBytes $hadBytes }}
+      {{- fail (printf "An upgrade alone can't raise persistence.size from %s to %s. %s" $size $persistence.size (include "darter.growthSteps" $)) }}
+    {{- end }}
+  {{- end }}
   {{- /* Running pods learn a new password only from the Secret that they have mounted. */}}
   {{- $pod := .spec.template.spec }}
   {{- $secret := include "darter.secret" $ }}
