@@ -54,7 +54,7 @@ plainService:
   type: ClusterIP
   annotations: {}
 
-# A volume for each pod, with an append-only file. These values can't change after the installation.
+# A volume for each pod, with an append-only file. A plain upgrade can't change these values: see "Larger volumes" in docs/kubernetes.md.
 persistence:
   enabled: true
   size: 8Gi
@@ -120,6 +120,9 @@ nodeSelector: {}
 tolerations: []
 # By default the pods prefer different machines.
 affinity: {}
+# As in a pod's spec. A constraint without labelSelector counts the servers of this release. For example:
+#   - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}
+topologySpreadConstraints: []
 priorityClassName: ""
 # Additions to the pods of the servers.
 initContainers: []
