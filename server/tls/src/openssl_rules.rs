@@ -88,7 +88,7 @@ fn hash_of_pss(certificate: &Certificate) -> Option<c_int> {
     }
 }
 
-/// Callback of the verifier: lets it go on after two findings that OpenSSL does not object to.
+/// Callback of the verifier: lets it go on after findings that OpenSSL does not object to, or that are judged later.
 ///
 /// # Safety
 /// `context` is that of a running verification.
@@ -104,6 +104,8 @@ pub(super) unsafe extern "C" fn tolerate(is_ok: c_int, context: *mut lc::X509_ST
     let is_harmless = |it: Certificate| match error {
         // All extensions are known, so this is a critical crlDistributionPoints.
         lc::X509_V_ERR_UNHANDLED_CRITICAL_EXTENSION => !it.has_flag(lc::EXFLAG_CRITICAL),
+        // `Trust::verify` checks the role of the leaf.
+        lc::X509_V_ERR_INVALID_PURPOSE if depth == 0 => true,
         // A root may be a CA by keyUsage alone. EXFLAG_SS implies that keyUsage has keyCertSign.
         lc::X509_V_ERR_INVALID_CA | lc::X509_V_ERR_INVALID_PURPOSE => {
             depth > 0
@@ -139,9 +141,10 @@ pub(super) fn ignore_path_length_of_leaf(certificate: &mut Certificate) {
 }
 
 /// Spells out the settings of a `TRUSTED CERTIFICATE` for each role. In OpenSSL,
-/// anyExtendedKeyUsage stands for both, and a list of trusted uses rejects all others.
-pub(super) fn spell_out_trust(certificate: &mut Certificate) -> Option<()> {
-    let (is_root, it) = (certificate.has_flag(lc::EXFLAG_SS), certificate.ptr());
+/// anyExtendedKeyUsage stands for both, and a list of trusted uses rejects all others. Without
+/// such a list, a certificate ends chains if it `is_top`: the operator has not listed its issuer.
+pub(super) fn spell_out_trust(certificate: &mut Certificate, is_top: bool) -> Option<()> {
+    let it = certificate.ptr();
     // SAFETY: the certificate is not shared yet, and the identifiers are static.
     unsafe {
         let for_any = lc::X509_check_trust(it, lc::NID_anyExtendedKeyUsage, 0);
@@ -159,7 +162,7 @@ pub(super) fn spell_out_trust(certificate: &mut Certificate) -> Option<()> {
             let is_listed = settings.contains(&lc::X509_TRUST_TRUSTED);
             if settings.contains(&lc::X509_TRUST_REJECTED) || has_list && !is_listed {
                 (lc::X509_add1_reject_object(it, role) == 1).then_some(())?;
-            } else if is_listed || is_root {
+            } else if is_listed || is_top {
                 (lc::X509_add1_trust_object(it, role) == 1).then_some(())?;
             }
         }

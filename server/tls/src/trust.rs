@@ -1,4 +1,7 @@
 //! The trusted CAs. AWS-LC builds and checks the chains that lead to them.
+//!
+//! A chain ends at the highest of its certificates that the operator has listed. Unlike in OpenSSL, that need not be a root: Vault
+//! and cert-manager deliver only the issuing CA. The limits of all listed CAs of a chain apply.
 
 use std::ffi::{CStr, c_int};
 use std::io;
@@ -9,9 +12,6 @@ use rustls::{CertificateError, OtherError};
 
 use super::openssl_rules;
 use super::x509::{Certificate, Owned, Role};
-
-const NO_ROOT: &str = "the CA file has this CA, but no root for it. Add the root, or trust the CA itself with: \
-                       openssl x509 -addtrust anyExtendedKeyUsage -in FILE";
 
 /// The certificates of `tls-ca-cert-file` and `tls-ca-cert-dir`.
 #[derive(Debug)]
@@ -38,24 +38,14 @@ impl Trust {
     pub(super) fn new(mut certificates: Vec<Certificate>) -> Option<Self> {
         // SAFETY: the store is new.
         let store = unsafe { Owned::new(lc::X509_STORE_new(), lc::X509_STORE_free)? };
-        for certificate in &mut certificates {
-            openssl_rules::spell_out_trust(certificate)?;
+        let is_top = |certificate| !has_issuer_among(certificate, &certificates);
+        let are_tops: Vec<bool> = certificates.iter().map(is_top).collect();
+        for (certificate, is_top) in certificates.iter_mut().zip(are_tops) {
+            openssl_rules::spell_out_trust(certificate, is_top)?;
             // SAFETY: both are valid, and the store takes a reference of its own.
             if unsafe { lc::X509_STORE_add_cert(store.ptr(), certificate.ptr()) } != 1 {
                 return None;
             }
-        }
-        let may_be_anchor = |it: &Certificate| {
-            let is_trusted = |role| trust_setting(it, role) == lc::X509_TRUST_TRUSTED;
-            it.is_self_issued() || is_trusted(Role::Server) || is_trusted(Role::Client)
-        };
-        if let Some(first) = certificates.first()
-            && !certificates.iter().any(may_be_anchor)
-        {
-            tracing::warn!(
-                "TLS will refuse the certificates of all peers. {}: {NO_ROOT}",
-                first.subject()
-            );
         }
         Some(Trust {
             store,
@@ -82,7 +72,9 @@ impl Trust {
             .into_iter()
             .flat_map(|it| it.chain);
         chain
-            .skip(usize::from(!self.is_own_anchor(leaf, role)))
+            .skip(usize::from(
+                !(leaf.is_self_issued() && self.is_own_anchor(leaf, role)),
+            ))
             .collect()
     }
 
@@ -100,16 +92,37 @@ impl Trust {
         if let Some((code, depth)) = error {
             return Err(translate(code, depth, chain.get(depth).unwrap_or(leaf)));
         }
+        if !self.suits_role(leaf, role) {
+            return Err(CertificateError::InvalidPurpose);
+        }
         match openssl_rules::find_fault(&chain, now) {
             Some((certificate, why)) => Err(refusal(certificate, why)),
             None => Ok(chain.iter().map(Certificate::expiry).min().unwrap_or(now)),
         }
     }
 
-    /// True for a self-signed certificate that is trusted itself.
+    /// True if the leaf itself is listed for this role, and no CA above it.
     fn is_own_anchor(&self, leaf: &Certificate, role: Role) -> bool {
-        let admits = |it| it == leaf && trust_setting(it, role) != lc::X509_TRUST_REJECTED;
-        leaf.is_self_issued() && self.certificates.iter().any(admits)
+        let admits =
+            |listed| listed == leaf && trust_setting(listed, role) != lc::X509_TRUST_REJECTED;
+        self.certificates.iter().any(admits) && !has_issuer_among(leaf, &self.certificates)
+    }
+
+    /// True if a peer may use this leaf in this role. OpenSSL also demands that keyUsage and nsCertType allow the role. That
+    /// protects nothing if extendedKeyUsage names the role, if the leaf could issue any other one, or if it is listed itself.
+    fn suits_role(&self, leaf: &Certificate, role: Role) -> bool {
+        let purpose = match role {
+            Role::Server => lc::X509_PURPOSE_SSL_SERVER,
+            Role::Client => lc::X509_PURPOSE_SSL_CLIENT,
+        };
+        // SAFETY: the certificate is valid.
+        let suits_openssl = unsafe { lc::X509_check_purpose(leaf.ptr(), purpose, 0) == 1 };
+        let is_meant = || {
+            // SAFETY: as above.
+            let may_issue = unsafe { lc::X509_check_ca(leaf.ptr()) == 1 };
+            may_issue || leaf.has_flag(lc::EXFLAG_XKUSAGE) || self.certificates.contains(leaf)
+        };
+        suits_openssl || !leaf.has_flag(lc::EXFLAG_INVALID) && !leaf.excludes(role) && is_meant()
     }
 
     fn search(
@@ -124,7 +137,7 @@ impl Trust {
             Role::Client => c"ssl_client",
         };
         let mut flags = lc::X509_V_FLAG_TRUSTED_FIRST;
-        // Unlike OpenSSL, the library takes a certificate for self-signed only with keyCertSign.
+        // Without this flag the library looks only for the issuer of the leaf.
         if self.is_own_anchor(leaf, role) {
             flags |= lc::X509_V_FLAG_PARTIAL_CHAIN;
         }
@@ -160,6 +173,12 @@ impl Trust {
     }
 }
 
+/// True if one of `others` has signed this certificate, and the certificate is no root.
+fn has_issuer_among(certificate: &Certificate, others: &[Certificate]) -> bool {
+    !certificate.is_signed_by(certificate)
+        && others.iter().any(|other| certificate.is_signed_by(other))
+}
+
 /// The `X509_TRUST_` code that a certificate of the CA file has for peers in this role.
 fn trust_setting(certificate: &Certificate, role: Role) -> c_int {
     let usage = match role {
@@ -175,11 +194,10 @@ fn translate(code: c_int, depth: usize, certificate: &Certificate) -> Certificat
     match (code, depth) {
         (lc::X509_V_ERR_CERT_HAS_EXPIRED, 0) => CertificateError::Expired,
         (lc::X509_V_ERR_CERT_NOT_YET_VALID, 0) => CertificateError::NotValidYet,
-        (lc::X509_V_ERR_INVALID_PURPOSE, 0) => CertificateError::InvalidPurpose,
         (lc::X509_V_ERR_CERT_SIGNATURE_FAILURE, _) => CertificateError::BadSignature,
-        (lc::X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, _) => refusal(certificate, NO_ROOT),
         (
-            lc::X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
+            lc::X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT
+            | lc::X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
             | lc::X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT
             | lc::X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
             _,

@@ -186,6 +186,21 @@ impl Certificate {
         self.has_flag(lc::EXFLAG_SI)
     }
 
+    /// True if `issuer` has the name of its issuer, and the key that has signed it.
+    pub(super) fn is_signed_by(&self, issuer: &Certificate) -> bool {
+        // SAFETY: names and key live as long as their certificates.
+        unsafe {
+            let wanted = lc::X509_get_issuer_name(self.ptr());
+            if lc::X509_NAME_cmp(wanted, lc::X509_get_subject_name(issuer.ptr())) != 0 {
+                return false;
+            }
+            let key = lc::X509_get0_pubkey(issuer.ptr());
+            let is_signed = !key.is_null() && lc::X509_verify(self.ptr(), key) == 1;
+            lc::ERR_clear_error();
+            is_signed
+        }
+    }
+
     /// True if extendedKeyUsage limits it to other roles.
     pub(super) fn excludes(&self, role: Role) -> bool {
         let usage = match role {

@@ -1,4 +1,4 @@
-"""Generated chains get the verdict of Redis 8.8, both from a client and from a primary.
+"""Generated chains get the verdict of Redis 8.8, both from a client and from a primary, except where docs/tls.md promises another.
 
 REDIS8_SERVER names that server. CHAINS is the number of random chains, and SEED chooses them.
 """
@@ -52,10 +52,10 @@ CHANGES = [
 ]
 # Settings of a TRUSTED CERTIFICATE, and the verdicts for a root, for an issuing CA beside its root, and for one alone.
 TRUST = {
-    "-trustout": "both both none",
+    "-trustout": "both both both",
     "-addtrust clientAuth": "client client client",
     "-addtrust anyExtendedKeyUsage": "both both both",
-    "-addreject clientAuth": "server server none",
+    "-addreject clientAuth": "server server server",
     "-addreject anyExtendedKeyUsage": "none none none",
 }
 # Name constraints that NAMES are within, and that they are outside of.
@@ -99,9 +99,10 @@ def limits():
 def anchors():
     for trust, verdicts in TRUST.items():
         it = {"trust": trust}
-        yield from zip(verdicts.split(), [chain(it), chain(middle=it, trusts="middle root"), chain(middle=it, trusts="middle")])
+        chains = [chain(it), chain(middle=it, trusts="middle root"), chain(middle=it, trusts="middle")]
+        yield from zip(verdicts.split(), chains if "addtrust" in trust else chains[:2])
     for in_directory in False, True:
-        for verdict, trusts in ("both", "root"), ("both", "middle root"), ("none", "middle"):
+        for verdict, trusts in ("both", "root"), ("both", "middle root"):
             yield verdict, chain(trusts=trusts, in_directory=in_directory)
         yield "both", Chain([LEAF, MIDDLE], [ROOT.but(years=PAST), ROOT.but(key="P-384"), ROOT], in_directory)
     for more in "", "keyUsage=digitalSignature":
@@ -119,14 +120,58 @@ def anchors():
     yield "both", Chain([LEAF, old, ROOT, MIDDLE.but(years=PAST), MIDDLE], [ROOT])
     yield "none", Chain([LEAF, MIDDLE, ROOT], [old])
     yield "none", Chain([LEAF], [ROOT])
-    yield "none", Chain([LEAF], [LEAF])
     long = [MIDDLE]
     for number in range(9):
         long.insert(0, Certificate(f"/CN=ca{number}", long[0]))
     yield "both", Chain(long, [ROOT])
 
 
+def without_root():
+    """Chains that Redis refuses, with the verdicts of Darter. It trusts what the CA file lists, within its limits."""
+    for in_directory in False, True:
+        yield "both", chain(trusts="middle", in_directory=in_directory)
+    for sent in [LEAF, MIDDLE], [LEAF, MIDDLE, ROOT]:
+        yield "both", Chain(sent, [MIDDLE])
+        yield "both", Chain(sent, [LEAF])
+    yield "both", Chain([MIDDLE], [MIDDLE])
+    yield "both", Chain([LEAF], [LEAF])
+    yield "both", Chain([LEAF], [MIDDLE, Certificate("/CN=other")])
+    yield "both", Chain([LEAF], [MIDDLE, ROOT.but(key="P-384")])
+    for change, verdicts in CHANGES:
+        # Nothing depends on the signature of a CA that is trusted itself.
+        yield "both" if "signature" in change else verdicts.split()[1], chain(middle=change, trusts="middle")
+    for trust, verdicts in TRUST.items():
+        if "addtrust" not in trust:
+            yield verdicts.split()[2], chain(middle={"trust": trust}, trusts="middle")
+    yield "none", chain(middle={"more": "nameConstraints=permitted;DNS:other.test"}, leaf={"more": NAMES}, trusts="middle")
+    # The root and the other CAs below it gain no trust, and a listed leaf vouches for nobody.
+    sibling = Certificate("/CN=sibling", ROOT)
+    yield "none", Chain([LEAF.but(issuer=sibling), sibling, ROOT], [MIDDLE])
+    yield "none", Chain([LEAF.but(issuer=ROOT), ROOT], [MIDDLE])
+    yield "none", Chain([LEAF.but(issuer=MIDDLE.but(key="P-384")), MIDDLE.but(key="P-384"), ROOT], [MIDDLE])
+    yield "none", Chain([LEAF.but(subject="/CN=neighbour"), MIDDLE], [LEAF])
+    yield "none", Chain([Certificate("/CN=below", LEAF), LEAF], [LEAF])
+    yield "none", Chain([LEAF.but(years=PAST)], [LEAF.but(years=PAST)])
+    # The limits of a listed CA apply to the listed CAs below it.
+    for verdict, upper in ("both", MIDDLE), ("none", MIDDLE.but(constraints="CA:TRUE,pathlen:0")), ("none", MIDDLE.but(years=PAST)):
+        lower = Certificate("/CN=lower", upper)
+        yield verdict, Chain([LEAF.but(issuer=lower)], [lower, upper])
+        yield verdict, Chain([LEAF.but(issuer=lower), lower], [upper])
+
+
+def by_extended_usage():
+    """Leaves that Redis refuses in some role for their keyUsage or nsCertType, with the verdicts of Darter."""
+    authority = ROOT.but(more="keyUsage=keyCertSign,cRLSign")
+    yield "both", Chain([authority], [authority])
+    yield "both", chain(leaf={"constraints": "CA:TRUE", "more": "keyUsage=keyCertSign"})
+    yield "both", chain(leaf={"more": "keyUsage=keyEncipherment extendedKeyUsage=serverAuth,clientAuth"})
+    yield "client", chain(leaf={"more": "nsCertType=server extendedKeyUsage=clientAuth"})
+    listed = LEAF.but(issuer=None, more="keyUsage=keyEncipherment")
+    yield "both", Chain([listed], [listed])
+
+
 CASES = [*limits(), *anchors()]
+OWN_CASES = [*without_root(), *by_extended_usage()]
 # Redis accepts these, and docs/tls.md says that Darter does not.
 EXCEPTIONS = [
     chain({"key": "ed448"}),
@@ -145,26 +190,25 @@ class Chains(TlsTest):
         control = self.connect(server.port)
         return lambda it, version=VERSIONS[1]: it.verdict(server, control, version)
 
-    def check(self, program: str, on_exceptions: str) -> None:
+    def check(self, program: str, cases: list, on_exceptions: str) -> None:
         verdict = self.judge(program)
-        for number, (expected, it) in enumerate(CASES):
+        for number, (expected, it) in enumerate(cases):
             with self.subTest(it):
                 self.assertEqual(verdict(it, VERSIONS[number % 2]), expected)
         self.assertEqual([verdict(it) for it in EXCEPTIONS], [on_exceptions] * len(EXCEPTIONS))
         self.assertEqual(verdict(chain(leaf={"key": "P-521"})), "both")
 
     def test_darter_has_the_listed_verdicts_and_logs_its_reasons(self) -> None:
-        self.check(DARTER, "none")
-        refused = sum(verdict in ("none", "server") for verdict, _ in CASES) + len(EXCEPTIONS)
+        self.check(DARTER, CASES + OWN_CASES, "none")
+        refused = sum(verdict in ("none", "server") for verdict, _ in CASES + OWN_CASES) + len(EXCEPTIONS)
         until("a reason for each refusal", lambda: self.server.log.read_text().count("Error accepting") == refused)
         for reason in re.findall("Error accepting.*?: (.*)", self.server.log.read_text()):
             self.assertRegex(reason, r"^the peer[^[{]{10,250}$")
         self.server.await_line("/CN=root: path length constraint exceeded")
-        self.server.await_line("refuse the certificates of all peers. /CN=middle")
 
     @unittest.skipUnless(REDIS8, "no REDIS8_SERVER")
     def test_redis_has_the_listed_verdicts(self) -> None:
-        self.check(REDIS8, "both")
+        self.check(REDIS8, CASES, "both")
 
     @unittest.skipUnless(REDIS8, "no REDIS8_SERVER")
     def test_random_chains_get_the_verdict_of_redis(self) -> None:
@@ -177,5 +221,7 @@ class Chains(TlsTest):
         self.assertEqual(*(verdict(chain({"constraints": ""})) for verdict in (darter, redis)), "a root of version 1")
         for _ in range(int(os.environ.get("CHAINS", "20"))):
             it, version = chain(*map(changes, range(3)), draw.choice(["root", "middle root"])), draw.choice(VERSIONS)
+            if "CA:TRUE" in it.sent[0].constraints and it.sent[0].more == "keyUsage=keyCertSign":
+                continue  # Only Darter accepts a CA's own certificate.
             with self.subTest(it):
                 self.assertEqual(darter(it, version), redis(it, version))

@@ -98,6 +98,15 @@ class Sentinel(TlsNode):
 
 
 class Groups(TlsTest):
+    def test_a_sentinel_needs_no_root_for_its_issuing_ca(self) -> None:
+        files, primary = [*identity("lone"), "tls-ca-cert-file", FILES / "middle.crt"], self.start()
+        primary.set(*files)
+        (file := self.folder / "sentinel.conf").write_text(f"sentinel monitor main 127.0.0.1 {primary.port} 1\n")
+        sentinel = self.enterContext(Sentinel(DARTER, self.folder / "sentinel", self.spare, [file, *flags(*files)]))
+        until("the start", lambda: sentinel.serves(client("lone")))
+        run_id = re.search(r"run_id:(\w+)", ask(primary.port, "INFO", "server", by=client("lone")))[1]
+        until("the primary's INFO", lambda: run_id in ask(sentinel.port, "SENTINEL", "MASTER", "main", by=client("lone")))
+
     def test_a_sentinel_follows_a_change_of_the_ca(self) -> None:
         trusted, old, new = self.folder / "trusted.crt", (FILES / "ca.crt").read_text(), (FILES / "twin.crt").read_text()
         trusted.write_text(old)
@@ -132,6 +141,23 @@ class Groups(TlsTest):
 
 
 class Clusters(TlsTest):
+    def test_an_issuing_ca_without_its_root_serves_all_connections(self) -> None:
+        files = [*identity("lone"), "tls-ca-cert-file", FILES / "middle.crt"]
+        first, second = (self.start("cluster-enabled", "yes", "cluster-node-timeout", 15000) for _ in range(2))
+        links = [self.connect(node.port) for node in (first, second)]
+        for link in links:
+            link.ask("CONFIG", "SET", *files)
+        self.assertEqual([first.serves(client(name)) for name in ("lone", "chained", "app")], [True, True, False])
+        first_id = links[0].ask("CLUSTER", "MYID")
+        links[0].ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        links[0].ask("CLUSTER", "MEET", "127.0.0.1", second.port)
+        until("the bus", lambda: f"{first_id} 127.0.0.1" in links[1].ask("CLUSTER", "NODES"))
+        links[1].ask("CLUSTER", "REPLICATE", first_id)
+        until("the replica", lambda: "master_link_status:up" in links[1].ask("INFO", "replication"))
+        tls = flags("cacert", FILES / "middle.crt", "cert", FILES / "lone.crt", "key", FILES / "lone.key")
+        command = [DARTER, "backup", self.folder / "backups", "--from", first.address, "--tls", *tls]
+        subprocess.check_output(command, timeout=PATIENCE)
+
     def test_a_mixed_cluster_moves_slots_and_fails_over(self) -> None:
         cluster, key = self.cluster, tag_of(0)
         cluster.form([DARTER, PEER, DARTER], [PEER, DARTER])
