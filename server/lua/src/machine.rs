@@ -56,6 +56,7 @@ pub struct Machine {
     compiled: HashMap<Sha, (LuaRef, ScriptFlags), foldhash::fast::RandomState>,
     /// Generation of the script cache when this machine was created.
     generation: u64,
+    has_deprecated_api: bool,
     runs: u32,
     /// Memory of Lua after the last run, in bytes.
     used_before: usize,
@@ -70,6 +71,7 @@ struct ProtectedCall<'a> {
 impl Machine {
     /// Creates a machine for this generation of the script cache. Returns None if there is not enough memory.
     pub fn new(generation: u64, environment: Environment) -> Option<Machine> {
+        let has_deprecated_api = environment.has_deprecated_api;
         let lua = Interpreter::new()?;
         let call_stack = Some(new_stack()?);
         let context = NonNull::from(Box::leak(Box::new(CallContext::new(environment))));
@@ -85,6 +87,7 @@ impl Machine {
             loaded: Loaded::default(),
             compiled: HashMap::default(),
             generation,
+            has_deprecated_api,
             runs: 0,
             used_before: 0,
         };
@@ -135,6 +138,11 @@ impl Machine {
     /// Generation of the script cache when this machine was created.
     pub fn generation(&self) -> u64 {
         self.generation
+    }
+
+    /// True if this machine was created with [`Environment::has_deprecated_api`].
+    pub fn has_deprecated_api(&self) -> bool {
+        self.has_deprecated_api
     }
 
     /// Returns the compiled script with this digest, and its flags.

@@ -129,6 +129,9 @@ impl Pool {
 
     /// Replaces the settings.
     pub fn set_settings(&mut self, settings: Arc<Settings>) {
+        if settings.scripting.deprecated_api != self.settings.scripting.deprecated_api {
+            self.forget_machines();
+        }
         self.settings = settings;
     }
 
@@ -275,6 +278,7 @@ impl Pool {
 
     fn keep(&mut self, machine: Machine, traces: Traces) {
         let is_fit = machine.generation() == self.process.scripts.generation()
+            && machine.has_deprecated_api() == self.settings.scripting.deprecated_api
             && machine.used_memory() <= KEPT_BYTES;
         if is_fit {
             self.idle.push((machine, traces));
