@@ -34,6 +34,7 @@ use crate::resp::outgoing::LARGE;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
+use crate::shard::tracking::Origin;
 use crate::spares::Reusable;
 use crate::table::cell::{prefetch, prefetch_to_write};
 use crate::value::string::shared::SharedBytes;
@@ -132,6 +133,15 @@ pub struct Done {
 /// Both types move between the caches of two cores, so they are kept small.
 const _: () = assert!(size_of::<Op>() <= 88 && size_of::<Done>() <= 24);
 
+/// Data that an operation has added. A short command can add much, so its core lets only few like it be under way.
+#[derive(Clone, Copy, Debug)]
+pub struct Growth {
+    /// The connection that has sent the command.
+    pub origin: Origin,
+    /// Size of the added data.
+    pub bytes: u64,
+}
+
 /// A group to which operations are still being added.
 pub(super) struct OpenGroup {
     group: usize,
@@ -152,8 +162,8 @@ pub struct Block {
     large: Vec<Vec<u8>>,
     /// End of the last operation, on the meter's clock.
     pub ended: u64,
-    /// Bytes by which an average operation has grown the data, if there is a memory limit.
-    pub growth: u32,
+    /// The operations that have added much data, if there is a memory limit.
+    pub growths: Vec<Growth>,
     /// Number of such operations that take one step of [heavy work](crate::shard::Shard::heavy_work), if they do any.
     pub heavy_batch: Option<std::num::NonZeroU16>,
     /// True if the server counts this block among those that other writes may depend on. The receiver clears it.
@@ -695,6 +705,7 @@ impl Block {
         };
         self.ops.clear();
         self.done.clear();
+        self.growths.clear();
         self.groups.clear();
         self.replies.clear();
         self.large.clear();

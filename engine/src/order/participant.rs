@@ -11,7 +11,7 @@
 use hashbrown::HashMap;
 use std::collections::BTreeSet;
 
-use super::block::{Answer, Block, Group, OpKind};
+use super::block::{Answer, Block, Group, Growth, OpKind};
 use super::borrowing::LoanRole;
 use super::cold::{Admission, ColdWaits};
 use super::links::Links;
@@ -40,6 +40,9 @@ use crate::shard::watch::WatcherId;
 use crate::shard::{DbIndex, Shard};
 use crate::spares::room_for;
 use crate::time::UnixMillis;
+
+/// Smallest [`Growth`] in bytes that is reported. The sender reserves this much for any command.
+const MIN_NOTED_GROWTH: u64 = 4 << 10;
 
 /// First id of holders that are no transactions: operations that wait for a lock but do not keep it.
 pub(super) const PASSING: u64 = 1 << 63;
@@ -194,10 +197,6 @@ impl Participant {
     /// Runs the operations of `block` that need not wait; the block then returns to its sender `from`. `first` is the
     /// position of submission number 0.
     pub fn run(&mut self, from: ShardId, first: LogPosition, block: &mut Block, now: UnixMillis) {
-        let used = self
-            .shard
-            .has_memory_limit()
-            .then(|| self.shard.used_memory());
         self.shard.meter.start();
         let mut lookahead = self.lookahead.take().unwrap_or_default();
         lookahead.restart();
@@ -236,13 +235,22 @@ impl Participant {
         let batch = (self.shard.limits.search.step * block.ops.len())
             .checked_div(std::mem::replace(&mut self.shard.heavy_work, own_work));
         block.heavy_batch = batch.and_then(|it| u16::try_from(it + 1).ok()?.try_into().ok());
-        block.growth = used.map_or(0, |used| {
-            let growth =
-                self.shard.used_memory().saturating_sub(used) / block.ops.len().max(1) as u64;
+        if self.shard.has_memory_limit() {
             // The sender admits its next commands before this shard's tick or loan ends.
             self.shard.publish_growth();
-            growth.try_into().unwrap_or(u32::MAX)
-        });
+        }
+    }
+
+    /// Tells the sender of an operation how much the data has grown since it had the size `before`. This is noted in the block
+    /// that has the answer: after a wait for a lock, that is not the block in which the operation has arrived.
+    #[inline]
+    fn note_growth(&self, block: &mut Block, op: usize, before: u64) {
+        let bytes = self.shard.limited_bytes().saturating_sub(before);
+        if bytes >= MIN_NOTED_GROWTH
+            && let Some(origin) = block.ops[op].caller.origin()
+        {
+            block.growths.push(Growth { origin, bytes });
+        }
     }
 
     /// True if no command has to wait for a lock or a snapshot, and no write may have to be undone.
@@ -266,7 +274,9 @@ impl Participant {
             self.set_position(&block.ops[index]);
         }
         block.prefetch_room();
+        let data_before = self.shard.limited_bytes();
         self.run_command(command, block, index, known, now, true);
+        self.note_growth(block, index, data_before);
         if self.shard.log.is_read {
             self.record_op(changes, block, index);
         }
@@ -525,7 +535,9 @@ impl Participant {
     }
 
     pub(super) fn run_ops(&mut self, block: &mut Block, first: usize, count: usize, turn: Turn) {
+        let data_before = self.shard.limited_bytes();
         self.run_ops_here(block, first, count, turn);
+        self.note_growth(block, first, data_before);
         block.ended = self.shard.meter.ended();
     }
 

@@ -13,7 +13,7 @@ use crate::sessions::blocked::Refusal;
 use crate::sessions::output::answer_shared;
 use crate::sessions::users::note_denied;
 use engine::order::Outcome;
-use engine::order::block::Client;
+use engine::order::block::{Client, Growth};
 use engine::order::packed::PACKED;
 use engine::resp::elements::is_error;
 use runtime::net::ConnId;
@@ -30,7 +30,7 @@ impl ServerCore {
     /// Handles the answer to an earlier request.
     pub(crate) fn take_answer(&mut self, answer: Answer) {
         match answer {
-            Answer::Block(block) => {
+            Answer::Block(mut block) => {
                 let CoreContext {
                     engine,
                     connections,
@@ -41,7 +41,8 @@ impl ServerCore {
                     statistics,
                     ..
                 } = &mut self.context;
-                let (mut recorded, growth) = (Vec::new(), block.growth as usize);
+                let mut recorded = Vec::new();
+                let growths = std::mem::take(&mut block.growths);
                 let max_commands = block.heavy_batch.and_then(|it| {
                     let all = it.get().saturating_mul(engine.placement().shards());
                     std::num::NonZeroU8::new(all.try_into().unwrap_or(u8::MAX))
@@ -57,8 +58,6 @@ impl ServerCore {
                         if is_error(&reply) {
                             statistics.answered(connection.pipeline.command(client.place), &reply);
                         }
-                        // A short command can add much data, so few like it may be under way.
-                        connection.output.expectation.raise(growth);
                         connection.output.expectation.max_commands = max_commands;
                         let goes_on = connection.take_reply(client.place, reply);
                         mark_dirty(dirty, connection);
@@ -75,6 +74,10 @@ impl ServerCore {
                     self.context.release(conn, hold);
                 }
                 self.take_finished();
+                // Last, as each of the replies has lowered the estimate.
+                for growth in growths {
+                    expect_growth(&mut self.context, growth);
+                }
             }
             Answer::Log(shipment) => self.log.take_shipment(*shipment),
             Answer::Ask { ask, from, result } => self.take_ask_answer(ask, from, result),
@@ -218,5 +221,17 @@ impl ServerCore {
             note_denied(context, &connection, denied, 1);
             context.connections.put(connection);
         }
+    }
+}
+
+/// Lets a client have only as many commands under way as its room has space for, if each adds this much data.
+fn expect_growth(context: &mut CoreContext, growth: Growth) {
+    // A blocked command of another core's client may have been served on the way.
+    if growth.origin.core != context.me().0 {
+        return;
+    }
+    let conn = ConnId::from_bits(growth.origin.connection);
+    if let Some(connection) = context.connections.get_mut(conn) {
+        connection.output.expectation.raise(growth.bytes as usize);
     }
 }

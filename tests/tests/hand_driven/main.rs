@@ -12,6 +12,7 @@ mod handover;
 mod hanging_core;
 mod info;
 mod loaded_times;
+mod memory_limit;
 mod periodic;
 mod recorded_commands;
 mod references;

@@ -133,6 +133,15 @@ impl Shard {
             as u64
     }
 
+    /// Bytes of this shard that count towards `maxmemory`; 0 without a limit.
+    #[inline]
+    pub(crate) fn limited_bytes(&self) -> u64 {
+        match self.has_memory_limit() {
+            true => self.data_bytes(),
+            false => 0,
+        }
+    }
+
     /// Bytes of all shards that count towards `maxmemory`.
     #[inline]
     pub fn used_memory(&self) -> u64 {

@@ -1,0 +1,100 @@
+//! Pipelines of short commands that add much data on other cores stop near `maxmemory`.
+
+use config::Settings;
+use config::catalogue;
+use darter_tests::hand_driven::{ClientId, HandDriven};
+
+const LIMIT: u64 = 12 << 20;
+const SHARDS: u16 = 16;
+
+/// Ways to add 100 KB to the key `#`.
+const WRITES: [&str; 4] = [
+    "SETBIT # 800000 1",
+    "MULTI\r\nSETBIT # 800000 1\r\nEXEC",
+    "EVAL \"redis.call('setbit', KEYS[1], 800000, 1)\" 1 #",
+    "COPY model #",
+];
+
+fn settings() -> Settings {
+    let mut settings = Settings::default();
+    let parameter = catalogue::find(b"maxmemory").expect("the parameter exists");
+    assert!(
+        parameter
+            .assign(&mut settings, &[LIMIT.to_string().as_bytes()])
+            .is_ok()
+    );
+    settings
+}
+
+fn pipeline(write: &str, keys: usize) -> String {
+    let line = |key: usize| write.replace('#', &key.to_string()) + "\r\n";
+    (0..keys).map(line).collect()
+}
+
+fn data_bytes(server: &mut HandDriven, client: ClientId) -> u64 {
+    let info = server.ask(client, "INFO memory");
+    let bytes = info
+        .lines()
+        .find_map(|line| line.strip_prefix("used_memory_data:"));
+    bytes
+        .and_then(|bytes| bytes.parse().ok())
+        .expect("INFO has the field")
+}
+
+/// Runs a pipeline into the limit, and returns the size of the data. With `is_stalled`, its first commands wait for the locks
+/// of a script, which waits for a core that does not get its processor.
+fn fill(write: &str, is_stalled: bool) -> u64 {
+    let mut server = HandDriven::under_load(SHARDS, settings(), 1);
+    let [writer, operator] = [(); 2].map(|()| server.connect());
+    server.ask(writer, "SETBIT model 800000 1");
+    // The server has seen such commands before, so it lets many of them run at once.
+    server.ask(writer, &pipeline(write, 30));
+    let keys: Vec<String> = (0..30).map(|key| key.to_string()).collect();
+    server.ask(operator, &format!("DEL {}", keys.join(" ")));
+    if is_stalled {
+        server.hang(Some(SHARDS - 1));
+        assert_eq!(
+            server.ask(operator, "EVAL \"redis.call('keys', '*')\" 0"),
+            ""
+        );
+    }
+    server.send(writer, pipeline(write, 400).as_bytes());
+    server.settle();
+    server.hang(None);
+    server.settle();
+    let bytes = data_bytes(&mut server, operator);
+    assert!(bytes > LIMIT / 4 * 3, "{write}: only {bytes} bytes");
+    bytes
+}
+
+#[test]
+fn writes_stop_near_the_limit_even_if_they_have_waited_for_locks() {
+    let mut too_much = Vec::new();
+    for write in WRITES {
+        for is_stalled in [false, true] {
+            let bytes = fill(write, is_stalled);
+            if bytes >= LIMIT / 2 * 3 {
+                too_much.push(format!("{write:?}, stalled: {is_stalled}: {bytes} bytes"));
+            }
+        }
+    }
+    assert!(too_much.is_empty(), "{too_much:#?}");
+}
+
+/// With save points, FLUSHALL begins a snapshot, whose locks the next pipeline meets.
+#[test]
+fn a_pipeline_after_flushall_stops_near_the_limit() {
+    let mut too_much = Vec::new();
+    for seed in darter_tests::seeds::seeds(20) {
+        let mut server = HandDriven::under_load(SHARDS, settings(), seed);
+        let writer = server.connect();
+        for round in 0..3 {
+            server.ask(writer, &format!("FLUSHALL\r\n{}", pipeline(WRITES[0], 400)));
+            let bytes = data_bytes(&mut server, writer);
+            if bytes >= LIMIT / 2 * 3 {
+                too_much.push(format!("SIM_SEED={seed}, round {round}: {bytes} bytes"));
+            }
+        }
+    }
+    assert!(too_much.is_empty(), "{too_much:#?}");
+}
