@@ -22,7 +22,6 @@ use config::Settings;
 use config::resources::automatic_shards;
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
-use engine::order::ShardId;
 use runtime::event_loop::available_cores;
 use runtime::{allocator, code};
 use std::ffi::CString;
@@ -152,8 +151,7 @@ fn obey_signals(signals: ShutdownSignals, process: Arc<Process>) -> Result<(), S
             if let Some(signal) = signals.wait() {
                 let is_loading = process.loading.is_under_way();
                 tracing::warn!("{}", signal.message(is_loading));
-                process.request_end();
-                process.wake(ShardId(0));
+                process.receive_signal(signal);
             }
         }
     };

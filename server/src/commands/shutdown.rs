@@ -1,13 +1,14 @@
 //! SHUTDOWN.
 
 use super::call::{Answered, Call, Handler};
-use crate::core::shutdown::{ShutdownOptions, abort_shutdown};
+use crate::core::shutdown::{Caller, ShutdownOptions, on_abort, request_shutdown};
 use config::topic::general::SaveOnSignal;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 
 /// `SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT]`
@@ -60,7 +61,7 @@ enum Request {
 fn shutdown(
     call: &mut Call<'_>,
     args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
+    _: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
     match read(args)? {
         Request::End(options) => {
@@ -70,17 +71,20 @@ fn shutdown(
             {
                 return Err(CommandError::new(origin.busy()));
             }
+            let caller = Caller {
+                core: call.core.context.me(),
+                client: call.connection.next_client(),
+            };
             call.core.sessions.begin_wait_for_end(call.connection);
-            call.core.shut_down(options);
+            request_shutdown(&mut call.core.context, options, caller);
             Ok(Answered::InTurn)
         }
         Request::Abort => {
-            if !abort_shutdown(&mut call.core.context) {
-                return Err(CommandError::new("ERR No shutdown in progress."));
-            }
-            tracing::info!("Shutdown manually aborted.");
-            reply.ok();
-            Ok(Answered::Now)
+            let (context, waiting) = (&mut call.core.context, call.waiting);
+            context.ask_one(ShardId(0), on_abort, move |core, result| {
+                core.reply_to(waiting, |_, reply| result.map(|()| reply.ok()));
+            });
+            Ok(Answered::Later)
         }
     }
 }

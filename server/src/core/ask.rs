@@ -75,6 +75,17 @@ impl CoreContext {
         self.send_mail(core, Mail::Request(Request::Tell { submission, word }));
     }
 
+    /// As [`CoreContext::tell_one`], for work on behalf of a client of `core`. If the core was parked meanwhile, the client has left.
+    pub(crate) fn tell_unless_parked(
+        &mut self,
+        core: ShardId,
+        task: impl FnOnce(&mut ServerCore) + Send + 'static,
+    ) {
+        if self.engine.active().contains(core) {
+            self.tell_one(core, task);
+        }
+    }
+
     /// Runs `task` on every active core, then calls `then` with the results, in the order of the cores.
     pub(crate) fn ask_each<T: Send + 'static>(
         &mut self,

@@ -82,7 +82,6 @@ impl ServerCore {
         if self.cron.paused {
             return;
         }
-        self.handle_end_request();
         modules::run(self, |module| module.background);
         self.finish_file_work();
         if self.cron.more || self.context.steady >= self.cron.next_expiry {

@@ -14,7 +14,6 @@ pub mod cron;
 pub mod defrag;
 pub(crate) mod eviction;
 pub mod exclusive;
-pub mod graceful_shutdown;
 pub mod hanging;
 pub(crate) mod limits;
 pub mod mail;
@@ -29,7 +28,6 @@ pub(crate) mod random;
 pub mod reconfigure;
 mod reply_buffers;
 pub mod shutdown;
-mod shutdown_failover;
 pub(crate) mod tasks;
 #[cfg(test)]
 pub(crate) mod testing;

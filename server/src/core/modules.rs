@@ -15,6 +15,8 @@ use runtime::clock::Instant;
 /// Visits all modules, in the order in which each step calls them.
 #[inline(always)]
 fn each_module(mut visit: impl FnMut(&Module)) {
+    // The last snapshot precedes all others.
+    visit(&super::shutdown::MODULE);
     // Save points precede a rewrite, and both precede a full sync: only one snapshot runs at a time.
     visit(&crate::snapshot::MODULE);
     visit(&crate::aof::MODULE);

@@ -18,8 +18,9 @@ use super::defrag::Rounds;
 use super::workers::Workers;
 use crate::aof::state::AppendOnlyState;
 use crate::cluster::exchange::Exchange;
-use crate::core::graceful_shutdown::GracefulShutdown;
 use crate::core::hanging::Turns;
+use crate::core::shutdown::{self, Shutdown};
+use crate::launch::shutdown_signals::Signal;
 use crate::tls::SharedTls;
 use acl::log::AclLog;
 use acl::published::Published;
@@ -140,11 +141,8 @@ pub struct Process {
     latency: Mutex<Latency>,
     next_client: AtomicU64,
     clients: AtomicUsize,
-    /// Shutdown that waits for replicas, if there is one.
-    pub graceful_shutdown: GracefulShutdown,
-    /// True after a signal has requested a shutdown, until core 0 starts it or SHUTDOWN ABORT cancels it.
-    end_requested: AtomicBool,
-    shutdown: AtomicBool,
+    /// The state of the shutdown.
+    pub shutdown: Shutdown,
 }
 
 impl Process {
@@ -203,9 +201,7 @@ impl Process {
             latency: Mutex::default(),
             next_client: AtomicU64::new(1),
             clients: AtomicUsize::new(0),
-            graceful_shutdown: GracefulShutdown::default(),
-            end_requested: AtomicBool::new(false),
-            shutdown: AtomicBool::new(false),
+            shutdown: Shutdown::default(),
         }
     }
 
@@ -273,20 +269,15 @@ impl Process {
         self.clients.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Requests a shutdown, which core 0 starts in its next periodic work.
-    pub fn request_end(&self) {
-        self.end_requested.store(true, Ordering::Release);
-    }
-
-    /// Clears the request for a shutdown, either to start or to cancel it. Returns true if there was one.
-    pub fn take_end_request(&self) -> bool {
-        self.end_requested.load(Ordering::Relaxed)
-            && self.end_requested.swap(false, Ordering::AcqRel)
+    /// Passes a signal to core 0, which begins or continues the shutdown.
+    pub fn receive_signal(&self, signal: Signal) {
+        self.shutdown.post_signal(signal);
+        self.wake(ShardId(0));
     }
 
     /// Tells every core to stop at its next tick.
     pub fn shut_down(&self) {
-        self.shutdown.store(true, Ordering::Release);
+        self.shutdown.enter(shutdown::State::Ended);
         self.loading.stop();
         self.append_only.replay.give_up();
         self.append_only.note_started();
@@ -298,7 +289,7 @@ impl Process {
 
     /// True after the cores were told to stop.
     pub fn is_shutting_down(&self) -> bool {
-        self.shutdown.load(Ordering::Acquire)
+        self.shutdown.has_ended()
     }
 
     /// Sets the function that wakes sleeping cores. Only the first call has an effect.

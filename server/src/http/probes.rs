@@ -4,8 +4,8 @@ use engine::time::SteadyMillis;
 
 use crate::core::hanging::{SILENCE, Turns};
 use crate::core::process::Process;
+use crate::core::shutdown;
 use crate::replication::refusals::{MASTERDOWN, is_stale};
-use crate::snapshot::job::Purpose;
 use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
 use config::Settings;
 
@@ -43,7 +43,7 @@ impl Probes {
     /// Fails with the reason if the server is not ready.
     pub(super) fn readiness(&self, process: &Process, settings: &Settings) -> Result<(), String> {
         let following = &process.replication.following;
-        if is_ending(process) {
+        if process.shutdown.state() != shutdown::State::Running {
             return Err("SHUTDOWN The server is shutting down".into());
         }
         // The role is known only after the first turns.
@@ -87,14 +87,6 @@ impl Probes {
             )),
         }
     }
-}
-
-fn is_ending(process: &Process) -> bool {
-    let save = process.saves.running();
-    process.is_shutting_down()
-        || process.graceful_shutdown.is_under_way()
-        || process.graceful_shutdown.failover.is_under_way()
-        || save.is_some_and(|save| save.purpose == Purpose::Final)
 }
 
 #[cfg(test)]

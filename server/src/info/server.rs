@@ -71,7 +71,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
             .clone()
             .unwrap_or_default(),
     );
-    if let Some(millis) = process.graceful_shutdown.remaining(report.steady) {
+    if let Some(millis) = process.shutdown.remaining(report.steady) {
         text.line("shutdown_in_milliseconds", millis);
     }
     for (index, listener) in report.listeners.iter().enumerate() {

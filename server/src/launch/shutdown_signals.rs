@@ -1,7 +1,7 @@
 //! SIGTERM and SIGINT request a shutdown, which other threads notice through an eventfd.
 //!
-//! The first signal is stored and makes the eventfd readable. A SIGINT while a request is pending ends the process at once with
-//! status 1, so that a second Ctrl+C skips the orderly shutdown. Half-written files are deleted then. SIGHUP and SIGPIPE are
+//! The first signal is stored and makes the eventfd readable. A second SIGINT during one request ends the process at once with
+//! status 1, so that Ctrl+C can skip the orderly shutdown. Half-written files are deleted then. SIGHUP and SIGPIPE are
 //! ignored, and so is SIGXFSZ: exceeding the file size limit is reported as a write error.
 //!
 //! Invariant: the handler only accesses atomics and calls write(2), unlink(2) and _exit(2), which are safe in signal handlers.
@@ -10,10 +10,12 @@ use std::ffi::CString;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
 /// Pending signal; 0 means none.
 static PENDING: AtomicI32 = AtomicI32::new(0);
+/// True if a SIGINT belongs to the pending request.
+static WAS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 /// The eventfd; -1 before it exists. It is never closed.
 static WAKE: AtomicI32 = AtomicI32::new(-1);
 static EVENT: OnceLock<OwnedFd> = OnceLock::new();
@@ -111,6 +113,7 @@ pub fn pending() -> Option<Signal> {
 
 /// Cancels the request, as SHUTDOWN ABORT does: the next signal counts as the first one again. Returns true if there was one.
 pub fn forget() -> bool {
+    WAS_INTERRUPTED.store(false, Ordering::SeqCst);
     PENDING.swap(0, Ordering::SeqCst) != 0
 }
 
@@ -143,8 +146,8 @@ fn handle(signal: libc::c_int, action: libc::sighandler_t) -> io::Result<()> {
 }
 
 extern "C" fn on_signal(signal: libc::c_int) {
-    let earlier = PENDING.swap(signal, Ordering::SeqCst);
-    if earlier != 0 && signal == libc::SIGINT {
+    PENDING.store(signal, Ordering::SeqCst);
+    if signal == libc::SIGINT && WAS_INTERRUPTED.swap(true, Ordering::SeqCst) {
         // SAFETY: write(2), unlink(2) and _exit(2) are safe in handlers; the text and the path are static.
         unsafe {
             if let Some(file) = HALF_WRITTEN.get() {

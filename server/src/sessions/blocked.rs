@@ -230,20 +230,11 @@ impl CoreSessions {
 }
 
 impl ServerCore {
-    /// Replies with `error` to all clients of this core that wait for the end of the process, as it does not end.
-    pub(crate) fn refuse_waits_for_end(&mut self, error: &CommandError) {
-        let waits = |connection: &Connection| {
-            let blocked = connection.blocked.as_ref();
-            let blocked = blocked.filter(|it| matches!(it.awaited, Awaited::End))?;
-            Some(Client {
-                connection: connection.conn.bits(),
-                place: blocked.place,
-            })
-        };
-        let waiting: Vec<Client> = self.context.connections.iter().filter_map(waits).collect();
-        let line = format!("-{}\r\n", error.line());
-        for client in waiting {
-            self.answer(client, line.as_bytes());
+    /// Replies with `error` to a SHUTDOWN, as the process does not end. Does nothing if its client has stopped waiting.
+    pub(crate) fn refuse_wait_for_end(&mut self, client: Client, error: &CommandError) {
+        let blocked = blocked_mut(&mut self.context, ConnId::from_bits(client.connection));
+        if blocked.is_some_and(|blocked| blocked.place == client.place) {
+            self.answer(client, format!("-{}\r\n", error.line()).into_bytes());
         }
     }
 

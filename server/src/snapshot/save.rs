@@ -52,8 +52,12 @@ pub fn begin_save(
     began: impl FnOnce(&mut ServerCore) + 'static,
     then: impl FnOnce(&mut ServerCore, Ended) + 'static,
 ) -> bool {
-    let most = context.settings.snapshot.snapshot_memory_limit;
-    let most = most.of(context.settings.memory.maxmemory.bytes());
+    let limit = context.settings.snapshot.snapshot_memory_limit;
+    // Under the locks of all keys nothing changes, so only the buffers of a slow disk could exceed the limit.
+    let most = match job.purpose.keeps_locks() {
+        true => 0,
+        false => limit.of(context.settings.memory.maxmemory.bytes()),
+    };
     let saves = &context.process.saves;
     let Some(transfer) = saves.claim(job.purpose, context.steady, most) else {
         return false;
@@ -109,6 +113,10 @@ fn lock_and_cut(context: &mut CoreContext, beginning: Beginning) {
 
 /// Cuts every shard. The caller holds the locks of all keys.
 fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: Beginning) {
+    // A full sync has got the locks first, and has deleted the keys. They must not replace the file that it loads.
+    if beginning.job.purpose == Purpose::Final && context.process.loading.keeps_clients() {
+        beginning.transfer.give_up();
+    }
     let (sender, chunks) = mpsc::channel();
     let has_keys = beginning.job.form.content == Content::Everything;
     let cut = Cutting {

@@ -179,8 +179,18 @@ impl Saves {
         self.has_failed.load(Ordering::Relaxed)
     }
 
-    /// Cancels the running snapshot if `is_unwanted` returns true for its purpose. Returns true if it did.
+    /// Cancels the running snapshot if `is_unwanted` returns true for its purpose. Returns true if it did. The last snapshot
+    /// is never cancelled here: it holds the locks of all keys, so nothing can outdate it.
     pub fn give_up(&self, is_unwanted: impl Fn(Purpose) -> bool) -> bool {
+        self.give_up_any(|purpose| purpose != Purpose::Final && is_unwanted(purpose))
+    }
+
+    /// Cancels the last snapshot, if it is running. Only its shutdown may do that.
+    pub(crate) fn give_up_final(&self) {
+        self.give_up_any(|purpose| purpose == Purpose::Final);
+    }
+
+    fn give_up_any(&self, is_unwanted: impl Fn(Purpose) -> bool) -> bool {
         let state = self.state.lock();
         let running = state.running.as_ref();
         let unwanted = running.filter(|running| is_unwanted(running.purpose));

@@ -203,6 +203,14 @@ impl Server {
         self.signal(Signal::TERM);
     }
 
+    /// Sends the signal of Ctrl+C.
+    ///
+    /// # Panics
+    /// If the system refuses it.
+    pub fn interrupt(&self) {
+        self.signal(Signal::INT);
+    }
+
     /// ID of the thread that runs a core of darter.
     ///
     /// # Panics

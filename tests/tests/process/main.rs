@@ -43,6 +43,7 @@ mod runaway_scripts;
 mod scripts;
 mod sentinel;
 mod sentinel_mode;
+mod shutdown;
 mod slot_moves;
 mod slow_disks;
 mod snapshots;

@@ -6,11 +6,12 @@
     reason = "figures are for whoever runs it by hand"
 )]
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use darter_tests::seeds;
 use darter_tests::simulation::Failure;
-use darter_tests::simulation::whole::{Defect, Figures, describe, run};
+use darter_tests::simulation::whole::{Defect, Figures, describe, run, shutdown};
 
 /// Default number of seeds.
 const SEEDS: u64 = 200;
@@ -36,6 +37,27 @@ fn features_keep_their_promises_together() {
             seeds.end - seeds.start < SEEDS || count >= 10,
             "only {count} {name}"
         );
+    }
+}
+
+#[test]
+fn only_abort_or_a_failure_ends_the_last_snapshot_early() {
+    let seeds = seeds::seeds(SEEDS);
+    let run = |seed| shutdown::run(seed).map(|case| BTreeSet::from([case]));
+    let (failed, cases) = seeds::search(seeds.clone(), run, |all, one| all.extend(one));
+    if let Some((seed, failure)) = failed {
+        panic!("SIM_SEED={seed}: {failure}");
+    }
+    for state in shutdown::STATES {
+        for event in shutdown::EVENTS {
+            let is_covered = cases.contains(&shutdown::Case { state, event });
+            // After the snapshot nothing needs the disk, unless there is an AOF.
+            let is_void = state == "ending" && event == shutdown::Event::FullDisk;
+            assert!(
+                seeds.end - seeds.start < SEEDS || is_covered || is_void,
+                "no {event:?} while {state}"
+            );
+        }
     }
 }
 

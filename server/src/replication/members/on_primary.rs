@@ -347,7 +347,7 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
     // The stream must not grow while this server waits until a replica has all of it.
     let is_leaving = replication.failover().is_under_way()
         || replication.following.is_replica()
-        || process.graceful_shutdown.is_under_way();
+        || process.shutdown.awaits_replicas();
     let mut state = replication.members.lock();
     let started = *state.started.get_or_insert(context.steady);
     let is_settled = context.steady.0 - started.0 >= REUNION;

@@ -230,7 +230,7 @@ pub(crate) fn replica_acknowledges(
     member_acknowledges(context, connection, offset);
     count_good_replicas(context);
     let is_failing_over = context.process.replication.failover().is_under_way();
-    if is_failing_over || context.process.graceful_shutdown.is_under_way() {
+    if is_failing_over || context.process.shutdown.awaits_replicas() {
         let look = |core: &mut ServerCore| core.check_replica_progress();
         context.tell_one(ShardId(0), look);
     }

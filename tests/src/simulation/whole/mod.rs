@@ -16,6 +16,7 @@ mod link;
 mod plan;
 mod recovery;
 mod scene;
+pub mod shutdown;
 
 use std::collections::BTreeMap;
 
