@@ -182,9 +182,18 @@ impl ServerCore {
             return;
         }
         // A blocked command ends with an empty reply only if its client has closed the sending side.
-        let is_dropped =
-            reply.is_empty() && blocked.is_some_and(|blocked| blocked.place() == client.place);
+        let ends_wait = blocked.is_some_and(|blocked| blocked.place() == client.place);
+        let is_dropped = reply.is_empty() && ends_wait;
         let command = connection.pipeline.command(client.place);
+        let conn = connection.conn;
+        if ends_wait {
+            self.sessions
+                .unblocks
+                .note_reply(context, conn, command, &reply);
+        }
+        let Some(connection) = context.connections.get_mut(conn) else {
+            return;
+        };
         let goes_on = match &refusal {
             Some(refusal) => {
                 let error = match refusal {
@@ -206,7 +215,6 @@ impl ServerCore {
             }
         };
         mark_dirty(&mut context.outgoing.dirty, connection);
-        let conn = connection.conn;
         if let Some(hold) = goes_on {
             context.release(conn, hold);
         }

@@ -238,7 +238,8 @@ impl ServerCore {
         }
     }
 
-    /// Ends the wait of `conn`. Returns false if its command was served already, or if it waits for the end of the process.
+    /// Asks for the end of the wait of `conn`; its command may still be served first. Returns false if the wait is ending
+    /// already, or is for the end of the process.
     fn cancel_wait(&mut self, conn: ConnId, awaited: Awaited, why: UnblockReason) -> bool {
         match awaited {
             Awaited::Keys(waiter) => self.context.engine.leave(waiter, why),
@@ -274,6 +275,9 @@ impl ServerCore {
             self.sessions
                 .deadlines
                 .remove(blocked.deadline, connection.conn);
+            self.sessions
+                .unblocks
+                .note_close(&mut self.context, connection.conn);
             self.cancel_wait(
                 connection.conn,
                 blocked.awaited,
@@ -302,14 +306,10 @@ impl ServerCore {
         }
     }
 
-    /// Unblocks the client with this ID. Returns false if it is not connected to this core or not blocked.
-    pub(crate) fn unblock(&mut self, id: u64, why: UnblockReason) -> bool {
-        let blocked = self
-            .context
-            .connections
-            .find(id)
-            .and_then(|it| Some((it.conn, it.blocked.as_ref()?.awaited)));
-        blocked.is_some_and(|(conn, awaited)| self.cancel_wait(conn, awaited, why))
+    /// As [`ServerCore::cancel_wait`], whatever `conn` waits for. Returns false if it is not blocked.
+    pub(super) fn cancel_wait_of(&mut self, conn: ConnId, why: UnblockReason) -> bool {
+        let awaited = blocked_mut(&mut self.context, conn).map(|blocked| blocked.awaited);
+        awaited.is_some_and(|awaited| self.cancel_wait(conn, awaited, why))
     }
 
     /// Checks again whether the clients that wait for keys may run their commands. This is needed when permissions or the role

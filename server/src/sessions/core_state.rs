@@ -9,6 +9,7 @@ use super::client_memory::ClientsBySize;
 use super::gate_set::GateSet;
 use super::handover::Departures;
 use super::pause::Pause;
+use super::unblock::Unblocks;
 use crate::info::statistics::Peaks;
 
 /// Pauses, timeouts and buffers that the clients of a core share.
@@ -20,6 +21,8 @@ pub(crate) struct CoreSessions {
     pub(crate) pause: Pause,
     /// Timeouts of blocked clients.
     pub(crate) deadlines: Deadlines,
+    /// Requests of CLIENT UNBLOCK that wait for the end of a blocked command.
+    pub(crate) unblocks: Unblocks,
     /// Clients ordered by memory use.
     pub(super) by_size: ClientsBySize,
     /// Use of the budgets that all clients share.

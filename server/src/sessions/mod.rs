@@ -22,6 +22,7 @@ pub(crate) mod relocation;
 pub(crate) mod reply_coalescing;
 pub(crate) mod socket;
 pub mod transaction;
+pub(crate) mod unblock;
 pub mod users;
 
 use crate::cluster::client_state::ClientCluster;

@@ -21,4 +21,5 @@ mod served_under_locks;
 mod tiered_queues;
 mod tiering;
 mod transcripts;
+mod unblock;
 mod visits;

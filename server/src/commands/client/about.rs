@@ -10,6 +10,8 @@ use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, OWN, row};
 use crate::commands::call::{Answered, Call, Handler};
+use crate::core::ServerCore;
+use crate::sessions::unblock::Unblock;
 
 /// CLIENT ID
 pub(super) const ID: Command = row(
@@ -69,11 +71,18 @@ fn unblock(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Don
     };
     // This only unblocks clients that wait in a blocking command, not those held by CLIENT PAUSE.
     let id = integer(args.at(2))? as u64;
-    Ok(call.ask_all(
-        move |core| core.unblock(id, why),
-        |_, unblocked: Vec<bool>, reply| {
-            reply.integer(unblocked.contains(&true).into());
-            Ok(())
-        },
-    ))
+    let request = Unblock {
+        core: call.core.context.me(),
+        waiting: call.waiting,
+        why,
+    };
+    let unblock = move |core: &mut ServerCore| core.unblock(id, request);
+    call.core
+        .context
+        .ask_each(unblock, move |core, will_reply| {
+            if !will_reply.contains(&true) {
+                core.reply_to_unblock(request.waiting, false);
+            }
+        });
+    Ok(Answered::Later)
 }

@@ -12,6 +12,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::sessions::Connection;
+use crate::sessions::unblock::UNBLOCKED;
 use engine::order::block::Client;
 use engine::order::{LogPosition, ShardId, UnblockReason};
 use engine::time::SteadyMillis;
@@ -198,10 +199,7 @@ pub(crate) fn cancel_replica_wait(core: &mut ServerCore, conn: ConnId, why: Unbl
                 .map_or(0, |it| count_acknowledged(&core.context, it));
             answer_wait(core, wait.client, count);
         }
-        UnblockReason::Unblocked => {
-            let error = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n";
-            core.answer(wait.client, error);
-        }
+        UnblockReason::Unblocked => core.answer(wait.client, UNBLOCKED),
         UnblockReason::HalfClosed => core.answer(wait.client, b""),
     }
     true
