@@ -73,10 +73,7 @@ impl ServerCore {
     /// Runs the background work of a tick, and the periodic work if it is due.
     pub(super) fn run_cron(&mut self) {
         if self.context.is_parked() {
-            // Other cores free what this one has allocated, but only it returns the pages.
-            self.cron.next_period = SteadyMillis(self.context.steady.0 + 10 * PERIOD);
-            self.cron.more = false;
-            return return_memory(&mut self.context);
+            return self.run_parked_cron();
         }
         self.watch_cores();
         if self.cron.paused {
@@ -99,6 +96,17 @@ impl ServerCore {
             self.defrag.check_fragmentation(&mut self.context);
         }
         self.defrag.defrag_some(&mut self.context);
+    }
+
+    /// A parked core has no periodic work. But it takes the steps of background work: a module that reports work or a deadline
+    /// would otherwise keep the core awake for ever, and the garbage that the core was parked with would stay.
+    fn run_parked_cron(&mut self) {
+        modules::run(self, |module| module.background);
+        self.choose_retention();
+        self.cron.run_slice(&mut self.context);
+        self.cron.next_period = SteadyMillis(self.context.steady.0 + 10 * PERIOD);
+        // Other cores free what this one has allocated, but only it returns the pages.
+        return_memory(&mut self.context);
     }
 
     /// Makes memory return to the kernel as it is freed, while a large value is freed over several slices. The kernel needs

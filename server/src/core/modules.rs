@@ -50,9 +50,9 @@ type Deadline<T> = fn(&ServerCore) -> Option<T>;
 pub(crate) struct Module {
     /// Runs once, when the core is created.
     pub(crate) start: Step,
-    /// A time slice of long work, in each tick. DEBUG PAUSE-CRON suspends it.
+    /// A time slice of long work, in each tick, also on a parked core. DEBUG PAUSE-CRON suspends it.
     pub(crate) background: Step,
-    /// Runs ten times a second. DEBUG PAUSE-CRON suspends it.
+    /// Runs ten times a second, but not on a parked core. DEBUG PAUSE-CRON suspends it.
     pub(crate) periodic: Step,
     /// Runs in each tick. Clients that it releases are served in the same tick.
     pub(crate) before_clients: Step,

@@ -14,6 +14,8 @@ impl ServerCore {
             || shard.owes_turn()
             || self.defrag.is_in_round(context)
             || modules::is_needed(self)
+            // Such work may send messages, which a parked core must not.
+            || modules::has_work(self)
     }
 
     /// Takes over from core 0 what this core has missed while it was parked.

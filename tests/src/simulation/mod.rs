@@ -44,6 +44,8 @@ pub enum Failure {
     Leak(String),
     /// A client waits for a key that exists.
     Asleep(String),
+    /// A server without clients' work does not come to rest.
+    Awake(String),
     /// The log does not result in the final values, or its order contradicts a client's observation.
     WrongLog(String),
     /// An assertion of the engine failed.
@@ -59,6 +61,7 @@ impl fmt::Display for Failure {
             Failure::Stuck(what) => write!(f, "stuck: {what}"),
             Failure::Leak(what) => write!(f, "left behind: {what}"),
             Failure::Asleep(what) => write!(f, "asleep: {what}"),
+            Failure::Awake(what) => write!(f, "awake: {what}"),
             Failure::WrongLog(what) => write!(f, "the log is wrong: {what}"),
             Failure::Panic(what) => write!(f, "panic: {what}"),
         }

@@ -198,3 +198,23 @@ fn a_message_follows_the_notifications_of_earlier_writes() {
         assert!(next_text(&mut subscriber).contains(name), "{name}");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_core_that_is_parked_with_unlinked_vectors_falls_asleep() {
+    let server = Server::with_options(2, &["--save", "", "--local-client-shards", "2"]);
+    let mut client = connect(server.address());
+    ask(
+        &mut client,
+        "FT.CREATE docs SCHEMA v VECTOR HNSW 6 TYPE INT8 DIM 16 DISTANCE_METRIC L2",
+    );
+    for number in 0..300_u64 {
+        client.queue(&format!("HSET doc:{number} v {:016}", number.pow(6)));
+    }
+    flush(client.queue("CONFIG SET local-client-shards 1"));
+    until_active(&mut client, 1);
+    // A thread that spins is always running or ready to run, however busy the machine is.
+    let status = format!("/proc/{}/stat", server.thread_of_core(1));
+    let sleeps = || std::fs::read_to_string(&status).is_ok_and(|line| line.contains(") S "));
+    until("the parked core sleeps", || (0..100).all(|_| sleeps()));
+}

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use engine::random::Random;
 
+use super::SELECT_CONTENDED;
 use super::link::{Link, last_line, think};
 use super::scene::Scene;
 use crate::seeds::one_of;
@@ -95,15 +96,19 @@ pub(super) fn add_tracking(scene: &mut Scene) {
     );
     let (names, cache) = (scene.names.clone(), Rc::new(RefCell::new(Cache::new())));
     let of_client = cache.clone();
-    let link = scene.add_client("tracking client", &["HELLO 3", mode], move |link, dice| {
-        let cache = &mut of_client.borrow_mut();
-        for _ in 0..dice.below(30) {
-            think(dice);
-            let name = &names[dice.below(names.len() as u64) as usize];
-            let value = get(link, cache, name, Link::reply);
-            cache.insert(name.clone(), value);
-        }
-    });
+    let link = scene.add_client(
+        "tracking client",
+        &[SELECT_CONTENDED, "HELLO 3", mode],
+        move |link, dice| {
+            let cache = &mut of_client.borrow_mut();
+            for _ in 0..dice.below(30) {
+                think(dice);
+                let name = &names[dice.below(names.len() as u64) as usize];
+                let value = get(link, cache, name, Link::reply);
+                cache.insert(name.clone(), value);
+            }
+        },
+    );
     scene.at_the_end(move |scene| {
         let cache = &mut cache.borrow_mut();
         for name in scene.names.iter() {

@@ -5,8 +5,9 @@
 //! - the replies of clients that contend for a few keys fit one sequential order,
 //! - a snapshot, and the AOF after a kill, hold a state of that order with all acknowledged writes,
 //! - no reply waits for periodic work, as it would after a lost wake-up,
-//! - other clients get their messages, jobs and invalidations, and a cache
+//! - other clients get their messages, jobs, documents and invalidations, and a cache
 //!   loses the right keys,
+//! - all cores fall asleep, also those that were parked with work,
 //! - every count and budget is back at its start in the end.
 
 mod bystanders;
@@ -16,13 +17,19 @@ mod link;
 mod plan;
 mod recovery;
 mod scene;
+mod search;
 pub mod shutdown;
 
 use std::collections::BTreeMap;
 
+use engine::shard::DbIndex;
 pub use runtime::simulation::Defect;
 
 use super::{Failure, catch_panic, install_commands};
+
+/// The contenders' database. They count and flush its keys, so no other client may write there.
+const CONTENDED: DbIndex = DbIndex(2);
+const SELECT_CONTENDED: &str = "SELECT 2";
 
 /// Counts of events in runs without a failure, mostly by their names in INFO.
 pub type Figures = BTreeMap<&'static str, u64>;

@@ -39,6 +39,8 @@ pub(super) struct Plan {
     pub has_monitor: bool,
     pub has_jobs: bool,
     pub has_large_value: bool,
+    /// `search-step`, if there is a search index.
+    pub search: Option<u32>,
     /// True if an operator moves, pauses, lists and unblocks clients, and rewrites the AOF.
     pub has_operator: bool,
 }
@@ -107,6 +109,7 @@ impl Plan {
             has_jobs: dice.below(3) == 0,
             has_operator: dice.below(2) == 0,
             has_large_value: dice.below(4) == 0,
+            search: at_times(dice, &[2_000, 100_000]),
         }
     }
 
@@ -131,6 +134,9 @@ impl Plan {
         if let Some(policy) = self.aof {
             set("appendonly", "yes");
             set("appendfsync", policy);
+        }
+        if let Some(step) = self.search {
+            set("search-step", &step.to_string());
         }
         if let Some(tier) = self.tier {
             set("tier-dir", ".");

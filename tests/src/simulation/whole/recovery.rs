@@ -5,6 +5,7 @@ use engine::resp::elements::{array_elements, bulk};
 use persistence::disk::MemoryDisk;
 use runtime::event_loop::CoreId;
 
+use super::SELECT_CONTENDED;
 use super::link::Link;
 use crate::simulated_server::{Setup, SimulatedServer};
 use crate::simulation::command::KEYS;
@@ -65,6 +66,7 @@ pub(super) fn read_values(
     link: &mut Link,
     names: &[String],
 ) -> [Option<i64>; KEYS] {
+    link.ask_on(server, SELECT_CONTENDED);
     let reply = link.ask_on(server, &format!("MGET {}", names.join(" ")));
     let values = array_elements(reply.as_bytes());
     let number = |digits| {

@@ -8,7 +8,6 @@ use std::time::Duration;
 use engine::key::placement::Placement;
 use engine::keyspace::key::Key;
 use engine::random::Random;
-use engine::shard::DbIndex;
 use persistence::disk::MemoryDisk;
 use runtime::event_loop::CoreId;
 use runtime::simulation::steps;
@@ -18,7 +17,7 @@ use super::link::{Link, last_line, think};
 use super::plan::Layout;
 use super::plan::Plan;
 use super::recovery::{Files, read_values};
-use super::{Figures, bystanders, cache};
+use super::{CONTENDED, Figures, SELECT_CONTENDED, bystanders, cache, search};
 use crate::seeds::one_of;
 use crate::simulated_server::{MAX_STEPS, SHORT_WAIT, Setup, SimulatedServer};
 use crate::simulation::eviction::Eviction;
@@ -57,6 +56,9 @@ const GAUGES: [&str; 15] = [
     "tier_live_bytes",
     "tier_blocking_reads",
 ];
+
+/// Number of steps in which a server has to finish its background work.
+const STEPS_TO_FALL_ASLEEP: usize = 100_000;
 
 type Work = Box<dyn FnOnce()>;
 type Check = Box<dyn FnOnce(&Scene)>;
@@ -120,6 +122,7 @@ impl Scene {
         let mut evictions = self.connect(&["PSUBSCRIBE __keyevent@*__:evicted"]);
         self.add_clients();
         self.run_clients()?;
+        self.check_asleep()?;
         self.rest(Duration::from_millis(100));
         self.evicted = evictions
             .replies()
@@ -134,7 +137,8 @@ impl Scene {
         for files in self.files.take() {
             files.check(history.clone(), &self.names)?;
         }
-        self.check_nothing_left(&at_start).map(|()| figures)
+        self.check_nothing_left(&at_start)?;
+        self.check_asleep().map(|()| figures)
     }
 
     /// Runs a command of the test itself.
@@ -201,6 +205,7 @@ impl Scene {
             (self.plan.has_tracking, bystanders::add_tracking),
             (self.plan.has_jobs, bystanders::add_jobs),
             (self.plan.has_large_value, bystanders::add_large_value),
+            (self.plan.search.is_some(), search::add_documents),
             (self.plan.has_operator, Scene::add_operator),
             (self.plan.has_snapshot, Scene::add_snapshot),
             (self.plan.has_monitor, bystanders::add_monitor),
@@ -219,7 +224,9 @@ impl Scene {
                 operations: contender::operations(self.plan.mix, &mut value, &mut self.dice),
                 record: record.clone(),
             };
-            let link = self.add_client("contender", &[], |link, dice| contender.run(link, dice));
+            let link = self.add_client("contender", &[SELECT_CONTENDED], |link, dice| {
+                contender.run(link, dice)
+            });
             let id = link.borrow_mut().ask_on(&self.server, "CLIENT ID");
             self.contenders
                 .push((id[1..].trim_end().to_owned(), record));
@@ -321,7 +328,7 @@ impl Scene {
             self.server.inspect(id, |core| {
                 let shard = core.context.engine.shard_ref();
                 let name = Key::new(self.names[key].as_bytes(), shard.seed());
-                shard.database(DbIndex(0)).get(name).is_some()
+                shard.database(CONTENDED).get(name).is_some()
             })
         })
     }
@@ -362,9 +369,44 @@ impl Scene {
             ("steps", self.server.machine.steps()),
             ("scripts", history.programs() as u64),
             ("aborted transactions", history.aborted() as u64),
+            ("search indexes", self.plan.search.is_some().into()),
             ("restarts", self.files.borrow().len() as u64),
         ]);
         figures
+    }
+
+    /// Checks that the server finishes its background work, and that all threads then sleep until their periodic work.
+    fn check_asleep(&mut self) -> Result<(), Failure> {
+        if matches!(self.plan.layout, Layout::Shuffled(_)) {
+            // Shuffling never ends. Without it, the cores are parked as they are.
+            self.ask("CONFIG SET shuffle-cores-us 0");
+        }
+        self.fall_asleep()?;
+        // The next periodic work parks further cores, and must leave no near deadline either.
+        self.server.machine.jump(Duration::from_millis(100));
+        self.fall_asleep()?;
+        let info = self.ask("INFO search");
+        let is_unlinked = |line: &&str| line.contains("unlinked_vectors:") && !line.ends_with(":0");
+        match info.lines().find(is_unlinked) {
+            Some(line) => Err(Failure::Leak(format!("all cores sleep with {line}"))),
+            None => Ok(()),
+        }
+    }
+
+    fn fall_asleep(&self) -> Result<(), Failure> {
+        let machine = &self.server.machine;
+        let steps_of = |core| (machine.steps_of(core), core);
+        let before: Vec<_> = self.server.core_ids().map(steps_of).collect();
+        if (0..STEPS_TO_FALL_ASLEEP).any(|_| !machine.step() && !machine.skip_wait(SHORT_WAIT)) {
+            return Ok(());
+        }
+        let taken = before
+            .into_iter()
+            .map(|(steps, core)| machine.steps_of(core) - steps);
+        let taken: Vec<u64> = taken.collect();
+        Err(Failure::Awake(format!(
+            "the idle cores have taken {taken:?} steps"
+        )))
     }
 
     fn gauges(&mut self) -> Vec<String> {
