@@ -161,12 +161,13 @@ def without_root():
 
 def by_extended_usage():
     """Leaves that Redis refuses in some role for their keyUsage or nsCertType, with the verdicts of Darter."""
-    authority = ROOT.but(more="keyUsage=keyCertSign,cRLSign")
+    # With TLS 1.2, OpenSSL as the server can use such a certificate only if its key is RSA.
+    authority = ROOT.but(key="rsa:2048", more="keyUsage=keyCertSign,cRLSign")
     yield "both", Chain([authority], [authority])
-    yield "both", chain(leaf={"constraints": "CA:TRUE", "more": "keyUsage=keyCertSign"})
-    yield "both", chain(leaf={"more": "keyUsage=keyEncipherment extendedKeyUsage=serverAuth,clientAuth"})
+    yield "both", chain(leaf={"key": "rsa:2048", "constraints": "CA:TRUE", "more": "keyUsage=keyCertSign"})
+    yield "both", chain(leaf={"key": "rsa:2048", "more": "keyUsage=keyEncipherment extendedKeyUsage=serverAuth,clientAuth"})
     yield "client", chain(leaf={"more": "nsCertType=server extendedKeyUsage=clientAuth"})
-    listed = LEAF.but(issuer=None, more="keyUsage=keyEncipherment")
+    listed = LEAF.but(issuer=None, key="rsa:2048", more="keyUsage=keyEncipherment")
     yield "both", Chain([listed], [listed])
 
 
@@ -221,7 +222,7 @@ class Chains(TlsTest):
         self.assertEqual(*(verdict(chain({"constraints": ""})) for verdict in (darter, redis)), "a root of version 1")
         for _ in range(int(os.environ.get("CHAINS", "20"))):
             it, version = chain(*map(changes, range(3)), draw.choice(["root", "middle root"])), draw.choice(VERSIONS)
-            if "CA:TRUE" in it.sent[0].constraints and it.sent[0].more == "keyUsage=keyCertSign":
+            if "CA:TRUE" in it.sent[0].constraints and it.sent[0].more in ("keyUsage=keyCertSign", "nsCertType=server"):
                 continue  # Only Darter accepts a CA's own certificate.
             with self.subTest(it):
                 self.assertEqual(darter(it, version), redis(it, version))
