@@ -206,10 +206,10 @@ fn a_core_that_is_parked_with_unlinked_vectors_falls_asleep() {
     let mut client = connect(server.address());
     ask(
         &mut client,
-        "FT.CREATE docs SCHEMA v VECTOR HNSW 6 TYPE INT8 DIM 16 DISTANCE_METRIC L2",
+        "FT.CREATE docs SCHEMA v VECTOR HNSW 6 TYPE INT8 DIM 64 DISTANCE_METRIC L2",
     );
-    for number in 0..300_u64 {
-        client.queue(&format!("HSET doc:{number} v {:016}", number.pow(6)));
+    for number in 0..2000_u128 {
+        client.queue(&format!("HSET doc:{number} v {:064}", number.pow(11)));
     }
     flush(client.queue("CONFIG SET local-client-shards 1"));
     until_active(&mut client, 1);
