@@ -15,6 +15,8 @@ use runtime::clock::Instant;
 /// Visits all modules, in the order in which each step calls them.
 #[inline(always)]
 fn each_module(mut visit: impl FnMut(&Module)) {
+    // The last snapshot precedes all others.
+    visit(&super::shutdown::MODULE);
     // Save points precede a rewrite, and both precede a full sync: only one snapshot runs at a time.
     visit(&crate::snapshot::MODULE);
     visit(&crate::aof::MODULE);
@@ -48,9 +50,9 @@ type Deadline<T> = fn(&ServerCore) -> Option<T>;
 pub(crate) struct Module {
     /// Runs once, when the core is created.
     pub(crate) start: Step,
-    /// A time slice of long work, in each tick. DEBUG PAUSE-CRON suspends it.
+    /// A time slice of long work, in each tick, also on a parked core. DEBUG PAUSE-CRON suspends it.
     pub(crate) background: Step,
-    /// Runs ten times a second. DEBUG PAUSE-CRON suspends it.
+    /// Runs ten times a second, but not on a parked core. DEBUG PAUSE-CRON suspends it.
     pub(crate) periodic: Step,
     /// Runs in each tick. Clients that it releases are served in the same tick.
     pub(crate) before_clients: Step,

@@ -230,24 +230,16 @@ impl CoreSessions {
 }
 
 impl ServerCore {
-    /// Replies with `error` to all clients of this core that wait for the end of the process, as it does not end.
-    pub(crate) fn refuse_waits_for_end(&mut self, error: &CommandError) {
-        let waits = |connection: &Connection| {
-            let blocked = connection.blocked.as_ref();
-            let blocked = blocked.filter(|it| matches!(it.awaited, Awaited::End))?;
-            Some(Client {
-                connection: connection.conn.bits(),
-                place: blocked.place,
-            })
-        };
-        let waiting: Vec<Client> = self.context.connections.iter().filter_map(waits).collect();
-        let line = format!("-{}\r\n", error.line());
-        for client in waiting {
-            self.answer(client, line.as_bytes());
+    /// Replies with `error` to a SHUTDOWN, as the process does not end. Does nothing if its client has stopped waiting.
+    pub(crate) fn refuse_wait_for_end(&mut self, client: Client, error: &CommandError) {
+        let blocked = blocked_mut(&mut self.context, ConnId::from_bits(client.connection));
+        if blocked.is_some_and(|blocked| blocked.place == client.place) {
+            self.answer(client, format!("-{}\r\n", error.line()).into_bytes());
         }
     }
 
-    /// Ends the wait of `conn`. Returns false if its command was served already, or if it waits for the end of the process.
+    /// Asks for the end of the wait of `conn`; its command may still be served first. Returns false if the wait is ending
+    /// already, or is for the end of the process.
     fn cancel_wait(&mut self, conn: ConnId, awaited: Awaited, why: UnblockReason) -> bool {
         match awaited {
             Awaited::Keys(waiter) => self.context.engine.leave(waiter, why),
@@ -283,6 +275,9 @@ impl ServerCore {
             self.sessions
                 .deadlines
                 .remove(blocked.deadline, connection.conn);
+            self.sessions
+                .unblocks
+                .note_close(&mut self.context, connection.conn);
             self.cancel_wait(
                 connection.conn,
                 blocked.awaited,
@@ -311,14 +306,10 @@ impl ServerCore {
         }
     }
 
-    /// Unblocks the client with this ID. Returns false if it is not connected to this core or not blocked.
-    pub(crate) fn unblock(&mut self, id: u64, why: UnblockReason) -> bool {
-        let blocked = self
-            .context
-            .connections
-            .find(id)
-            .and_then(|it| Some((it.conn, it.blocked.as_ref()?.awaited)));
-        blocked.is_some_and(|(conn, awaited)| self.cancel_wait(conn, awaited, why))
+    /// As [`ServerCore::cancel_wait`], whatever `conn` waits for. Returns false if it is not blocked.
+    pub(super) fn cancel_wait_of(&mut self, conn: ConnId, why: UnblockReason) -> bool {
+        let awaited = blocked_mut(&mut self.context, conn).map(|blocked| blocked.awaited);
+        awaited.is_some_and(|awaited| self.cancel_wait(conn, awaited, why))
     }
 
     /// Checks again whether the clients that wait for keys may run their commands. This is needed when permissions or the role
