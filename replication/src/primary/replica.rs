@@ -184,6 +184,7 @@ impl Replica {
     pub fn needs(&self) -> Option<ReplicationOffset> {
         match self.stage {
             Stage::Waits { .. } | Stage::Done => None,
+            Stage::Loads { .. } if self.introduction.wants_snapshot_only => None,
             Stage::Loads { start, .. } => start,
             Stage::Confirms { start } => Some(start),
             Stage::Follows { next } => Some(next),

@@ -95,6 +95,26 @@ fn a_replica_that_wants_the_snapshot_only_gets_no_stream() {
 }
 
 #[test]
+fn no_stream_is_kept_or_counted_for_a_client_that_wants_only_the_snapshot() {
+    let (mut primary, mut history) = primary(4);
+    for number in [1, 2] {
+        let mut replica = newcomer(number);
+        replica.introduction.wants_snapshot_only = number == 1;
+        primary.admit(replica);
+        primary.begin_loading(ReplicaId(number), NOW);
+        primary.start_known(ReplicaId(number), history.offset());
+    }
+    write(&mut primary, &mut history, &[b'x'; 100]);
+    let limit = Limit {
+        hard: 10,
+        ..Limit::default()
+    };
+    assert_eq!(primary.overdue(limit, NOW), [ReplicaId(2)]);
+    primary.remove(ReplicaId(2), NOW);
+    assert_eq!(primary.needed(), None);
+}
+
+#[test]
 fn a_partial_resync_needs_a_known_history_and_all_missing_bytes() {
     let (mut primary, mut history) = primary(4);
     write(&mut primary, &mut history, b"abcdef");

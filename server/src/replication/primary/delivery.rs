@@ -268,8 +268,8 @@ pub(super) fn keep_alive(context: &mut CoreContext, conn: ConnId) {
         .as_ref()
         .map(|link| &link.supply)
     {
-        // Between the snapshot and its acknowledgement, an empty line would count as a byte of the stream.
-        Some(Supply::Nothing) if matches!(stage, Some(Stage::Confirms { .. })) => {}
+        // After the snapshot, an empty line would count as a byte of the stream, or hide the mark that ends the snapshot.
+        Some(Supply::Nothing) if matches!(stage, Some(Stage::Confirms { .. } | Stage::Done)) => {}
         Some(Supply::Nothing) => {
             context.with_connection(conn, None, |connection| {
                 connection.out.extend_from_slice(b"\n")

@@ -60,6 +60,9 @@ pub struct FullSync {
     mark: u64,
     way: Way,
     form: SnapshotForm,
+    /// True if its receivers want no stream, as `redis-cli --rdb` does. They share no snapshot with replicas: the slowest receiver
+    /// sets the pace, and a replica would exceed its output limit while it waits for a slow backup.
+    is_snapshot_only: bool,
     members: Vec<ReplicaId>,
     /// Offset at which the stream continues after the snapshot; None until the log has reached the mark.
     start: Option<ReplicationOffset>,
@@ -83,7 +86,13 @@ impl CoreReplication {
         let mut primary = state.primary();
         let is_diskless = goes_to_sockets(context, &primary);
         let form = primary.waited_form();
-        let wants = |replica: &Replica| replica.introduction.form() == form;
+        let first = primary.waiting().next();
+        let is_snapshot_only =
+            first.is_some_and(|(replica, _)| replica.introduction.wants_snapshot_only);
+        let wants = |replica: &Replica| {
+            let introduction = &replica.introduction;
+            introduction.form() == form && introduction.wants_snapshot_only == is_snapshot_only
+        };
         let members = primary.waiting().filter(|(replica, _)| wants(replica));
         let members: Vec<ReplicaId> = members.map(|(replica, _)| replica.id).collect();
         for id in &members {
@@ -117,6 +126,7 @@ impl CoreReplication {
             mark,
             way,
             form,
+            is_snapshot_only,
             members,
             start,
         });
@@ -185,7 +195,9 @@ impl CoreReplication {
         let form = sync.form;
         let suits = |replica: &Replica| {
             let introduction = &replica.introduction;
-            introduction.form() == form && (!is_diskless || introduction.knows_eof)
+            introduction.form() == form
+                && introduction.wants_snapshot_only == sync.is_snapshot_only
+                && (!is_diskless || introduction.knows_eof)
         };
         let joining = primary.waiting().filter(|(replica, _)| suits(replica));
         let joining: Vec<ReplicaId> = joining.map(|(replica, _)| replica.id).collect();
