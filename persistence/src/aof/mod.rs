@@ -8,3 +8,5 @@ pub mod manifest;
 pub mod repair;
 pub mod scanner;
 pub mod translation;
+pub mod truncation;
+pub mod units;

@@ -9,7 +9,7 @@
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use super::scanner::{LogScanner, Unit};
+use super::commands::{CommandReader, Next};
 use crate::disk::{Disk, folder_of, store};
 
 /// Number of bytes at the end of a file in which [`hides_commands`] searches.
@@ -105,16 +105,21 @@ pub fn hides_commands(disk: &dyn Disk, path: &Path, incomplete: u64) -> io::Resu
     disk.open_at(path, from)?.read_to_end(&mut end)?;
     let places = (2..end.len()).rev();
     let places = places.filter(|at| end[at - 2..].starts_with(b"\r\n*"));
-    Ok(places.take(SEARCHED_PLACES).any(|at| {
-        let mut scanner = LogScanner::new(&end[at..], 0);
-        loop {
-            match scanner.next_unit() {
-                Ok(Unit::End) => return true,
-                Ok(_) => {}
-                Err(_) => return false,
-            }
-        }
-    }))
+    Ok(places
+        .take(SEARCHED_PLACES)
+        .any(|at| are_commands(&end[at..])))
+}
+
+/// True if `bytes` are complete commands and annotations. They may begin or end within a transaction.
+fn are_commands(mut bytes: &[u8]) -> bool {
+    let mut reader = CommandReader::default();
+    let mut spans = Vec::new();
+    while let Ok(Next::Command { consumed } | Next::Annotation { consumed }) =
+        reader.next(bytes, &mut spans)
+    {
+        bytes = &bytes[consumed..];
+    }
+    bytes.is_empty()
 }
 
 #[cfg(test)]

@@ -6,16 +6,17 @@ use std::io::{self, Read};
 
 use engine::command::args::Args;
 use engine::resp::request::Span;
+use engine::shard::DbIndex;
 
-use super::commands::{CommandReader, Malformed, Next};
+use super::units::{Damage, Item, Kind, Role, UnitReader};
 
 /// Number of bytes to read at once.
 const CHUNK: usize = 256 << 10;
 
 /// An item of the file.
 pub enum Unit<'a> {
-    /// A command.
-    Command(Args<'a>),
+    /// A command, and its meaning within its unit.
+    Command(Role, Args<'a>),
     /// An annotation line with its line end.
     Annotation(&'a [u8]),
     /// The file ends after a complete unit.
@@ -27,8 +28,8 @@ pub enum Unit<'a> {
 pub enum LogFault {
     /// The file cannot be read.
     Disk(io::Error),
-    /// The bytes at [`LogScanner::offset`] are not a command.
-    Malformed,
+    /// The item at [`LogScanner::offset`] is damaged.
+    Damaged(Damage),
     /// The file ends within a command, or between MULTI and EXEC.
     CutShort,
 }
@@ -36,14 +37,15 @@ pub enum LogFault {
 /// Reader of a file of commands.
 pub struct LogScanner<R> {
     source: R,
-    reader: CommandReader,
+    reader: UnitReader,
     spans: Vec<Span>,
     buffer: Vec<u8>,
     /// Start of the next item in the buffer.
     at: usize,
     /// Start and end of the last item in the file.
     unit: (u64, u64),
-    transaction: Option<u64>,
+    /// End of the last complete unit in the file.
+    whole: u64,
 }
 
 impl<R: Read> LogScanner<R> {
@@ -51,12 +53,12 @@ impl<R: Read> LogScanner<R> {
     pub fn new(source: R, offset: u64) -> Self {
         LogScanner {
             source,
-            reader: CommandReader::default(),
+            reader: UnitReader::default(),
             spans: Vec::new(),
             buffer: Vec::new(),
             at: 0,
             unit: (offset, offset),
-            transaction: None,
+            whole: offset,
         }
     }
 
@@ -72,43 +74,44 @@ impl<R: Read> LogScanner<R> {
 
     /// Position up to which the file consists of complete commands and transactions.
     pub fn whole(&self) -> u64 {
-        self.transaction.unwrap_or(self.unit.1)
+        self.whole
     }
 
     /// True between MULTI and EXEC.
     pub fn is_in_transaction(&self) -> bool {
-        self.transaction.is_some()
+        self.reader.is_in_transaction()
+    }
+
+    /// Database that is selected after the last complete unit.
+    pub fn db(&self) -> DbIndex {
+        self.reader.db()
     }
 
     /// Returns the next item.
     pub fn next_unit(&mut self) -> Result<Unit<'_>, LogFault> {
         self.unit.0 = self.unit.1;
         loop {
-            match self.reader.next(&self.buffer[self.at..], &mut self.spans) {
-                Ok(Next::Command { consumed }) => {
-                    let bytes = self.pass(consumed);
+            let read = self.reader.read(&self.buffer[self.at..], &mut self.spans);
+            let Some(Item { kind, len }) = read.map_err(LogFault::Damaged)? else {
+                if self.read_more().map_err(LogFault::Disk)? {
+                    continue;
+                }
+                let is_whole = self.buffer.is_empty() && !self.is_in_transaction();
+                return is_whole.then_some(Unit::End).ok_or(LogFault::CutShort);
+            };
+            return match kind {
+                Kind::Command(role) => {
+                    let bytes = self.pass(len);
                     let args = Args::new(&self.buffer[bytes], &self.spans);
-                    self.transaction = match args.at(0) {
-                        name if name.eq_ignore_ascii_case(b"multi") => {
-                            self.transaction.or(Some(self.unit.0))
-                        }
-                        name if name.eq_ignore_ascii_case(b"exec") => None,
-                        _ => self.transaction,
-                    };
-                    return Ok(Unit::Command(args));
+                    Ok(Unit::Command(role, args))
                 }
-                Ok(Next::Annotation { consumed }) => {
-                    let bytes = self.pass(consumed);
-                    return Ok(Unit::Annotation(&self.buffer[bytes]));
+                Kind::Annotation => {
+                    let bytes = self.pass(len);
+                    Ok(Unit::Annotation(&self.buffer[bytes]))
                 }
-                Ok(Next::Incomplete) => {
-                    if !self.read_more().map_err(LogFault::Disk)? {
-                        let is_whole = self.buffer.is_empty() && self.transaction.is_none();
-                        return is_whole.then_some(Unit::End).ok_or(LogFault::CutShort);
-                    }
-                }
-                Err(Malformed) => return Err(LogFault::Malformed),
-            }
+                // Redis refuses a file with an empty line, too.
+                Kind::EmptyLine => Err(LogFault::Damaged(Damage::NoCommand)),
+            };
         }
     }
 
@@ -116,6 +119,9 @@ impl<R: Read> LogScanner<R> {
         let start = self.at;
         self.at += consumed;
         self.unit.1 += consumed as u64;
+        if !self.is_in_transaction() {
+            self.whole = self.unit.1;
+        }
         start..self.at
     }
 
@@ -138,7 +144,7 @@ mod tests {
         let (mut scanner, mut found) = (LogScanner::new(bytes, 0), Vec::new());
         loop {
             match scanner.next_unit() {
-                Ok(Unit::Command(args)) => {
+                Ok(Unit::Command(_, args)) => {
                     found.push(String::from_utf8_lossy(args.at(0)).into_owned())
                 }
                 Ok(Unit::Annotation(line)) => {
@@ -176,7 +182,10 @@ mod tests {
         }
         let (found, end) = scan(format!("{PING}?").as_bytes());
         assert_eq!(found.len(), 1);
-        assert!(matches!(end, Err((LogFault::Malformed, 14))));
+        assert!(matches!(
+            end,
+            Err((LogFault::Damaged(Damage::NoCommand), 14))
+        ));
     }
 
     #[test]

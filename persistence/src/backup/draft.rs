@@ -13,8 +13,9 @@ use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use super::checksum::{Summing, blocks};
+use super::claim::{Claim, UNFINISHED, unfinished_beside};
 use super::inventory::Kept;
-use crate::disk::{Disk, DiskFile, folder_of};
+use crate::disk::{Disk, DiskFile, RealDisk, folder_of};
 
 /// A folder under construction.
 pub struct Draft<'d> {
@@ -27,6 +28,8 @@ pub struct Draft<'d> {
     files: Vec<Kept>,
     /// File that reserves disk space for the last small files, see [`Draft::reserve`].
     reserve: Option<PathBuf>,
+    /// Keeps other tools away from the temporary folder. None on a disk that no other process can access.
+    claim: Option<Claim>,
     is_done: bool,
 }
 
@@ -41,22 +44,47 @@ pub struct DraftFile {
     summing: Summing,
 }
 
+/// The temporary folder for `target`. Creates the parent folder if necessary. Errors: `target` exists, and is no empty folder.
+fn temporary_folder(disk: &dyn Disk, target: &Path) -> io::Result<PathBuf> {
+    // A new file system has lost+found at its root. The others are those of a draft and its claim.
+    let ignored = ["lost+found", UNFINISHED, &format!("{UNFINISHED}.lock")];
+    let is_ignored = |entry: &PathBuf| ignored.iter().any(|name| entry.ends_with(name));
+    match disk.list(target) {
+        Ok(entries) if entries.iter().all(is_ignored) => Ok(target.join(UNFINISHED)),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            let temp = unfinished_beside(target)?;
+            disk.create_folder(folder_of(target))?;
+            Ok(temp)
+        }
+        Err(error) if error.kind() != ErrorKind::NotADirectory => Err(error),
+        _ => Err(ErrorKind::AlreadyExists.into()),
+    }
+}
+
+impl Draft<'static> {
+    /// As [`Draft::begin`], on the machine's file system, where other tools may run or may have been killed.
+    ///
+    /// # Errors
+    /// Also `ResourceBusy`, if a running tool writes to `target`.
+    pub fn claim(target: &Path) -> io::Result<Self> {
+        let inside = target.join(UNFINISHED);
+        let temp = match inside.exists() {
+            // A killed tool may have moved a part of its files up, so that `target` is not empty.
+            true => inside,
+            false => temporary_folder(&RealDisk, target)?,
+        };
+        let claim = Claim::take(&temp)?;
+        let mut draft = Draft::begin(&RealDisk, target)?;
+        draft.claim = Some(claim);
+        Ok(draft)
+    }
+}
+
 impl<'d> Draft<'d> {
     /// Creates the temporary folder for `target`, and the parent folder if necessary. Errors: `target` exists, and is no empty
     /// folder.
     pub fn begin(disk: &'d dyn Disk, target: &Path) -> io::Result<Draft<'d>> {
-        // A new file system has this folder at its root.
-        let is_of_volume = |entry: &PathBuf| entry.ends_with("lost+found");
-        let temp = match disk.list(target) {
-            Ok(entries) if entries.iter().all(is_of_volume) => target.join(".unfinished"),
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                let name = target.file_name().ok_or(ErrorKind::InvalidFilename)?;
-                disk.create_folder(folder_of(target))?;
-                folder_of(target).join(format!(".unfinished-{}", name.to_string_lossy()))
-            }
-            Err(error) if error.kind() != ErrorKind::NotADirectory => return Err(error),
-            _ => return Err(ErrorKind::AlreadyExists.into()),
-        };
+        let temp = temporary_folder(disk, target)?;
         disk.create_folder(&temp)?;
         Ok(Draft {
             disk,
@@ -65,6 +93,7 @@ impl<'d> Draft<'d> {
             folders: Vec::new(),
             files: Vec::new(),
             reserve: None,
+            claim: None,
             is_done: false,
         })
     }
@@ -179,6 +208,9 @@ impl<'d> Draft<'d> {
     }
 
     fn move_up(&self) -> io::Result<()> {
+        if let Some(claim) = &self.claim {
+            claim.begin_moving_up()?;
+        }
         for entry in self.disk.list(&self.temp)? {
             let name = entry.file_name().ok_or(ErrorKind::InvalidFilename)?;
             self.disk.rename(&entry, &self.target.join(name))?;
@@ -216,7 +248,7 @@ impl Drop for Draft<'_> {
         if self.is_done {
             return;
         }
-        // Remaining files can only conflict with a later draft of the same name.
+        // The claim, or a later one, deletes what remains after an error.
         for folder in self.folders.iter().chain([&self.temp]) {
             for path in self.disk.list(folder).unwrap_or_default() {
                 let _ = self.disk.remove(&path);

@@ -12,6 +12,7 @@
 //! the folder gets its final name.
 
 pub mod checksum;
+pub mod claim;
 pub mod draft;
 pub mod inventory;
 pub mod restoration;

@@ -4,12 +4,13 @@ use std::fmt;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use super::claim::UNFINISHED;
 use super::draft::Draft;
 use super::inventory::{BackupFault, Inventory};
-use crate::aof::commands::timestamp;
 use crate::aof::folder::Folder;
 use crate::aof::manifest::{Listed, Manifest};
-use crate::aof::scanner::{LogFault, LogScanner, Unit};
+use crate::aof::scanner::{LogFault, LogScanner};
+use crate::aof::truncation::Reach;
 use crate::disk::{Disk, folder_of};
 use crate::moment::Moment;
 use crate::snapshot::reader::{Record, SnapshotReader};
@@ -43,6 +44,13 @@ pub enum RestoreFault {
     Disk(String, io::Error),
     /// The requested time is before the earliest state of the backup, which is of this time.
     TooEarly(Moment),
+    /// The requested time is between a snapshot and the start of its recording.
+    Unrecorded {
+        /// Time of the snapshot.
+        from: Moment,
+        /// Start of the recording.
+        to: Moment,
+    },
     /// The log contains no timestamps, so a point in time cannot be found.
     NoTimes,
 }
@@ -54,6 +62,12 @@ impl fmt::Display for RestoreFault {
             RestoreFault::Disk(name, error) => write!(f, "can't copy {name}: {error}"),
             RestoreFault::TooEarly(first) => {
                 write!(f, "the earliest state in this backup is of {first}")
+            }
+            RestoreFault::Unrecorded { from, to } => {
+                write!(
+                    f,
+                    "this backup has the states of {from} and {to}, but none in between"
+                )
             }
             RestoreFault::NoTimes => write!(
                 f,
@@ -131,12 +145,13 @@ impl Restoration<'_> {
         if let Some(base) = manifest.base.as_ref().map(path_of) {
             if let Some(made) = self.made(&base)? {
                 self.check_start(made)?;
+                self.check_recording(made)?;
                 start_is_known = true;
             }
             self.copy(&base, &base, None, draft)?;
         }
         let increments: Vec<String> = manifest.increments.iter().map(path_of).collect();
-        let mut knows_time = self.until.is_none();
+        let mut knows_time = self.until.is_none_or(|until| until == self.inventory.made);
         for (index, name) in increments.iter().enumerate() {
             let reach = self.reach(name)?;
             if let (Some(first), false) = (reach.first, start_is_known) {
@@ -161,6 +176,25 @@ impl Restoration<'_> {
         match self.until.is_some_and(|until| until < start) {
             true => Err(RestoreFault::TooEarly(start)),
             false => Ok(()),
+        }
+    }
+
+    /// Fails if the requested time is while the snapshot of the time `made` was on its way. The log does not show which writes
+    /// were made until then.
+    fn check_recording(&self, made: Moment) -> Result<(), RestoreFault> {
+        let recorded_from = self.inventory.origin.recorded_from.as_deref();
+        match recorded_from.and_then(|text| text.parse().ok()) {
+            Some(start)
+                if self
+                    .until
+                    .is_some_and(|until| made < until && until < start) =>
+            {
+                Err(RestoreFault::Unrecorded {
+                    from: made,
+                    to: start,
+                })
+            }
+            _ => Ok(()),
         }
     }
 
@@ -199,22 +233,11 @@ impl Restoration<'_> {
             return Ok(reach);
         };
         let source = self.disk.open(&self.folder.join(name)).map_err(fault)?;
-        let mut scanner = LogScanner::new(source, 0);
-        loop {
-            let time = match scanner.next_unit() {
-                Ok(Unit::Command(_)) => continue,
-                Ok(Unit::Annotation(line)) => timestamp(line).map(Moment),
-                Ok(Unit::End) => return Ok(reach),
-                Err(LogFault::Disk(error)) => return Err(fault(error)),
-                Err(LogFault::Malformed | LogFault::CutShort) => {
-                    return Err(RestoreFault::Backup(BackupFault::Changed(name.to_owned())));
-                }
-            };
-            reach.first = reach.first.or(time);
-            if time.is_some_and(|time| time > until) {
-                // Leaves out a transaction that is not complete at that time.
-                reach.end = Some(scanner.offset().min(scanner.whole()));
-                return Ok(reach);
+        match reach.extend(&mut LogScanner::new(source, 0), until) {
+            Ok(()) => Ok(reach),
+            Err(LogFault::Disk(error)) => Err(fault(error)),
+            Err(LogFault::Damaged(_) | LogFault::CutShort) => {
+                Err(RestoreFault::Backup(BackupFault::Changed(name.to_owned())))
             }
         }
     }
@@ -234,15 +257,6 @@ impl Restoration<'_> {
     }
 }
 
-/// Part of a file to restore.
-#[derive(Default)]
-struct Reach {
-    /// End of the part in bytes. `None` for the complete file.
-    end: Option<u64>,
-    /// First timestamp in the file.
-    first: Option<Moment>,
-}
-
 fn write(path: &Path, manifest: &Manifest, draft: &mut Draft<'_>) -> Result<(), RestoreFault> {
     let (name, text) = (path.display().to_string(), manifest.text());
     let written = draft.write(&name, text.as_bytes());
@@ -256,7 +270,11 @@ pub fn backups(disk: &dyn Disk, folder: &Path) -> io::Result<Vec<PathBuf>> {
         return Ok(vec![folder.to_owned()]);
     }
     let mut found = disk.list(folder)?;
-    found.retain(|path| is_backup(path));
+    let is_unfinished = |path: &Path| {
+        let name = path.file_name().unwrap_or_default();
+        name.as_encoded_bytes().starts_with(UNFINISHED.as_bytes())
+    };
+    found.retain(|path| is_backup(path) && !is_unfinished(path));
     found.reverse();
     Ok(found)
 }

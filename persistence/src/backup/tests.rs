@@ -154,6 +154,17 @@ fn states_outside_the_backup_are_refused() {
 }
 
 #[test]
+fn a_time_between_a_snapshot_and_its_recording_is_refused() {
+    for (until, is_covered) in [(50, true), (51, false), (99, false), (100, true)] {
+        let disk = MemoryDisk::default();
+        let mut inventory = logged(&disk);
+        inventory.origin.recorded_from = Some(Moment(100).to_string());
+        let restored = restore(&disk, &inventory, true, Some(until));
+        assert_eq!(restored.is_ok(), is_covered, "{until}: {restored:?}");
+    }
+}
+
+#[test]
 fn a_snapshot_can_be_restored_with_and_without_a_log() {
     for appendonly in [false, true] {
         let disk = MemoryDisk::default();

@@ -4,6 +4,7 @@ use std::fmt;
 use std::io;
 
 use super::ManifestPosition;
+use crate::aof::units::Damage;
 use crate::backup::inventory::BackupFault;
 
 use crate::rdb::{Fault, FaultKind};
@@ -30,17 +31,15 @@ pub(super) enum Cause {
     Snapshot(LoadFault),
     /// The file is neither a snapshot nor a log.
     NeitherKind,
-    /// The bytes are not a command.
-    NoCommand,
+    /// A command of a log is damaged or misplaced.
+    Damaged(Damage),
+    /// A length of the command reaches beyond later commands, to the end of the file.
+    WrongLength,
     /// The file ends within the command or transaction that begins at the position.
     CutShort {
         in_transaction: bool,
         position: ManifestPosition,
     },
-    /// MULTI within a transaction.
-    NestedMulti,
-    /// EXEC without MULTI.
-    ExecWithoutMulti,
     /// A command that servers can't run, and the reason.
     Refused(String),
     /// An invalid line of a manifest, with its number and text.
@@ -101,7 +100,7 @@ impl Finding {
             Cause::Disk(_) => "Check the disk, and the permissions of the file.",
             Cause::Snapshot(fault) => of_snapshot(fault),
             Cause::NeitherKind => "It is another kind of file, or its beginning was overwritten.",
-            Cause::NoCommand => {
+            Cause::Damaged(Damage::NoCommand) | Cause::WrongLength => {
                 "Bytes were changed or lost there. Everything before that position is valid: truncate a copy of the file there, \
                  or restore a backup."
             }
@@ -116,7 +115,7 @@ impl Finding {
                 "The writer was stopped there, or the disk was full. With aof-load-truncated yes, the default, a server loads \
                  the file up to there and cuts off the rest."
             }
-            Cause::NestedMulti | Cause::ExecWithoutMulti => {
+            Cause::Damaged(_) => {
                 "Commands were lost, or added by hand. Everything before that position is valid."
             }
             Cause::Refused(_) => {
@@ -185,7 +184,10 @@ impl fmt::Display for Finding {
             Cause::Disk(error) => write!(f, "{error}"),
             Cause::Snapshot(fault) => snapshot_line(fault, f),
             Cause::NeitherKind => write!(f, "this is neither a snapshot nor an append-only file"),
-            Cause::NoCommand => write!(f, "no command begins here"),
+            Cause::Damaged(damage) => write!(f, "{damage}"),
+            Cause::WrongLength => {
+                write!(f, "a length in this command reaches beyond later commands")
+            }
             Cause::CutShort {
                 in_transaction: true,
                 ..
@@ -193,8 +195,6 @@ impl fmt::Display for Finding {
             Cause::CutShort { .. } => {
                 write!(f, "the file ends within the command that begins here")
             }
-            Cause::NestedMulti => write!(f, "MULTI within a transaction"),
-            Cause::ExecWithoutMulti => write!(f, "EXEC without MULTI"),
             Cause::Refused(text) => f.write_str(text),
             Cause::Manifest(what, None) => f.write_str(what),
             Cause::Manifest(what, Some((number, line))) => {

@@ -3,12 +3,12 @@
 use std::io::Read;
 use std::path::Path;
 
-use engine::command::args::Args;
-
 use super::finding::{Cause, Finding};
 use super::{Inspector, ManifestPosition};
 use crate::aof::commands::timestamp;
+use crate::aof::repair::hides_commands;
 use crate::aof::scanner::{LogFault, LogScanner, Unit};
+use crate::aof::units::{Damage, Role};
 use crate::moment::Moment;
 
 /// Number of commands between two progress reports.
@@ -41,7 +41,6 @@ impl Inspector<'_> {
         position: ManifestPosition,
     ) -> Result<LogFacts, Finding> {
         let (mut scanner, mut facts) = (LogScanner::new(source, start), LogFacts::default());
-        let mut queues = false;
         loop {
             let cause = match scanner.next_unit() {
                 Ok(Unit::End) => break,
@@ -51,16 +50,20 @@ impl Inspector<'_> {
                     }
                     continue;
                 }
-                Ok(Unit::Command(args)) => {
+                Ok(Unit::Command(role, args)) => {
                     facts.commands += 1;
-                    self.command(&args, queues)
+                    match role {
+                        Role::Alone(_) | Role::Queued(_) => {
+                            (self.admits)(&args).err().map(Cause::Refused)
+                        }
+                        Role::Select | Role::Multi | Role::Exec => None,
+                    }
                 }
-                Err(fault) => return Err(finding(fault, &scanner, position)),
+                Err(fault) => return Err(self.finding(path, fault, &scanner, position)),
             };
             if let Some(cause) = cause {
                 return Err(Finding::new(scanner.offset(), cause));
             }
-            queues = scanner.is_in_transaction();
             if facts.commands.is_multiple_of(COMMANDS_PER_REPORT) {
                 (self.progress)(path, scanner.end(), bytes);
             }
@@ -69,40 +72,35 @@ impl Inspector<'_> {
         Ok(facts)
     }
 
-    /// Checks a command. `in_transaction` is true between MULTI and EXEC.
-    fn command(&self, args: &Args<'_>, in_transaction: bool) -> Option<Cause> {
-        if args.is(0, "MULTI") && in_transaction {
-            return Some(Cause::NestedMulti);
-        }
-        if args.is(0, "EXEC") && !in_transaction {
-            return Some(Cause::ExecWithoutMulti);
-        }
-        (self.admits)(args).err().map(Cause::Refused)
+    /// Converts an error of the scanner to a finding with its position.
+    fn finding<R: Read>(
+        &self,
+        path: &Path,
+        fault: LogFault,
+        scanner: &LogScanner<R>,
+        position: ManifestPosition,
+    ) -> Finding {
+        let cause = match fault {
+            LogFault::Disk(error) => Cause::Disk(error),
+            LogFault::Damaged(Damage::NoCommand) if scanner.offset() == 0 => Cause::NeitherKind,
+            LogFault::Damaged(damage) => Cause::Damaged(damage),
+            LogFault::CutShort => match hides_commands(self.disk, path, scanner.offset()) {
+                Ok(false) => Cause::CutShort {
+                    in_transaction: scanner.is_in_transaction(),
+                    position,
+                },
+                Ok(true) => Cause::WrongLength,
+                Err(error) => Cause::Disk(error),
+            },
+        };
+        let is_cut = matches!(cause, Cause::CutShort { .. });
+        let can_end = is_cut || matches!(cause, Cause::Damaged(_) | Cause::WrongLength);
+        let whole = (can_end && position != ManifestPosition::Inner).then_some(scanner.whole());
+        let offset = if is_cut {
+            scanner.whole()
+        } else {
+            scanner.offset()
+        };
+        Finding::new(offset, cause).whole_up_to(whole)
     }
-}
-
-/// Converts an error of the scanner to a finding with its position.
-fn finding<R: Read>(
-    fault: LogFault,
-    scanner: &LogScanner<R>,
-    position: ManifestPosition,
-) -> Finding {
-    let cause = match fault {
-        LogFault::Disk(error) => Cause::Disk(error),
-        LogFault::Malformed if scanner.offset() == 0 => Cause::NeitherKind,
-        LogFault::Malformed => Cause::NoCommand,
-        LogFault::CutShort => Cause::CutShort {
-            in_transaction: scanner.is_in_transaction(),
-            position,
-        },
-    };
-    let is_cut = matches!(cause, Cause::CutShort { .. });
-    let can_end = is_cut || matches!(cause, Cause::NoCommand);
-    let whole = (can_end && position != ManifestPosition::Inner).then_some(scanner.whole());
-    let offset = if is_cut {
-        scanner.whole()
-    } else {
-        scanner.offset()
-    };
-    Finding::new(offset, cause).whole_up_to(whole)
 }

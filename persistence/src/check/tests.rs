@@ -119,6 +119,10 @@ fn the_first_error_is_reported_with_its_position() {
             "*1\r\n$5\r\nMULTI\r\n*1\r\n$5\r\nMULTI\r\n",
             "15 MULTI within a transaction",
         ),
+        (
+            "*2\r\n$3\r\nDEL\r\n$91\r\na\r\n*1\r\n$4\r\nPING\r\n",
+            "0 a length in this command reaches beyond later commands",
+        ),
         ("", "whole"),
     ] {
         assert_eq!(one(log.as_bytes()), format!("d/f: {found}"));

@@ -8,7 +8,7 @@
 use engine::command::args::{Args, OwnedArgs};
 use engine::resp::request::Span;
 use engine::shard::DbIndex;
-use persistence::aof::commands::{CommandReader, Malformed, Next};
+use persistence::aof::units::{Damage, Item, Kind, Role, UnitReader};
 
 use crate::members::Notice;
 
@@ -41,41 +41,33 @@ pub enum Unit<'u> {
 /// Splits the replication stream into commands and transactions.
 #[derive(Debug, Default)]
 pub struct Units {
-    reader: CommandReader,
+    reader: UnitReader,
     input: Vec<u8>,
     spans: Vec<Span>,
     /// Start of the current unit in `input`.
     start: usize,
     /// End of the parsed part of `input`.
     at: usize,
-    db: DbIndex,
-    open: Option<Open>,
-}
-
-/// A transaction whose EXEC has not arrived.
-#[derive(Debug)]
-struct Open {
-    db: DbIndex,
+    /// The commands of a transaction whose EXEC has not arrived.
     queue: Vec<Queued>,
 }
 
 impl Units {
     /// A parser for a stream that continues in database `db`.
     pub fn new(db: DbIndex) -> Self {
-        Units {
-            db,
-            ..Units::default()
-        }
+        let mut units = Units::default();
+        units.select(db);
+        units
     }
 
     /// Database selected after the last complete unit.
     pub fn db(&self) -> DbIndex {
-        self.db
+        self.reader.db()
     }
 
     /// Sets the selected database.
     pub fn select(&mut self, db: DbIndex) {
-        self.db = db;
+        self.reader.select(db);
     }
 
     /// Bytes that belong to no complete unit yet.
@@ -110,125 +102,74 @@ impl Units {
 
     /// Drops an incomplete unit when the link is lost: the primary sends it again.
     pub fn forget_rest(&mut self) {
-        *self = Units::new(self.db);
+        *self = Units::new(self.db());
     }
 
     /// Returns the next complete unit with its bytes.
     ///
     /// # Errors
-    /// The stream is malformed.
-    pub fn take_next(&mut self) -> Result<Option<(Unit<'_>, &[u8])>, Malformed> {
+    /// The stream is damaged.
+    pub fn take_next(&mut self) -> Result<Option<(Unit<'_>, &[u8])>, Damage> {
         loop {
-            self.at += self.silence();
-            let next = self.reader.next(&self.input[self.at..], &mut self.spans)?;
-            let (begin, end) = match next {
-                Next::Incomplete => {
-                    self.shrink();
-                    return Ok(None);
-                }
-                Next::Command { consumed } | Next::Annotation { consumed } => {
-                    (self.at, self.at + consumed)
-                }
+            let begin = self.at;
+            let Some(Item { kind, len }) =
+                self.reader.read(&self.input[begin..], &mut self.spans)?
+            else {
+                self.shrink();
+                return Ok(None);
             };
-            self.at = end;
-            if matches!(next, Next::Annotation { .. }) {
-                self.spans.clear();
+            self.at += len;
+            if let Kind::Command(Role::Queued(db)) = kind {
+                let words = OwnedArgs::copy(&Args::new(&self.input[begin..], &self.spans));
+                self.queue.push(Queued { db, words });
             }
-            if !self.ends_unit(begin)? {
+            // Empty lines belong to the unit that follows, because the stream can only be split between units.
+            if self.reader.is_in_transaction() || kind == Kind::EmptyLine {
                 continue;
             }
-            let start = std::mem::replace(&mut self.start, end);
-            let unit = match self.open.take() {
-                Some(open) => {
-                    self.db = open.db;
-                    Unit::Exec(open.queue)
+            let start = std::mem::replace(&mut self.start, self.at);
+            let unit = match kind {
+                Kind::Command(Role::Exec) => Unit::Exec(std::mem::take(&mut self.queue)),
+                Kind::Command(Role::Alone(db)) => {
+                    alone(db, Args::new(&self.input[begin..], &self.spans))
                 }
-                None => self.alone(begin),
+                _ => Unit::Nothing,
             };
-            return Ok(Some((unit, &self.input[start..end])));
+            return Ok(Some((unit, &self.input[start..self.at])));
         }
     }
 
     /// Offers the next commands outside a transaction to `take`, each with its bytes, until it declines
-    /// one. It must decline SELECT and MULTI. Returns the bytes of all that it has taken.
+    /// one. It must decline SELECT, MULTI and EXEC. Returns the bytes of all that it has taken.
     #[inline]
     pub fn take_while(&mut self, mut take: impl FnMut(&Args<'_>, &[u8]) -> bool) -> &[u8] {
         let first = self.start;
         while self.at == self.start
             && let rest = &self.input[self.at..]
-            && let Ok(Next::Command { consumed }) = self.reader.next(rest, &mut self.spans)
-            && take(&Args::new(rest, &self.spans), &rest[..consumed])
+            && let Some(len) = self.reader.peek(rest, &mut self.spans)
+            && take(&Args::new(rest, &self.spans), &rest[..len])
         {
-            self.at += consumed;
+            self.at += len;
             self.start = self.at;
         }
         &self.input[first..self.start]
     }
-
-    /// Number of empty lines that come next. A primary that reads old parts of the stream from files sends them in place of
-    /// heartbeats. They belong to the unit that follows, because the stream can only be split between units.
-    fn silence(&self) -> usize {
-        let rest = self.input[self.at..].iter();
-        rest.take_while(|byte| **byte == b'\n').count()
-    }
-
-    /// Evaluates the command that starts at `begin`. Returns true if it completes a unit.
-    fn ends_unit(&mut self, begin: usize) -> Result<bool, Malformed> {
-        let words = Args::new(&self.input[begin..], &self.spans);
-        if words.is_empty() {
-            return Ok(self.open.is_none());
-        }
-        let selected = selects(&words)?;
-        match &mut self.open {
-            None if words.is(0, "multi") => {
-                let (db, queue) = (self.db, Vec::new());
-                self.open = Some(Open { db, queue });
-                Ok(false)
-            }
-            None => {
-                self.db = selected.unwrap_or(self.db);
-                Ok(true)
-            }
-            Some(_) if words.is(0, "exec") => Ok(true),
-            Some(open) => {
-                match selected {
-                    Some(db) => open.db = db,
-                    None => open.queue.push(Queued {
-                        db: open.db,
-                        words: OwnedArgs::copy(&words),
-                    }),
-                }
-                Ok(false)
-            }
-        }
-    }
-
-    /// The unit of a command outside MULTI.
-    fn alone(&self, begin: usize) -> Unit<'_> {
-        let words = Args::new(&self.input[begin..], &self.spans);
-        if words.is_empty() || words.is(0, "select") || words.is(0, "ping") {
-            return Unit::Nothing;
-        }
-        if words.is(0, "replconf") {
-            let text = words.get(2).and_then(|word| std::str::from_utf8(word).ok());
-            let notice = text.and_then(|text| text.parse().ok());
-            return match words.is(1, "getack") {
-                true => notice.map_or(Unit::Asked, Unit::Notice),
-                false => Unit::Nothing,
-            };
-        }
-        Unit::Command(self.db, words)
-    }
 }
 
-/// Database number of SELECT; None for other commands.
-fn selects(words: &Args<'_>) -> Result<Option<DbIndex>, Malformed> {
-    if !words.is(0, "select") {
-        return Ok(None);
+/// The unit of a command outside MULTI.
+fn alone(db: DbIndex, words: Args<'_>) -> Unit<'_> {
+    if words.is(0, "ping") {
+        return Unit::Nothing;
     }
-    let number = words.get(1).and_then(|word| std::str::from_utf8(word).ok());
-    let number = number.and_then(|text| text.parse().ok()).ok_or(Malformed)?;
-    Ok(Some(DbIndex(number)))
+    if words.is(0, "replconf") {
+        let text = words.get(2).and_then(|word| std::str::from_utf8(word).ok());
+        let notice = text.and_then(|text| text.parse().ok());
+        return match words.is(1, "getack") {
+            true => notice.map_or(Unit::Asked, Unit::Notice),
+            false => Unit::Nothing,
+        };
+    }
+    Unit::Command(db, words)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use persistence::aof::folder::{Folder, FolderFault};
 use persistence::aof::manifest::Manifest;
 use persistence::aof::repair::{Repair, hides_commands};
 use persistence::aof::scanner::{LogFault, LogScanner, Unit};
+use persistence::aof::units::Role;
 use persistence::snapshot::batch::Duplicates;
 use persistence::snapshot::reader;
 use replication::members::stored::Notes;
@@ -240,7 +241,7 @@ impl FileLoader<'_> {
         let mut run = Run {
             process: self.process,
             limits: crate::core::limits::limits(self.settings),
-            commands: Commands::default(),
+            queue: Vec::new(),
             steps: Vec::new(),
             count: 0,
             last: None,
@@ -290,7 +291,7 @@ impl FileLoader<'_> {
         loop {
             let before = scanner.whole();
             let fault = match scanner.next_unit() {
-                Ok(Unit::Command(args)) => match self.take(&args, run)? {
+                Ok(Unit::Command(role, args)) => match self.take(role, &args, run)? {
                     Taken::Refused(refusal) => return Err(self.refused(&refusal, scanner.offset())),
                     Taken::Yes => {
                         notes.pass((scanner.whole() - before) as usize);
@@ -299,7 +300,6 @@ impl FileLoader<'_> {
                             .then(|| loading.note_progress(scanner.end()));
                         continue;
                     }
-                    Taken::Malformed => LogFault::Malformed,
                 },
                 Ok(Unit::Annotation(line)) => {
                     self.json_source
@@ -323,13 +323,13 @@ impl FileLoader<'_> {
                         Err(error) => Err(self.cannot_read(&error)),
                     }
                 }
-                LogFault::Malformed => Err(self.malformed(scanner.offset())),
+                LogFault::Damaged(_) => Err(self.malformed(scanner.offset())),
                 LogFault::Disk(error) => Err(self.cannot_read(&error)),
             };
         }
     }
 
-    fn take(&self, args: &Args<'_>, run: &mut Run<'_>) -> Result<Taken, String> {
+    fn take(&self, role: Role, args: &Args<'_>, run: &mut Run<'_>) -> Result<Taken, String> {
         if json_source::is_json(args.at(0)) {
             if self.name.ends_with(".base.aof") {
                 self.json_source
@@ -347,7 +347,7 @@ impl FileLoader<'_> {
             }
             json_source::warn_of_rounding(source, args);
         }
-        run.take(args)
+        run.take(role, args)
     }
 
     fn refused(&self, refusal: &Refusal, offset: u64) -> String {
@@ -390,7 +390,8 @@ impl FileLoader<'_> {
 struct Run<'p> {
     process: &'p Process,
     limits: Limits,
-    commands: Commands,
+    /// Commands since MULTI.
+    queue: Vec<Queued>,
     steps: Vec<Step>,
     /// Their number, where each packed command counts.
     count: usize,
@@ -404,61 +405,38 @@ struct Run<'p> {
     json_source: Option<Source>,
 }
 
-/// Database and transaction at the current position in a file.
-#[derive(Default)]
-struct Commands {
-    db: DbIndex,
-    /// Commands since MULTI. None outside a transaction.
-    queue: Option<Vec<Queued>>,
-}
-
 /// Result of interpreting a command.
 enum Taken {
     Yes,
-    /// A SELECT without a number, or a MULTI within a transaction.
-    Malformed,
     /// This server can't run the command.
     Refused(Refusal),
 }
 
 impl Run<'_> {
-    fn take(&mut self, args: &Args<'_>) -> Result<Taken, String> {
-        match ["select", "multi", "exec"]
-            .into_iter()
-            .find(|name| args.is(0, name))
-        {
-            Some("select") => {
-                let number = args
-                    .get(1)
-                    .and_then(|word| std::str::from_utf8(word).ok()?.parse().ok());
-                match number {
-                    Some(db) => self.commands.db = DbIndex(db),
-                    None => return Ok(Taken::Malformed),
-                }
-            }
-            Some("multi") if self.commands.queue.is_some() => return Ok(Taken::Malformed),
-            Some("multi") => self.commands.queue = Some(Vec::new()),
-            Some("exec") => {
-                let mut queue = self.commands.queue.take().unwrap_or_default();
-                // Commands that run on no shard cannot be part of a transaction. They run before it, which no client can
-                // observe.
-                let is_apart = |queued: &mut Queued| queued.command.is_some_and(is_session);
-                let apart: Vec<Queued> = queue.extract_if(.., is_apart).collect();
-                for Queued { command, args, .. } in apart {
-                    if let Some(command) = command {
-                        self.push(Step::Session(command, args))?;
-                    }
-                }
-                self.push(Step::Exec(queue))?;
-            }
-            _ if self.pack(args) => self.count_step()?,
-            _ => return self.command(args),
+    fn take(&mut self, role: Role, args: &Args<'_>) -> Result<Taken, String> {
+        match role {
+            Role::Select | Role::Multi => {}
+            Role::Exec => self.exec()?,
+            Role::Alone(db) if self.pack(db, args) => self.count_step()?,
+            Role::Alone(db) | Role::Queued(db) => return self.command(role, db, args),
         }
         Ok(Taken::Yes)
     }
 
-    fn command(&mut self, args: &Args<'_>) -> Result<Taken, String> {
-        let db = self.commands.db;
+    fn exec(&mut self) -> Result<(), String> {
+        let mut queue = std::mem::take(&mut self.queue);
+        // Commands that run on no shard cannot be part of a transaction. They run before it, which no client can observe.
+        let is_apart = |queued: &mut Queued| queued.command.is_some_and(is_session);
+        let apart: Vec<Queued> = queue.extract_if(.., is_apart).collect();
+        for Queued { command, args, .. } in apart {
+            if let Some(command) = command {
+                self.push(Step::Session(command, args))?;
+            }
+        }
+        self.push(Step::Exec(queue))
+    }
+
+    fn command(&mut self, role: Role, db: DbIndex, args: &Args<'_>) -> Result<Taken, String> {
         let (id, args) = match admit(args, db, &self.limits) {
             Ok(Admitted::Verbatim(id)) => (id, OwnedArgs::copy(args)),
             Ok(Admitted::Translated(id, args)) => (id, args),
@@ -466,28 +444,24 @@ impl Run<'_> {
             Err(refusal) => return Ok(Taken::Refused(refusal)),
         };
         self.bytes += args.allocated();
-        match &mut self.commands.queue {
-            Some(queue) => queue.push(queued(id, db, args)),
-            None => self.push(step(id, db, args))?,
+        match role {
+            Role::Queued(_) => self.queue.push(queued(id, db, args)),
+            _ => self.push(step(id, db, args))?,
         }
         Ok(Taken::Yes)
     }
 
     /// Adds a command to those that travel unparsed. Returns false if it is not of that kind.
-    fn pack(&mut self, args: &Args<'_>) -> bool {
+    fn pack(&mut self, db: DbIndex, args: &Args<'_>) -> bool {
         let len = args
             .iter()
             .map(|word| word.len() + "$0\r\n\r\n".len())
             .sum();
-        let Some(packable) =
-            admit_packable(&mut self.last, args, len, self.commands.db, &self.limits)
-                .filter(|_| self.commands.queue.is_none())
-        else {
+        let Some(packable) = admit_packable(&mut self.last, args, len, db, &self.limits) else {
             return false;
         };
-        if !matches!(self.steps.last(), Some(Step::Packed(db, ..)) if *db == self.commands.db) {
-            self.steps
-                .push(Step::Packed(self.commands.db, Vec::new(), Vec::new()));
+        if !matches!(self.steps.last(), Some(Step::Packed(last_db, ..)) if *last_db == db) {
+            self.steps.push(Step::Packed(db, Vec::new(), Vec::new()));
         }
         if let Some(Step::Packed(_, commands, bytes)) = self.steps.last_mut() {
             let start = bytes.len();

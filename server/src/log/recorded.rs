@@ -11,7 +11,6 @@ use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::id::Known;
-use engine::command::number::integer;
 use engine::command::spec::{Command, Run};
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
@@ -259,19 +258,12 @@ fn admit_unlisted(
     admitted.map_err(|error| Refusal::new(args, Some(&error)))
 }
 
-/// Decides whether any server of this version can run a recorded command, whatever its limits.
+/// Decides whether any server of this version can run a recorded command, whatever its limits. The caller handles SELECT, MULTI
+/// and EXEC.
 ///
 /// # Errors
 /// As [`admit`].
 pub fn admit_anywhere(args: &Args<'_>) -> Result<(), Refusal> {
-    if args.is(0, "multi") || args.is(0, "select") {
-        let is_valid = match args.is(0, "select") {
-            true => args.len() == 2 && integer(args.at(1)).is_ok_and(|db| db >= 0),
-            false => true,
-        };
-        let refusal = || Refusal::new(args, Some(&CommandError::DB_OUT_OF_RANGE));
-        return is_valid.then_some(()).ok_or_else(refusal);
-    }
     let limits = Limits {
         databases: u32::MAX,
         max_bulk: u64::MAX,

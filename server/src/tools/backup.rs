@@ -1,19 +1,24 @@
 //! `darter backup`: a dated, verified copy of a running server's data.
 
+use std::io::{self, ErrorKind};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use persistence::backup::INVENTORY;
+use persistence::backup::claim::discard;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Inventory;
 use persistence::backup::restoration::backups;
 use persistence::disk::RealDisk;
 
 use super::client::{Address, Client, Credentials};
+use super::cluster::primaries::own_id;
 use super::coverage::Coverage;
 use super::for_version::{TargetArguments, convert};
+use super::identity::{ATTEMPTS, Identity, Role, others_at, reach};
+use super::leftovers::remove_leftovers;
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
 use super::source::{BackupOptions, Brought, source};
@@ -28,6 +33,9 @@ copied by its files.
 
 Exit status: 0 the backup is complete, 1 it failed, 3 it lacks what is listed: the slots of a cluster's other nodes without --cluster, or data
 that --for-version leaves out. Only a complete backup lets --keep delete others.";
+
+/// Longest wait for a second whose name no other backup has.
+const MAX_NAME_WAIT_SECONDS: u32 = 30;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
@@ -67,6 +75,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         follow: Duration::from_secs(arguments.seconds),
     };
     let (folder, credentials) = (&arguments.dir, arguments.login.credentials()?);
+    remove_leftovers(folder);
     let mut progress = ProgressLine::new();
     let (path, losses) = match write(folder, &wanted, &credentials, &mut progress) {
         Err(why)
@@ -126,19 +135,32 @@ fn write(
         (_, true) => Coverage::Standalone,
         (coverage, false) => coverage,
     };
-    progress.observe(|| Client::connect(&wanted.address, credentials));
-    let target = folder.join(now().as_name());
-    let cannot = |error| format!("can't write {}: {error}", target.display());
-    let mut draft = Draft::begin(&RealDisk, &target).map_err(cannot)?;
+    if let Some(server) = Identity::of(&mut client)? {
+        if coverage == Coverage::Standalone && !wanted.whole_cluster {
+            check_data_set(&server, &wanted.address, credentials)?;
+        }
+        progress.observe(|| server.reconnect(&wanted.address, credentials));
+    }
+    let node = match coverage {
+        Coverage::Slots(_) => Some(own_id(&mut client)?),
+        Coverage::Standalone | Coverage::Hidden => None,
+    };
+    let cannot = |error| format!("can't write to {}: {error}", folder.display());
+    let mut draft = begin_draft(folder).map_err(cannot)?;
     let mut brought = source(wanted, credentials).pour(&mut client, &mut draft, progress)?;
-    let refusal = brought.refusal.take();
+    let fault = brought.fault.take();
     drop(client);
     // Slots may have left meanwhile. A recording also ends when its server does, and stays valid.
-    if coverage != Coverage::Standalone
-        && let Ok(later) =
-            Client::connect(&wanted.address, credentials).and_then(|mut it| Coverage::of(&mut it))
-    {
-        coverage = coverage.and(later);
+    if let Some(node) = node {
+        let address = std::slice::from_ref(&wanted.address);
+        let again = reach(address, credentials, ATTEMPTS, |client| {
+            Ok(own_id(client)? == node)
+        });
+        match again.and_then(|mut client| Coverage::of(&mut client)) {
+            Ok(later) => coverage = coverage.and(later),
+            Err(_) if !wanted.follow.is_zero() => {}
+            Err(why) => return Err(format!("can't confirm the slots of the node {node}: {why}")),
+        }
     }
     brought.origin.missing_slots = coverage.missing();
     let converted = wanted
@@ -159,12 +181,55 @@ fn write(
     let text = inventory.text().map_err(cannot)?;
     draft.write(INVENTORY, text.as_bytes()).map_err(cannot)?;
     let path = draft.finish().map_err(cannot)?;
-    match refusal {
+    match fault {
         None => Ok((path, inventory.origin.gaps())),
-        Some(refusal) => Err(format!(
-            "{} has only the writes before a command that no Darter could restore: {refusal}",
+        Some(fault) => Err(format!(
+            "{} has only the writes before a command that no Darter could restore: {fault}",
             path.display()
         )),
+    }
+}
+
+/// Fails if `address` also leads to servers with other data than `server`. Nothing would show which data the user means.
+fn check_data_set(
+    server: &Identity,
+    address: &Address,
+    credentials: &Credentials,
+) -> Result<(), String> {
+    // A replica without a link may just have started.
+    let has_other_data = |other: &Identity| {
+        other.role != Role::DetachedReplica && other.replication_id != server.replication_id
+    };
+    if others_at(address, credentials, server)
+        .iter()
+        .any(has_other_data)
+    {
+        return Err(format!(
+            "{address} leads to several servers with different data: name one by its own address"
+        ));
+    }
+    if server.role != Role::Primary {
+        say(format_args!(
+            "{address} has reached a replica, which may lack the last writes of its primary"
+        ));
+    }
+    Ok(())
+}
+
+/// Begins a backup that is named after the present second, or after a later one if other backups have taken that name.
+fn begin_draft(folder: &Path) -> io::Result<Draft<'static>> {
+    let mut seconds = 0;
+    loop {
+        match Draft::claim(&folder.join(now().as_name())) {
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    ErrorKind::AlreadyExists | ErrorKind::ResourceBusy
+                ) && seconds < MAX_NAME_WAIT_SECONDS => {}
+            result => return result,
+        }
+        std::thread::sleep(Duration::from_secs(1));
+        seconds += 1;
     }
 }
 
@@ -179,7 +244,7 @@ fn inventory(brought: Brought, address: &Address, draft: &Draft<'_>) -> Inventor
 }
 
 /// Deletes the dated backups besides `newest`, except for the last `kept` of them.
-fn remove_older(folder: &Path, newest: &Path, mut kept: usize) -> std::io::Result<()> {
+fn remove_older(folder: &Path, newest: &Path, mut kept: usize) -> io::Result<()> {
     let form = |path: &Path| {
         path.file_name().map(|it| {
             it.to_string_lossy()
@@ -196,9 +261,7 @@ fn remove_older(folder: &Path, newest: &Path, mut kept: usize) -> std::io::Resul
             kept -= usize::from(!is_partial);
             continue;
         }
-        // After an interruption the rest must not pass for a backup.
-        std::fs::remove_file(backup.join(INVENTORY))?;
-        std::fs::remove_dir_all(&backup)?;
+        discard(&backup)?;
         say(format_args!("{}: deleted", backup.display()));
     }
     Ok(())

@@ -15,6 +15,7 @@ use persistence::check::{
     Checked, Contents, Found, Inspector, LogFacts, Progress, SnapshotFacts, Verdict,
 };
 use persistence::disk::{Disk, FilesLock, RealDisk, folder_of};
+use persistence::moment::Moment;
 
 use super::client::Address;
 use super::login::LoginArguments;
@@ -25,7 +26,7 @@ use crate::log::recorded::{Refusal, admit_anywhere};
 
 const DETAILS: &str = "\
 Reports for each file whether it is intact and what it contains, or the first error with its position in bytes and a remedy.
-Needs no server, changes nothing without --fix, and holds one value at a time in memory.
+Needs no server, changes nothing without --fix or --truncate-to-timestamp, and holds one value at a time in memory.
 
 Exit status: 0 all files are intact, 1 an error was found, 2 a file can't be read. With --from: 0 nothing is lacking, 1 something is,
 2 a part could not be checked.";
@@ -39,6 +40,9 @@ pub(super) struct Arguments {
     /// Truncates an append-only file after its last complete command. Asks before, and refuses a file that a server uses
     #[arg(long)]
     fix: bool,
+    /// Removes the writes after this second from an append-only file with timestamps, and keeps them in a side file. Does not ask
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["fix", "from"])]
+    truncate_to_timestamp: Option<Moment>,
     /// Lists the types, commands and settings of this running Redis or Valkey that Darter lacks: HOST, HOST:PORT, or a socket
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["paths", "fix"])]
     from: Option<Address>,
@@ -48,7 +52,7 @@ pub(super) struct Arguments {
 
 /// Result of a check, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Outcome {
+pub(super) enum Outcome {
     Whole = 0,
     Broken = 1,
     Unreadable = 2,
@@ -58,6 +62,7 @@ pub(super) fn run(
     Arguments {
         paths,
         fix,
+        truncate_to_timestamp,
         from,
         login,
     }: &Arguments,
@@ -65,7 +70,10 @@ pub(super) fn run(
     if let Some(address) = from {
         return super::check_server::run(address, login);
     }
-    let outcomes = paths.iter().map(|path| check(path, *fix));
+    let outcomes = paths.iter().map(|path| match truncate_to_timestamp {
+        Some(until) => super::truncate::run(path, *until),
+        None => check(path, *fix),
+    });
     ExitCode::from(outcomes.max().unwrap_or(Outcome::Whole) as u8)
 }
 

@@ -4,34 +4,22 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use data::resp::value::Value;
+use data::value::TYPE_NAMES;
 use engine::command::missing::missing_feature;
 use engine::command::table::table;
+use engine::commands::search::public_name;
 
-use super::client::{Address, Client, text_of};
+use super::client::{Address, Client, Credentials, text_of};
 use super::coverage::Coverage;
+use super::identity::{Identity, Role, others_at};
 use super::key_list::KeyList;
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
-use super::{check_json, complain, say};
+use super::{check_indexes, check_json, complain, say};
 use acl::users::{NewChannels, Users};
 use config::parameter::Effect;
 use config::{Settings, catalogue, change};
 use engine::value::json::Source;
-
-/// Types that Darter has, as TYPE names them. `none` is a key that was deleted meanwhile.
-const TYPES: [&str; 11] = [
-    "none",
-    "string",
-    "list",
-    "set",
-    "zset",
-    "hash",
-    "stream",
-    "ReJSON-RL",
-    "MBbloom--",
-    "vectorset",
-    "trietype0",
-];
 
 /// The parts of a check. Each adds what it finds.
 type Part = fn(&mut Client, &mut Findings) -> Result<(), String>;
@@ -52,18 +40,20 @@ struct Findings {
 }
 
 pub(super) fn run(address: &Address, login: &LoginArguments) -> ExitCode {
-    let connected = login
-        .credentials()
-        .and_then(|credentials| Client::connect(address, &credentials));
-    let mut client = match connected {
-        Ok(client) => client,
+    let connected = login.credentials().and_then(|credentials| {
+        let mut client = Client::connect(address, &credentials)?;
+        let is_unique = check_address(&mut client, address, &credentials)?;
+        Ok((client, is_unique))
+    });
+    let (mut client, is_unique) = match connected {
+        Ok(connected) => connected,
         Err(why) => {
             complain(why);
             return ExitCode::from(2);
         }
     };
     crate::commands::register();
-    let (mut is_lacking, mut is_incomplete) = (false, false);
+    let (mut is_lacking, mut is_incomplete) = (false, !is_unique);
     for (name, part) in PARTS {
         let mut findings = Findings::default();
         let result = part(&mut client, &mut findings);
@@ -93,6 +83,29 @@ pub(super) fn run(address: &Address, login: &LoginArguments) -> ExitCode {
     })
 }
 
+/// Reports if the server may stand for others. Returns false if its address also leads to other servers.
+fn check_address(
+    client: &mut Client,
+    address: &Address,
+    credentials: &Credentials,
+) -> Result<bool, String> {
+    let Some(reached) = Identity::of(client)? else {
+        return Ok(true);
+    };
+    if reached.role != Role::Primary {
+        say(
+            "server: a replica. Its primary has its own settings and users, and other commands are called there",
+        );
+    }
+    let is_unique = others_at(address, credentials, &reached).is_empty();
+    if !is_unique {
+        say(format_args!(
+            "other servers: NOT CHECKED, {address} leads to several: check each at its own address"
+        ));
+    }
+    Ok(is_unique)
+}
+
 /// The lines of a section of INFO that begin with `prefix`: the rest of the name, and the first number, as in `db0:keys=7,..`.
 fn counts(client: &mut Client, section: &str, prefix: &str) -> Result<Vec<(String, u64)>, String> {
     let read = |line: &str| {
@@ -111,9 +124,7 @@ fn counts(client: &mut Client, section: &str, prefix: &str) -> Result<Vec<(Strin
 /// Commands that were called since the start, or since CONFIG RESETSTAT.
 fn commands(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
     for (name, calls) in counts(client, "commandstats", "cmdstat_")? {
-        let is_known = table().by_original_name(name.as_bytes()).is_some();
-        // An earlier check has called the latter.
-        if calls > 0 && !is_known && !name.eq_ignore_ascii_case("ft._list") {
+        if calls > 0 && !is_known(&name) {
             let feature = missing_feature(name.as_bytes()).map(|feature| format!(" ({feature})"));
             findings.lacking.push(format!(
                 "{}{}, calls: {calls}",
@@ -123,6 +134,21 @@ fn commands(client: &mut Client, findings: &mut Findings) -> Result<(), String> 
         }
     }
     Ok(())
+}
+
+/// True if Darter has the command that a line of `INFO commandstats` names.
+fn is_known(name: &str) -> bool {
+    let find = |name: &str| table().by_original_name(name.as_bytes());
+    // Redis 8 counts the subcommands of some modules' commands, such as FT.CURSOR, which have one row here.
+    let whole = name.split_once('|').and_then(|(command, _)| find(command));
+    // RediSearch runs a client's FT.SEARCH as _FT.SEARCH, and replicates definitions under further names.
+    let is_internal = name
+        .get(..4)
+        .is_some_and(|start| start.eq_ignore_ascii_case("_ft."));
+    find(name).is_some()
+        || whole.is_some_and(|id| !table().row(id).is_container())
+        || public_name(name.as_bytes()).is_some()
+        || is_internal && is_known(&name[1..])
 }
 
 fn settings(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
@@ -179,10 +205,26 @@ fn users(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
 
 /// Indexes are no keys, so no type shows them.
 fn indexes(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
-    if let [Value::Array(_)] = client.list(&["COMMAND", "INFO", "FT._LIST"])?[..] {
-        for index in client.list(&["FT._LIST"])? {
-            findings.lacking.push(text_of(index)?);
+    if !matches!(
+        client.list(&["COMMAND", "INFO", "FT._LIST"])?[..],
+        [Value::Array(_)]
+    ) {
+        return Ok(());
+    }
+    let names = client.list(&["FT._LIST"])?;
+    for name in names.iter().filter_map(Value::text) {
+        let shown = name.escape_ascii();
+        let obstacle = match client.ask(&[b"FT.INFO", name])? {
+            Value::Array(info) => check_indexes::obstacle(&info),
+            other => text_of(other).and_then(|_| Err("unexpected reply to FT.INFO".to_owned())),
+        };
+        if let Some(why) = obstacle.map_err(|why| format!("{shown}: {why}"))? {
+            findings.lacking.push(format!("{shown}: {why}"));
         }
+    }
+    if !names.is_empty() && client.info("server", "darter_version")?.is_none() {
+        let note = "FT.INFO may not show PHONETIC, which Darter lacks. `darter check` finds it in a backup";
+        findings.notes.push(note.to_owned());
     }
     Ok(())
 }
@@ -221,7 +263,8 @@ fn types(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
                 .collect();
             for ([_, key], kind) in questions.iter().zip(client.ask_all(&questions)?) {
                 let kind = text_of(kind)?;
-                if !TYPES.contains(&&*kind) {
+                // `none` is a key that was deleted meanwhile.
+                if kind != "none" && !TYPE_NAMES.contains(&&*kind) {
                     lacking.entry(kind).or_default().add(key, db);
                 } else if kind == "ReJSON-RL"
                     && module == Source::ValkeyJson

@@ -112,14 +112,27 @@ impl Client {
     /// # Errors
     /// The final message for the user.
     pub(super) fn connect(address: &Address, credentials: &Credentials) -> Result<Client, String> {
+        Client::connect_within(address, credentials, TIMEOUT)
+    }
+
+    /// As [`Client::connect`], but gives up after `timeout` without data, also in later commands.
+    pub(super) fn connect_within(
+        address: &Address,
+        credentials: &Credentials,
+        timeout: Duration,
+    ) -> Result<Client, String> {
+        let options = PeerOptions {
+            timeout,
+            ..PEER_OPTIONS
+        };
         let peer = match address {
             Address::Unix(_) if credentials.tls.is_some() => {
                 Err(io::Error::other("--tls needs HOST:PORT"))
             }
-            Address::Unix(path) => BlockingPeer::connect_unix(path, PEER_OPTIONS),
+            Address::Unix(path) => BlockingPeer::connect_unix(path, options),
             Address::Tcp(host, port) => resolve(host, *port).and_then(|addresses| {
                 let session = credentials.tls.as_ref().map(|tls| tls.session(host));
-                BlockingPeer::connect(&addresses, session.transpose()?, PEER_OPTIONS)
+                BlockingPeer::connect(&addresses, session.transpose()?, options)
             }),
         };
         let peer = peer.map_err(|error| format!("can't connect to {address}: {error}"))?;
@@ -206,6 +219,11 @@ impl Client {
     /// Data that the server sends after its last reply.
     pub(super) fn stream(&mut self) -> &mut impl BufRead {
         self.peer.stream()
+    }
+
+    /// Ends the shorter time limit of [`Client::connect_within`].
+    pub(super) fn with_usual_timeout(self) -> Result<Client, String> {
+        self.set_timeout(TIMEOUT).map_err(lost).map(|()| self)
     }
 
     /// Sets the time without data after which reads fail.

@@ -2,6 +2,7 @@
 
 use cluster::slots::SlotSet;
 use data::resp::value::Value;
+use persistence::backup::inventory::Origin;
 
 use super::client::{Client, text_of};
 
@@ -55,6 +56,27 @@ impl Coverage {
             Coverage::Hidden => Some("of all other primaries".to_owned()),
         }
     }
+}
+
+/// The words around the slots in the line of a backup's `left-out` that [`unowned_gap`] makes.
+const UNOWNED: [&str; 2] = ["the slots ", ", which have no owner"];
+
+/// Describes the slots that a backup of a cluster lacks.
+pub(super) fn unowned_gap(slots: &SlotSet) -> String {
+    UNOWNED.join(&slots.text(","))
+}
+
+/// The slots of which a backup may lack keys.
+pub(super) fn lacking_slots(origin: &Origin) -> SlotSet {
+    let [start, end] = UNOWNED;
+    let unowned = origin
+        .left_out
+        .iter()
+        .filter_map(|line| line.strip_prefix(start)?.strip_suffix(end));
+    let lists = unowned.chain(origin.missing_slots.as_deref());
+    // A node may have hidden its slots.
+    let sets = lists.map(|list| SlotSet::parse(list).unwrap_or_else(SlotSet::all));
+    sets.fold(SlotSet::default(), |all, slots| all.union(&slots))
 }
 
 /// Reads the slots of a node or its primary from CLUSTER NODES, without those whose keys are leaving.

@@ -4,19 +4,23 @@
 
 mod backup;
 mod check;
+mod check_indexes;
 mod check_json;
 mod check_server;
 mod client;
 mod cluster;
 mod coverage;
 mod for_version;
+mod identity;
 mod key_list;
+mod leftovers;
 mod login;
 mod progress;
 mod replay;
 mod restore;
 mod source;
 mod tls;
+mod truncate;
 mod upload;
 
 use std::ffi::{OsStr, OsString};

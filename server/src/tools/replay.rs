@@ -4,6 +4,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::symlink;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -13,8 +14,10 @@ use persistence::aof::folder::Folder;
 use persistence::aof::manifest::Manifest;
 use persistence::backup::draft::Draft;
 use persistence::disk::{RealDisk, folder_of};
+use rustix::process::{Signal, set_parent_process_death_signal};
 
 use super::client::{Address, Client, Credentials};
+use super::leftovers::scratch;
 use super::progress::ProgressLine;
 
 /// Pause between two checks whether the server has loaded the data.
@@ -24,7 +27,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(10);
 const OPTIONS: &str = "--port 0 --unixsocketperm 600 --appendonly yes --auto-aof-rewrite-percentage 0 --logfile log --shards 1 \
                        --databases 4096 --proto-max-bulk-len 4gb";
 
-/// The working folder of the server, its socket and its process. All are removed when this is dropped.
+/// The working folder of the server, its socket and its process. Folder and process are removed when this is dropped.
 struct Replayer {
     folder: PathBuf,
     socket: PathBuf,
@@ -40,10 +43,12 @@ pub(super) fn add_snapshot(
     manifest: &Path,
     progress: &mut ProgressLine,
 ) -> Result<(), String> {
+    let scratch =
+        scratch().map_err(|error| format!("can't make a temporary directory: {error}"))?;
     let mut replayer = Replayer {
         folder: draft.folder().join(".replay"),
         // The path of a socket must be short.
-        socket: std::env::temp_dir().join(format!("darter-restore-{}.socket", std::process::id())),
+        socket: scratch.folder().join("socket"),
         child: None,
     };
     let made = replayer
@@ -81,6 +86,10 @@ impl Replayer {
         command.args(OPTIONS.split_whitespace());
         command.arg("--unixsocket").arg(&self.socket);
         command.current_dir(&self.folder).stdin(Stdio::null());
+        // After a kill of the tool, the server would otherwise run for ever.
+        let end_with_tool = || Ok(set_parent_process_death_signal(Some(Signal::KILL))?);
+        // SAFETY: the closure makes one system call, and neither allocates nor locks.
+        unsafe { command.pre_exec(end_with_tool) };
         let child = self.child.insert(command.spawn()?);
         let address = Address::Unix(self.socket.clone());
         while child.try_wait()?.is_none() {
@@ -115,11 +124,10 @@ impl Replayer {
 
 impl Drop for Replayer {
     fn drop(&mut self) {
-        // After a success the process has ended, and has removed its socket.
+        // After a success the process has ended.
         if let Some(child) = &mut self.child {
             let _ = child.kill().and_then(|()| child.wait());
         }
-        let _ = fs::remove_file(&self.socket);
         let _ = fs::remove_dir_all(&self.folder);
     }
 }

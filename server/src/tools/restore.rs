@@ -3,15 +3,18 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use cluster::slots::SlotSet;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Inventory;
-use persistence::backup::restoration::{Restoration, backups};
-use persistence::disk::{Disk, RealDisk};
+use persistence::backup::restoration::{Restoration, RestoreFault, backups};
+use persistence::disk::{Disk, RealDisk, folder_of};
 use persistence::moment::Moment;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::SnapshotReader;
 
 use super::client::Address;
+use super::coverage::lacking_slots;
+use super::leftovers::{remove_leftovers, scratch};
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
 use super::replay::add_snapshot;
@@ -22,6 +25,7 @@ const DETAILS: &str = "\
 Checksums are verified first. Nothing is overwritten without --replace.
 
 --to needs a backup whose log has timestamps: backup --for, or backup --files of a server with aof-timestamp-enabled yes.
+It fails for a time that no backup covers, and names the newest earlier one.
 To make the snapshot from a log, the data is loaded into memory; --appendonly yes avoids that.
 
 Exit status: 0 the data was restored, 1 it was not.";
@@ -46,6 +50,9 @@ pub(super) struct Arguments {
     /// Accepts a server that has keys, and overwrites those that are in the backup
     #[arg(long, requires = "server")]
     replace: bool,
+    /// Restores only the keys of these slots, such as 0-5460,9000, and neither functions nor indexes. Other slots may have keys
+    #[arg(long, value_name = "RANGES", requires = "server", value_parser = parse_slots)]
+    slots: Option<Box<SlotSet>>,
     #[command(flatten)]
     login: LoginArguments,
 }
@@ -53,29 +60,77 @@ pub(super) struct Arguments {
 /// Newest version of snapshots that Redis 7.0 loads.
 const NEWEST_OF_REDIS_7_0: u32 = 10;
 
+fn parse_slots(text: &str) -> Result<Box<SlotSet>, &'static str> {
+    let slots = SlotSet::parse(text).filter(|slots| !slots.is_empty());
+    slots
+        .map(Box::new)
+        .ok_or("slots have the form 0-5460,9000, with numbers up to 16383")
+}
+
 pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
     let folder = &arguments.backup;
-    let appendonly = arguments.appendonly.as_ref().map(|word| word == "yes");
     let found = backups(&RealDisk, folder);
     let found = found.map_err(|error| format!("can't read {}: {error}", folder.display()))?;
-    let mut last = Err(format!("{}: there is no backup here", folder.display()));
+    remove_leftovers(&std::env::temp_dir());
+    let mut reasons = Vec::new();
+    let mut newest_earlier = None;
     for backup in found {
-        let target = match &arguments.into {
-            Some(target) => target.clone(),
-            None => default_target(&backup),
-        };
-        let result = match &arguments.server {
-            Some(server) => upload(&backup, server, arguments),
-            None => rebuild(&backup, &target, arguments.to, appendonly)
-                .map(|restored| tell(&target, &restored)),
-        };
-        match result {
-            Ok(()) => return Ok(()),
-            Err(Failed::Without(why)) => last = Err(why),
-            Err(Failed::For(why)) => return Err(why),
+        let place = backup.display();
+        let inventory =
+            Inventory::read(&RealDisk, &backup).map_err(|fault| format!("{place}: {fault}"))?;
+        let lacking = arguments
+            .slots
+            .as_ref()
+            .map(|slots| slots.intersection(&lacking_slots(&inventory.origin)));
+        if let Some(lacking) = lacking.filter(|slots| !slots.is_empty()) {
+            reasons.push(format!("{place}: it lacks the slots {}", lacking.text(",")));
+        } else if arguments.to.is_some_and(|time| time > inventory.made) {
+            newest_earlier = newest_earlier.max(Some(inventory.made));
+        } else {
+            match restore(&backup, &inventory, arguments) {
+                Ok(()) => return Ok(()),
+                Err(Failed::Without(why)) => reasons.push(why),
+                Err(Failed::For(why)) => return Err(why),
+            }
         }
     }
-    last
+    // The last reason is that of the oldest backup that ends after the time.
+    let reason = reasons.pop();
+    Err(match (arguments.to.zip(newest_earlier), reason) {
+        (Some((time, made)), reason) => format!(
+            "no backup covers {time}. {}The newest backup before it ends at {made}: restore that state with --to {made}",
+            reason.map(|reason| reason + ". ").unwrap_or_default()
+        ),
+        (None, Some(reason)) => reason,
+        (None, None) => format!("{}: there is no backup here", folder.display()),
+    })
+}
+
+fn restore(backup: &Path, inventory: &Inventory, arguments: &Arguments) -> Result<(), Failed> {
+    if let Some(server) = &arguments.server {
+        return upload(backup, inventory, server, arguments);
+    }
+    let target = arguments
+        .into
+        .clone()
+        .unwrap_or_else(|| default_target(backup));
+    let appendonly = arguments.appendonly.as_ref().map(|word| word == "yes");
+    remove_leftovers(folder_of(&target));
+    let restored = rebuild(backup, inventory, &target, arguments.to, appendonly)?;
+    tell_content(inventory, arguments.to);
+    tell(&target, &restored);
+    Ok(())
+}
+
+/// Prints the time of the restored data, and what it lacks.
+fn tell_content(inventory: &Inventory, until: Option<Moment>) {
+    say(format_args!(
+        "The data is from {}",
+        until.unwrap_or(inventory.made)
+    ));
+    for gap in inventory.origin.gaps() {
+        say(format_args!("The backup lacks {gap}"));
+    }
 }
 
 fn default_target(backup: &Path) -> PathBuf {
@@ -83,17 +138,7 @@ fn default_target(backup: &Path) -> PathBuf {
     PathBuf::from(format!("restored-{name}"))
 }
 
-fn tell(
-    target: &Path,
-    Restored {
-        options,
-        version,
-        gaps,
-    }: &Restored,
-) {
-    for gap in gaps {
-        say(format_args!("The backup lacks {gap}"));
-    }
+fn tell(target: &Path, Restored { options, version }: &Restored) {
     if let Some(version) = version.filter(|version| *version > NEWEST_OF_REDIS_7_0) {
         say(format_args!(
             "The snapshot has version {version}: Darter loads it, but Redis 7.0 reads only versions up to {NEWEST_OF_REDIS_7_0}"
@@ -112,8 +157,6 @@ struct Restored {
     options: String,
     /// Highest version of its snapshots; None if it has only a log of commands.
     version: Option<u32>,
-    /// The parts of the data set that the backup lacks.
-    gaps: Vec<String>,
 }
 
 /// Reason why a backup was not restored.
@@ -124,61 +167,63 @@ enum Failed {
     For(String),
 }
 
-/// The inventory of a backup whose files are unchanged.
-fn verified(backup: &Path, progress: &mut ProgressLine) -> Result<Inventory, Failed> {
-    let place = backup.display();
-    let inventory = Inventory::read(&RealDisk, backup)
-        .map_err(|fault| Failed::For(format!("{place}: {fault}")))?;
+/// Fails if a file of the backup has changed.
+fn verify(backup: &Path, inventory: &Inventory, progress: &mut ProgressLine) -> Result<(), Failed> {
     let all = inventory.bytes();
     let verified = inventory.verify(&RealDisk, backup, &mut |name, done| {
         progress.show(format_args!("verifying {name}"), done, all);
     });
-    verified.map_err(|fault| Failed::For(format!("{place}: {fault}; take another backup")))?;
-    Ok(inventory)
+    verified.map_err(|fault| {
+        Failed::For(format!(
+            "{}: {fault}; take another backup",
+            backup.display()
+        ))
+    })
 }
 
 /// Writes the keys of a backup to a server. A log first becomes a snapshot in a temporary directory.
-fn upload(backup: &Path, server: &Address, arguments: &Arguments) -> Result<(), Failed> {
-    let (credentials, mut progress) = (
-        arguments.login.credentials().map_err(Failed::For)?,
-        ProgressLine::new(),
-    );
-    let upload = Upload::begin(server, &credentials, arguments.replace).map_err(Failed::For)?;
-    let inventory = verified(backup, &mut progress)?;
-    if inventory.origin.missing_slots.is_some() && backup != arguments.backup {
+fn upload(
+    backup: &Path,
+    inventory: &Inventory,
+    server: &Address,
+    arguments: &Arguments,
+) -> Result<(), Failed> {
+    let place = backup.display();
+    let credentials = arguments.login.credentials().map_err(Failed::For)?;
+    let slots = arguments.slots.as_deref();
+    let upload =
+        Upload::begin(server, &credentials, arguments.replace, slots).map_err(Failed::For)?;
+    if inventory.origin.missing_slots.is_some() && backup != arguments.backup && slots.is_none() {
         return Err(Failed::For(format!(
-            "{} has only a part of a cluster. Name the directory of the backup that you want",
-            backup.display()
+            "{place} has only a part of a cluster. Name the directory of the backup that you want"
         )));
     }
+    let mut progress = ProgressLine::new();
     let keys = match (&inventory.files[..], arguments.to) {
         ([_], Some(time)) if time < inventory.made => {
             return Err(Failed::Without(format!(
-                "{}: it is from {}",
-                backup.display(),
+                "{place}: it is from {}",
                 inventory.made
             )));
         }
-        ([snapshot], _) => upload.run(&backup.join(&snapshot.name), &mut progress),
+        ([snapshot], _) => {
+            verify(backup, inventory, &mut progress)?;
+            upload.run(&backup.join(&snapshot.name), &mut progress)
+        }
         _ => {
-            let scratch =
-                std::env::temp_dir().join(format!("darter-restore-{}", std::process::id()));
-            rebuild(backup, &scratch, arguments.to, Some(false))?;
-            let keys = upload.run(&scratch.join("dump.rdb"), &mut progress);
-            if let Err(error) = std::fs::remove_dir_all(&scratch) {
-                super::complain(format_args!("can't delete {}: {error}", scratch.display()));
-            }
-            keys
+            let scratch = scratch().map_err(|error| {
+                Failed::For(format!("can't make a temporary directory: {error}"))
+            })?;
+            let data = scratch.folder().join("data");
+            rebuild(backup, inventory, &data, arguments.to, Some(false))?;
+            upload.run(&data.join("dump.rdb"), &mut progress)
         }
     };
     let keys = keys.map_err(Failed::For)?;
     progress.clear();
-    for gap in inventory.origin.gaps() {
-        say(format_args!("The backup lacks {gap}"));
-    }
+    tell_content(inventory, arguments.to);
     say(format_args!(
-        "{}: {keys} keys are restored to {server}",
-        backup.display()
+        "{place}: {keys} keys are restored to {server}"
     ));
     Ok(())
 }
@@ -186,27 +231,34 @@ fn upload(backup: &Path, server: &Address, arguments: &Arguments) -> Result<(), 
 /// Creates the data folder.
 fn rebuild(
     backup: &Path,
+    inventory: &Inventory,
     target: &Path,
     until: Option<Moment>,
     appendonly: Option<bool>,
 ) -> Result<Restored, Failed> {
     let place = backup.display();
     let (mut progress, disk) = (ProgressLine::new(), &RealDisk);
-    let inventory = verified(backup, &mut progress)?;
+    verify(backup, inventory, &mut progress)?;
     let all = inventory.bytes();
     let mut draft =
-        Draft::begin(disk, target).map_err(|error| Failed::For(cannot_begin(target, &error)))?;
+        Draft::claim(target).map_err(|error| Failed::For(cannot_begin(target, &error)))?;
     let mut restoration = Restoration {
         disk,
         folder: backup,
-        inventory: &inventory,
+        inventory,
         appendonly,
         until,
         progress: &mut |name, done| progress.show(format_args!("copying {name}"), done, all),
     };
-    let only_log = restoration
-        .fill(&mut draft)
-        .map_err(|fault| Failed::Without(format!("{place}: {fault}")))?;
+    let only_log = restoration.fill(&mut draft).map_err(|fault| match fault {
+        // After these an older backup must not take this one's place unnoticed.
+        RestoreFault::Backup(_) | RestoreFault::Disk(..) => {
+            Failed::For(format!("{place}: {fault}"))
+        }
+        RestoreFault::TooEarly(_) | RestoreFault::Unrecorded { .. } | RestoreFault::NoTimes => {
+            Failed::Without(format!("{place}: {fault}"))
+        }
+    })?;
     look_at(draft.folder(), &mut progress).map_err(Failed::For)?;
     if let Some(manifest) = only_log.filter(|_| appendonly != Some(true)) {
         add_snapshot(&mut draft, &manifest, &mut progress).map_err(|why| {
@@ -220,11 +272,7 @@ fn rebuild(
         .map_err(|fault| Failed::For(format!("can't read {}: {fault}", target.display())))?;
     let finished = draft.finish();
     finished.map_err(|error| Failed::For(format!("can't write {}: {error}", target.display())))?;
-    Ok(Restored {
-        options,
-        version,
-        gaps: inventory.origin.gaps(),
-    })
+    Ok(Restored { options, version })
 }
 
 /// Highest version of the snapshots in `draft`, including one at the start of a log.
@@ -272,6 +320,7 @@ fn cannot_begin(target: &Path, error: &std::io::Error) -> String {
                 "{path} is there already and not empty, and nothing is overwritten: give another folder with --into"
             )
         }
+        ErrorKind::ResourceBusy => format!("another restore is writing to {path}"),
         _ => format!("can't write {path}: {error}"),
     }
 }

@@ -6,6 +6,7 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
+use cluster::nodes::NodeId;
 use cluster::slots::{Slot, SlotSet};
 use data::resp::value::Value;
 use persistence::snapshot::LoadFault;
@@ -13,8 +14,9 @@ use persistence::snapshot::reader::{Record, SnapshotReader};
 use runtime::clock::Instant;
 
 use super::client::{Address, Client, Credentials, text_of};
-use super::cluster::primaries;
+use super::cluster::primaries::Finder;
 use super::coverage::Coverage;
+use super::identity::{Identity, Role, others_at};
 use super::progress::ProgressLine;
 
 /// Limits of the keys that are sent before their replies are read.
@@ -27,18 +29,20 @@ const PASSING: [&str; 5] = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "NOREPLIC
 
 /// The server or cluster that gets the keys.
 pub(super) struct Upload<'a> {
-    address: &'a Address,
-    credentials: &'a Credentials,
-    is_cluster: bool,
+    /// None for a single server.
+    finder: Option<Finder<'a>>,
     replaces: bool,
-    /// The primaries so far, by their addresses.
-    receivers: BTreeMap<String, Receiver>,
+    /// The slots to restore. None for the whole backup, with its functions and indexes.
+    only_slots: Option<&'a SlotSet>,
+    /// The primaries so far, by their IDs. A single server has none.
+    receivers: BTreeMap<Option<NodeId>, Receiver>,
     db: u32,
     batch: Vec<Key>,
     batch_bytes: usize,
 }
 
 struct Receiver {
+    address: Address,
     client: Client,
     slots: SlotSet,
     /// Its number of evicted keys before the first write.
@@ -73,36 +77,102 @@ fn size_hint(keys: &[Key]) -> String {
     }
 }
 
+/// A connection to the primary among the servers that `address` leads to. `client` has reached one of them.
+fn primary_at(
+    address: &Address,
+    credentials: &Credentials,
+    mut client: Client,
+) -> Result<Client, String> {
+    let Some(reached) = Identity::of(&mut client)? else {
+        return Ok(client);
+    };
+    let mut primaries = others_at(address, credentials, &reached);
+    primaries.retain(|server| server.role == Role::Primary);
+    // On plain-port each server calls itself a primary, and passes the keys on.
+    let mut forwards = || {
+        ["plain-port", "plain-tls-port"]
+            .iter()
+            .any(|name| client.parameter(name).is_ok_and(|port| port != "0"))
+    };
+    match (reached.role, &primaries[..]) {
+        (Role::Primary, others) if others.is_empty() || forwards() => Ok(client),
+        (Role::Replica | Role::DetachedReplica, [primary]) => {
+            primary.reconnect(address, credentials)
+        }
+        (_, []) => Err(format!("{address} is a replica: name its primary")),
+        _ => Err(format!(
+            "{address} leads to several primaries: name one by its own address"
+        )),
+    }
+}
+
+impl Receiver {
+    fn has_keys(&mut self) -> Result<bool, String> {
+        // On plain-port, only DBSIZE covers the other nodes.
+        Ok(
+            text_of(self.client.ask(&["INFO", "keyspace"])?)?.contains(":keys=")
+                || matches!(self.client.ask(&["DBSIZE"])?, Value::Integer(1..)),
+        )
+    }
+
+    /// True if this node has keys in those of `slots` that it owns.
+    fn has_keys_in(&mut self, slots: &SlotSet) -> Result<bool, String> {
+        let numbers: Vec<String> = slots
+            .intersection(&self.slots)
+            .iter()
+            .map(|slot| slot.index().to_string())
+            .collect();
+        for batch in numbers.chunks(BATCH_KEYS) {
+            let questions: Vec<[&[u8]; 3]> = batch
+                .iter()
+                .map(|slot| [b"CLUSTER", &b"COUNTKEYSINSLOT"[..], slot.as_bytes()])
+                .collect();
+            for reply in self.client.ask_all(&questions)? {
+                match reply {
+                    Value::Integer(0) => {}
+                    Value::Integer(_) => return Ok(true),
+                    other => return text_of(other).map(|_| true),
+                }
+            }
+        }
+        Ok(false)
+    }
+}
+
 impl<'a> Upload<'a> {
-    /// Connects to all primaries. They must be empty, unless the upload `replaces` keys.
+    /// Connects to all primaries. They must be empty, or at least `only_slots` must be, unless the upload `replaces` keys.
     pub(super) fn begin(
         address: &'a Address,
         credentials: &'a Credentials,
         replaces: bool,
+        only_slots: Option<&'a SlotSet>,
     ) -> Result<Self, String> {
         let mut client = Client::connect(address, credentials)?;
-        let is_cluster = Coverage::of(&mut client)? != Coverage::Standalone;
         let mut upload = Upload {
-            address,
-            credentials,
-            is_cluster,
+            finder: None,
             replaces,
+            only_slots,
             receivers: BTreeMap::new(),
             db: 0,
             batch: Vec::new(),
             batch_bytes: 0,
         };
-        if !is_cluster {
-            upload.add_receiver(address, client, SlotSet::all())?;
+        if Coverage::of(&mut client)? == Coverage::Standalone {
+            let client = primary_at(address, credentials, client)?;
+            upload.add_receiver(None, address.clone(), client, SlotSet::all())?;
+        } else {
+            upload.finder = Some(Finder::new(&mut client, address, credentials)?);
+            upload.find_owners()?;
         }
-        upload.find_owners()?;
-        for (address, Receiver { client, .. }) in &mut upload.receivers {
-            // On plain-port, only DBSIZE covers the other nodes.
-            let has_keys = text_of(client.ask(&["INFO", "keyspace"])?)?.contains(":keys=")
-                || matches!(client.ask(&["DBSIZE"])?, Value::Integer(1..));
-            if has_keys && !replaces {
+        for receiver in upload.receivers.values_mut().filter(|_| !replaces) {
+            let has_keys = match only_slots {
+                Some(slots) if upload.finder.is_some() => receiver.has_keys_in(slots)?,
+                _ => receiver.has_keys()?,
+            };
+            if has_keys {
                 return Err(format!(
-                    "{address} has keys, and nothing is overwritten without --replace"
+                    "{} has keys, and nothing is overwritten without --replace",
+                    receiver.address
                 ));
             }
         }
@@ -111,33 +181,33 @@ impl<'a> Upload<'a> {
 
     fn add_receiver(
         &mut self,
-        address: &Address,
+        id: Option<NodeId>,
+        address: Address,
         mut client: Client,
         slots: SlotSet,
     ) -> Result<(), String> {
         let evicted = client.info("stats", "evicted_keys")?;
         // The first connection stays: its end shows a restart, which may have lost keys.
         let receiver = Receiver {
+            address,
             client,
             evicted,
             slots: SlotSet::default(),
         };
-        self.receivers
-            .entry(address.to_string())
-            .or_insert(receiver)
-            .slots = slots;
+        self.receivers.entry(id).or_insert(receiver).slots = slots;
         Ok(())
     }
 
     fn find_owners(&mut self) -> Result<(), String> {
-        if self.is_cluster {
-            self.receivers
-                .values_mut()
-                .for_each(|it| it.slots = SlotSet::default());
-            for mut primary in primaries::find(self.address, self.credentials)? {
-                let (slots, _) = primary.whole_slots()?;
-                self.add_receiver(&primary.address, primary.client, slots)?;
-            }
+        let Some(finder) = &mut self.finder else {
+            return Ok(());
+        };
+        for receiver in self.receivers.values_mut() {
+            receiver.slots = SlotSet::default();
+        }
+        for mut primary in finder.primaries()? {
+            let (slots, _) = primary.whole_slots()?;
+            self.add_receiver(Some(primary.id), primary.address, primary.client, slots)?;
         }
         Ok(())
     }
@@ -172,6 +242,12 @@ impl<'a> Upload<'a> {
         let version = reader.version();
         loop {
             match reader.next_record().map_err(unreadable)? {
+                Record::Key(key)
+                    if self
+                        .only_slots
+                        .is_some_and(|slots| !slots.contains(Slot::of(&key.key))) => {}
+                // All slots share these, so the older ones of a backup would set the other slots back.
+                Record::Indexes(_) | Record::Function(_) if self.only_slots.is_some() => {}
                 Record::Key(key) => {
                     self.select(key.db)?;
                     let expiry = key.expiry.map_or(0, |it| it.0.max(1)).to_string();
@@ -197,7 +273,8 @@ impl<'a> Upload<'a> {
             }
         }
         self.flush()?;
-        for (address, receiver) in &mut self.receivers {
+        for receiver in self.receivers.values_mut() {
+            let address = &receiver.address;
             if receiver.client.info("stats", "evicted_keys")? != receiver.evicted {
                 return Err(format!(
                     "{address} has evicted keys, as its maxmemory is too small"
@@ -242,7 +319,13 @@ impl<'a> Upload<'a> {
         let (began, mut obstacle) = (Instant::now(), "a slot is open, or has no owner".to_owned());
         self.batch_bytes = 0;
         loop {
-            for (address, Receiver { client, slots, .. }) in &mut self.receivers {
+            for Receiver {
+                address,
+                client,
+                slots,
+                ..
+            } in self.receivers.values_mut()
+            {
                 let own = Vec::from_iter(
                     self.batch
                         .extract_if(.., |it| slots.contains(Slot::of(&it.name))),

@@ -15,8 +15,8 @@ pub mod suggestions;
 mod types;
 pub mod vector_set;
 
-pub(crate) use types::{TYPE_NAMES, with_collections};
-pub use types::{Value, ValueMut, ValueRef};
+pub(crate) use types::with_collections;
+pub use types::{TYPE_NAMES, Value, ValueMut, ValueRef};
 
 /// Value that is about to be stored in the keyspace. Borrowed bytes are copied once, directly into the entry.
 #[derive(Debug)]

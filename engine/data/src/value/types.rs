@@ -32,7 +32,7 @@ pub(crate) use with_collections;
 macro_rules! value_enums {
     ($($variant:ident($type:ty), $name:literal, $form:literal;)*) => {
         /// The names of all types.
-        pub(crate) const TYPE_NAMES: &[&str] = &["string", $($name),*];
+        pub const TYPE_NAMES: &[&str] = &["string", $($name),*];
 
         /// Value that is owned by the caller.
         #[derive(Debug, Clone)]

@@ -12,6 +12,7 @@ use std::io::{self, Read};
 use engine::shard::DbIndex;
 
 use crate::aof::scanner::{LogFault, LogScanner, Unit};
+use crate::aof::units::Role;
 use crate::log::encode_select;
 
 /// Result of [`compare`].
@@ -49,27 +50,27 @@ impl<R: Read> Summaries<R> {
     }
 
     fn read(&mut self) -> Result<Option<Summary>, LogFault> {
-        let (mut hasher, mut follows_select, mut selected) = (DefaultHasher::new(), false, self.db);
+        let mut hasher = DefaultHasher::new();
+        let mut follows_select = false;
+        let mut selects_within = false;
         loop {
             let (start, is_within) = (self.scanner.whole(), self.scanner.is_in_transaction());
-            let words = match self.scanner.next_unit()? {
-                Unit::Command(words) => words,
+            let (role, words) = match self.scanner.next_unit()? {
+                Unit::Command(role, words) => (role, words),
                 Unit::Annotation(_) => continue,
                 Unit::End => return Ok(None),
             };
-            if words.is(0, "select") {
-                let number = words
-                    .get(1)
-                    .and_then(|it| str::from_utf8(it).ok()?.parse().ok());
-                selected = Some(DbIndex(number.ok_or(LogFault::Malformed)?));
-                if !is_within {
-                    (self.db, follows_select) = (selected, true);
-                    continue;
-                }
+            if role == Role::Select && !is_within {
+                (self.db, follows_select) = (Some(self.scanner.db()), true);
+                continue;
             }
+            selects_within |= role == Role::Select;
             words.iter().for_each(|word| word.hash(&mut hasher));
             if !self.scanner.is_in_transaction() {
-                let db = std::mem::replace(&mut self.db, selected);
+                let db = self.db;
+                if selects_within {
+                    self.db = Some(self.scanner.db());
+                }
                 db.map(|db| db.0).hash(&mut hasher);
                 return Ok(Some(Summary {
                     start,
@@ -110,7 +111,7 @@ pub(super) fn compare(
                 has_strange_select |= found.follows_select;
                 continue;
             }
-            Ok(Some(_)) | Err(LogFault::Malformed) => false,
+            Ok(Some(_)) | Err(LogFault::Damaged(_)) => false,
             Ok(None) => !has_strange_select,
             Err(LogFault::CutShort) => true,
             Err(LogFault::Disk(error)) => return Err(error),

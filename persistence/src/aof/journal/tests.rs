@@ -386,6 +386,6 @@ fn no_damage_makes_a_start_remove_a_complete_command() {
 
 fn whole_units(log: &[u8]) -> &[u8] {
     let mut scanner = LogScanner::new(log, 0);
-    while let Ok(Unit::Command(_) | Unit::Annotation(_)) = scanner.next_unit() {}
+    while let Ok(Unit::Command(..) | Unit::Annotation(_)) = scanner.next_unit() {}
     &log[..scanner.whole() as usize]
 }

@@ -204,7 +204,7 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
         } = applying;
         let selected = units.db();
         let next = units.take_next();
-        let next = next.map_err(|_| "Protocol error from the primary".to_owned())?;
+        let next = next.map_err(|damage| format!("Protocol error from the primary: {damage}"))?;
         let Some((unit, bytes)) = next else {
             return Ok(());
         };

@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use cluster::slots::SlotSet;
 
-use super::client::{Address, Credentials, text_of};
+use super::client::{Address, Client, text_of};
+use super::identity::{Identity, others_at};
 use super::login::LoginArguments;
 use super::progress::{ProgressLine, parts_of};
 use super::{complain, say};
 use plan::Move;
-use primaries::{Primary, Report};
+use primaries::{Finder, Primary, Report};
 
 /// Interval between two questions about a move.
 const POLL: Duration = Duration::from_millis(20);
@@ -64,7 +65,7 @@ struct Run<'a> {
     drains: bool,
     uses_empty: bool,
     options: &'a Options,
-    credentials: Credentials,
+    finder: Finder<'a>,
     progress: ProgressLine,
     moved: usize,
     /// Failures since the last success. None if the next one is final: before the first move, and after a cancellation.
@@ -74,9 +75,22 @@ struct Run<'a> {
 pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
     let (Arguments::Rebalance { node, options } | Arguments::Drain { node, options, .. }) =
         arguments;
+    let credentials = options.login.credentials()?;
+    let mut client = Client::connect(node, &credentials)?;
+    let finder = Finder::new(&mut client, node, &credentials)?;
+    let drains = matches!(arguments, Arguments::Drain { .. });
+    if drains
+        && let Some(reached) = Identity::of(&mut client)?
+        && !others_at(node, &credentials, &reached).is_empty()
+    {
+        return Err(format!(
+            "{node} leads to several nodes: name the primary by its own address"
+        ));
+    }
+    drop(client);
     let mut run = Run {
         node,
-        drains: matches!(arguments, Arguments::Drain { .. }),
+        drains,
         uses_empty: matches!(
             arguments,
             Arguments::Drain {
@@ -85,7 +99,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
             }
         ),
         options,
-        credentials: options.login.credentials()?,
+        finder,
         progress: ProgressLine::new(),
         moved: 0,
         failures: None,
@@ -111,7 +125,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
 
 impl Run<'_> {
     fn attempt(&mut self) -> Result<(), String> {
-        let mut primaries = primaries::find(self.node, &self.credentials)?;
+        let mut primaries = self.finder.primaries()?;
         let moves = self.plan(&mut primaries)?;
         let total = self.moved + moves.iter().map(|it| it.slots.len()).sum::<usize>();
         for one in &moves {

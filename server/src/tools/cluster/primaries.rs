@@ -1,4 +1,9 @@
 //! The primaries of a cluster, as each of them describes itself.
+//!
+//! Invariant: a connection counts as one to a node only after it has shown that node's ID. The address that the user has named may
+//! be that of a load balancer, and that of a node may have passed to another one.
+
+use std::collections::BTreeMap;
 
 use cluster::file::NodesFile;
 use cluster::nodes::{NodeFlags, NodeId, NodeInfo};
@@ -6,13 +11,27 @@ use cluster::slots::SlotSet;
 use data::resp::value::Value;
 
 use crate::tools::client::{Address, Client, Credentials, text_of};
+use crate::tools::identity::{ATTEMPTS, reach};
 
 pub(in crate::tools) struct Primary {
     pub(in crate::tools) id: NodeId,
+    /// Its address, for messages.
     pub(in crate::tools) address: Address,
     pub(in crate::tools) client: Client,
     /// True for the node that the user has named.
     pub(in crate::tools) is_named: bool,
+    /// The nodes that it knew when it was found.
+    pub(in crate::tools) view: Vec<NodeInfo>,
+}
+
+/// Connects to the nodes of one cluster.
+pub(in crate::tools) struct Finder<'a> {
+    named: &'a Address,
+    credentials: &'a Credentials,
+    /// The node that the first connection to `named` has reached.
+    named_id: NodeId,
+    /// All nodes that were seen in the cluster.
+    known: BTreeMap<NodeId, NodeInfo>,
 }
 
 /// An entry of CLUSTER GETSLOTMIGRATIONS.
@@ -40,42 +59,105 @@ pub(in crate::tools) fn nodes(client: &mut Client) -> Result<Vec<NodeInfo>, Stri
         .nodes)
 }
 
-/// Connects to all primaries, except for failed ones without slots.
-pub(in crate::tools) fn find(
-    named: &Address,
-    credentials: &Credentials,
-) -> Result<Vec<Primary>, String> {
-    let mut all = nodes(&mut Client::connect(named, credentials)?).map_err(|why| {
-        match why.contains("cluster support disabled") {
-            true => format!(
-                "{named} is no node of a cluster, or this is its plain-port: use its main port"
-            ),
-            false => why,
-        }
-    })?;
-    let absent = NodeFlags::FAILED | NodeFlags::HANDSHAKE | NodeFlags::NO_ADDRESS;
-    all.retain(|node| {
-        !(node.is_replica() || node.slots.is_empty() && node.flags.intersects(absent))
-    });
-    all.sort_by_key(|node| (node.slots.iter().next(), node.id));
-    let connect = |node: NodeInfo| {
-        let address = match &node.host_name {
-            _ if node.is_me() => named.clone(),
-            // Certificates have names.
-            Some(name) if credentials.tls.is_some() => {
-                Address::Tcp(name.to_string(), node.endpoint.port)
-            }
-            _ => Address::Tcp(node.endpoint.address_text().to_owned(), node.endpoint.port),
-        };
-        let client = Client::connect(&address, credentials)?;
-        Ok(Primary {
-            id: node.id,
-            address,
-            client,
-            is_named: node.is_me(),
+/// ID of the node that a connection has reached.
+pub(in crate::tools) fn own_id(client: &mut Client) -> Result<NodeId, String> {
+    let me = nodes(client)?.into_iter().find(NodeInfo::is_me);
+    me.map(|me| me.id)
+        .ok_or_else(|| "CLUSTER NODES does not name the node itself".to_owned())
+}
+
+impl<'a> Finder<'a> {
+    /// The finder for the cluster of the node that `client` has reached at `named`.
+    pub(in crate::tools) fn new(
+        client: &mut Client,
+        named: &'a Address,
+        credentials: &'a Credentials,
+    ) -> Result<Self, String> {
+        let named_id =
+            own_id(client).map_err(|why| match why.contains("cluster support disabled") {
+                true => format!(
+                    "{named} is no node of a cluster, or this is its plain-port: use its main port"
+                ),
+                false => why,
+            })?;
+        let known = nodes(client)?
+            .into_iter()
+            .map(|node| (node.id, node))
+            .collect();
+        Ok(Finder {
+            named,
+            credentials,
+            named_id,
+            known,
         })
-    };
-    all.into_iter().map(connect).collect()
+    }
+
+    /// Connects to all primaries, except for failed ones without slots.
+    pub(in crate::tools) fn primaries(&mut self) -> Result<Vec<Primary>, String> {
+        let mut all = self.current_nodes()?;
+        self.known
+            .extend(all.iter().map(|node| (node.id, node.clone())));
+        let absent = NodeFlags::FAILED | NodeFlags::HANDSHAKE | NodeFlags::NO_ADDRESS;
+        all.retain(|node| {
+            !(node.is_replica() || node.slots.is_empty() && node.flags.intersects(absent))
+        });
+        all.sort_by_key(|node| (node.slots.iter().next(), node.id));
+        let connect = |node: NodeInfo| {
+            let mut client = self.connect(node.id)?;
+            Ok(Primary {
+                id: node.id,
+                address: self
+                    .own_address(&node)
+                    .unwrap_or_else(|| self.named.clone()),
+                view: nodes(&mut client)?,
+                client,
+                is_named: node.id == self.named_id,
+            })
+        };
+        all.into_iter().map(connect).collect()
+    }
+
+    /// Connects to a known node: at its own address, or through the named one, which may be the only one that the tool can reach.
+    pub(in crate::tools) fn connect(&self, id: NodeId) -> Result<Client, String> {
+        let own = self.known.get(&id).and_then(|node| self.own_address(node));
+        let mut addresses: Vec<Address> = own.into_iter().chain([self.named.clone()]).collect();
+        addresses.dedup();
+        if id == self.named_id {
+            addresses.reverse();
+        }
+        // A balancer that picks at random then misses a node once in 160,000 times.
+        let attempts = ATTEMPTS.max(12 * self.known.len());
+        let reached = reach(&addresses, self.credentials, attempts, |client| {
+            Ok(own_id(client)? == id)
+        });
+        reached.map_err(|why| format!("can't reach the node {id}: {why}"))
+    }
+
+    /// The nodes as a member of the cluster sees them now. The named one may have failed.
+    fn current_nodes(&self) -> Result<Vec<NodeInfo>, String> {
+        let reach_member = |address: Address, attempts| {
+            reach(&[address], self.credentials, attempts, |client| {
+                Ok(self.known.contains_key(&own_id(client)?))
+            })
+        };
+        let reached = reach_member(self.named.clone(), ATTEMPTS).or_else(|why| {
+            let mut others = self.known.values().filter(|node| node.id != self.named_id);
+            others
+                .find_map(|node| reach_member(self.own_address(node)?, 1).ok())
+                .ok_or(why)
+        });
+        nodes(&mut reached?)
+    }
+
+    /// None for a node that has met no other, and so does not know its address.
+    fn own_address(&self, node: &NodeInfo) -> Option<Address> {
+        let host = match &node.host_name {
+            // Certificates have names.
+            Some(name) if self.credentials.tls.is_some() => name.to_string(),
+            _ => node.endpoint.address_text().to_owned(),
+        };
+        (!host.is_empty()).then_some(Address::Tcp(host, node.endpoint.port))
+    }
 }
 
 impl Primary {
@@ -105,10 +187,24 @@ impl Primary {
         }
         let me = self.description()?;
         Ok((
-            me.slots
-                .difference(&me.migrating.iter().map(|it| it.0).collect()),
+            me.slots.difference(
+                &me.migrating
+                    .iter()
+                    .chain(&me.importing)
+                    .map(|(slot, _)| *slot)
+                    .collect(),
+            ),
             me.config_epoch,
         ))
+    }
+
+    /// As [`Primary::reports`], but empty for a node such as Redis, which has no such list.
+    pub(in crate::tools) fn reports_if_any(&mut self) -> Result<Vec<Report>, String> {
+        self.reports()
+            .or_else(|why| match why.contains("the server refuses") {
+                true => Ok(Vec::new()),
+                false => Err(why),
+            })
     }
 
     /// Its moves, the newest first.

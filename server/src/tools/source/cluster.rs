@@ -1,7 +1,8 @@
 //! Backup source: all primaries of a cluster. Their snapshots become one, which any server loads.
 //!
 //! Invariant: the keys of a slot come from one snapshot, of a node that had the whole slot from
-//! before that snapshot's start until after it. Slots that were moving are fetched in another round.
+//! before that snapshot's start until after it, and to which no primary knew a successor. Slots for which that is
+//! not certain are fetched in another round.
 
 use std::fs::File;
 use std::io::{self, Seek};
@@ -10,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::sleep;
 use std::time::Duration;
 
+use cluster::nodes::NodeInfo;
 use cluster::slots::{Slot, SlotSet};
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Origin;
@@ -17,11 +19,12 @@ use persistence::snapshot::LoadFault;
 use persistence::snapshot::merge::Merge;
 use persistence::snapshot::reader::SnapshotReader;
 
-use super::stream::{full_sync, receive_into, unwritten};
+use super::stream::{Request, full_sync, receive_into, unwritten};
 use super::{Brought, Source, origin};
 use crate::core::clock::unix_now;
-use crate::tools::client::{Address, Client, Credentials};
-use crate::tools::cluster::primaries::{self, Primary};
+use crate::tools::client::{Address, Client, Credentials, text_of};
+use crate::tools::cluster::primaries::{self, Finder, Primary};
+use crate::tools::coverage::unowned_gap;
 use crate::tools::progress::ProgressLine;
 use crate::tools::{complain, now};
 
@@ -48,143 +51,204 @@ impl Source for Cluster<'_> {
         draft: &mut Draft<'_>,
         progress: &mut ProgressLine,
     ) -> Result<Brought, String> {
-        let (origin, nodes) = (origin(client)?, primaries::nodes(client)?);
-        let mut missing = nodes
-            .iter()
-            .fold(SlotSet::default(), |all, it| all.union(&it.slots));
-        if missing.is_empty() {
+        let origin = origin(client)?;
+        let mut copying = Copying {
+            finder: Finder::new(client, self.node, self.credentials)?,
+            owned: slots_of(&primaries::nodes(client)?),
+            copied: SlotSet::default(),
+            parts: Vec::new(),
+        };
+        if copying.owned.is_empty() {
             return Err(format!("{} knows no owner of any slot", self.node));
         }
-        let unowned = SlotSet::all().difference(&missing);
-        let (mut parts, mut empty_rounds) = (Vec::new(), 0);
-        while !missing.is_empty() {
-            let (before, mut why) = (
-                missing.len(),
-                "they are moving. redis-cli --cluster fix ends an interrupted move".to_owned(),
-            );
-            for result in self.round(&missing, draft.folder(), progress) {
-                match result {
-                    Ok(Part { file, slots }) if !slots.is_disjoint(&missing) => {
-                        parts.push(Part {
-                            file,
-                            slots: slots.intersection(&missing),
-                        });
-                        missing = missing.difference(&slots);
-                    }
-                    Ok(_) => {}
-                    Err(error) => why = error,
-                }
-            }
-            empty_rounds = if missing.len() < before {
-                0
-            } else {
-                empty_rounds + 1
+        let mut empty_rounds = 0;
+        while !copying.missing().is_empty() {
+            let Err(why) = copying.round(draft.folder(), progress) else {
+                empty_rounds = 0;
+                continue;
             };
-            let failure = format!("can't copy the slots {}: {why}", missing.text(","));
+            empty_rounds += 1;
+            let failure = format!(
+                "can't copy the slots {}: {why}",
+                copying.missing().text(",")
+            );
             if empty_rounds > MAX_EMPTY_ROUNDS {
                 return Err(failure);
-            } else if empty_rounds > 0 {
-                progress.clear();
-                complain(format_args!("{failure}. Trying again"));
-                sleep(Duration::from_millis(500 << empty_rounds));
             }
+            progress.clear();
+            complain(format_args!("{failure}. Trying again"));
+            sleep(Duration::from_millis(500 << empty_rounds));
         }
         let made = now();
-        let mut left_out = merge(&parts, draft, progress)
+        let mut left_out = merge(&copying.parts, draft, progress)
             .map_err(|fault| format!("can't join the snapshots: {fault}"))?;
-        left_out.extend(
-            (!unowned.is_empty())
-                .then(|| format!("the slots {}, which have no owner", unowned.text(","))),
-        );
+        let unowned = SlotSet::all().difference(&copying.owned);
+        if !unowned.is_empty() {
+            left_out.push(unowned_gap(&unowned));
+        }
         Ok(Brought {
             origin: Origin { left_out, ..origin },
             made,
-            refusal: None,
+            fault: None,
         })
     }
 }
 
-impl Cluster<'_> {
+fn slots_of<'n>(nodes: impl IntoIterator<Item = &'n NodeInfo>) -> SlotSet {
+    nodes
+        .into_iter()
+        .fold(SlotSet::default(), |all, node| all.union(&node.slots))
+}
+
+/// Progress of a backup.
+struct Copying<'a> {
+    finder: Finder<'a>,
+    /// The slots for which any node has named an owner. A single node may not know them all.
+    owned: SlotSet,
+    /// The slots of `parts`, each of which is in one of them.
+    copied: SlotSet,
+    parts: Vec<Part>,
+}
+
+impl Copying<'_> {
+    fn missing(&self) -> SlotSet {
+        self.owned.difference(&self.copied)
+    }
+
     /// Copies all owners of missing slots at once, so that their snapshots are of about the same time.
-    fn round(
-        &self,
-        missing: &SlotSet,
-        folder: &Path,
-        progress: &mut ProgressLine,
-    ) -> Vec<Result<Part, String>> {
-        let all = match primaries::find(self.node, self.credentials) {
-            Ok(all) => all,
-            Err(why) => return vec![Err(why)],
+    ///
+    /// # Errors
+    /// No slot was copied.
+    fn round(&mut self, folder: &Path, progress: &mut ProgressLine) -> Result<(), String> {
+        let all = self.finder.primaries()?;
+        let claims: Vec<NodeInfo> = all
+            .iter()
+            .flat_map(|primary| primary.view.clone())
+            .collect();
+        self.owned = self.owned.union(&slots_of(&claims));
+        let round = &Round {
+            finder: &self.finder,
+            missing: self.missing(),
+            claims,
+            folder,
+            received: AtomicU64::new(0),
         };
-        let received = &AtomicU64::new(0);
-        std::thread::scope(|scope| {
-            let copy = |mut it: Primary| {
+        let results: Vec<_> = std::thread::scope(|scope| {
+            let copy = |mut primary: Primary| {
                 scope.spawn(move || {
-                    self.copy(&mut it, missing, folder, received)
-                        .map_err(|why| format!("{}: {why}", it.address))
+                    round
+                        .copy(&mut primary)
+                        .map_err(|why| format!("{}: {why}", primary.address))
                 })
             };
             let copies = Vec::from_iter(all.into_iter().map(copy));
-            while copies.iter().any(|it| !it.is_finished()) {
-                progress.show_server(&format!(
-                    "snapshots, {} MiB",
-                    received.load(Ordering::Relaxed) >> 20
-                ));
+            while copies.iter().any(|copy| !copy.is_finished()) {
+                let mebibytes = round.received.load(Ordering::Relaxed) >> 20;
+                progress.show_server(&format!("snapshots, {mebibytes} MiB"));
                 sleep(POLL);
             }
             copies
                 .into_iter()
-                .filter_map(|it| it.join().ok()?.transpose())
+                .filter_map(|copy| copy.join().ok()?.transpose())
                 .collect()
-        })
+        });
+        let earlier_parts = self.parts.len();
+        let mut why =
+            "they are moving. redis-cli --cluster fix ends an interrupted move".to_owned();
+        for result in results {
+            match result {
+                Ok(Part { file, slots }) if !slots.is_subset(&self.copied) => {
+                    let slots = slots.difference(&self.copied);
+                    self.copied = self.copied.union(&slots);
+                    self.parts.push(Part { file, slots });
+                }
+                Ok(_) => {}
+                Err(error) => why = error,
+            }
+        }
+        (self.parts.len() > earlier_parts).then_some(()).ok_or(why)
     }
+}
 
-    fn copy(
-        &self,
-        primary: &mut Primary,
-        missing: &SlotSet,
-        folder: &Path,
-        received: &AtomicU64,
-    ) -> Result<Option<Part>, String> {
-        let mut link = Client::connect(&primary.address, self.credentials)?;
-        // Redis has no such list.
-        let ended = primary.reports().unwrap_or_default();
+/// What the threads of one round share.
+struct Round<'r> {
+    finder: &'r Finder<'r>,
+    missing: SlotSet,
+    /// The nodes as each primary saw them at the start of the round.
+    claims: Vec<NodeInfo>,
+    folder: &'r Path,
+    /// Number of bytes of all snapshots so far.
+    received: AtomicU64,
+}
+
+impl Round<'_> {
+    /// Copies the missing slots of a primary. None if it has none for certain.
+    fn copy(&self, primary: &mut Primary) -> Result<Option<Part>, String> {
+        let mut link = self.finder.connect(primary.id)?;
+        let ended = primary.reports_if_any()?;
+        let migrations = Migrations::of(&mut primary.client)?;
         let (before, epoch) = primary.whole_slots()?;
-        if before.is_disjoint(missing) {
+        // A primary that was replaced may not know it yet.
+        let is_successor = |node: &&NodeInfo| node.id != primary.id && node.config_epoch > epoch;
+        let superseded = slots_of(self.claims.iter().filter(is_successor));
+        let wanted = before.intersection(&self.missing).difference(&superseded);
+        if wanted.is_empty() {
             return Ok(None);
         }
-        full_sync(&mut link)?;
+        full_sync(&mut link, Request::SnapshotOnly)?;
         let (after, later_epoch) = primary.whole_slots()?;
-        let mut moves = primary.reports().unwrap_or_default();
+        let mut moves = primary.reports_if_any()?;
         moves.retain(|new| {
             !ended
                 .iter()
-                .any(|it| it.is_over() && it.field("name") == new.field("name"))
+                .any(|old| old.is_over() && old.field("name") == new.field("name"))
         });
-        // A slot may also have left and returned, which takes a new epoch.
+        // A slot may also have left and returned: by an atomic move, key by key, or in another way that takes a new epoch.
         let given = moves
             .iter()
-            .filter(|it| matches!(it.field("state"), "failover-granted" | "success"));
+            .filter(|report| matches!(report.field("state"), "failover-granted" | "success"));
         let ranges = given
-            .flat_map(|it| it.field("slot_ranges").split(' '))
+            .flat_map(|report| report.field("slot_ranges").split(' '))
             .filter_map(SlotSet::parse);
-        let slots = ranges.fold(before.intersection(&after), |rest, range| {
+        let slots = ranges.fold(wanted.intersection(&after), |rest, range| {
             rest.difference(&range)
         });
-        if slots.is_disjoint(missing) || later_epoch != epoch && moves.is_empty() {
+        let later = Migrations::of(&mut primary.client)?;
+        let keys_may_have_returned =
+            later.sent != migrations.sent && later.received != migrations.received;
+        if slots.is_empty() || keys_may_have_returned || later_epoch != epoch && moves.is_empty() {
             return Ok(None);
         }
-        let path = folder.join(primary.id.to_string());
+        let path = self.folder.join(primary.id.to_string());
         let mut file = File::create_new(&path).map_err(unwritten)?;
         std::fs::remove_file(path).map_err(unwritten)?;
         let mut counted = 0;
         receive_into(&mut link, &mut file, &mut |done, _| {
-            _ = received.fetch_add(
-                done - std::mem::replace(&mut counted, done),
-                Ordering::Relaxed,
-            )
+            self.received.fetch_add(done - counted, Ordering::Relaxed);
+            counted = done;
         })?;
         Ok(Some(Part { file, slots }))
+    }
+}
+
+/// A node's statistics of the commands that move single keys. Only their changes matter.
+struct Migrations {
+    sent: Option<String>,
+    received: Option<String>,
+}
+
+impl Migrations {
+    fn of(client: &mut Client) -> Result<Migrations, String> {
+        let info = text_of(client.ask(&["INFO", "commandstats"])?)?;
+        let line = |start: &str| {
+            info.lines()
+                .find(|line| line.starts_with(start))
+                .map(str::to_owned)
+        };
+        Ok(Migrations {
+            sent: line("cmdstat_migrate:"),
+            received: line("cmdstat_restore-asking:"),
+        })
     }
 }
 

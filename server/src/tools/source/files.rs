@@ -7,6 +7,7 @@
 use std::fs::File;
 use std::io::{Read, Seek};
 use std::net::{IpAddr, ToSocketAddrs};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -81,7 +82,11 @@ impl Source for Files {
                 "the server's folder {folder} is not on this machine: leave out --files"
             ));
         }
-        let origin = origin(client)?;
+        let mut origin = origin(client)?;
+        if client.info("replication", "master_link_status")?.as_deref() == Some("down") {
+            let gap = "the writes since this replica lost the link to its primary";
+            origin.left_out.push(gap.to_owned());
+        }
         let made = match origin.appendonly {
             true => copy_log(client, &folder, draft, progress)?,
             false => copy_snapshot(client, &folder, draft, progress)?,
@@ -89,7 +94,7 @@ impl Source for Files {
         Ok(Brought {
             origin,
             made,
-            refusal: None,
+            fault: None,
         })
     }
 }
@@ -119,6 +124,14 @@ fn is_zero(client: &mut Client, field: &str) -> Result<bool, String> {
     Ok(value.is_none_or(|value| value == "0"))
 }
 
+/// A local address may lead to a container or through a tunnel, and this machine may have other files at the server's path.
+fn of_another_server(path: &Path) -> String {
+    format!(
+        "the server does not write to {} on this machine: leave out --files",
+        path.display()
+    )
+}
+
 fn copy_snapshot(
     client: &mut Client,
     folder: &Path,
@@ -126,6 +139,13 @@ fn copy_snapshot(
     progress: &mut ProgressLine,
 ) -> Result<persistence::moment::Moment, String> {
     let name = client.parameter("dbfilename")?;
+    let path = folder.join(&name);
+    let version = || {
+        path.metadata()
+            .ok()
+            .map(|file| (file.ino(), file.mtime(), file.mtime_nsec()))
+    };
+    let former = version();
     wait(client, TIMEOUT, |client| match client.ask(&["BGSAVE"])? {
         Value::Error(why) if String::from_utf8_lossy(&why).contains("in progress") => Ok(false),
         reply => text_of(reply).map(|_| true),
@@ -139,7 +159,10 @@ fn copy_snapshot(
     if status.as_deref() != Some("ok") {
         return Err("the server can't write a snapshot: its log says why".to_owned());
     }
-    let pinned = Pinned::open(&folder.join(&name), name)?;
+    if version() == former {
+        return Err(of_another_server(&path));
+    }
+    let pinned = Pinned::open(&path, name)?;
     pinned.copy(draft, progress)?;
     Ok(made)
 }
@@ -166,6 +189,12 @@ fn copy_log(
         is_zero(client, "aof_buffer_length")
     });
     let (made, aof) = (now(), Folder::new(folder.join(&inner), &name));
+    // Darter holds this lock while it uses the files. Redis has none.
+    if client.info("server", "darter_version")?.is_some()
+        && matches!(aof.lock(&RealDisk), Ok(Some(_)))
+    {
+        return Err(of_another_server(aof.path()));
+    }
     let (manifest, mut files) = pin(&aof)?;
     if let (Some(last), false) = (files.last_mut(), manifest.increments.is_empty()) {
         last.cut_to_whole_units()?;
@@ -229,11 +258,8 @@ impl Pinned {
                 Ok(_) => {}
                 Err(LogFault::CutShort) => break scanner.whole(),
                 Err(LogFault::Disk(error)) => return Err(fault(error.to_string())),
-                Err(LogFault::Malformed) => {
-                    return Err(fault(format!(
-                        "no command begins at byte {}",
-                        scanner.offset()
-                    )));
+                Err(LogFault::Damaged(damage)) => {
+                    return Err(fault(format!("at byte {}: {damage}", scanner.offset())));
                 }
             }
         };

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod files;
+mod recorder;
 mod stream;
 
 use std::time::Duration;
@@ -14,7 +15,6 @@ use persistence::snapshot::conversion::Target;
 use super::client::Credentials;
 use super::client::{Address, Client};
 use super::progress::ProgressLine;
-use crate::log::recorded::Refusal;
 
 /// Result of copying a server's data.
 pub(super) struct Brought {
@@ -22,8 +22,8 @@ pub(super) struct Brought {
     pub(super) origin: Origin,
     /// Time of the data.
     pub(super) made: Moment,
-    /// The command before which the log ends early, if there is one.
-    pub(super) refusal: Option<Refusal>,
+    /// The command or damage before which the log ends early, if there is any.
+    pub(super) fault: Option<String>,
 }
 
 /// Source of a backup.
@@ -65,7 +65,11 @@ pub(super) fn source<'a>(
             credentials,
         }),
         true => Box::new(files::Files::of(&wanted.address)),
-        false => Box::new(stream::Stream::following(wanted.follow)),
+        false => Box::new(stream::Stream {
+            address: &wanted.address,
+            credentials,
+            follow: wanted.follow,
+        }),
     }
 }
 

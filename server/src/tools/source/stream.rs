@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   > REPLCONF capa eof capa psync2            < +OK
+//!   > REPLCONF rdb-only 1, without --for       < +OK
 //!   > PSYNC ? -1                               < +FULLRESYNC id offset, then "$length" or "$EOF:mark", and the snapshot
 //!   > REPLCONF ACK offset, once a second       < commands
 //! ```
@@ -10,38 +11,39 @@ use std::io::{self, BufRead, ErrorKind};
 use std::path::Path;
 use std::time::Duration;
 
-use engine::command::args::{Args, OwnedArgs};
+use engine::command::args::OwnedArgs;
 use engine::effect::stream::encode;
-use engine::resp::request::Span;
-use persistence::aof::commands::{CommandReader, Malformed, Next};
 use persistence::aof::folder::Folder;
 use persistence::aof::manifest::Manifest;
-use persistence::backup::draft::{Draft, DraftFile};
+use persistence::backup::draft::Draft;
 use persistence::disk::{Disk, RealDisk};
-use persistence::moment::Moment;
 use persistence::snapshot::reader::{Record, SnapshotReader};
-use runtime::clock::Instant;
 
-use super::super::client::{Client, lost};
+use super::super::client::{Address, Client, Credentials, lost};
+use super::super::identity::{Identity, Role};
 use super::super::progress::ProgressLine;
 use super::super::{UNKNOWN_COMMAND, now};
+use super::recorder::Recorder;
 use super::{Brought, Source, origin};
-use crate::launch::shutdown_signals::{self, ShutdownSignals};
 use crate::log::json_source::{ANNOTATION, Author};
-use crate::log::recorded::{Refusal, admit_anywhere};
 
-/// Interval of the acknowledgements.
-const ACKNOWLEDGE: Duration = Duration::from_secs(1);
-/// Longest wait for data, after which the time limit is checked.
-const LOOK_UP: Duration = Duration::from_millis(100);
 /// Length of the mark that ends a snapshot of unknown size.
 const MARK: usize = 40;
-/// Largest size of a command in the stream, in bytes.
-const LONGEST: usize = 1 << 30;
 
-/// Backup source that records the replication stream.
-pub(super) struct Stream {
-    follow: Duration,
+/// Backup source that copies a snapshot, and may record the replication stream after it.
+pub(super) struct Stream<'a> {
+    pub(super) address: &'a Address,
+    pub(super) credentials: &'a Credentials,
+    /// Time for which it records.
+    pub(super) follow: Duration,
+}
+
+/// What a tool requests from a server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Request {
+    /// The server then keeps no writes for the tool, so that its output limit for replicas does not apply.
+    SnapshotOnly,
+    SnapshotAndStream,
 }
 
 /// Names of the files on the server.
@@ -50,14 +52,16 @@ struct Names {
     log: Folder,
 }
 
-impl Stream {
-    /// Copies the snapshot, and the commands of this time.
-    pub(super) fn following(follow: Duration) -> Self {
-        Stream { follow }
+impl Stream<'_> {
+    /// The present end of the server's stream. None if the server can't be asked, or has lost its own primary.
+    fn offset_of(&self, server: &Identity) -> Option<u64> {
+        let mut client = server.reconnect(self.address, self.credentials).ok()?;
+        let now = Identity::of(&mut client).ok()??;
+        now.offset.filter(|_| now.role != Role::DetachedReplica)
     }
 }
 
-impl Source for Stream {
+impl Source for Stream<'_> {
     fn pour(
         &mut self,
         client: &mut Client,
@@ -67,35 +71,42 @@ impl Source for Stream {
         // A user for replication may be allowed no other command.
         let mut origin = origin(client).unwrap_or_default();
         let names = names(client);
-        let (id, offset) = full_sync(client)?;
+        let server = Identity::of(client)?;
+        let request = match self.follow.is_zero() {
+            true => Request::SnapshotOnly,
+            false => Request::SnapshotAndStream,
+        };
+        let (id, offset) = full_sync(client, request)?;
         let made = now();
         (origin.replication_id, origin.replication_offset) = (Some(id), Some(offset));
-        if self.follow.is_zero() {
+        if request == Request::SnapshotOnly {
             receive(client, draft, &names.snapshot, progress)?;
             return Ok(Brought {
                 origin,
                 made,
-                refusal: None,
+                fault: None,
             });
         }
         let (base, increment) = (names.log.base_name(1, true), names.log.increment_name(1));
         let inside = |name: &str| names.log.file(name).display().to_string();
-        receive(client, draft, &inside(&base), progress)?;
+        receive(client, draft, &inside(&base), progress).map_err(|why| {
+            format!("{why}. With --for, the writes during the copy must fit the server's client-output-buffer-limit for replicas")
+        })?;
+        origin.recorded_from = Some(now().to_string());
         let mut file = draft.create(&inside(&increment)).map_err(unwritten)?;
         let preface = preface(&draft.folder().join(inside(&base)));
         file.write(&preface.unwrap_or_default())
             .map_err(unwritten)?;
         draft.reserve().map_err(unwritten)?;
-        let mut recorder = Recorder::new(file, offset);
-        recorder.follow(client, self.follow, progress)?;
-        let Recorder {
-            file,
-            offset: end,
-            refusal,
-            ..
-        } = recorder;
+        let server_offset = || self.offset_of(&server?);
+        let recording = Recorder::new(file, offset, made).follow(
+            client,
+            self.follow,
+            server_offset,
+            progress,
+        )?;
         draft.release_reserve().map_err(unwritten)?;
-        draft.keep_whole_writes(file).map_err(unwritten)?;
+        draft.keep_whole_writes(recording.file).map_err(unwritten)?;
         let mut manifest = Manifest::default();
         manifest.replace_base(base, 1, 0);
         manifest.push_increment(increment, 1);
@@ -103,13 +114,13 @@ impl Source for Stream {
         draft
             .write(&path, manifest.text().as_bytes())
             .map_err(unwritten)?;
-        origin.replication_offset = Some(end);
+        origin.replication_offset = Some(recording.offset);
         // The data can only be restored for a server that reads logs.
         origin.appendonly = true;
         Ok(Brought {
             origin,
-            made: now(),
-            refusal,
+            made: recording.until,
+            fault: recording.fault,
         })
     }
 }
@@ -148,7 +159,7 @@ fn names(client: &mut Client) -> Names {
 }
 
 /// Requests a full resync. Returns the replication ID, and the offset of the snapshot.
-pub(super) fn full_sync(client: &mut Client) -> Result<(String, u64), String> {
+pub(super) fn full_sync(client: &mut Client, request: Request) -> Result<(String, u64), String> {
     client.ask(&[
         "REPLCONF", "capa", "eof", "capa", "psync2", "capa", "darter",
     ])?;
@@ -158,6 +169,10 @@ pub(super) fn full_sync(client: &mut Client) -> Result<(String, u64), String> {
         &b"version"[..],
         replication::replica::VALKEY_VERSION,
     ])?;
+    if request == Request::SnapshotOnly {
+        // Redis before 6.2 refuses the option, and sends the snapshot all the same.
+        client.ask(&["REPLCONF", "rdb-only", "1"])?;
+    }
     client.send(&["PSYNC", "?", "-1"])?;
     let line = next_nonempty_line(client)?;
     if let Some(why) = line.strip_prefix('-') {
@@ -263,167 +278,4 @@ fn next_bytes(client: &mut Client) -> Result<&[u8], String> {
         Ok(bytes) => Ok(bytes),
         Err(error) => Err(lost(error)),
     }
-}
-
-/// Writes the stream to a log file: adds timestamps, and omits commands that only concern replicas.
-struct Recorder {
-    file: DraftFile,
-    reader: CommandReader,
-    spans: Vec<Span>,
-    buffer: Vec<u8>,
-    /// Offset of the recorded part of the stream.
-    offset: u64,
-    /// Commands since MULTI.
-    transaction: Option<Vec<u8>>,
-    second: Moment,
-    /// The command before which the recording has ended, as no server could restore it.
-    refusal: Option<Refusal>,
-}
-
-impl Recorder {
-    fn new(file: DraftFile, offset: u64) -> Self {
-        Recorder {
-            file,
-            reader: CommandReader::default(),
-            spans: Vec::new(),
-            buffer: Vec::new(),
-            offset,
-            transaction: None,
-            second: Moment(0),
-            refusal: None,
-        }
-    }
-
-    /// Records for this time, or until the server, the disk or the user ends it. The commands recorded until then are kept.
-    fn follow(
-        &mut self,
-        client: &mut Client,
-        time: Duration,
-        progress: &mut ProgressLine,
-    ) -> Result<(), String> {
-        crate::commands::register();
-        ShutdownSignals::install().map_err(|error| format!("can't handle signals: {error}"))?;
-        client.set_timeout(LOOK_UP).map_err(lost)?;
-        let began = Instant::now();
-        let mut acknowledged: Option<Instant> = None;
-        while began.elapsed() < time && shutdown_signals::pending().is_none() {
-            if let Err(why) = self.record_some(client, &mut acknowledged) {
-                super::super::complain(format_args!("{why}; the backup ends here"));
-                break;
-            }
-            progress.show(
-                "log",
-                began.elapsed().as_millis() as u64,
-                time.as_millis() as u64,
-            );
-        }
-        Ok(())
-    }
-
-    /// Records the received data, and acknowledges it once a second.
-    fn record_some(
-        &mut self,
-        client: &mut Client,
-        acknowledged: &mut Option<Instant>,
-    ) -> Result<(), String> {
-        if acknowledged.is_none_or(|last| last.elapsed() >= ACKNOWLEDGE) {
-            self.file.sync().map_err(unwritten)?;
-            client.send(&["REPLCONF", "ACK", &self.offset.to_string()])?;
-            *acknowledged = Some(Instant::now());
-        }
-        match self.read(client)? {
-            true => self.record(),
-            false => Ok(()),
-        }
-    }
-
-    /// Appends received data to the buffer. Returns false if there was none.
-    fn read(&mut self, client: &mut Client) -> Result<bool, String> {
-        let read = match client.stream().fill_buf() {
-            Ok([]) => return Err(lost(ErrorKind::UnexpectedEof.into())),
-            Ok(bytes) => bytes,
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted
-                ) =>
-            {
-                return Ok(false);
-            }
-            Err(error) => return Err(lost(error)),
-        };
-        let count = read.len();
-        self.buffer.extend_from_slice(read);
-        client.stream().consume(count);
-        match self.buffer.len() > LONGEST {
-            true => Err("a command of the stream is too long".to_owned()),
-            false => Ok(true),
-        }
-    }
-
-    /// Writes all complete commands of the buffer.
-    fn record(&mut self) -> Result<(), String> {
-        let mut at = 0;
-        loop {
-            match self.reader.next(&self.buffer[at..], &mut self.spans) {
-                Ok(Next::Command { consumed }) => {
-                    let bytes = at..at + consumed;
-                    self.command(bytes)?;
-                    at += consumed;
-                    self.offset += consumed as u64;
-                }
-                Ok(Next::Annotation { consumed }) => {
-                    at += consumed;
-                    self.offset += consumed as u64;
-                }
-                Ok(Next::Incomplete) => break,
-                Err(Malformed) => {
-                    return Err("the server sends a stream that can't be read".to_owned());
-                }
-            }
-        }
-        self.buffer.drain(..at);
-        Ok(())
-    }
-
-    fn command(&mut self, at: std::ops::Range<usize>) -> Result<(), String> {
-        let bytes = &self.buffer[at];
-        let args = Args::new(bytes, &self.spans);
-        if args.is(0, "PING") || args.is(0, "REPLCONF") {
-            return Ok(());
-        }
-        if let Err(refusal) = admit_anywhere(&args) {
-            return Err(self.refusal.insert(refusal).to_string());
-        }
-        let (begins, ends) = (args.is(0, "MULTI"), args.is(0, "EXEC"));
-        if begins {
-            self.transaction = Some(Vec::new());
-        }
-        if let Some(held) = &mut self.transaction {
-            held.extend_from_slice(bytes);
-            return match ends {
-                true => self.end_transaction(),
-                false => Ok(()),
-            };
-        }
-        note_time(&mut self.file, &mut self.second)?;
-        self.file.write(bytes).map_err(unwritten)
-    }
-
-    fn end_transaction(&mut self) -> Result<(), String> {
-        note_time(&mut self.file, &mut self.second)?;
-        let held = self.transaction.take().unwrap_or_default();
-        self.file.write(&held).map_err(unwritten)
-    }
-}
-
-/// Writes a timestamp if a new second has begun.
-fn note_time(file: &mut DraftFile, second: &mut Moment) -> Result<(), String> {
-    let moment = now();
-    if moment == *second {
-        return Ok(());
-    }
-    *second = moment;
-    let line = format!("#TS:{}\r\n", moment.0);
-    file.write(line.as_bytes()).map_err(unwritten)
 }

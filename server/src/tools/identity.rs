@@ -1,0 +1,140 @@
+//! Finds out which server a connection has reached. An address may be that of a load balancer, or a name of several servers, so
+//! two connections to it need not reach the same one.
+
+use std::time::Duration;
+
+use runtime::clock::Instant;
+
+use super::client::{Address, Client, Credentials, text_of};
+
+/// Number of connections by which [`others_at`] looks for other servers. Of two that a balancer picks at random, it misses the
+/// second once in 65,000 times.
+const PROBES: usize = 16;
+/// Time limit for all of these connections together, and for each step of one.
+const PROBING_TIME: Duration = Duration::from_secs(3);
+/// Number of connections by which [`reach`] should try to get through a balancer with a few servers.
+pub(super) const ATTEMPTS: usize = 64;
+/// Number of failed connections after which [`reach`] gives an address up. A balancer may pick servers that are down.
+const MAX_FAILURES: usize = 8;
+/// Time without an answer after which [`reach`] gives an address up.
+const SILENCE: Duration = Duration::from_secs(10);
+
+/// The part that a server has in replication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Primary,
+    Replica,
+    /// A replica whose link is down. Its data may be of any age.
+    DetachedReplica,
+}
+
+/// A server, as INFO describes it.
+#[derive(Clone, Debug)]
+pub(super) struct Identity {
+    /// Names the process.
+    pub(super) run_id: String,
+    /// Names the history of the data, which a primary shares with its replicas.
+    pub(super) replication_id: Option<String>,
+    /// Position of the data in that history.
+    pub(super) offset: Option<u64>,
+    pub(super) role: Role,
+}
+
+impl Identity {
+    /// Asks a server. None if it does not show INFO to this user. Errors: the connection is lost.
+    pub(super) fn of(client: &mut Client) -> Result<Option<Identity>, String> {
+        let replies = client.ask_all(&[[b"INFO", b"server"], [b"INFO", b"replication"]])?;
+        let sections: Vec<String> = replies.into_iter().flat_map(text_of).collect();
+        let field = |name: &str| {
+            let mut lines = sections.iter().flat_map(|section| section.lines());
+            lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+        };
+        let role = match (field("role"), field("master_link_status")) {
+            (Some("slave"), Some("up")) => Role::Replica,
+            (Some("slave"), _) => Role::DetachedReplica,
+            _ => Role::Primary,
+        };
+        Ok(field("run_id").map(|run_id| Identity {
+            run_id: run_id.to_owned(),
+            replication_id: field("master_replid").map(str::to_owned),
+            offset: field("master_repl_offset").and_then(|offset| offset.parse().ok()),
+            role,
+        }))
+    }
+
+    /// Opens another connection to this very server.
+    pub(super) fn reconnect(
+        &self,
+        address: &Address,
+        credentials: &Credentials,
+    ) -> Result<Client, String> {
+        reach(
+            std::slice::from_ref(address),
+            credentials,
+            ATTEMPTS,
+            |client| Ok(Identity::of(client)?.is_some_and(|found| found.run_id == self.run_id)),
+        )
+    }
+}
+
+/// The servers besides `known` that further connections to `address` reach.
+pub(super) fn others_at(
+    address: &Address,
+    credentials: &Credentials,
+    known: &Identity,
+) -> Vec<Identity> {
+    let began = Instant::now();
+    let mut others: Vec<Identity> = Vec::new();
+    for _ in (0..PROBES).take_while(|_| began.elapsed() < PROBING_TIME) {
+        let client = Client::connect_within(address, credentials, PROBING_TIME);
+        if let Ok(Some(found)) = client.and_then(|mut client| Identity::of(&mut client))
+            && others
+                .iter()
+                .chain([known])
+                .all(|other| other.run_id != found.run_id)
+        {
+            others.push(found);
+        }
+    }
+    others
+}
+
+/// Connects to the addresses in turn, each up to `attempts` times, until `is_wanted` accepts a server.
+///
+/// # Errors
+/// The first failure of a connection, or else that only other servers have answered.
+pub(super) fn reach(
+    addresses: &[Address],
+    credentials: &Credentials,
+    attempts: usize,
+    mut is_wanted: impl FnMut(&mut Client) -> Result<bool, String>,
+) -> Result<Client, String> {
+    let mut failures = vec![0; addresses.len()];
+    let mut first_failure = None;
+    for _ in 0..attempts {
+        for (address, failures) in addresses.iter().zip(&mut failures) {
+            if *failures >= MAX_FAILURES {
+                continue;
+            }
+            let began = Instant::now();
+            let reached = Client::connect_within(address, credentials, SILENCE)
+                .and_then(|mut client| Ok(is_wanted(&mut client)?.then_some(client)));
+            match reached {
+                Ok(Some(client)) => return client.with_usual_timeout(),
+                Ok(None) => {}
+                Err(why) => {
+                    first_failure.get_or_insert(why);
+                    *failures += if began.elapsed() < SILENCE {
+                        1
+                    } else {
+                        MAX_FAILURES
+                    };
+                }
+            }
+        }
+    }
+    Err(first_failure.unwrap_or_else(|| {
+        let addresses: Vec<String> = addresses.iter().map(Address::to_string).collect();
+        format!("only other servers answer at {}", addresses.join(" and "))
+    }))
+}
