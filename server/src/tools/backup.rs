@@ -17,7 +17,7 @@ use super::client::{Address, Client, Credentials};
 use super::cluster::primaries::own_id;
 use super::coverage::Coverage;
 use super::for_version::{TargetArguments, convert};
-use super::identity::{ATTEMPTS, Identity, Role, others_at, reach};
+use super::identity::{ATTEMPTS, Identity, Role, is_plain_port, others_at, reach};
 use super::leftovers::remove_leftovers;
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
@@ -125,12 +125,15 @@ fn write(
     progress: &mut ProgressLine,
 ) -> Result<(PathBuf, Vec<String>), String> {
     let mut client = Client::connect(&wanted.address, credentials)?;
+    if is_plain_port(&mut client)? {
+        return Err(format!(
+            "{} is a plain-port, which hides the server's role: use its main port",
+            wanted.address
+        ));
+    }
     let mut coverage = match (Coverage::of(&mut client)?, wanted.whole_cluster) {
         (Coverage::Standalone, true) => {
-            return Err(format!(
-                "{} is no node of a cluster, or this is its plain-port",
-                wanted.address
-            ));
+            return Err(format!("{} is no node of a cluster", wanted.address));
         }
         (_, true) => Coverage::Standalone,
         (coverage, false) => coverage,

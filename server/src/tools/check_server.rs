@@ -11,7 +11,7 @@ use engine::commands::search::public_name;
 
 use super::client::{Address, Client, Credentials, text_of};
 use super::coverage::Coverage;
-use super::identity::{Identity, Role, others_at};
+use super::identity::{Identity, Role, is_plain_port, others_at};
 use super::key_list::KeyList;
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
@@ -89,6 +89,12 @@ fn check_address(
     address: &Address,
     credentials: &Credentials,
 ) -> Result<bool, String> {
+    if is_plain_port(client)? {
+        say(format_args!(
+            "other servers: NOT CHECKED, {address} is a plain-port: check each server at its main port"
+        ));
+        return Ok(false);
+    }
     let Some(reached) = Identity::of(client)? else {
         return Ok(true);
     };

@@ -77,6 +77,13 @@ impl Identity {
     }
 }
 
+/// True if a connection has reached `plain-port`. Each server calls itself a single primary there, whatever part of the data it has.
+pub(super) fn is_plain_port(client: &mut Client) -> Result<bool, String> {
+    // Without options this has no effect on the main port.
+    let refusal = text_of(client.ask(&["REPLCONF"])?).err();
+    Ok(refusal.is_some_and(|why| why.contains("plain-port")))
+}
+
 /// The servers besides `known` that further connections to `address` reach.
 pub(super) fn others_at(
     address: &Address,

@@ -16,7 +16,7 @@ use runtime::clock::Instant;
 use super::client::{Address, Client, Credentials, text_of};
 use super::cluster::primaries::Finder;
 use super::coverage::Coverage;
-use super::identity::{Identity, Role, others_at};
+use super::identity::{Identity, Role, is_plain_port, others_at};
 use super::progress::ProgressLine;
 
 /// Limits of the keys that are sent before their replies are read.
@@ -83,19 +83,17 @@ fn primary_at(
     credentials: &Credentials,
     mut client: Client,
 ) -> Result<Client, String> {
+    // There any server passes the keys on to their primary.
+    if is_plain_port(&mut client)? {
+        return Ok(client);
+    }
     let Some(reached) = Identity::of(&mut client)? else {
         return Ok(client);
     };
     let mut primaries = others_at(address, credentials, &reached);
     primaries.retain(|server| server.role == Role::Primary);
-    // On plain-port each server calls itself a primary, and passes the keys on.
-    let mut forwards = || {
-        ["plain-port", "plain-tls-port"]
-            .iter()
-            .any(|name| client.parameter(name).is_ok_and(|port| port != "0"))
-    };
     match (reached.role, &primaries[..]) {
-        (Role::Primary, others) if others.is_empty() || forwards() => Ok(client),
+        (Role::Primary, []) => Ok(client),
         (Role::Replica | Role::DetachedReplica, [primary]) => {
             primary.reconnect(address, credentials)
         }

@@ -49,6 +49,7 @@ mod snapshots;
 mod starts;
 mod tiered_queues;
 mod tiering;
+mod tools;
 mod tracking;
 mod waits;
 mod without_io_uring;

@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::time::Duration;
 
 use darter_tests::fuzz::Lines;
@@ -16,7 +16,7 @@ use engine::shard::DbIndex;
 use server::log::recorded::admit;
 
 /// A snapshot without keys and without a checksum.
-const EMPTY: &[u8] = b"REDIS0010\xff\0\0\0\0\0\0\0\0";
+pub(super) const EMPTY: &[u8] = b"REDIS0010\xff\0\0\0\0\0\0\0\0";
 
 /// A primary that sends what the test says.
 pub(super) struct Primary {
@@ -26,7 +26,7 @@ pub(super) struct Primary {
 
 impl Primary {
     /// Makes the server of `client` its replica, with no data.
-    fn of(client: &mut Client) -> Primary {
+    pub(super) fn of(client: &mut Client) -> Primary {
         let mut primary = Primary::with_snapshot(client, EMPTY);
         assert_eq!(primary.acknowledgement(), Some(0));
         until_linked(client);
@@ -38,6 +38,11 @@ impl Primary {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port is free");
         let port = listener.local_addr().expect("it listens").port();
         assert!(ask(client, &format!("REPLICAOF 127.0.0.1 {port}")).is_ok());
+        Primary::accept(&listener, snapshot)
+    }
+
+    /// Waits for a replica or a tool, and sends it `snapshot`.
+    pub(super) fn accept(listener: &TcpListener, snapshot: &[u8]) -> Primary {
         let (link, _) = listener.accept().expect("the replica connects");
         let timeout = Some(Duration::from_secs(30));
         link.set_read_timeout(timeout).expect("it is a socket");
@@ -67,6 +72,12 @@ impl Primary {
     pub(super) fn send(&mut self, bytes: &[u8]) {
         self.offset += bytes.len();
         self.write(bytes);
+    }
+
+    /// Ends the stream, as the end of a server would.
+    pub(super) fn end_stream(&mut self) {
+        // The receiver may have closed the connection.
+        let _ = self.link.get_ref().shutdown(Shutdown::Write);
     }
 
     /// The next request; None if the replica has closed the connection.

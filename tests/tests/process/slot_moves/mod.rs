@@ -1,7 +1,7 @@
 //! Atomic moves of slots between real servers. The slot of `{b}` moves; `{c}` stays on the source.
 
 mod full_node;
-mod nodes;
+pub(crate) mod nodes;
 mod under_load;
 
 use darter_tests::real::crowd::{ask, connect};

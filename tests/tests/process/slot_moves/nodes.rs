@@ -7,19 +7,19 @@ use darter_tests::real::filling::bytes;
 use darter_tests::real::replicas::{until, until_linked, until_ok};
 use darter_tests::real::{Client, Reply, Server, free_address};
 
-pub(super) struct Node {
-    pub(super) server: Server,
-    pub(super) client: Client,
-    pub(super) id: String,
-    bus_port: u16,
+pub(crate) struct Node {
+    pub(crate) server: Server,
+    pub(crate) client: Client,
+    pub(crate) id: String,
+    pub(crate) bus_port: u16,
 }
 
-pub(super) fn text(reply: Reply) -> String {
+pub(crate) fn text(reply: Reply) -> String {
     String::from_utf8(bytes(reply)).expect("UTF-8")
 }
 
 impl Node {
-    fn start(shards: u16, options: &str) -> Node {
+    pub(crate) fn start(shards: u16, options: &str) -> Node {
         let bus_port = free_address().port();
         let options = format!(
             "--cluster-enabled yes --cluster-port {bus_port} --enable-debug-command yes --repl-diskless-sync-delay 0 \
@@ -38,19 +38,19 @@ impl Node {
         node
     }
 
-    pub(super) fn say(&mut self, command: &str) -> String {
+    pub(crate) fn say(&mut self, command: &str) -> String {
         ask(&mut self.client, command).to_string()
     }
 
     /// Runs commands that are separated by semicolons, and must not fail.
-    pub(super) fn run(&mut self, commands: &str) {
+    pub(crate) fn run(&mut self, commands: &str) {
         for command in commands.split("; ") {
             let reply = ask(&mut self.client, command);
             assert!(!matches!(reply, Reply::Error(_)), "{command}: {reply}");
         }
     }
 
-    pub(super) fn script(&mut self, script: &str) {
+    pub(crate) fn script(&mut self, script: &str) {
         let replies = self
             .client
             .queue_words(&["EVAL", script, "1", "{b}"])
@@ -58,21 +58,21 @@ impl Node {
         assert_eq!(replies.expect("the server answers"), [Reply::Bulk(None)]);
     }
 
-    pub(super) fn until_says(&mut self, command: &str, part: &str) {
+    pub(crate) fn until_says(&mut self, command: &str, part: &str) {
         until(&format!("{command} shows {part}"), || {
             self.say(command).contains(part)
         });
     }
 
     /// Waits until the node has this number of keys in the slot of `{b}`, hidden ones included.
-    pub(super) fn until_stores(&mut self, keys: usize) {
+    pub(crate) fn until_stores(&mut self, keys: usize) {
         until("the number of keys", || {
             self.say("CLUSTER COUNTKEYSINSLOT 3300") == keys.to_string()
         });
     }
 
     /// Begins to move the slots 3000 to 3999, among them that of `{b}`.
-    pub(super) fn begin_move(&mut self, target: &Node) {
+    pub(crate) fn begin_move(&mut self, target: &Node) {
         self.run(&format!(
             "CLUSTER MIGRATESLOTS SLOTSRANGE 3000 3999 NODE {}",
             target.id
@@ -80,7 +80,7 @@ impl Node {
     }
 
     /// As [`Node::begin_move`], and returns when the snapshot has begun. It takes until [`Node::outcome`].
-    pub(super) fn begin_slow_move(&mut self, target: &Node) {
+    pub(crate) fn begin_slow_move(&mut self, target: &Node) {
         self.run("CONFIG SET rdb-key-save-delay 20000");
         self.begin_move(target);
         until("the snapshot", || {
@@ -91,7 +91,7 @@ impl Node {
     }
 
     /// State and message of the last move, once it has ended.
-    pub(super) fn outcome(&mut self) -> String {
+    pub(crate) fn outcome(&mut self) -> String {
         self.run("CONFIG SET rdb-key-save-delay 0");
         let mut outcome = String::new();
         until("the end of the move", || {
@@ -104,13 +104,13 @@ impl Node {
         outcome
     }
 
-    pub(super) fn move_to(&mut self, target: &Node) {
+    pub(crate) fn move_to(&mut self, target: &Node) {
         self.begin_move(target);
         assert_eq!(self.outcome(), "success");
     }
 
     /// Starts the server again after it was killed.
-    pub(super) fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.server.restart();
         self.client = connect(self.server.address());
         self.until_says("CLUSTER INFO", "cluster_state:ok");
@@ -118,7 +118,7 @@ impl Node {
 }
 
 /// Starts a node for each role: a range of slots, `replica N`, or nothing for an empty primary.
-pub(super) fn cluster<const N: usize>(roles: [&str; N], options: &str) -> [Node; N] {
+pub(crate) fn cluster<const N: usize>(roles: [&str; N], options: &str) -> [Node; N] {
     let mut nodes: [Node; N] = std::array::from_fn(|at| Node::start([3, 2, 1][at % 3], options));
     let meet = format!(
         "CLUSTER MEET 127.0.0.1 {} {}",
@@ -144,7 +144,7 @@ pub(super) fn cluster<const N: usize>(roles: [&str; N], options: &str) -> [Node;
 }
 
 /// Waits until all nodes serve, and know each other in their roles.
-pub(super) fn until_whole(nodes: &mut [Node], replicas: usize) {
+pub(crate) fn until_whole(nodes: &mut [Node], replicas: usize) {
     let count = nodes.len();
     until_ok(|| {
         // A failover keeps the number of replicas, so the nodes must agree on who they are.
