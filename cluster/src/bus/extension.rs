@@ -15,7 +15,8 @@
 //!   0x4454  open slots: version 8, then for each      Darter's own, only sent to Darters
 //!           move: imports 8, node 40, slots 2048
 //!   0x4455  note about an atomic move, see note.rs    likewise
-//!   0x4456  report of a member, ends with a zero      likewise, within a group
+//!   0x4456  report of a member, ends with a zero      likewise, within a group, and from replicas to primaries
+//!   0x4460  records about members, end with a zero    likewise; see nodes/member_records.rs
 //! ```
 //!
 //! Type 4 of Redis 8 is a secret. It is no address, and is skipped like unknown types.
@@ -23,7 +24,7 @@
 use super::bytes::{Reader, put_text, until_zero};
 use super::message::MessageFault;
 use super::note::Note;
-use crate::nodes::{ClientEndpoint, GroupId, HostName, NodeId, NodeName};
+use crate::nodes::{ClientEndpoint, GroupId, HostName, MemberRecords, NodeId, NodeName};
 use crate::slots::{Direction, Move, Moves, SlotSet};
 use replication::members::Report;
 
@@ -32,6 +33,7 @@ const HEAD: usize = 8;
 const MOVES: u16 = 0x4454;
 const NOTE: u16 = 0x4455;
 const REPORT: u16 = 0x4456;
+const MEMBER_RECORDS: u16 = 0x4460;
 
 /// Extensions of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,6 +54,8 @@ pub struct Extensions {
     pub note: Option<Box<Note>>,
     /// The sender as a member, with `replicas-before-reply`.
     pub report: Option<Box<Report>>,
+    /// What the sender has saved about members.
+    pub member_records: Option<Box<MemberRecords>>,
 }
 
 impl Extensions {
@@ -83,9 +87,13 @@ impl Extensions {
         if let Some(report) = &self.report {
             write_text(REPORT, &report.to_string(), out);
         }
+        if let Some(records) = &self.member_records {
+            write_text(MEMBER_RECORDS, &records.to_string(), out);
+        }
         let names = usize::from(self.host_name.is_some()) + usize::from(self.name.is_some());
         let others = usize::from(self.group.is_some())
             + usize::from(self.moves.is_some())
+            + usize::from(self.member_records.is_some())
             + usize::from(self.note.is_some())
             + usize::from(self.report.is_some());
         let count =
@@ -127,6 +135,10 @@ impl Extensions {
                         .parse()
                         .ok()
                         .map(Box::new)
+                }
+                MEMBER_RECORDS => {
+                    let text = String::from_utf8_lossy(until_zero(data));
+                    all.member_records = MemberRecords::parse(&text).map(Box::new);
                 }
                 MOVES => all.moves = read_moves(Reader(data)),
                 _ => {}

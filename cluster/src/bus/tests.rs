@@ -87,6 +87,10 @@ fn extensions() -> impl Strategy<Value = Extensions> {
     let others = (proptest::option::of(id()), proptest::option::of(moves()));
     (names, forgotten, others).prop_map(|((host, name), forgotten, (group, moves))| Extensions {
         note: None,
+        member_records: group.and_then(|id| {
+            crate::nodes::MemberRecords::parse(&format!("gone:{id},fence:7/3-9/2,backs"))
+                .map(Box::new)
+        }),
         report: name.as_ref().map(|it| {
             Box::new(
                 format!("2 {} 1 4-1 7 1 1 +1@a +2@b", it.len())

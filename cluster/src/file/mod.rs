@@ -4,7 +4,7 @@
 //!   <id> <address>:<port>@<bus port>,<host name>,tls-port=<n>,nodename=<..>,shard-id=<id> <flags> <primary or -> .. <slots>
 //!   ..
 //!   vars currentEpoch <n> [darterStrays <ranges>] [darterMove <name>:<source>:<target>:<ranges>]
-//!        [darterPredecessor <id>] lastVoteEpoch <n>
+//!        [darterPredecessor <id>] [darterMembers <records>] lastVoteEpoch <n>
 //! ```
 //!
 //! The caller reads and writes the files. It must never overwrite a damaged one.

@@ -5,7 +5,9 @@ use std::fmt;
 use engine::time::UnixMillis;
 
 use crate::describe::{Form, line};
-use crate::nodes::{Address, Endpoint, GroupId, HostName, NodeFlags, NodeId, NodeInfo, NodeName};
+use crate::nodes::{
+    Address, Endpoint, GroupId, HostName, MemberRecords, NodeFlags, NodeId, NodeInfo, NodeName,
+};
 use crate::slots::{Job, Slot, SlotSet};
 
 /// Number of fields before the slots.
@@ -24,6 +26,8 @@ pub struct NodesFile {
     pub strays: SlotSet,
     /// The primary that this node has replaced, until enough primaries have acknowledged that.
     pub predecessor: Option<NodeId>,
+    /// Records about groups with `replicas-before-reply`.
+    pub members: MemberRecords,
     /// The running atomic move.
     pub job: Option<Job>,
     /// A server has written the text, and its last line is missing. So further nodes may be missing, too.
@@ -66,6 +70,9 @@ impl NodesFile {
         if let Some(id) = self.predecessor {
             vars += &format!("darterPredecessor {id} ");
         }
+        if !self.members.is_empty() {
+            vars += &format!("darterMembers {} ", self.members);
+        }
         lines
             .chain([format!("{vars}lastVoteEpoch {vote}\n")])
             .collect()
@@ -84,6 +91,7 @@ impl NodesFile {
             strays: SlotSet::default(),
             job: None,
             predecessor: None,
+            members: MemberRecords::default(),
             may_lack_nodes: false,
             flaws: Vec::new(),
         };
@@ -166,6 +174,8 @@ impl NodesFile {
             } else if *name == "darterPredecessor" {
                 self.predecessor =
                     Some(NodeId::parse(value.as_bytes()).ok_or("darterPredecessor is malformed")?);
+            } else if *name == "darterMembers" {
+                self.members = MemberRecords::parse(value).ok_or("darterMembers is malformed")?;
             } else if *name == "darterMove" {
                 self.job = Some(Job::parse(value).ok_or("darterMove is malformed")?);
             }

@@ -236,6 +236,10 @@ impl Machine {
         {
             self.send_fail(primary);
         }
+        // Voters compare the list in a member's report with the fence of its group.
+        if self.is_member() {
+            self.announce_change();
+        }
         let mut header = self.header();
         header.message_flags |= flags;
         let body = Body::AuthRequest;

@@ -121,7 +121,7 @@ impl Machine {
     /// Removes a node because an operator has sent CLUSTER FORGET to another one.
     pub(super) fn forget_by_gossip(&mut self, id: &NodeId, seconds: u64) {
         let Some(key) = self.table.find(id) else {
-            return;
+            return self.note_forgotten(*id);
         };
         if key == NodeKey::ME || self.me().primary() == Some(key) {
             return;
@@ -142,6 +142,7 @@ impl Machine {
     pub(super) fn forget(&mut self, key: NodeKey, millis: i64) {
         let until = SteadyMillis(self.now.steady.0 + millis);
         self.forgotten.add(self.table[key].id, until);
+        self.note_forgotten(self.table[key].id);
         self.remove_node(key);
     }
 

@@ -218,6 +218,7 @@ impl Machine {
             self.table.set_group(sender, group);
             self.touch();
         }
+        self.take_records(sender, extensions.member_records.as_deref());
         if let Some(moves) = &extensions.moves {
             self.take_moves(sender, moves);
         }

@@ -15,13 +15,19 @@
 //! 6. The target's replicas, too, stand for no election until they know who owns the moved slots.
 //!    They would delete the copy, while the source deletes the original. Replicas save the move.
 
+use std::collections::BTreeSet;
+
 use engine::time::SteadyMillis;
-use replication::members::{Report, Unelectable, choose};
+use replication::members::{ListAge, Report, Unelectable, choose, choose_without, forget_commands};
 
 use super::restart::{REMINDER, Restart};
 use super::{Action, Level, Machine};
-use crate::nodes::{GroupId, NodeKey};
+use crate::nodes::{GroupId, NodeId, NodeKey};
 use crate::slots::SlotSet;
+
+/// Reason why a member behind a fence is not promoted.
+pub(super) const LEFT_BEHIND: &str = "The group has gone on without this replica, which may lack acknowledged writes. Start the other \
+    members. To accept the loss, send CONFIG SET replicas-before-reply 0 here, then CLUSTER FAILOVER FORCE.";
 
 /// State of a server with `replicas-before-reply`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +39,10 @@ pub struct Member {
     pub can_confirm: bool,
     /// True for a primary that has met a replica with newer data.
     pub is_outdated: bool,
+    /// The list for which this primary needs a fence.
+    pub wanted_fence: Option<ListAge>,
+    /// True if it lacks the parameter, and is a member only because its primary has asked for that.
+    pub is_guest: bool,
 }
 
 /// This node as a member.
@@ -44,7 +54,7 @@ pub(super) struct Members {
     /// Time at which this node has last reported itself as failed.
     reminded: Option<SteadyMillis>,
     /// The last logged reason against an election.
-    obstacle: Option<Unelectable>,
+    obstacle: Option<String>,
 }
 
 impl Members {
@@ -72,11 +82,14 @@ impl Machine {
     }
 
     pub(super) fn take_member(&mut self, member: Option<Member>) {
+        if member.is_none() {
+            self.members.obstacle = None;
+        }
         self.members.own = member;
     }
 
     /// None while the data is being loaded, as its age is not known before.
-    fn own_report(&self) -> Option<&Report> {
+    pub(super) fn own_report(&self) -> Option<&Report> {
         let own = self.members.own.as_ref()?;
         (!matches!(self.restart, Restart::Loading)).then_some(&own.report)
     }
@@ -90,15 +103,24 @@ impl Machine {
         report.is_some_and(|it| it.roster.is_some())
     }
 
-    fn is_in_my_group(&self, key: NodeKey) -> bool {
+    pub(super) fn is_in_my_group(&self, key: NodeKey) -> bool {
         let primary_of = |key| self.table[key].primary().unwrap_or(key);
         self.table[key].group == self.me().group || primary_of(key) == primary_of(NodeKey::ME)
     }
 
-    /// The report for a heartbeat to `to`.
+    pub(super) fn wanted_fence(&self) -> Option<ListAge> {
+        self.members.own.as_ref()?.wanted_fence
+    }
+
+    /// The reason why this replica does not replace its failed primary, with the remedy.
+    pub fn obstacle_to_failover(&self) -> Option<&str> {
+        self.members.obstacle.as_deref()
+    }
+
+    /// The report for a heartbeat to `to`. Other shards need it for their votes.
     pub(super) fn report_for(&self, to: NodeKey) -> Option<Box<Report>> {
         self.own_report()
-            .filter(|_| self.is_in_my_group(to))
+            .filter(|_| self.is_in_my_group(to) || !self.me().is_primary())
             .cloned()
             .map(Box::new)
     }
@@ -108,8 +130,8 @@ impl Machine {
         self.is_member() && self.failed_primary().is_some() && self.is_in_my_group(key)
     }
 
-    /// Whether this replica has the newest data of enough members (rule 1).
-    fn is_newest(&self, failed: SteadyMillis) -> Result<bool, Unelectable> {
+    /// The reports of the group since the failure of the primary, this replica's first.
+    fn reports_since(&self, failed: SteadyMillis) -> Vec<Report> {
         let oldest = failed.max(SteadyMillis(
             self.now.steady.0 - self.settings.handshake_timeout(),
         ));
@@ -123,7 +145,75 @@ impl Machine {
             address: node.id.to_string(),
             ..report.clone()
         });
-        Ok(choose(&Vec::from_iter(reports))?.index == 0 && own.is_some())
+        reports.collect()
+    }
+
+    /// IDs of the nodes of this shard that are not gone, and have not sent one of these reports.
+    fn silent_nodes(&self, reports: &[Report]) -> impl Iterator<Item = NodeId> {
+        let shard = self
+            .table
+            .others()
+            .filter(|(key, _)| self.is_in_my_group(*key));
+        shard.map(|(_, node)| node.id).filter(|id| {
+            !self.absent.records.gone.contains(id)
+                && reports.iter().all(|report| report.address != id.as_str())
+        })
+    }
+
+    /// Whether this replica has the newest data of enough members (rule 1).
+    fn is_newest(&self, failed: SteadyMillis) -> Result<bool, Unelectable> {
+        let reports = self.reports_since(failed);
+        // Without the votes of the members that are gone, the list may be outdated. Then any node of the shard may have more.
+        let choice = match self.silent_nodes(&reports).next() {
+            Some(_) => choose(&reports)?,
+            None => choose_without(&reports, &self.gone_members())?,
+        };
+        Ok(choice.index == 0 && self.own_report().is_some())
+    }
+
+    /// The reason why no replica replaces the primary that has failed at this time, with the remedy.
+    fn find_obstacle(&self, primary: NodeKey, failed: SteadyMillis) -> Option<String> {
+        let why = match self.is_newest(failed) {
+            Ok(true) if self.is_barred(self.own_report()) => return Some(LEFT_BEHIND.to_owned()),
+            Ok(_) => return None,
+            Err(why) => why,
+        };
+        let reports = self.reports_since(failed);
+        let rosters = reports.iter().filter_map(|report| report.roster.as_ref());
+        let roster = rosters.max_by_key(|roster| roster.age())?;
+        let mut absent: BTreeSet<String> = roster
+            .members
+            .values()
+            .map(|listed| listed.address.clone())
+            .collect();
+        let gone = self.gone_members();
+        absent
+            .retain(|id| !gone.contains(id) && reports.iter().all(|report| report.address != *id));
+        absent.extend(self.silent_nodes(&reports).map(|id| id.to_string()));
+        let absent = Vec::from_iter(absent);
+        let has_place = reports
+            .iter()
+            .any(|report| roster.has_server_of(report.member));
+        let remedy = if absent.is_empty() || !has_place {
+            "Start the absent members. To go on with the data that is left instead, send CONFIG SET replicas-before-reply 0 to each node of the shard, then CLUSTER \
+             FAILOVER FORCE to the replica with the highest offset, and set the parameter back"
+                .to_owned()
+        } else if absent
+            .iter()
+            .any(|id| id == self.table[primary].id.as_str())
+        {
+            format!(
+                "Start the absent members. If they are gone for good, send CLUSTER FAILOVER FORCE to the replica with the highest \
+                 offset, and when that is the primary, {}",
+                forget_commands(&absent)
+            )
+        } else {
+            format!(
+                "Start the absent members. If they are gone for good, send {}",
+                forget_commands(&absent)
+            )
+        };
+        Some(format!("{why}. {remedy}."))
     }
 
     /// Whether the members would elect this replica. None if the usual rules apply, as its group has
@@ -146,7 +236,10 @@ impl Machine {
                 None
             }
             found => Some(
-                found == Ok(true) && self.data.is_whole() && self.members.home == self.me().group,
+                found == Ok(true)
+                    && !self.is_barred(self.own_report())
+                    && self.data.is_whole()
+                    && self.members.home == self.me().group,
             ),
         }
     }
@@ -164,7 +257,8 @@ impl Machine {
     /// True if another member may own these slots, or may still be elected with them. The members may
     /// then find this primary's data the newest, so it must not delete their keys (rules 3 and 5).
     pub(super) fn may_stay_in_group(&self, slots: &SlotSet) -> bool {
-        let mut replicas = self.table.replicas_of(NodeKey::ME);
+        let replicas = self.table.replicas_of(NodeKey::ME);
+        let mut replicas = replicas.filter(|(_, node)| !self.is_given_up(node));
         self.is_member()
             && (self.successor_in_group().is_some()
                 || replicas.any(|(_, node)| {
@@ -203,8 +297,8 @@ impl Machine {
         let failed = self
             .failed_primary()
             .filter(|it| self.is_bound(NodeKey::ME) && now.0 - it.1.0 >= REMINDER);
-        let obstacle = failed.and_then(|(_, since)| self.is_newest(since).err());
-        if std::mem::replace(&mut self.members.obstacle, obstacle) != obstacle
+        let obstacle = failed.and_then(|(primary, since)| self.find_obstacle(primary, since));
+        if std::mem::replace(&mut self.members.obstacle, obstacle.clone()) != obstacle
             && let Some(why) = obstacle
         {
             self.log(
@@ -225,7 +319,14 @@ impl Machine {
             return Ok(());
         };
         let Some((report, _)) = node.contact.report.as_deref() else {
-            return Err("it is starting, or lacks replicas-before-reply".to_owned());
+            let is_guest = self.members.own.as_ref().is_some_and(|own| own.is_guest);
+            if is_guest && node.contact.received_at.is_some() && !node.contact.is_starting {
+                self.leave_members();
+                return Err("this replica leaves its former group first".to_owned());
+            }
+            return Err("it is starting, or lacks replicas-before-reply. If that is intended, send CONFIG SET \
+                        replicas-before-reply 0 to this replica"
+                .to_owned());
         };
         let is_foreign = match &report.roster {
             Some(roster) if roster.group == own.group => false,

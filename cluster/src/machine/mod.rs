@@ -26,8 +26,10 @@
 //!
 //! Files: one for each concern. [`Machine`] has the shared state; `settle` runs after each event and does what follows from it.
 
+mod absent;
 mod action;
 mod claim;
+mod downtime;
 mod election;
 mod epoch;
 mod event;
@@ -126,6 +128,8 @@ pub struct Machine {
     data: Data,
     restart: Restart,
     members: members::Members,
+    absent: absent::Absent,
+    downtime: Option<downtime::Downtime>,
     /// Server that has not named its id, and waits for the primary's reply on the bus.
     unconfirmed: Option<Source>,
     election: Election,

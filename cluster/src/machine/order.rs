@@ -1,5 +1,6 @@
 //! Commands of operators that change the cluster: CLUSTER and its subcommands, with Redis's errors.
 
+use super::members::LEFT_BEHIND;
 use super::save::Commitment;
 use super::{Action, ClientId, Level, Machine, Settings};
 use crate::bus::{Kind, LinkId};
@@ -360,12 +361,23 @@ impl Machine {
         if mode == FailoverMode::Force && self.is_member() && self.doubts_slots_of_primary() {
             return refuse("Slots are changing their owner. Try again.");
         }
+        // Its list of members is not known yet.
+        let may_be_barred = self.own_report().is_none() && !self.absent.records.fences.is_empty();
+        if mode != FailoverMode::Normal && self.is_member() && may_be_barred {
+            return refuse("This replica is loading its data. Try again.");
+        }
+        if mode != FailoverMode::Normal && self.is_barred(self.own_report()) {
+            return refuse(LEFT_BEHIND);
+        }
         self.begin_failover(primary, mode);
         Ok(())
     }
 
     fn forget_by_order(&mut self, id: &NodeId) -> Result<(), String> {
-        if self.table.find(id).is_none() && self.forgotten.contains(id, self.now.steady) {
+        // The list of members may name a node that this one has never met.
+        let was_known = self.forgotten.contains(id, self.now.steady) || self.lists_member(id);
+        if self.table.find(id).is_none() && was_known {
+            self.note_forgotten(*id);
             return Ok(());
         }
         let node = self.find(id)?;
@@ -404,6 +416,7 @@ impl Machine {
         }
         self.owners.release_all(NodeKey::ME);
         self.forgotten.clear();
+        self.absent = Default::default();
         self.leave_members();
         if is_hard {
             self.epochs = Default::default();

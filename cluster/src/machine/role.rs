@@ -214,6 +214,22 @@ impl Machine {
         }
     }
 
+    /// A replica whose failed primary has been replaced switches to the successor. The successor's claim does that only if it takes
+    /// the slots from that primary, and an old message on another link can leave them without an owner in between.
+    pub(super) fn leave_replaced_primary(&mut self) {
+        let Some(primary) = self.me().primary() else {
+            return;
+        };
+        let is_replaced = self.table[primary].is_failed() && !self.holds_data(primary);
+        let is_idle = matches!(self.election, Election::Idle { .. });
+        if is_replaced
+            && is_idle
+            && let Some(successor) = self.successor_in_group()
+        {
+            self.follow(successor);
+        }
+    }
+
     /// Another node of this node's group that owns slots.
     pub(super) fn successor_in_group(&self) -> Option<NodeKey> {
         let mut owners = self.owners.iter().map(|(key, _)| key);

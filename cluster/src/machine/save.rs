@@ -121,6 +121,7 @@ impl Machine {
             strays: self.transfers.strays.clone(),
             job: self.running_job().or(self.durable_record()).cloned(),
             predecessor: self.predecessor_in_probation(),
+            members: self.absent.records.clone(),
             may_lack_nodes: false,
             flaws: Vec::new(),
         };

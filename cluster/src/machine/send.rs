@@ -192,6 +192,8 @@ impl Machine {
             let is_darter = to.is_some_and(|to| !self.table[to].contact.delays_elections);
             extensions.moves = is_darter.then(|| self.moves.clone());
             extensions.report = to.filter(|_| is_darter).and_then(|to| self.report_for(to));
+            extensions.member_records =
+                to.filter(|_| is_darter).and_then(|to| self.records_for(to));
             extensions.note = to
                 .filter(|_| is_darter)
                 .and_then(|to| self.standing_note(to));

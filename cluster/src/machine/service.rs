@@ -250,28 +250,95 @@ impl Machine {
             .get_or_insert(self.service.served_epoch);
         self.view_is_old = true;
         for key in self.table.other_keys() {
-            if self.owners.has_slots(key) {
+            if self.awaits_confidence_of(key) {
                 self.ping(key);
             }
         }
     }
 
+    /// True if this node doubts itself, and a reply of `key` could help. The only primary can only ask other nodes.
+    pub(super) fn awaits_confidence_of(&self, key: NodeKey) -> bool {
+        let doubt = self.service.doubt.as_ref();
+        doubt.is_some_and(|confirmed| {
+            !confirmed.contains(&key) && (self.owners.has_slots(key) || self.owners.len() == 1)
+        })
+    }
+
     /// Handles the reply of a node that does not take this one for failed.
     pub(super) fn take_confidence(&mut self, sender: NodeKey) {
-        let needed = self.majority() - 1;
-        let Some(doubt) = &mut self.service.doubt else {
+        if let Some(confirmed) = &mut self.service.doubt {
+            confirmed.insert(sender);
+            // It counts only as a primary, so its reply as a replica must not count after its promotion.
+            confirmed.retain(|key| self.owners.has_slots(*key) || self.owners.len() == 1);
+            self.review_doubt();
+        }
+    }
+
+    /// Ends the doubt if enough nodes have confirmed. Fewer are needed once nodes are forgotten or lose their slots.
+    pub(super) fn review_doubt(&mut self) {
+        let Some(confirmed) = &self.service.doubt else {
             return;
         };
-        if self.owners.has_slots(sender) {
-            doubt.insert(sender);
-        }
-        let confirmed = doubt
-            .iter()
-            .filter(|key| self.owners.has_slots(**key))
-            .count();
-        if confirmed >= needed || !self.owners.has_slots(NodeKey::ME) {
+        let primaries = confirmed.iter().filter(|key| self.owners.has_slots(**key));
+        let has_reply =
+            !confirmed.is_empty() || self.table.others().all(|(_, node)| !node.is_reachable());
+        if has_reply && primaries.count() + 1 >= self.majority() || !self.is_voter() {
             self.service.doubt = None;
             self.view_is_old = true;
+        }
+    }
+
+    /// The reason why the cluster is not ok for this node, with the remedy.
+    pub(super) fn reason_for_downtime(&self) -> String {
+        let primaries = |is_meant: &dyn Fn(NodeKey) -> bool| {
+            let keys = self
+                .owners
+                .iter()
+                .map(|(key, _)| key)
+                .filter(|key| *key != NodeKey::ME && is_meant(*key));
+            keys.map(|key| self.label(key))
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
+        let now = self.now.steady;
+        let is_silent = |key: NodeKey| {
+            let node = &self.table[key];
+            !node.is_reachable()
+                || node.contact.is_unacknowledged
+                || self.is_voter() && node.silence(now) > self.settings.node_timeout
+        };
+        let reachable = self
+            .owners
+            .iter()
+            .filter(|(key, _)| *key == NodeKey::ME || !is_silent(*key));
+        let failed = primaries(&|key| self.table[key].is_failed());
+        if reachable.count() < self.majority() {
+            format!(
+                "it reaches no majority of the primaries. Start {}, or mend the network",
+                primaries(&is_silent)
+            )
+        } else if self.me().is_primary() && self.is_starting() {
+            "it loads its data, or compares it with that of its replicas".to_owned()
+        } else if self.is_outdated() {
+            "a replica has newer data, and has to replace it. The log of that replica says what it waits for".to_owned()
+        } else if self.service.doubt.is_some() {
+            let asked = primaries(&|key| self.awaits_confidence_of(key));
+            format!(
+                "other nodes have taken it for failed, and it asks the primaries until a majority reaches it again: {asked}"
+            )
+        } else if now > self.probation_end() {
+            let asked = primaries(&|key| self.awaits_acknowledgement_of(key));
+            format!("too few primaries have acknowledged its election. It asks {asked}")
+        } else if self.owners.assigned() < usize::from(Slot::COUNT)
+            && (self.settings.require_full_coverage || self.is_forgetful())
+        {
+            "some slots have no known owner. redis-cli --cluster check lists them".to_owned()
+        } else if self.settings.require_full_coverage && !failed.is_empty() {
+            format!(
+                "no replica has replaced {failed}. Start that primary, or read in the logs of its replicas what they wait for"
+            )
+        } else {
+            "it was cut off or has just started, and waits for news of a replacement".to_owned()
         }
     }
 }

@@ -88,6 +88,11 @@ impl Machine {
         self.give_verdict(&source, verdict);
     }
 
+    /// True if this replica's connection waits for a reply of `key` on the bus.
+    pub(super) fn awaits_source(&self, key: NodeKey) -> bool {
+        self.unconfirmed.is_some() && self.me().primary() == Some(key)
+    }
+
     /// Handles the primary's reply to a PING that is younger than the replica's connection.
     pub(super) fn confirm_source(&mut self, primary: NodeKey) {
         if let Some(source) = self.unconfirmed.take() {

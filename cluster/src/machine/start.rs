@@ -67,6 +67,8 @@ impl Machine {
             now,
             random,
             members: Members::new(me.group),
+            absent: Default::default(),
+            downtime: None,
             table: Table::new(me),
             owners: Owners::default(),
             open: OpenSlots::default(),
@@ -162,6 +164,7 @@ impl Machine {
         if let Some(predecessor) = file.predecessor.and_then(|id| self.table.find(&id)) {
             self.resume_probation(predecessor);
         }
+        self.absent.records = file.members;
         self.transfers.strays = file.strays;
         self.request_sweep();
         if let Some(job) = file.job {

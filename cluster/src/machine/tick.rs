@@ -8,6 +8,8 @@ use crate::nodes::{Health, NodeKey};
 
 /// Pause between attempts to connect to a node that has failed, in milliseconds. Others are tried with each tick.
 const RETRY: i64 = 1000;
+/// Pause between the PINGs that repeat a question, in milliseconds.
+const REPETITION: i64 = 200;
 /// Number of random nodes of which the one with the oldest sign of life gets a PING each second.
 const SAMPLE: usize = 5;
 /// Time between two ticks, in ticks, from which on this process was not running.
@@ -32,12 +34,16 @@ impl Machine {
             None if self.ticks.is_multiple_of(1000 / TICK as u64) => self.ping_random(),
             None => {}
         }
+        self.leave_replaced_primary();
         self.spread_suspicion();
         self.review_probation();
         self.ping_majority();
         self.ping_successor();
         self.consider_migration();
+        self.tend_absent();
         self.tend_members();
+        self.review_doubt();
+        self.explain_downtime();
     }
 
     /// While this process was not running, it could not receive answers. That time does not count against the others.
@@ -106,7 +112,16 @@ impl Machine {
             || self.awaits_acknowledgement_of(key)
             || self.compares_with(key)
             || self.awaits_report_of(key);
-        is_unknown_there || awaits_answer || has_question || node.contact.alive.is_none_or(is_old)
+        // The answer may be no for a long time, and nothing else tells this node when that changes.
+        let repeats_question = (self.awaits_confidence_of(key)
+            || self.awaits_backing_of(key)
+            || self.awaits_source(key))
+            && node.contact.pinged.is_none_or(|at| age(at) >= REPETITION);
+        is_unknown_there
+            || awaits_answer
+            || has_question
+            || repeats_question
+            || node.contact.alive.is_none_or(is_old)
     }
 
     /// Opens the link to a node.

@@ -12,8 +12,12 @@ impl Machine {
     /// Votes for a replica if nothing speaks against it. The vote is sent once it is durable.
     pub(super) fn consider_vote(&mut self, candidate: NodeKey, request: &Header) {
         self.table[candidate].candidacy = request.current_epoch;
+        let primary = request.primary.and_then(|id| self.table.find(&id));
         // Only primaries with slots have a vote.
         if !self.is_voter() {
+            if let Some(primary) = primary {
+                self.note_candidate(candidate, primary);
+            }
             return;
         }
         let epoch = request.current_epoch;
@@ -26,7 +30,8 @@ impl Machine {
             None => {
                 let now = self.now.steady;
                 self.epochs.last_vote = epoch;
-                if let Some(primary) = request.primary.and_then(|id| self.table.find(&id)) {
+                if let Some(primary) = primary {
+                    self.note_candidate(candidate, primary);
                     self.table[primary].vote = Some(Vote {
                         candidate,
                         epoch,
@@ -58,6 +63,12 @@ impl Machine {
         };
         if primary == candidate {
             return Some("it can't replace itself".to_owned());
+        }
+        let report = self.table[candidate].contact.report.as_deref();
+        if self.is_barred(report.map(|(report, _)| report)) {
+            return Some(
+                "its group has gone on without it, so it may lack acknowledged writes".to_owned(),
+            );
         }
         let node = &self.table[primary];
         let is_forced = request.message_flags.contains(MessageFlags::FORCED);

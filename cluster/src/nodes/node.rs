@@ -99,6 +99,8 @@ pub struct Contact {
     pub would_claim: Option<Box<crate::slots::SlotSet>>,
     /// Its last report as a member of this node's group, with the time of its arrival.
     pub report: Option<Box<(replication::members::Report, SteadyMillis)>>,
+    /// The fence of this node's group that it has saved, while it knows of no rival of this node.
+    pub backed_fence: Option<replication::members::ListAge>,
 }
 
 /// A node.

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::fmt;
 
-use replication::members::{Report, Unelectable};
+use replication::members::{GIVE_UP, Report, Unelectable};
 
 use super::context::Context;
 use super::failover::Purpose;
@@ -58,7 +58,11 @@ impl fmt::Display for Obstacle {
                 "it may lack many writes, so the primary gets {} s to return. SENTINEL FAILOVER promotes it now",
                 seconds(left)
             ),
-            Obstacle::Unelectable(why) => write!(f, "{why}"),
+            Obstacle::Unelectable(why) => write!(
+                f,
+                "{why}. Start the absent members, or an empty server at the address of each. To go on with the data that is left, \
+                 {GIVE_UP}"
+            ),
             Obstacle::Behind => {
                 write!(f, "it may lack acknowledged writes that another server has")
             }

@@ -2,14 +2,14 @@
 //!
 //! Invariants:
 //! - Before the election nothing is confirmed.
-//! - A list is replaced only after enough members have it (rule 3).
+//! - A list is replaced only after enough members have it (rule 3), behind a fence, or by one that needs more votes (rule 9).
 //! - Copies of a member count once it has got a list of this term. Parts of the stream that come from log files have no lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::time::SteadyMillis;
 
-use super::{Hello, MemberId, Notice, Refusal, Roster, Term, Welcome};
+use super::{Advice, Hello, ListAge, MemberId, Notice, Refusal, Roster, Shortage, Term, Welcome};
 use crate::offset::ReplicationOffset;
 
 /// Time in milliseconds after which a member that has left is removed from the list. Until then it is expected to return.
@@ -17,6 +17,23 @@ const LEFT_FOR_GOOD: i64 = 10_000;
 
 /// Step from one term to a term that is above all that lost members may have promised.
 const LEAP: u64 = 1 << 16;
+
+/// Time in milliseconds for which absent members may keep a primary with enough replicas from writing, before it requests a fence.
+const FENCE_DELAY: i64 = 3000;
+
+/// Largest number of addresses of members that a primary remembers.
+const MOST_ADDRESSES: usize = 64;
+
+/// Progress of going on without absent members (rule 9).
+#[derive(Clone, Copy, Debug)]
+enum Fencing {
+    /// Absent members hold nothing up, or no fence can help.
+    Needless,
+    /// They may still return.
+    Waiting { since: SteadyMillis },
+    /// Enough replicas have this list, which spares no vote.
+    Wanted(ListAge),
+}
 
 /// A replica that follows the stream.
 #[derive(Clone, Debug, Default)]
@@ -64,6 +81,12 @@ pub struct Leading {
     /// Address of this primary, as its replicas know it.
     address: String,
     confirmed: ReplicationOffset,
+    /// True if this member is the last primary that was elected, unless its cluster has promoted another one meanwhile.
+    is_incumbent: bool,
+    advice: Advice,
+    fencing: Fencing,
+    /// Addresses that the lists of this primary have had.
+    addresses: BTreeSet<String>,
 }
 
 impl Leading {
@@ -84,6 +107,10 @@ impl Leading {
             since: None,
             address: own.map(|own| own.address.clone()).unwrap_or_default(),
             confirmed: ReplicationOffset::default(),
+            is_incumbent: true,
+            advice: Advice::default(),
+            fencing: Fencing::Needless,
+            addresses: BTreeSet::new(),
         }
     }
 
@@ -92,6 +119,7 @@ impl Leading {
         let votes = BTreeSet::from([me]);
         Leading {
             is_elected: false,
+            is_incumbent: false,
             candidacy: Some(Candidacy { term, votes }),
             ..Leading::founder(me, roster, now)
         }
@@ -105,6 +133,15 @@ impl Leading {
             calls: true,
             ..Leading::candidate(me, roster, term, now)
         }
+    }
+
+    /// Records that this candidate was the elected primary until its clean shutdown.
+    pub(super) fn note_incumbency(&mut self) {
+        self.is_incumbent = true;
+    }
+
+    pub(super) fn advise(&mut self, advice: Advice) {
+        self.advice = advice;
     }
 
     /// Term of the newest list in the data here, if it is known.
@@ -228,6 +265,7 @@ impl Leading {
         if let Some(Candidacy { term, .. }) = self.candidacy.take() {
             *roster = roster.in_term(term);
             (self.is_elected, self.data, self.since) = (true, Some(term), None);
+            self.is_incumbent = true;
             // Only members that know the new term count: others would take the data of an earlier primary for newer.
             self.followers
                 .values_mut()
@@ -252,6 +290,7 @@ impl Leading {
             || members.clone().any(|id| self.has_voted(id));
         members.clone().filter(|id| self.has_voted(*id)).count() >= roster.votes()
             || is_witnessed && members.all(|id| self.has_voted(id) || self.is_lost(roster, id))
+            || self.is_fenced(roster)
     }
 
     /// Returns true once if all replicas must connect again to vote.
@@ -265,10 +304,12 @@ impl Leading {
         followers.chain([(self.me, &*self.address)])
     }
 
-    /// True if a member has ended: another one has its address or its files.
+    /// True if a member has ended (rule 8).
     fn is_lost(&self, roster: &Roster, id: MemberId) -> bool {
         let displaces = |(other, address)| roster.is_displaced(id, other, address);
-        self.present().all(|(other, _)| other != id) && self.present().any(displaces)
+        let listed = roster.members.get(&id);
+        let is_gone = listed.is_some_and(|listed| self.advice.gone.contains(&listed.address));
+        self.present().all(|(other, _)| other != id) && (is_gone || self.present().any(displaces))
     }
 
     /// Addresses of the members that are neither here nor replaced.
@@ -280,6 +321,36 @@ impl Leading {
             .filter(|it| is_absent(*it.0))
             .map(|it| &*it.1.address)
             .collect()
+    }
+
+    /// The reason why fewer than `copies` replicas count.
+    pub(super) fn shortage(&self, roster: &Roster, copies: usize) -> Shortage {
+        let absent = self.absent(roster);
+        let present = self.followers.len();
+        if present < copies && (self.is_elected || absent.is_empty()) {
+            return Shortage::TooFew {
+                present,
+                wanted: copies,
+            };
+        }
+        if absent.is_empty() {
+            return Shortage::Joining;
+        }
+        let mut addresses: Vec<String> = absent.into_iter().map(str::to_owned).collect();
+        addresses.sort_unstable();
+        addresses.dedup();
+        Shortage::Absent {
+            addresses,
+            is_elected: self.is_elected,
+        }
+    }
+
+    /// True if a replica that is no member should be one: its server was a member, or the group is too small to acknowledge anything.
+    pub(super) fn invites(&self, roster: &Roster, address: &str) -> bool {
+        let mut members = self.followers.values().chain(self.expected.values());
+        let was_member = self.addresses.contains(address) || roster.has_address(address);
+        members.all(|member| member.address != address)
+            && (was_member || roster.members.len() <= roster.copies)
     }
 
     /// Forgets the earlier connections of a replica's server, which may still look alive. Returns
@@ -373,7 +444,70 @@ impl Leading {
         };
         let mut others = roster.members.keys().filter(|id| **id != self.me);
         self.is_copied(roster, since)
+            || self.is_fenced(roster)
             || others.all(|id| self.is_lost(roster, *id) || self.has(roster, *id, since))
+    }
+
+    /// True if no other member was elected, and none can be elected without this primary (rule 9).
+    fn is_fenced(&self, roster: &Roster) -> bool {
+        self.is_incumbent && roster.spared == 0 && self.advice.fence == Some(roster.list_age())
+    }
+
+    pub(super) fn wanted_fence(&self) -> Option<ListAge> {
+        match self.fencing {
+            Fencing::Wanted(list) => Some(list),
+            Fencing::Needless | Fencing::Waiting { .. } => None,
+        }
+    }
+
+    /// Takes the steps towards a fence, if only absent members keep this primary from acknowledging writes.
+    fn prepare_fence(
+        &mut self,
+        roster: &mut Roster,
+        copies: usize,
+        now: SteadyMillis,
+        put: &mut impl FnMut(Notice) -> ReplicationOffset,
+    ) {
+        let active = self
+            .present()
+            .filter(|(id, _)| roster.has_active(*id))
+            .count();
+        let is_held_up = self.candidacy.is_some() || active <= roster.copies;
+        let can_go_on = self.is_incumbent
+            && self.advice.can_fence
+            && (1..=self.followers.len()).contains(&copies);
+        match self.fencing {
+            _ if !is_held_up || !can_go_on => return self.fencing = Fencing::Needless,
+            Fencing::Needless => return self.fencing = Fencing::Waiting { since: now },
+            Fencing::Waiting { since } if now.0 - since.0 < FENCE_DELAY => return,
+            Fencing::Waiting { .. } | Fencing::Wanted(_) => {}
+        }
+        // The same members count for replies, and elections need more votes. So this list needs nobody's consent.
+        let mut strict = Roster {
+            spared: 0,
+            ..roster.clone()
+        };
+        for (id, follower) in &self.followers {
+            strict
+                .members
+                .entry(*id)
+                .or_default()
+                .address
+                .clone_from(&follower.address);
+        }
+        if strict != *roster {
+            *roster = strict;
+            roster.version += 1;
+            self.since = None;
+        }
+        self.send_list(roster, put);
+        // If only this primary had the list, the fence would leave no member that could replace it.
+        let has_list = |follower: &&Follower| {
+            Some(follower.acknowledged) >= self.since.max(follower.listed_at)
+        };
+        if self.followers.values().filter(has_list).count() >= copies {
+            self.fencing = Fencing::Wanted(roster.list_age());
+        }
     }
 
     /// Requests a much higher term if the list is settled only because members are lost. Returns true until that term is won.
@@ -381,6 +515,7 @@ impl Leading {
         if self
             .since
             .is_some_and(|since| self.is_copied(roster, since))
+            || self.is_fenced(roster)
         {
             return false;
         }
@@ -431,17 +566,11 @@ impl Leading {
     ) {
         self.end_election(roster);
         self.list_successors(roster);
+        self.prepare_fence(roster, copies, now, &mut put);
         // The first list of a group waits for a replica, which knows the address of this primary.
         let is_alone = roster.members.len() == 1 && self.followers.is_empty();
         while self.is_elected && !is_alone {
-            let is_new = |follower: &Follower| follower.listed_at.is_none();
-            if self.since.is_none() || self.followers.values().any(is_new) {
-                let end = put(Notice::Members(roster.clone()));
-                self.since.get_or_insert(end);
-                for follower in self.followers.values_mut() {
-                    follower.listed_at.get_or_insert(end);
-                }
-            }
+            self.send_list(roster, &mut put);
             let next = self.next_roster(roster, copies, now);
             if next == *roster || !self.is_settled(roster) || self.outrun_lost(roster) {
                 return;
@@ -450,6 +579,24 @@ impl Leading {
             roster.version += 1;
             self.since = None;
         }
+    }
+
+    /// Appends the list to the stream, if the list or a replica is new.
+    fn send_list(&mut self, roster: &Roster, put: &mut impl FnMut(Notice) -> ReplicationOffset) {
+        let is_new = |follower: &Follower| follower.listed_at.is_none();
+        if self.since.is_some() && !self.followers.values().any(is_new) {
+            return;
+        }
+        let end = put(Notice::Members(roster.clone()));
+        self.since.get_or_insert(end);
+        for follower in self.followers.values_mut() {
+            follower.listed_at.get_or_insert(end);
+        }
+        if self.addresses.len() >= MOST_ADDRESSES {
+            self.addresses.clear();
+        }
+        self.addresses
+            .extend(roster.members.values().map(|listed| listed.address.clone()));
     }
 
     /// Lets replicas that have loaded a full copy take their former places in the list. As new members they would need the consent

@@ -17,24 +17,33 @@
 //! 7. Files store the list and the offset with the data, and never claim more than they have. So rules 5 and 6 also protect the
 //!    data of a restarted server. After a clean shutdown its files have all that it has acknowledged and promised, and it stays the
 //!    same member. The files of a primary have each write, and claim it, before its reply.
+//! 8. A member has ended if another server has its address or its files, or if its cluster says that it is gone for good.
+//! 9. Absent members that may still exist could elect a primary of their own, so newcomers can't simply take their places. In a
+//!    cluster, a primary that has all acknowledged writes first makes a list that spares no vote. The cluster then sets a fence: it
+//!    confirms that it has promoted no other member, and from then on promotes none with an older list. Now every election needs
+//!    this primary, so it may go on without the absent members.
 //!
 //! N + 1 members have an acknowledged write, and all but N elect a primary. So one of the voters has the write, and the new
 //! primary, too. The former primary gets no more acknowledgements, because enough members have promised a higher term. This does
-//! not depend on clocks, nor on the program that orders the change of roles.
+//! not depend on clocks, nor, but for rule 9, on the program that orders the change of roles.
 //!
 //! An acknowledged write is lost only if all members that had it have lost it from memory and files, or if more than
 //! N members have lost theirs before the rest has learned of a new member. `tests/src/members` simulates these
 //! rules, and shows that each of them is necessary.
 
+mod advice;
 mod choice;
 mod leading;
 mod roster;
+mod shortage;
 pub mod stored;
 mod wire;
 
-pub use choice::{Choice, Report, Unelectable, choose};
+pub use advice::{Advice, ListAge};
+pub use choice::{Choice, Report, Unelectable, choose, choose_without};
 pub use leading::Leading;
 pub use roster::{Listed, MemberId, Roster, Term};
+pub use shortage::{GIVE_UP, Shortage, forget_commands};
 pub use wire::{Hello, Malformed, Notice, Welcome};
 
 use std::fmt;
@@ -318,6 +327,7 @@ impl Membership {
                 (self.roster, self.lacks_list) = (Some(roster), false);
             }
             Notice::End => (self.roster, self.lacks_list) = (None, false),
+            Notice::Invitation(_) => {}
         }
     }
 
@@ -338,6 +348,45 @@ impl Membership {
                 Leading::founder(self.me, self.roster.insert(roster), now)
             }
         });
+    }
+
+    /// As [`Membership::lead`], for a server that starts as the primary that it was when it stopped.
+    pub fn resume_leading(&mut self, copies: usize, end: ReplicationOffset, now: SteadyMillis) {
+        let was_elected = self
+            .roster
+            .as_ref()
+            .is_some_and(|roster| roster.is_current_for(self.me, self.promised));
+        self.lead(copies, end, now);
+        if let Some(leading) = self.leading.as_mut().filter(|_| was_elected) {
+            leading.note_incumbency();
+        }
+    }
+
+    /// Passes the knowledge of the cluster to a primary. It applies from the next [`Membership::step`] on.
+    pub fn advise(&mut self, advice: Advice) {
+        if let Some(leading) = &mut self.leading {
+            leading.advise(advice);
+        }
+    }
+
+    /// The list for which this primary needs a fence of its cluster (rule 9).
+    pub fn wanted_fence(&self) -> Option<ListAge> {
+        self.leading.as_ref()?.wanted_fence()
+    }
+
+    /// True if this primary asks the replica at `address` to be a member, although that lacks `replicas-before-reply`.
+    pub fn invites(&self, address: &str) -> bool {
+        let office = self.leading.as_ref().zip(self.roster.as_ref());
+        office.is_some_and(|(leading, roster)| leading.invites(roster, address))
+    }
+
+    /// The reason why this primary has fewer than `copies` replicas that count. None on a replica.
+    pub fn shortage(&self, copies: usize, now: SteadyMillis) -> Option<Shortage> {
+        let (leading, roster) = self.leading.as_ref().zip(self.roster.as_ref())?;
+        match self.searches_group(now) {
+            true => Some(Shortage::NoList),
+            false => Some(leading.shortage(roster, copies)),
+        }
     }
 
     /// Stops being a primary. A server that did not get its list with its data forgets it, and may follow any primary.

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::ListAge;
+
 /// Number of a member: 64 random bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId(pub u64);
@@ -121,6 +123,28 @@ impl Roster {
     /// Order of lists: newer ones are greater.
     pub fn age(&self) -> (Term, u64) {
         (self.term, self.version)
+    }
+
+    /// The age together with the group.
+    pub fn list_age(&self) -> ListAge {
+        ListAge {
+            group: self.group,
+            term: self.term,
+            version: self.version,
+        }
+    }
+
+    /// True if the member `id` has made this list as the primary, and has promised no other term since. Of a restarted server that
+    /// can only be true after a clean shutdown, which keeps its number and its promise.
+    pub fn is_current_for(&self, id: MemberId, promised: Term) -> bool {
+        self.term.tag == id.0 && self.term == promised
+    }
+
+    /// True if a member has this address.
+    pub fn has_address(&self, address: &str) -> bool {
+        self.members
+            .values()
+            .any(|listed| listed.address == address)
     }
 
     /// Number of votes that an election needs.

@@ -12,7 +12,7 @@ use std::str::{FromStr, SplitAsciiWhitespace};
 
 use engine::resp::reply::{Protocol, ReplyWriter};
 
-use super::{Listed, MemberId, Origin, Report, Roster, Term};
+use super::{ListAge, Listed, MemberId, Origin, Report, Roster, Term};
 use crate::offset::ReplicationOffset;
 
 /// Largest number of members that is accepted in a list.
@@ -57,6 +57,8 @@ pub enum Notice {
     Members(Roster),
     /// The group ends: replies no longer wait for replicas.
     End,
+    /// The replica with this address is asked to be a member, although it lacks `replicas-before-reply`.
+    Invitation(String),
 }
 
 /// Error for text that is none of these messages.
@@ -106,6 +108,27 @@ impl FromStr for Term {
         Ok(Term {
             number: number.parse().map_err(|_| Malformed)?,
             tag: tag.parse::<MemberId>()?.0,
+        })
+    }
+}
+
+/// `GROUP/TERM/VERSION`
+impl fmt::Display for ListAge {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}/{}/{}", self.group, self.term, self.version)
+    }
+}
+
+impl FromStr for ListAge {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Self, Malformed> {
+        let (group, rest) = text.split_once('/').ok_or(Malformed)?;
+        let (term, version) = rest.split_once('/').ok_or(Malformed)?;
+        Ok(ListAge {
+            group: group.parse()?,
+            term: term.parse()?,
+            version: version.parse().map_err(|_| Malformed)?,
         })
     }
 }
@@ -310,6 +333,7 @@ impl fmt::Display for Notice {
         match self {
             Notice::Members(roster) => write!(formatter, "members {roster}"),
             Notice::End => formatter.write_str("end"),
+            Notice::Invitation(name) => write!(formatter, "invitation {name}"),
         }
     }
 }
@@ -320,6 +344,7 @@ impl FromStr for Notice {
     fn from_str(text: &str) -> Result<Self, Malformed> {
         match text.split_once(' ') {
             Some(("members", roster)) => Ok(Notice::Members(roster.parse()?)),
+            Some(("invitation", name)) => Ok(Notice::Invitation(address(name).to_owned())),
             None if text == "end" => Ok(Notice::End),
             _ => Err(Malformed),
         }
@@ -350,7 +375,11 @@ mod tests {
     #[test]
     fn messages_are_read_back() {
         let promised = Term { number: 3, tag: 9 };
-        for notice in [Notice::Members(roster()), Notice::End] {
+        for notice in [
+            Notice::Members(roster()),
+            Notice::End,
+            Notice::Invitation("a:1".to_owned()),
+        ] {
             assert_eq!(notice.to_string().parse(), Ok(notice));
         }
         for roster in [None, Some(roster())] {

@@ -32,7 +32,7 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
     let mut warnings = Vec::from_iter(WARNINGS.iter().filter(|it| (it.applies)(facts)));
     warnings.sort_by_key(|it| it.severity);
     let warnings = warnings.iter().map(
-        |it| json!({ "severity": it.severity.name(), "problem": it.problem, "remedy": it.remedy }),
+        |it| json!({ "severity": it.severity.name(), "problem": it.problem, "remedy": it.present_remedy(facts) }),
     );
     let replicas = replicas(facts);
     let status = json!({

@@ -49,6 +49,18 @@ pub(super) struct Warning {
     pub(super) applies: fn(&Facts<'_>) -> bool,
 }
 
+/// Name of the warning whose remedy depends on the state of the group.
+const MEMBERS_MISSING: &str = "members_missing";
+
+impl Warning {
+    /// The remedy in the present state of the server.
+    pub(super) fn present_remedy(&self, facts: &Facts<'_>) -> String {
+        let obstacle = facts.report.process.replication.members.obstacle();
+        let obstacle = obstacle.filter(|_| self.name == MEMBERS_MISSING);
+        obstacle.unwrap_or_else(|| self.remedy.to_owned())
+    }
+}
+
 /// All warnings.
 pub(super) const WARNINGS: &[Warning] = &[
     Warning {
@@ -95,8 +107,23 @@ pub(super) const WARNINGS: &[Warning] = &[
         name: "too_few_replicas",
         severity: Severity::Critical,
         problem: "Writes are refused for lack of replicas",
-        remedy: "Start the missing replicas, or lower min-replicas-to-write or replicas-before-reply.",
+        remedy: "Start the missing replicas, lower min-replicas-to-write, or set replicas-before-reply to 0.",
         applies: |Facts { report, .. }| lacks_replicas(&report.process, &report.settings),
+    },
+    Warning {
+        name: MEMBERS_MISSING,
+        severity: Severity::Critical,
+        problem: "replicas-before-reply holds up writes or a failover",
+        remedy: "The log names the missing members, and the commands that give them up.",
+        applies: |facts| {
+            facts
+                .report
+                .process
+                .replication
+                .members
+                .obstacle()
+                .is_some()
+        },
     },
     Warning {
         name: "out_of_memory",

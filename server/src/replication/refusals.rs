@@ -14,9 +14,15 @@ pub(crate) const MASTERDOWN: CommandError = CommandError::new(
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
 );
 
-/// Fewer replicas than `min-replicas-to-write` are connected and up to date, or fewer than `replicas-before-reply`.
-pub(crate) const NO_REPLICAS: CommandError =
-    CommandError::new("NOREPLICAS Not enough good replicas to write.");
+/// The error if fewer replicas than `min-replicas-to-write` are connected and up to date, or fewer than `replicas-before-reply`. In the
+/// second case the reason and the remedy follow Redis's text.
+pub(crate) fn no_replicas(process: &Process) -> CommandError {
+    const TEXT: &str = "NOREPLICAS Not enough good replicas to write.";
+    match process.replication.members.obstacle() {
+        Some(obstacle) => CommandError::with(format!("{TEXT} {obstacle}")),
+        None => CommandError::new(TEXT),
+    }
+}
 
 /// True if clients and scripts must not write, as this server is a replica.
 pub(crate) fn is_read_only(process: &Process, _: &Settings) -> bool {

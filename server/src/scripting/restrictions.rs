@@ -6,7 +6,7 @@ use crate::cluster::script_slots::ScriptSlots;
 use crate::core::eviction::OUT_OF_MEMORY;
 use crate::core::process::Process;
 use crate::replication::refusals::{
-    MASTERDOWN, NO_REPLICAS, is_read_only, is_stale, lacks_replicas,
+    MASTERDOWN, is_read_only, is_stale, lacks_replicas, no_replicas,
 };
 use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
 use config::Settings;
@@ -95,6 +95,7 @@ fn refusal_of_writes(
     let log = process.append_only.refusal();
     // For `plain-port` the gate has decided about replicas.
     log.or_else(|| {
-        (!caller.is_of_plain_port() && lacks_replicas(process, settings)).then_some(NO_REPLICAS)
+        (!caller.is_of_plain_port() && lacks_replicas(process, settings))
+            .then(|| no_replicas(process))
     })
 }

@@ -1,5 +1,5 @@
 //! Short runs of a cluster with `replicas-before-reply 1`. Troubles strike during atomic moves or
-//! without any, and all servers may restart. No acknowledged write may be lost, and in the end every
+//! without any, all servers may restart, and some lose their volumes (see `healing.rs`). No acknowledged write may be lost, and in the end every
 //! primary must acknowledge writes again.
 
 use cluster::machine::{FailoverMode, Order};
@@ -15,7 +15,7 @@ use super::{Failure, Fault};
 use replication::ReplicationOffset;
 
 /// Time in milliseconds within which a cluster without troubles must acknowledge writes.
-const RECOVERY: i64 = 40_000;
+pub(super) const RECOVERY: i64 = 40_000;
 
 /// Runs a seed. Returns its result, and its log if `is_traced`.
 pub fn run(seed: u64, fault: Fault, is_traced: bool) -> (Result<Tally, Failure>, Vec<String>) {
@@ -37,16 +37,41 @@ fn form(number: u64, fault: Fault) -> Result<World, Failure> {
         world.servers[server].member = Some(MemberState::new(world.new_membership()));
     }
     world.form_cluster()?;
-    world.await_acknowledgements()?;
+    world.await_acknowledgements(RECOVERY)?;
     world.run(1000).map(|()| world)
 }
 
 impl World {
     fn play_as_members(&mut self) -> Result<Tally, Failure> {
         let (mut tally, before) = (Tally::new(), self.checks.figures.confirmed);
-        if self.chance(70) {
-            self.begin_moves(&mut tally)?;
+        let has_two_replicas = self.mix.replicas >= self.mix.primaries + 2;
+        let kind = self.dice.below(20);
+        if kind == 0 && has_two_replicas {
+            self.replace_living_replicas(&mut tally)?;
+        } else if kind < 10 {
+            if self.chance(30) {
+                self.begin_moves(&mut tally)?;
+            }
+            self.lose_volumes(&mut tally)?;
+        } else {
+            if self.chance(70) {
+                self.begin_moves(&mut tally)?;
+            }
+            self.strike_members(&mut tally)?;
         }
+        self.end_troubles();
+        self.await_healing(&mut tally)?;
+        self.check_writes()?;
+        tally.insert("elections".to_owned(), self.checks.figures.promotions);
+        tally.insert(
+            "acknowledged".to_owned(),
+            self.checks.figures.confirmed - before,
+        );
+        Ok(tally)
+    }
+
+    /// Troubles after which all nodes return.
+    fn strike_members(&mut self, tally: &mut Tally) -> Result<(), Failure> {
         // The guarantee covers one server without its data, while the others keep all that they have.
         let loses_data = self.chance(15);
         self.stops = if loses_data {
@@ -75,15 +100,7 @@ impl World {
             let millis = self.dice.below(most);
             self.run_with_writes(millis)?;
         }
-        self.end_troubles();
-        self.await_acknowledgements()?;
-        self.check_writes()?;
-        tally.insert("elections".to_owned(), self.checks.figures.promotions);
-        tally.insert(
-            "acknowledged".to_owned(),
-            self.checks.figures.confirmed - before,
-        );
-        Ok(tally)
+        Ok(())
     }
 
     /// Stops all servers, and starts most of them in a random order.
@@ -103,9 +120,9 @@ impl World {
     }
 
     /// Waits until all nodes agree, and the owner of each slot has acknowledged a new write.
-    fn await_acknowledgements(&mut self) -> Result<(), Failure> {
+    pub(super) fn await_acknowledgements(&mut self, limit: i64) -> Result<(), Failure> {
         let since = self.now;
-        let result = self.wait_until("all primaries acknowledge writes", RECOVERY, |world| {
+        let result = self.wait_until("all primaries acknowledge writes", limit, |world| {
             let works = |owner: usize| {
                 world.has_acknowledged_since(owner, since)
                     && world.servers[owner]
@@ -114,10 +131,15 @@ impl World {
                         .all(|it| it.membership.can_confirm())
             };
             slots().all(|slot| world.owner(slot).is_some_and(works))
+                && world.newcomers.is_empty()
                 && world.remnant().is_none()
                 && world.disagreement().is_none()
         });
+        let remnant = self.remnant().unwrap_or_default();
         result.map_err(|failure| {
+            if !matches!(failure, Failure::Disagreement(_)) {
+                return failure;
+            }
             let describe = |it: &Server| {
                 let end = ReplicationOffset(it.data.offset());
                 let report = it
@@ -132,7 +154,7 @@ impl World {
                 )
             };
             Failure::Disagreement(format!(
-                "{failure}{}",
+                "{failure}{remnant}{}",
                 String::from_iter(self.servers.iter().map(describe))
             ))
         })

@@ -44,6 +44,11 @@ impl Checks {
         self.failure.take().map_or(Ok(()), Err)
     }
 
+    /// True if a primary has voted for this server.
+    pub(super) fn has_got_vote(&self, server: usize) -> bool {
+        self.votes.values().any(|candidate| *candidate == server)
+    }
+
     /// Looks at a message on its way. Epochs that an operator has set are not unique.
     pub(super) fn see(
         &mut self,

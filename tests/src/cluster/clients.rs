@@ -122,6 +122,10 @@ impl World {
         self.checks.figures.confirmed += 1;
     }
 
+    pub(super) fn is_acknowledged(&self, number: u32) -> bool {
+        self.clients.writes[number as usize].is_confirmed
+    }
+
     pub(super) fn has_acknowledged_since(&self, server: usize, since: i64) -> bool {
         let mut recent = self
             .clients

@@ -51,6 +51,8 @@ pub enum Fault {
     MembersUnknown,
     /// A primary with `replicas-before-reply` does not wait for its replicas.
     ReplyEarly,
+    /// A primary goes on without absent members, and does not ask the cluster for a fence.
+    FenceAssumed,
 }
 
 impl Fault {

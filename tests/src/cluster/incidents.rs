@@ -23,7 +23,7 @@ impl World {
     }
 
     /// Running replicas of a server.
-    fn followers(&self, primary: usize) -> Vec<usize> {
+    pub(super) fn followers(&self, primary: usize) -> Vec<usize> {
         let id = self.servers[primary].id();
         let follows = |server: &usize| matches!(self.servers[*server].role, Role::Replica { of, .. } if Some(of) == id);
         let running = (0..self.servers.len()).filter(|server| self.is_up(*server));

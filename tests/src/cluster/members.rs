@@ -1,7 +1,7 @@
 //! Servers with `replicas-before-reply 1`: the rules of [`replication::members`] on the links of
 //! [`super::copies`], and files as `appendfsync always` leaves them.
 
-use cluster::machine::{Event, Member};
+use cluster::machine::{Event, Machine, Member};
 use engine::time::SteadyMillis;
 use replication::ReplicationOffset;
 use replication::members::{MemberId, Membership, Origin, Refusal, Term, Welcome};
@@ -123,7 +123,13 @@ impl World {
         if let Some(member) = &mut self.servers[server].member {
             member.started = self.now;
             if self.servers[server].role == Role::Primary {
-                self.servers[server].data.begin(self.dice.next_u64());
+                let server = &mut self.servers[server];
+                server.data.begin(self.dice.next_u64());
+                let end = server.end();
+                let membership = &mut server.as_member().membership;
+                if membership.leading().is_none() {
+                    membership.resume_leading(1, end, SteadyMillis(self.now));
+                }
             }
             self.servers[server].take_role(self.now);
             self.report_member(server);
@@ -142,6 +148,7 @@ impl World {
         self.end_session(server);
         let (new, history) = (self.new_membership(), self.dice.next_u64());
         let it = &mut self.servers[server];
+        it.stops.push(stop);
         match stop {
             Stop::Shutdown | Stop::Kill => it.sync(),
             Stop::PowerCut => {}
@@ -182,8 +189,20 @@ impl World {
                 report: state.membership.report(it.end(), String::new()),
                 can_confirm: state.membership.can_confirm(),
                 is_outdated: self.now < state.outdated_until,
+                wanted_fence: state
+                    .membership
+                    .wanted_fence()
+                    .filter(|_| self.fault != Fault::FenceAssumed),
+                is_guest: false,
             };
             self.feed(server, Event::Member(Some(member)));
+            let server = &mut self.servers[server];
+            if let Some(mut advice) = server.machine.as_ref().map(Machine::advice) {
+                if self.fault == Fault::FenceAssumed {
+                    advice.fence = server.as_member().membership.wanted_fence();
+                }
+                server.as_member().membership.advise(advice);
+            }
         }
     }
 

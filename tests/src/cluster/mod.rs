@@ -1,5 +1,6 @@
 //! Simulation of a cluster with the state machine of the crate `cluster`: 3 to 12 nodes that vote, fail over and are managed by
-//! operators, while the network delays and cuts, and servers freeze, crash and restart, also at other addresses or with less data.
+//! operators, while the network delays and cuts, and servers freeze, crash and restart, also at other addresses, with less data, or as
+//! new nodes.
 //!
 //! ```text
 //!   troubles, operators ──> World ──events──> Server { Machine, disk, data, cores' view }
@@ -18,11 +19,13 @@ mod copies;
 mod data;
 mod failure;
 mod fault;
+mod healing;
 mod incidents;
 mod live;
 mod members;
 pub mod moves;
 mod operators;
+mod replacements;
 #[cfg(test)]
 mod scenarios;
 mod server;
@@ -57,6 +60,8 @@ pub struct Figures {
     pub swaps: usize,
     /// Number of primaries that returned with less data.
     pub amnesias: usize,
+    /// Number of nodes that lost their volumes, and were replaced.
+    pub replacements: usize,
     /// Number of slots that were moved during a failover.
     pub moves: usize,
     /// Number of acknowledged writes.
@@ -76,6 +81,7 @@ impl Figures {
         self.crashes += other.crashes;
         self.swaps += other.swaps;
         self.amnesias += other.amnesias;
+        self.replacements += other.replacements;
         self.moves += other.moves;
         self.writes += other.writes;
         self.confirmed += other.confirmed;

@@ -76,6 +76,14 @@ impl World {
         let (mut tally, primaries) = (Tally::new(), self.primary_count());
 
         self.begin_moves(&mut tally)?;
+        // With dice of its own, this choice leaves the other runs as they are, some of which tests name by their seeds.
+        let mut dice = Random::new(!self.dice.clone().next_u64());
+        let replica = self.mix.primaries + dice.below(2) as usize;
+        if replica < self.servers.len() && dice.below(100) < 15 {
+            let (keeps_address, delay) = (self.chance(50), self.dice.below(2000) as i64);
+            self.lose_volume(replica, keeps_address, Some(self.now + delay));
+            tally.insert("replaced".to_owned(), 1);
+        }
         for _ in 0..=self.dice.below(3) {
             self.strike();
             let most = [10, 200, 1000, 3000][self.dice.below(4) as usize];

@@ -321,3 +321,30 @@ fn a_node_whose_file_ends_after_its_own_line_learns_the_others_again() {
         Ok(())
     });
 }
+
+/// The other primaries send so often, as they do during a move, that the primary's regular PINGs all go to the replicas.
+#[test]
+fn a_primary_that_doubts_itself_keeps_asking_and_logs_why_it_is_down() {
+    play(3, 2, |world| {
+        for server in 0..2 {
+            let mut settings = world.servers[server].settings.clone();
+            settings.ping_interval = 1;
+            world.feed(server, Event::Configured(settings));
+        }
+        for _ in 0..3 {
+            world.crash(2, true);
+            world.run(5 * TIMEOUT / 4)?;
+            world.start(2);
+            // The failure ends two node timeouts after it began, and the primary then waits for half a second.
+            world.run(3 * TIMEOUT)?;
+            assert!(world.servers[2].view.is_ok, "the primary is still down");
+        }
+        world.split(|server| server == 2);
+        world.run(6 * TIMEOUT)?;
+        let mut lines = world.trace.iter().flatten();
+        assert!(lines.any(|line| line.contains(
+            " 2: The cluster has been down for this node for 3 s: it reaches no majority"
+        )));
+        Ok(())
+    });
+}

@@ -12,7 +12,7 @@ use engine::time::SteadyMillis;
 
 use super::copies::Link;
 use super::data::Data;
-use super::members::MemberState;
+use super::members::{MemberState, Stop};
 use super::transfers::Work;
 
 /// State of the server's replication.
@@ -67,6 +67,8 @@ pub(super) struct Server {
     pub(super) is_loaded: bool,
     /// None without `replicas-before-reply`.
     pub(super) member: Option<MemberState>,
+    /// The ways in which it has ended as a member.
+    pub(super) stops: Vec<Stop>,
     pub(super) work: Option<(JobName, Work)>,
     /// A client has written since the start.
     pub(super) is_written: bool,
@@ -96,6 +98,7 @@ impl Server {
             is_written: false,
             work: None,
             member: None,
+            stops: Vec::new(),
             is_loaded: false,
             data: Data::new(number as u64 + 1),
             view: Arc::new(View::unserved()),

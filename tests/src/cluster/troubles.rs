@@ -29,6 +29,7 @@ enum Trouble {
     Swap,
     Amnesia,
     Move,
+    Replace,
 }
 
 /// Properties of a run.
@@ -80,6 +81,7 @@ impl Mix {
             (Trouble::Swap, 2 * incidents),
             (Trouble::Amnesia, incidents),
             (Trouble::Move, incidents),
+            (Trouble::Replace, incidents),
         ];
         Mix {
             primaries,
@@ -202,9 +204,10 @@ impl World {
                     self.swap_addresses(server, other)?;
                 }
             }
-            Trouble::Amnesia | Trouble::Move if self.mix.is_managed => {}
+            Trouble::Amnesia | Trouble::Move | Trouble::Replace if self.mix.is_managed => {}
             Trouble::Amnesia => self.recover().and_then(|()| self.lose_data())?,
             Trouble::Move => self.recover().and_then(|()| self.move_with_failover())?,
+            Trouble::Replace => self.recover().and_then(|()| self.replace_node(server))?,
             Trouble::Operator => {
                 if self.is_awake(server) {
                     self.be_managed(server);
@@ -320,7 +323,11 @@ impl World {
             let Some(machine) = &mut self.servers[server].machine else {
                 return Some(format!("{server} is down"));
             };
-            let overview = machine.overview(now);
+            let mut overview = machine.overview(now);
+            // A lost node stays in the tables that had it until it is forgotten, and new nodes need not learn of it.
+            overview
+                .nodes
+                .retain(|node| !self.is_lost(&node.id) || !node.slots.is_empty());
             let mut lines: Vec<String> = overview.nodes.iter().map(agreed_line).collect();
             lines.sort_unstable();
             if !overview.is_ok {

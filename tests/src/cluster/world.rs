@@ -1,6 +1,6 @@
 //! A simulated run: time, servers and their messages.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -22,6 +22,7 @@ use super::data::Data;
 use super::failure::Failure;
 use super::fault::Fault;
 use super::members::Stop;
+use super::replacements::LostNode;
 use super::server::{Role, Server};
 use super::troubles::Mix;
 use crate::network::{ConnId, Network, Queue, SocketId};
@@ -30,6 +31,8 @@ use crate::network::{ConnId, Network, Queue, SocketId};
 const EPOCH: i64 = 1_700_000_000_000;
 /// Time after which [`Fault::ViewLate`] gives cores their view.
 const LATE: i64 = 3000;
+/// Time between two rounds of the operator's script that adds and forgets nodes.
+const REPAIR_PERIOD: i64 = 700;
 /// Number of writes that [`Fault::OffsetEarly`] leaves out.
 const EARLY: u64 = 2;
 
@@ -78,6 +81,12 @@ pub(super) struct World {
     pub(super) clients: Clients,
     /// The ways in which members may end.
     pub(super) stops: &'static [Stop],
+    /// Nodes that have lost their volumes, the latest first.
+    pub(super) lost_nodes: Vec<LostNode>,
+    /// Servers whose new nodes have no place in the cluster yet.
+    pub(super) newcomers: BTreeSet<usize>,
+    /// Time of the next round of the script that adds them.
+    next_repair: i64,
     /// Largest duration of a message's way.
     pub(super) latency: u64,
     /// Server and its life for each item, in the order of time.
@@ -123,6 +132,9 @@ impl World {
             checks: Checks::default(),
             clients: Clients::default(),
             stops: &[],
+            lost_nodes: Vec::new(),
+            newcomers: BTreeSet::new(),
+            next_repair: 0,
             latency,
             queue: Queue::new(),
             answers: vec![None; servers.len()],
@@ -217,6 +229,10 @@ impl World {
                 continue;
             }
             self.handle(server, item);
+            if !self.lost_nodes.is_empty() && self.now >= self.next_repair {
+                self.next_repair = self.now + REPAIR_PERIOD;
+                self.repair();
+            }
             self.checks.result()?;
         }
         self.now = end;

@@ -364,8 +364,18 @@ fn random_faults_under_sentinels_lose_no_acknowledged_write() {
 
 #[test]
 #[ignore = "starts processes"]
-fn a_replica_without_the_parameter_stops_counting() {
-    let Members { primary, replicas } = Members::start(2, &[]);
-    order(&replicas[0].0, "CONFIG SET replicas-before-reply 0");
+fn a_replica_that_never_had_the_parameter_does_not_count() {
+    let Members { primary, replicas } = Members::start(1, &[]);
+    let reader = Server::start(1);
+    follow(&reader, &primary);
+    order(&primary, "SET a 1");
+    until("the copy", || say(&reader, "GET a").number() == Some(1));
     until_counted(&primary, 1);
+    replicas[0].1.cut();
+    sent_and_held(&primary, &[&["SET", "a", "2"]]);
+    assert!(
+        !say(&reader, "INFO replication")
+            .to_string()
+            .contains("member_report")
+    );
 }

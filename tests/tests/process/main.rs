@@ -23,6 +23,7 @@ mod group_restarts;
 mod growth;
 mod half_closed;
 mod handover;
+mod healing;
 mod hostile_clients;
 mod http;
 mod job_queues;

@@ -11,7 +11,7 @@ use darter_tests::seeds;
 use crate::moves::add;
 
 /// Default number of seeds.
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 300;
 
 #[test]
 fn a_cluster_loses_no_acknowledged_write() {
@@ -28,6 +28,8 @@ fn a_cluster_loses_no_acknowledged_write() {
         "elections",
         "restarts of all",
         "lost data",
+        "replaced",
+        "needed a person",
         "struck in failover-granted",
     ] {
         assert!(
@@ -56,4 +58,8 @@ fn early_replies_and_ordinary_elections_are_detected() {
         Some((_, Failure::LostWrite(_)))
     ));
     assert!(search(Fault::MembersUnknown).is_some());
+    assert!(matches!(
+        search(Fault::FenceAssumed),
+        Some((_, Failure::LostWrite(_)))
+    ));
 }

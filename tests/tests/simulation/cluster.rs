@@ -51,6 +51,7 @@ fn all_nodes_agree_and_no_confirmed_write_is_lost() {
         figures.swaps,
         figures.amnesias,
         figures.moves,
+        figures.replacements,
     ];
     assert!(
         is_short || counts.iter().all(|count| *count as u64 > SEEDS / 8),

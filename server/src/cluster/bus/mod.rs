@@ -178,6 +178,7 @@ impl Bus<'_> {
         let member = role::member(self.process);
         if member.is_some() || self.machine.is_member() {
             self.on(Event::Member(member));
+            role::advise(self.process, &self.machine);
         }
         self.on(Event::Replication(self.role.replication(self.process)));
     }

@@ -6,7 +6,7 @@ use replication::replica::LinkState;
 
 use crate::core::process::Process;
 use crate::replication::replica::following::Report;
-use cluster::machine::Member;
+use cluster::machine::{Machine, Member};
 
 /// Requested changes of the role.
 #[derive(Debug, Default)]
@@ -84,7 +84,23 @@ pub(super) fn member(process: &Process) -> Option<Member> {
         report: membership.report(process.replication.history().offset(), String::new()),
         can_confirm: membership.can_confirm(),
         is_outdated: members.is_outdated(),
+        wanted_fence: membership.wanted_fence(),
+        is_guest: state.is_guest(),
     })
+}
+
+/// Tells the server what the cluster knows about its group.
+pub(super) fn advise(process: &Process, machine: &Machine) {
+    let members = &process.replication.members;
+    let advice = machine.advice();
+    let mut state = members.lock();
+    if let Some(membership) = &mut state.membership {
+        membership.advise(advice);
+    }
+    // A primary finds its own reasons.
+    if members.reign().is_none() {
+        members.set_obstacle(machine.obstacle_to_failover());
+    }
 }
 
 #[cfg(test)]

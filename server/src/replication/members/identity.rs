@@ -20,6 +20,7 @@ use replication::members::stored::Note;
 use replication::members::{MemberId, Membership, Origin, Term};
 use replication::{ReplicationId, ReplicationOffset};
 
+use super::guests::Guest;
 use crate::core::clock::steady_now;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
@@ -154,7 +155,7 @@ pub struct FormerMember {
 }
 
 impl FormerMember {
-    /// Reads the files, before the cores start. None if this server was no member, or is none now.
+    /// Reads the files, before the cores start. None if this server was no member, or can be none now.
     ///
     /// # Errors
     /// The member's number can't be read. The text is the server's last log line.
@@ -182,7 +183,9 @@ impl FormerMember {
             .ok()
             .filter(|_| remove(disk, &stopped).is_ok());
         process.replication.members.file.0.lock().file = Some((path, number));
-        Ok(is_member.then_some(FormerMember { number, stopped }))
+        // A primary that has lost the parameter still has to end its group.
+        let is_needed = is_member || stopped.is_some() && settings.replication.replicaof.is_none();
+        Ok(is_needed.then_some(FormerMember { number, stopped }))
     }
 
     /// True if `note` describes data that this member has stored, and not a backup of another group.
@@ -200,6 +203,11 @@ impl FormerMember {
                 Term::default(),
             ),
         };
+        let copies = settings.replication.replicas_before_reply as usize;
+        let was_elected = note.origin.roster.is_current_for(me, promised);
+        if copies == 0 && (!was_elected || replication.following.is_replica()) {
+            return;
+        }
         let (group, offset) = (note.origin.roster.group, note.offset);
         let standing = match me == self.number {
             true => "The last shutdown was clean, so this server keeps its vote",
@@ -210,10 +218,12 @@ impl FormerMember {
         let origin = Arc::unwrap_or_clone(note.origin.clone());
         state.membership = Some(Membership::restored(me, promised, origin));
         if !replication.following.is_replica() {
-            let copies = settings.replication.replicas_before_reply as usize;
-            replication
-                .members
-                .lead(&mut state, copies, offset, steady_now());
+            if copies == 0 {
+                state.guest = Some(Guest::Promoted(steady_now()));
+            }
+            replication.members.lead(&mut state, |member| {
+                member.resume_leading(copies, offset, steady_now())
+            });
         }
     }
 

@@ -8,6 +8,7 @@
 //! ```
 
 pub(crate) mod gates;
+pub(crate) mod guests;
 pub(crate) mod held;
 pub mod identity;
 pub mod notes;

@@ -1,5 +1,6 @@
 //! A member as the source of a stream: it greets replicas, counts their votes and acknowledgements, and lists them in the stream.
 
+use super::guests::{Guest, is_farewell_due, leave_as_guest};
 use super::held::waits_for_replicas;
 use super::reign::Fate;
 use super::shared::State;
@@ -14,7 +15,7 @@ use crate::sessions::Connection;
 use engine::command::error::CommandError;
 use engine::order::{LogPosition, ShardId};
 use engine::time::SteadyMillis;
-use replication::members::{Hello, Membership, Notice, Refusal, Welcome};
+use replication::members::{Hello, Membership, Notice, Refusal, Shortage, Welcome};
 use replication::primary::{LogStatus, ResyncRequest};
 use replication::restart::Claims;
 use replication::{ReplicationOffset, Resync};
@@ -47,11 +48,17 @@ impl CoreReplication {
         }
         if needs_votes {
             dismiss_replicas(context);
+        } else if waits_for_replicas(context) {
+            self.invite_guests(context, state);
         }
     }
 
     /// Appends a notice to the stream. Returns its end, or an offset that no replica reaches if the stream is closed.
-    fn put_notice(&mut self, context: &mut CoreContext, notice: &Notice) -> ReplicationOffset {
+    pub(super) fn put_notice(
+        &mut self,
+        context: &mut CoreContext,
+        notice: &Notice,
+    ) -> ReplicationOffset {
         match self.feed(context, &notice.to_request(), LogStatus::NoData) {
             Some(_) => context.process.replication.history().offset(),
             None => ReplicationOffset(u64::MAX),
@@ -80,6 +87,7 @@ pub(crate) fn update_membership(core: &mut ServerCore) {
     let process = core.context.process.clone();
     let members = &process.replication.members;
     if waits_for_replicas(&core.context) {
+        members.lock().guest = None;
         // A server that is becoming a replica is still the primary until it follows.
         begin_membership(&core.context, !core.replication.is_following());
         members.lock().started = Some(SteadyMillis(core.context.steady.0 - REUNION));
@@ -87,6 +95,13 @@ pub(crate) fn update_membership(core: &mut ServerCore) {
         kill_link(core);
         return;
     }
+    end_membership(core);
+}
+
+/// On core 0: stops being a member. A primary ends its group.
+fn end_membership(core: &mut ServerCore) {
+    let process = core.context.process.clone();
+    let members = &process.replication.members;
     if members.reign().is_some() {
         core.replication.put_notice(&mut core.context, &Notice::End);
     }
@@ -95,7 +110,7 @@ pub(crate) fn update_membership(core: &mut ServerCore) {
         restart::give_way(&mut core.context, state.ahead.replicas().cloned());
     }
     members.resign(&mut state, Fate::Confirmed);
-    state.membership = None;
+    (state.membership, state.guest) = (None, None);
     wake_holders(&process, &mut state);
     drop(state);
     // Its primary would go on counting this replica, which keeps no promises any more.
@@ -110,7 +125,9 @@ pub(crate) fn leave_members(context: &mut CoreContext) {
         replication.members.lock(),
     );
     replication.members.resign(&mut state, Fate::Failed);
-    if let Some(membership) = &mut state.membership {
+    if !leave_as_guest(&mut state)
+        && let Some(membership) = &mut state.membership
+    {
         *membership = Membership::new(replication.new_member());
     }
     if was_leading {
@@ -124,7 +141,13 @@ pub(crate) fn leave_members(context: &mut CoreContext) {
 fn begin_leading(context: &CoreContext, state: &mut State) {
     let replication = &context.process.replication;
     let end = replication.history().offset();
-    (replication.members).lead(state, wanted_copies(context), end, context.steady);
+    let (copies, now) = (wanted_copies(context), context.steady);
+    replication
+        .members
+        .lead(state, |member| member.lead(copies, end, now));
+    if let Some(guest) = &mut state.guest {
+        *guest = Guest::Promoted(now);
+    }
     let mut membership = state.membership.iter();
     if membership.any(|it| it.searches_group(context.steady)) {
         tracing::warn!(
@@ -140,11 +163,14 @@ pub(in crate::replication) fn lead_members(context: &mut CoreContext) {
 
 /// On core 0, while all locks are held: this server follows another one. Replies that are not confirmed fail.
 pub(in crate::replication) fn resign_as_member(context: &mut CoreContext) {
-    if !waits_for_replicas(context) {
-        return;
-    }
     let members = &context.process.replication.members;
     let mut state = members.lock();
+    if state.membership.is_none() {
+        return;
+    }
+    if let Some(guest) = &mut state.guest {
+        *guest = Guest::Following;
+    }
     members.resign(&mut state, Fate::Failed);
     wake_holders(&context.process, &mut state);
     drop(state);
@@ -358,33 +384,35 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
         core.replication
             .step_members(context, &mut state, is_settled);
     }
-    let is_short = state.counted() < Some(wanted_copies(context));
+    let is_short = waits_for_replicas(context) && state.counted() < Some(wanted_copies(context));
     state.short_since = is_short.then(|| state.short_since.unwrap_or(context.steady));
     let timeout = i64::from(context.settings.replication.replicas_before_reply_timeout);
     let refuses_writes = state
         .short_since
         .is_some_and(|since| context.steady.0 - since.0 >= timeout);
-    if refuses_writes && !replication.members.is_short() {
-        state.membership.iter().for_each(warn_of_open_election);
+    let is_outdated = state.ahead.has_current(context.steady);
+    let shortage = match &state.membership {
+        Some(_) if refuses_writes && is_outdated => Some(Shortage::Outdated),
+        Some(membership) if refuses_writes => {
+            membership.shortage(wanted_copies(context), context.steady)
+        }
+        _ => None,
+    };
+    explain_shortage(&process, shortage);
+    replication.members.publish(refuses_writes, is_outdated);
+    if !is_leaving && is_farewell_due(&state, context.steady) {
+        drop(state);
+        end_membership(core);
     }
-    replication
-        .members
-        .publish(refuses_writes, state.ahead.has_current(context.steady));
 }
 
-/// Says why a primary refuses writes, although it may have replicas.
-fn warn_of_open_election(membership: &Membership) {
-    let Some(roster) = membership.roster().filter(|_| membership.awaits_election()) else {
-        return;
-    };
-    let addresses: Vec<_> = roster.members.values().map(|it| &it.address).collect();
-    let absent = membership
-        .leading()
-        .map(|it| it.absent(roster))
-        .unwrap_or_default();
-    tracing::warn!(
-        "Writes are refused until the members {addresses:?} have elected a primary. After a kill or a power cut that needs \
-         all of them, and {absent:?} are absent. If one is gone for good, start an empty server at its address; in a cluster, \
-         set replicas-before-reply to 0 on the others, and then back"
-    );
+/// Passes the reason why writes are refused to the log, to error replies and to the status page.
+fn explain_shortage(process: &Process, shortage: Option<Shortage>) {
+    let text = shortage.map(|shortage| shortage.explain(process.cluster.is_some()));
+    if process.replication.members.set_obstacle(text.as_deref()) {
+        match text {
+            Some(text) => tracing::warn!("Writes are refused. {text}"),
+            None => tracing::info!("Writes are accepted again"),
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! A member as a replica, on core 0: it follows only servers of its group, and never exchanges its data for older data.
 
+use super::guests::leave_as_guest;
 use crate::core::context::CoreContext;
 use crate::replication::replica::link::dismiss_replicas;
 use config::topic::replication::Primary;
@@ -31,6 +32,10 @@ pub(in crate::replication) fn join_members(
     context: &CoreContext,
     welcome: Option<&Welcome>,
 ) -> Result<(), Refusal> {
+    // A guest follows any primary that an ordinary replica would follow.
+    if welcome.is_none() {
+        leave_as_guest(&mut context.process.replication.members.lock());
+    }
     as_member(context, |it| it.join(welcome)).unwrap_or(Ok(()))
 }
 
@@ -66,6 +71,9 @@ pub(in crate::replication) fn lose_data_as_member(context: &CoreContext) {
 
 /// Handles a notice of the primary in the stream.
 pub(in crate::replication) fn learn_members(context: &CoreContext, notice: Notice) {
+    if notice == Notice::End {
+        leave_as_guest(&mut context.process.replication.members.lock());
+    }
     as_member(context, |it| it.learn(notice));
 }
 

@@ -13,6 +13,7 @@ use replication::ReplicationOffset;
 use replication::members::Membership;
 use replication::restart::{Claims, ReplicaAddress};
 
+use super::guests::Guest;
 use super::identity::MemberFile;
 use super::reign::{Fate, Reign, ReignNumber};
 
@@ -29,6 +30,8 @@ pub struct Members {
     is_short: AtomicBool,
     /// True while members with newer data try to follow this primary.
     is_outdated: AtomicBool,
+    /// The reason why writes are refused, or why a replica of a cluster does not replace its primary, with the remedy.
+    obstacle: Mutex<Option<String>>,
     /// The file with this member's number.
     pub(super) file: MemberFile,
 }
@@ -36,8 +39,12 @@ pub struct Members {
 /// The part of [`Members`] that needs the lock.
 #[derive(Debug, Default)]
 pub(crate) struct State {
-    /// None while `replicas-before-reply` is 0.
+    /// None while `replicas-before-reply` is 0, unless this server is a guest.
     pub(crate) membership: Option<Membership>,
+    /// State of a member without `replicas-before-reply`.
+    pub(super) guest: Option<Guest>,
+    /// Connected replicas that this primary has invited.
+    pub(super) invited: BTreeSet<u64>,
     /// The current or last period as primary.
     pub(super) reign: Option<Reign>,
     /// Cores that hold replies, and are not woken yet.
@@ -74,6 +81,21 @@ impl Members {
         self.is_short.load(Ordering::Relaxed)
     }
 
+    /// The reason why the group acknowledges no writes, with the remedy. None if it works, or this server can't tell.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        self.obstacle.lock().clone()
+    }
+
+    /// Sets that reason. Returns true if it has changed.
+    pub(crate) fn set_obstacle(&self, obstacle: Option<&str>) -> bool {
+        let mut known = self.obstacle.lock();
+        let is_changed = known.as_deref() != obstacle;
+        if is_changed {
+            *known = obstacle.map(str::to_owned);
+        }
+        is_changed
+    }
+
     /// True if this primary lacks data of its group, so that Sentinels should replace it.
     pub(crate) fn is_outdated(&self) -> bool {
         self.is_outdated.load(Ordering::Relaxed)
@@ -101,18 +123,13 @@ impl Members {
         self.is_outdated.store(is_outdated, Ordering::Relaxed);
     }
 
-    /// Begins a period as primary, with data that ends at `end`. Does nothing if this server is no member.
-    pub(super) fn lead(
-        &self,
-        state: &mut State,
-        copies: usize,
-        end: ReplicationOffset,
-        now: SteadyMillis,
-    ) {
+    /// Begins a period as primary, of which `begin` informs the membership. Does nothing if this server is no member.
+    pub(super) fn lead(&self, state: &mut State, begin: impl FnOnce(&mut Membership)) {
         let Some(membership) = &mut state.membership else {
             return;
         };
-        membership.lead(copies, end, now);
+        begin(membership);
+        self.set_obstacle(None);
         let reign = Reign::after(state.reign.as_ref());
         self.reign.store(reign.number.get(), Ordering::Release);
         state.reign = Some(reign);
@@ -129,10 +146,16 @@ impl Members {
         }
         (state.short_since, state.ahead) = (None, Claims::default());
         self.publish(false, false);
+        self.set_obstacle(None);
     }
 }
 
 impl State {
+    /// True if this server is a member without `replicas-before-reply`.
+    pub(crate) fn is_guest(&self) -> bool {
+        self.guest.is_some()
+    }
+
     /// Records that a member with newer data has tried to follow this primary.
     pub(super) fn note_ahead(&mut self, member: ReplicaAddress, now: SteadyMillis) {
         self.ahead

@@ -5,7 +5,7 @@ use engine::command::id::Known;
 use engine::command::table::table;
 
 use crate::core::output::Output;
-use crate::replication::refusals::{NO_REPLICAS, lacks_replicas};
+use crate::replication::refusals::{lacks_replicas, no_replicas};
 use crate::sessions::gates::flags::KEYSPACE;
 use crate::sessions::gates::flags::may_write;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
@@ -35,7 +35,7 @@ pub(crate) const TOO_FEW_REPLICAS: Gate = Gate {
                     && may_write(&core.context.process, command, args)
             });
         match candidate.has_any(Flags::WRITE) || may_write_later {
-            true => Err(NO_REPLICAS.into()),
+            true => Err(no_replicas(&candidate.core.context.process).into()),
             false => Ok(()),
         }
     },

@@ -20,6 +20,7 @@ use crate::core::waiting::Waiting;
 use crate::log::json_source::warn_of_rounding;
 use crate::log::recorded::{Admitted, Refusal, admit, admit_packable};
 use crate::replication::core_state::CoreReplication;
+use crate::replication::members::guests::take_invitation;
 use crate::replication::members::on_replica::learn_members;
 use crate::sessions::Connection;
 use config::topic::replication::PropagationError;
@@ -36,6 +37,7 @@ use engine::order::packed::{PACKED, commands_answered};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::value::json::Source;
+use replication::members::Notice;
 use replication::replica::{Unit, Units};
 use runtime::net::{ConnId, PeerAddr};
 use std::collections::VecDeque;
@@ -211,6 +213,10 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
         let size = bytes.len();
         let admitted = match unit {
             Unit::Nothing => Ok(()),
+            Unit::Notice(Notice::Invitation(name)) => {
+                take_invitation(&mut core.context, name);
+                Ok(())
+            }
             Unit::Notice(notice) if *is_member => {
                 learn_members(&core.context, notice);
                 Ok(())

@@ -442,10 +442,16 @@ fn is_stranger(context: &CoreContext, followed: &Followed, id: replication::Repl
 }
 
 fn refuse_primary(core: &mut ServerCore, followed: &mut Followed, refusal: members::Refusal) {
+    let remedy = match refusal {
+        members::Refusal::OtherGroup => {
+            ". To replace the data here by its data, send CONFIG SET replicas-before-reply 0 to this replica"
+        }
+        members::Refusal::Outdated | members::Refusal::OlderData => "",
+    };
     part_from_primary(
         core,
         followed,
-        &format!("The MASTER is not followed: {refusal}"),
+        &format!("The MASTER is not followed: {refusal}{remedy}"),
     );
 }
 
@@ -670,6 +676,26 @@ fn own_introduction(context: &CoreContext, member: Option<Hello>) -> Introductio
         holding: context.process.replication.guard.holding(),
         node_id: context.process.replication.following.node_id.lock().clone(),
     }
+}
+
+/// The address under which the primary would list this replica as a member. None without a connection.
+pub(in crate::replication) fn own_member_name(core: &ServerCore) -> Option<String> {
+    let client = core.replication.followed.as_ref()?.client.as_ref()?;
+    let Introduction {
+        node_id,
+        address,
+        port,
+        ..
+    } = own_introduction(&core.context, None);
+    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
+    if let Some(id) = node_id {
+        return Some(text(id));
+    }
+    let host = match address {
+        Some(announced) => text(announced),
+        None => client.socket.local.ip()?.to_string(),
+    };
+    Some(format!("{host}:{port}"))
 }
 
 /// Closes the connection to the primary as if it were lost. Returns false if there was none.
