@@ -27,9 +27,11 @@
 //!
 //! Files: one for each concern. [`Machine`] has the shared state; `settle` runs after each event and does what follows from it.
 
+mod absent;
 mod action;
 mod claim;
 mod definitions;
+mod downtime;
 mod election;
 mod epoch;
 mod event;
@@ -129,6 +131,8 @@ pub struct Machine {
     data: Data,
     restart: Restart,
     members: members::Members,
+    absent: absent::Absent,
+    downtime: Option<downtime::Downtime>,
     /// Server that has not named its id, and waits for the primary's reply on the bus.
     unconfirmed: Option<Source>,
     election: Election,

@@ -193,6 +193,8 @@ impl Machine {
             extensions.definitions = self.definitions.own.filter(|_| is_darter);
             extensions.moves = is_darter.then(|| self.moves.clone());
             extensions.report = to.filter(|_| is_darter).and_then(|to| self.report_for(to));
+            extensions.member_records =
+                to.filter(|_| is_darter).and_then(|to| self.records_for(to));
             extensions.note = to
                 .filter(|_| is_darter)
                 .and_then(|to| self.standing_note(to));
