@@ -158,7 +158,8 @@ impl Units {
 
 /// The unit of a command outside MULTI.
 fn alone(db: DbIndex, words: Args<'_>) -> Unit<'_> {
-    if words.is(0, "ping") {
+    // The argument of a PING may record the version of the search indexes.
+    if words.is(0, "ping") && words.len() == 1 {
         return Unit::Nothing;
     }
     if words.is(0, "replconf") {

@@ -4,9 +4,10 @@ import contextlib
 import os
 import shlex
 import signal
+import socket
 import threading
 import unittest
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from cluster_nodes import PATIENCE, TARGET, until
@@ -47,6 +48,34 @@ class Client(Link):
         if kind in "%~>":
             return kind, [self.read() for _ in range(int(text) * (1 + (kind == "%")))]
         return f"-{text}" if kind == "-" else (kind, text)
+
+
+class Balancer(contextlib.AbstractContextManager):
+    """Passes each connection on to the local port that `choose` returns at that time."""
+
+    def __init__(self, choose: Callable[[], int]):
+        self.listener, self.choose = socket.create_server(("127.0.0.1", 0)), choose
+        self.port = self.listener.getsockname()[1]
+        threading.Thread(target=self.serve, daemon=True).start()
+
+    def __exit__(self, *_: object) -> None:
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+    def serve(self) -> None:
+        with contextlib.suppress(OSError):
+            while True:
+                client = self.listener.accept()[0]
+                server = socket.create_connection(("127.0.0.1", self.choose()))
+                for ends in (client, server), (server, client):
+                    threading.Thread(target=self.pump, args=ends, daemon=True).start()
+
+    @staticmethod
+    def pump(source: socket.socket, sink: socket.socket) -> None:
+        with contextlib.suppress(OSError), source:
+            while data := source.recv(65536):
+                sink.sendall(data)
+            sink.shutdown(socket.SHUT_RDWR)
 
 
 class PlainTest(unittest.TestCase):

@@ -9,7 +9,7 @@ import socket
 import time
 
 from cluster_nodes import DARTER, PATIENCE, Node, open_slot, until
-from common import THIRDS, A, B, C, Client, PlainTest, await_figure, await_writes, forwarding, frozen, writing
+from common import THIRDS, A, B, Balancer, C, Client, PlainTest, await_figure, await_writes, forwarding, frozen, writing
 from resp_link import tag_of
 
 ROUNDS = int(os.environ.get("PLAIN_ROUNDS", 1))

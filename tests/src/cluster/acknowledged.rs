@@ -19,7 +19,15 @@ pub(super) const RECOVERY: i64 = 40_000;
 
 /// Runs a seed. Returns its result, and its log if `is_traced`.
 pub fn run(seed: u64, fault: Fault, is_traced: bool) -> (Result<Tally, Failure>, Vec<String>) {
-    run_in(form, World::play_as_members, seed, fault, is_traced)
+    run_in(form, World::play_with_definitions, seed, fault, is_traced)
+}
+
+/// Runs a seed without changes of search indexes, as it was when a test has named it.
+///
+/// # Errors
+/// The failure.
+pub fn run_without_definitions(seed: u64) -> Result<Tally, Failure> {
+    run_in(form, World::play_as_members, seed, Fault::None, false).0
 }
 
 fn form(number: u64, fault: Fault) -> Result<World, Failure> {
@@ -42,6 +50,14 @@ fn form(number: u64, fault: Fault) -> Result<World, Failure> {
 }
 
 impl World {
+    fn play_with_definitions(&mut self) -> Result<Tally, Failure> {
+        self.begin_definitions();
+        self.run(1000)?;
+        let mut tally = self.play_as_members()?;
+        tally.insert("changes of indexes".to_owned(), self.end_definitions()?);
+        Ok(tally)
+    }
+
     fn play_as_members(&mut self) -> Result<Tally, Failure> {
         let (mut tally, before) = (Tally::new(), self.checks.figures.confirmed);
         let has_two_replicas = self.mix.replicas >= self.mix.primaries + 2;

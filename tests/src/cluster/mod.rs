@@ -114,8 +114,13 @@ fn play(
     let mut world = World::new(seed, fault, trace);
     let result = guarded(|| {
         world.form_cluster()?;
+        // The searches for other faults begin at seeds that were found without definitions.
+        if fault == Fault::None {
+            world.begin_definitions();
+        }
         world.be_troubled(troubles)?;
-        world.come_to_rest()
+        let figures = world.come_to_rest()?;
+        world.end_definitions().map(|_| figures)
     });
     (result, world.into_trace())
 }

@@ -4,7 +4,7 @@
     reason = "figures are for whoever runs it by hand"
 )]
 
-use darter_tests::cluster::acknowledged::run;
+use darter_tests::cluster::acknowledged::{run, run_without_definitions};
 use darter_tests::cluster::{Failure, Fault};
 use darter_tests::seeds;
 
@@ -29,6 +29,7 @@ fn a_cluster_loses_no_acknowledged_write() {
         "restarts of all",
         "lost data",
         "replaced",
+        "changes of indexes",
         "needed a person",
         "struck in failover-granted",
     ] {
@@ -44,7 +45,7 @@ fn rare_orders_of_moves_and_restarts_lose_nothing() {
     for seed in [
         236, 632, 1025, 4674, 8773, 12515, 23008, 29905, 30678, 40689, 45840,
     ] {
-        if let Err(failure) = run(seed, Fault::None, false).0 {
+        if let Err(failure) = run_without_definitions(seed) {
             panic!("SIM_SEED={seed}: {failure}");
         }
     }
@@ -62,4 +63,15 @@ fn early_replies_and_ordinary_elections_are_detected() {
         search(Fault::FenceAssumed),
         Some((_, Failure::LostWrite(_)))
     ));
+}
+
+#[test]
+fn unconditional_changes_of_indexes_and_nodes_that_stay_behind_are_detected() {
+    for fault in [Fault::VersionIgnored, Fault::FetchSkipped] {
+        let (failed, _) = seeds::search(0..2000, |seed| run(seed, fault, false).0, add);
+        assert!(
+            matches!(failed, Some((_, Failure::Definitions(_)))),
+            "{fault:?}: {failed:?}"
+        );
+    }
 }

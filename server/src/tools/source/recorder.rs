@@ -239,7 +239,8 @@ fn is_recorded(kind: Kind, bytes: &[u8], spans: &[Span]) -> Result<bool, String>
         Kind::Command(Role::Select | Role::Multi | Role::Exec) => Ok(true),
         Kind::Command(Role::Alone(_) | Role::Queued(_)) => {
             let args = Args::new(bytes, spans);
-            if args.is(0, "PING") || args.is(0, "REPLCONF") {
+            // The argument of a PING may record the version of the search indexes.
+            if args.is(0, "PING") && args.len() == 1 || args.is(0, "REPLCONF") {
                 return Ok(false);
             }
             admit_anywhere(&args).map_err(|refusal| refusal.to_string())?;
