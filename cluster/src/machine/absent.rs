@@ -68,7 +68,7 @@ impl Machine {
     }
 
     fn own_roster(&self) -> Option<&Roster> {
-        self.own_report()?.roster.as_ref()
+        self.members.own.as_ref()?.roster.as_ref()
     }
 
     /// True if this node's list of members names the node.
@@ -222,6 +222,9 @@ impl Machine {
         if self.is_in_my_group(to) {
             records.gone.clone_from(&own.gone);
         }
+        if self.table[to].primary() == Some(NodeKey::ME) {
+            records.strays = self.unswept_slots();
+        }
         (!records.is_empty()).then(|| Box::new(records))
     }
 
@@ -235,6 +238,11 @@ impl Machine {
         let Some(records) = records else {
             return;
         };
+        if let Some(slots) = &records.strays
+            && self.me().primary() == Some(sender)
+        {
+            self.inherit_strays(slots);
+        }
         for list in records.fences.values() {
             self.raise_fence(*list);
         }

@@ -18,7 +18,9 @@
 use std::collections::BTreeSet;
 
 use engine::time::SteadyMillis;
-use replication::members::{ListAge, Report, Unelectable, choose, choose_without, forget_commands};
+use replication::members::{
+    ListAge, Report, Roster, Unelectable, choose, choose_without, forget_commands,
+};
 
 use super::restart::{REMINDER, Restart};
 use super::{Action, Level, Machine};
@@ -35,6 +37,8 @@ pub struct Member {
     /// Its group and the age of its data. The address is ignored: members know each other by their
     /// node IDs, which no other server inherits.
     pub report: Report,
+    /// The newest list that it knows. The report lacks a list that has not come with its data.
+    pub roster: Option<Roster>,
     /// True for an elected primary with enough replicas.
     pub can_confirm: bool,
     /// True for a primary that has met a replica with newer data.
@@ -48,7 +52,7 @@ pub struct Member {
 /// This node as a member.
 #[derive(Clone, Debug)]
 pub(super) struct Members {
-    own: Option<Member>,
+    pub(super) own: Option<Member>,
     /// The cluster's name for the group that this node's data comes from.
     home: GroupId,
     /// Time at which this node has last reported itself as failed.

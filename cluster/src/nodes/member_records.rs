@@ -7,6 +7,7 @@
 //! | `gone:NODE` | a member of this node's group is gone for good |
 //! | `fence:GROUP/TERM/VERSION` | a member of that group with an older list gets no vote |
 //! | `candidate:SHARD/NODE` | the last member that may have got this node's vote in that shard. Only in nodes.conf |
+//! | `strays:RANGE;RANGE` | the sender, the primary of the receiver, still has keys of slots that it has given away. Only on the bus |
 //! | `backs` | the sender knows of no rival of the receiver. Only on the bus |
 
 use std::collections::{BTreeMap, VecDeque};
@@ -15,6 +16,7 @@ use std::fmt;
 use replication::members::{ListAge, MemberId};
 
 use super::{GroupId, NodeId};
+use crate::slots::SlotSet;
 
 /// Largest number of members that are remembered as gone. Older ones have long left the list of their group.
 const MOST_GONE: usize = 32;
@@ -30,6 +32,8 @@ pub struct MemberRecords {
     pub fences: BTreeMap<MemberId, ListAge>,
     /// For each shard, the last member that may have got this node's vote.
     pub candidates: BTreeMap<GroupId, NodeId>,
+    /// Slots whose stray keys the sender has not deleted yet.
+    pub strays: Option<Box<SlotSet>>,
     /// True if the sender takes the receiver for the only primary of its shard.
     pub backs_receiver: bool,
 }
@@ -85,6 +89,9 @@ impl MemberRecords {
                         .candidates
                         .insert(shard, NodeId::parse(node.as_bytes())?);
                 }
+                Some(("strays", ranges)) => {
+                    records.strays = Some(Box::new(SlotSet::parse(&ranges.replace(';', ","))?))
+                }
                 _ => records.backs_receiver |= word == "backs",
             }
         }
@@ -98,6 +105,9 @@ impl fmt::Display for MemberRecords {
         words.extend(self.fences.values().map(|list| format!("fence:{list}")));
         for (shard, node) in &self.candidates {
             words.push(format!("candidate:{shard}/{node}"));
+        }
+        if let Some(slots) = &self.strays {
+            words.push(format!("strays:{}", slots.text(";")));
         }
         if self.backs_receiver {
             words.push("backs".to_owned());
@@ -114,7 +124,7 @@ mod tests {
     fn records_are_read_back_and_unknown_words_are_skipped() {
         let (one, other) = ("a".repeat(40), "b".repeat(40));
         let fence = "0000000000000007/3-0000000000000009/2";
-        let text = format!("gone:{one},fence:{fence},candidate:{one}/{other},backs");
+        let text = format!("gone:{one},fence:{fence},candidate:{one}/{other},strays:1-3;7,backs");
         let records = MemberRecords::parse(&format!("{text},later:1")).unwrap();
         assert_eq!(records.to_string(), text);
         let bars = |list: &str| records.bars(list.parse().unwrap());

@@ -187,6 +187,7 @@ impl World {
         {
             let member = Member {
                 report: state.membership.report(it.end(), String::new()),
+                roster: state.membership.roster().cloned(),
                 can_confirm: state.membership.can_confirm(),
                 is_outdated: self.now < state.outdated_until,
                 wanted_fence: state

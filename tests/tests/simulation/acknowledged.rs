@@ -50,6 +50,16 @@ fn rare_orders_of_moves_and_restarts_lose_nothing() {
     }
 }
 
+/// A new replica is promoted with stray keys, or without a list of members in its data.
+#[test]
+fn rare_promotions_of_new_nodes_heal() {
+    for seed in [112, 994, 1125, 1270] {
+        if let Err(failure) = run(seed, Fault::None, false).0 {
+            panic!("SIM_SEED={seed}: {failure}");
+        }
+    }
+}
+
 #[test]
 fn early_replies_and_ordinary_elections_are_detected() {
     let search = |fault| seeds::search(0..2000, |seed| run(seed, fault, false).0, add).0;

@@ -53,6 +53,20 @@ impl Machine {
         }
     }
 
+    /// The slots whose stray keys this primary still has. A member may keep them for long, so a new replica may copy them.
+    pub(in crate::machine) fn unswept_slots(&self) -> Option<Box<SlotSet>> {
+        let is_pending = self.transfers.needs_sweep && self.is_member();
+        let slots = is_pending.then(|| Box::new(self.hidden_slots()));
+        slots.filter(|slots| !slots.is_empty())
+    }
+
+    /// Records the slots in which this replica's primary has stray keys.
+    pub(in crate::machine) fn inherit_strays(&mut self, slots: &SlotSet) {
+        if !slots.is_subset(&self.transfers.strays) {
+            self.add_strays(slots);
+        }
+    }
+
     pub(super) fn tend_strays(&mut self) {
         let is_due = self.transfers.needs_sweep
             && self.are_transfers_saved()

@@ -82,6 +82,7 @@ pub(super) fn member(process: &Process) -> Option<Member> {
     let membership = state.membership.as_ref()?;
     Some(Member {
         report: membership.report(process.replication.history().offset(), String::new()),
+        roster: membership.roster().cloned(),
         can_confirm: membership.can_confirm(),
         is_outdated: members.is_outdated(),
         wanted_fence: membership.wanted_fence(),
