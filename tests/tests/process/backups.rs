@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::filling::{bytes, fill, say};
+use darter_tests::real::replicas::{info, until};
 use darter_tests::real::{Client, Reply, Server, free_address, tool};
 use engine::random::Random;
 
@@ -194,8 +195,9 @@ fn a_point_in_time_is_restored() {
         let is_live = more.contains(&"--for");
         let began = std::thread::scope(|scope| {
             let recorder = is_live.then(|| scope.spawn(|| scene.tool(&words)));
-            // Wait until the snapshot is complete.
-            std::thread::sleep(Duration::from_millis(1500));
+            until("the snapshot is complete", || {
+                !is_live || info(&mut client, "replication", "slave0").contains("online")
+            });
             let began = count_seconds(&mut client, 3);
             match recorder {
                 Some(recorder) => drop(recorder.join().expect("the recorder does not panic")),

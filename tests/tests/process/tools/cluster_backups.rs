@@ -86,8 +86,15 @@ fn owner(nodes: &mut [Node], key: &str) -> usize {
 }
 
 fn move_key_by_key(source: &mut Node, target: &mut Node, slot: usize) {
-    target.run(&format!("CLUSTER SETSLOT {slot} IMPORTING {}", source.id));
-    source.run(&format!("CLUSTER SETSLOT {slot} MIGRATING {}", target.id));
+    // It refuses until it has deleted the keys that an atomic move has left.
+    target.until_says(
+        &format!("CLUSTER SETSLOT {slot} IMPORTING {}", source.id),
+        "+OK",
+    );
+    source.until_says(
+        &format!("CLUSTER SETSLOT {slot} MIGRATING {}", target.id),
+        "+OK",
+    );
     let port = target.server.address().port().to_string();
     while let keys @ [_, ..] = ask(
         &mut source.client,
