@@ -37,7 +37,7 @@ enum Lock {
     Held,
 }
 
-fn lock_path(folder: &Path) -> PathBuf {
+pub(super) fn lock_path(folder: &Path) -> PathBuf {
     folder.with_added_extension("lock")
 }
 
@@ -49,6 +49,7 @@ fn lock(folder: &Path, creates: bool) -> io::Result<Lock> {
         options
             .write(true)
             .create(creates)
+            .truncate(false)
             .custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK);
         let file = options.open(&path)?;
         match file.try_lock() {

@@ -13,7 +13,7 @@ use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use super::checksum::{Summing, blocks};
-use super::claim::{Claim, UNFINISHED, unfinished_beside};
+use super::claim::{Claim, UNFINISHED, lock_path, unfinished_beside};
 use super::inventory::Kept;
 use crate::disk::{Disk, DiskFile, RealDisk, folder_of};
 
@@ -68,7 +68,7 @@ impl Draft<'static> {
     /// Also `ResourceBusy`, if a running tool writes to `target`.
     pub fn claim(target: &Path) -> io::Result<Self> {
         let inside = target.join(UNFINISHED);
-        let temp = match inside.exists() {
+        let temp = match inside.exists() || lock_path(&inside).exists() {
             // A killed tool may have moved a part of its files up, so that `target` is not empty.
             true => inside,
             false => temporary_folder(&RealDisk, target)?,

@@ -10,6 +10,7 @@
 //!   replication-id = "8a4f.."              position of the data in a replication stream, if known
 //!   replication-offset = 1203
 //!   recorded-from = "2026-11-21T20:06:44Z" only with --for: the time at which the snapshot had arrived
+//!   copied-from = "2026-11-21T21:06:30Z"   only for a cluster: each slot has its state of a time between this one and `made`
 //!   missing-slots = "5461-16383"           only for a node of a cluster
 //!   left-out = ["Bloom filters: 2 keys"]   only if a conversion has lost data
 //!
@@ -69,6 +70,8 @@ pub struct Origin {
     /// Time at which the recording of the stream began, as a [`Moment`]'s text. Writes between the snapshot and this time arrived
     /// late, so their timestamps are too high.
     pub recorded_from: Option<String>,
+    /// Time at which the copy of a cluster began, as a [`Moment`]'s text. Its slots are of different times from then on.
+    pub copied_from: Option<String>,
     /// The slots of its cluster whose keys the server does not have, or not all.
     pub missing_slots: Option<String>,
     /// Descriptions of the server's data that the backup does not have.
@@ -249,6 +252,7 @@ mod tests {
                 replication_id: Some("8a4f".to_owned()),
                 replication_offset: Some(12),
                 recorded_from: Some("2026-11-21T20:06:44Z".to_owned()),
+                copied_from: Some("2026-11-21T20:06:30Z".to_owned()),
                 missing_slots: Some("0-9".to_owned()),
                 left_out: vec!["a key".to_owned()],
             },

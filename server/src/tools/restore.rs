@@ -124,10 +124,14 @@ fn restore(backup: &Path, inventory: &Inventory, arguments: &Arguments) -> Resul
 
 /// Prints the time of the restored data, and what it lacks.
 fn tell_content(inventory: &Inventory, until: Option<Moment>) {
-    say(format_args!(
-        "The data is from {}",
-        until.unwrap_or(inventory.made)
-    ));
+    let time = until.unwrap_or(inventory.made);
+    match &inventory.origin.copied_from {
+        Some(start) => say(format_args!(
+            "The slots are from different times, between {} and {time}",
+            start.escape_debug()
+        )),
+        None => say(format_args!("The data is from {time}")),
+    }
     for gap in inventory.origin.gaps() {
         say(format_args!("The backup lacks {gap}"));
     }

@@ -51,7 +51,8 @@ impl Source for Cluster<'_> {
         draft: &mut Draft<'_>,
         progress: &mut ProgressLine,
     ) -> Result<Brought, String> {
-        let origin = origin(client)?;
+        let mut origin = origin(client)?;
+        origin.copied_from = Some(now().to_string());
         let mut copying = Copying {
             finder: Finder::new(client, self.node, self.credentials)?,
             owned: slots_of(&primaries::nodes(client)?),

@@ -70,6 +70,11 @@ fn nodes_that_announce_the_balancer_are_copied_and_restored() {
         "2 keys",
     );
     assert_eq!(nodes.each_mut().map(|node| node.say("DBSIZE")), ["1", "1"]);
+    expect(
+        &format!("restore {backups} --into {}", scene.path("data")),
+        0,
+        "different times, between",
+    );
 }
 
 #[test]
