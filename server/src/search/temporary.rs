@@ -49,6 +49,12 @@ impl Temporary {
     pub(super) fn has_work(&self) -> bool {
         self.deletion == Deletion::Due
     }
+
+    fn wake(&mut self) {
+        if self.deletion == Deletion::Idle {
+            self.deletion = Deletion::Due;
+        }
+    }
 }
 
 /// Ends the indexes whose lifetime is over.
@@ -58,8 +64,8 @@ pub(super) fn check_lifetimes(core: &mut ServerCore) {
     state
         .last_uses
         .retain(|serial, _| catalog.get(*serial).is_some());
-    if state.deletion == Deletion::Idle && catalog.all().any(|index| index.ended_at.is_some()) {
-        state.deletion = Deletion::Due;
+    if catalog.all().any(|index| index.ended_at.is_some()) {
+        state.wake();
     }
     let is_living =
         |index: &&Arc<Index>| index.definition.lifetime_ms.is_some() && index.ended_at.is_none();
@@ -117,7 +123,7 @@ fn end_if_idle(core: &mut ServerCore, index: &Index, last_use: Option<u64>) {
             core,
             index.serial,
             &["BEGIN", &stamp.to_string()],
-            |_, _| (),
+            |core, _| core.search.temporary.wake(),
         );
     }
 }

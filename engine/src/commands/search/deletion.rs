@@ -18,6 +18,8 @@ use crate::shard::indexes::{Disk, INDEXED};
 
 /// Number of documents of a temporary index that a shard deletes at once.
 const TEMPORARY_BATCH: usize = 16;
+/// The same at the moment of its end. So an index of a usual size goes in one step with its documents.
+const FIRST_TEMPORARY_BATCH: usize = 1024;
 
 /// `_FT.PURGE count command index [option] [SCOPE scope]`
 pub(super) const PURGE: Command = row(
@@ -83,6 +85,7 @@ fn expire(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
             if let Some(index) = index {
                 let catalog = catalog.with_end(index, Some(last_use));
                 context.shard().adopt_catalog(catalog);
+                delete_some(context, index.serial, FIRST_TEMPORARY_BATCH, Disk::Later)?;
             }
         }
         (b"delete", 3, Some(index)) => {

@@ -3,7 +3,8 @@
 use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven};
 
-const DOCUMENTS: usize = 600;
+/// More than three shards delete at the end of a temporary index.
+const DOCUMENTS: usize = 3600;
 const FILL: &str =
     "EVAL \"for n = 1, ARGV[2] do redis.call('HSET', ARGV[1] .. n, 'item', 'a') end\" 0";
 
@@ -66,13 +67,13 @@ fn an_interrupted_drop_leaves_the_index_with_the_other_documents() {
     assert_eq!(size(&mut server, other), 0);
 }
 
-/// Ends the temporary index as its timer does. The deletion begins when time passes.
+/// Ends the temporary index as its timer does. The deletion goes on when time passes.
 fn end_lifetime(server: &mut HandDriven, client: ClientId) {
     assert_eq!(
         server.ask(client, &format!("_FT.EXPIRE 1 BEGIN {}", i64::MAX)),
         ":0\r\n"
     );
-    assert_eq!(size(server, client), DOCUMENTS);
+    assert!(size(server, client) > 100);
 }
 
 #[test]
@@ -80,7 +81,8 @@ fn the_end_of_a_temporary_index_deletes_no_later_write() {
     for shards in [1, 3] {
         let (mut server, client) = start(shards, "TEMPORARY 100");
         end_lifetime(&mut server, client);
-        server.ask(client, "HSET cart:new item b\r\nHSET cart:7 item b");
+        let rewrite = format!("HSET cart:new item b\r\nHSET cart:{DOCUMENTS} item b");
+        assert_eq!(server.ask(client, &rewrite), ":1\r\n:0\r\n");
         assert_eq!(server.ask(client, "FT._LIST"), "*0\r\n");
         assert_eq!(
             server.ask(client, "FT.SEARCH cart *"),
@@ -88,7 +90,10 @@ fn the_end_of_a_temporary_index_deletes_no_later_write() {
         );
         server.pass(300);
         assert_eq!(
-            server.ask(client, "EXISTS cart:new cart:7\r\nDBSIZE"),
+            server.ask(
+                client,
+                &format!("EXISTS cart:new cart:{DOCUMENTS}\r\nDBSIZE")
+            ),
             ":2\r\n:2\r\n"
         );
     }
