@@ -14,7 +14,7 @@ unpacked=(memcached libmemcached-tools python3-pylibmc python3-pymemcache python
 programs=(memcached memccapable nft ps pgrep kill sysctl podman runc conmon)
 
 add_long_packages() {
-    installed+=(ruby-sidekiq ruby-redis-namespace ruby-dalli libsasl2-modules valgrind pkg-config mmdebstrap debian-archive-keyring qemu-user binutils-aarch64-linux-gnu)
+    installed+=(ruby-sidekiq ruby-redis-namespace ruby-dalli libsasl2-modules valgrind pkg-config mmdebstrap debian-archive-keyring qemu-user binutils-aarch64-linux-gnu python3-venv)
     unpacked+=(prometheus prometheus-redis-exporter nutcracker php-cli php-memcached)
     programs+=(prometheus promtool prometheus-redis-exporter nutcracker)
     # Ubuntu has Chromium only as a snap.
