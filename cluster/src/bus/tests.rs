@@ -5,6 +5,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::definitions::{Summary, Version};
 use crate::nodes::{Address, HostName, NodeFlags, NodeId, NodeName};
 use crate::slots::{Direction, Move, Moves};
 use crate::slots::{Slot, SlotSet};
@@ -86,6 +87,10 @@ fn extensions() -> impl Strategy<Value = Extensions> {
     let forgotten = vec((id(), any::<u64>()), 0..3);
     let others = (proptest::option::of(id()), proptest::option::of(moves()));
     (names, forgotten, others).prop_map(|((host, name), forgotten, (group, moves))| Extensions {
+        definitions: moves.as_ref().map(|moves| Summary {
+            version: Version::default().next(moves.version),
+            has_libraries: moves.all.is_empty(),
+        }),
         note: None,
         member_records: group.and_then(|id| {
             crate::nodes::MemberRecords::parse(&format!("gone:{id},fence:7/3-9/2,backs"))
