@@ -15,7 +15,7 @@
 //!   0x4454  open slots: version 8, then for each      Darter's own, only sent to Darters
 //!           move: imports 8, node 40, slots 2048
 //!   0x4455  note about an atomic move, see note.rs    likewise
-//!   0x4456  report of a member, ends with a zero      likewise, within a group, and from replicas to primaries
+//!   0x4456  report of a member, ends with a zero      likewise
 //!   0x4460  records about members, end with a zero    likewise; see nodes/member_records.rs
 //! ```
 //!

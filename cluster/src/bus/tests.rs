@@ -88,7 +88,7 @@ fn extensions() -> impl Strategy<Value = Extensions> {
     (names, forgotten, others).prop_map(|((host, name), forgotten, (group, moves))| Extensions {
         note: None,
         member_records: group.and_then(|id| {
-            crate::nodes::MemberRecords::parse(&format!("gone:{id},fence:7/3-9/2,backs"))
+            crate::nodes::MemberRecords::parse(&format!("gone:{id},fence:7/3-9/2,backs:{id}"))
                 .map(Box::new)
         }),
         report: name.as_ref().map(|it| {

@@ -216,7 +216,7 @@ impl Machine {
         let own = &self.absent.records;
         let mut records = MemberRecords {
             fences: own.fences.clone(),
-            backs_receiver: !own.fences.is_empty() && self.backs(to),
+            backed: (!own.fences.is_empty() && self.backs(to)).then_some(self.table[to].id),
             ..MemberRecords::default()
         };
         if self.is_in_my_group(to) {
@@ -231,7 +231,7 @@ impl Machine {
     /// Handles the records in a heartbeat.
     pub(super) fn take_records(&mut self, sender: NodeKey, records: Option<&MemberRecords>) {
         let backing = records
-            .filter(|records| records.backs_receiver)
+            .filter(|records| records.backed == Some(self.id()))
             .zip(self.own_roster());
         let backed = backing.and_then(|(records, roster)| records.fences.get(&roster.group));
         self.table[sender].contact.backed_fence = backed.copied();

@@ -207,10 +207,11 @@ impl Machine {
         }
         let node = &mut self.table[sender];
         node.is_passive = is_passive;
-        node.contact.report = extensions
-            .report
-            .clone()
-            .map(|it| Box::new((*it, self.now.steady)));
+        // A PING for a lost node whose address this node has now lacks all of Darter's extensions. It must not erase the report.
+        if extensions.moves.is_some() || node.contact.delays_elections {
+            let report = extensions.report.as_deref().cloned();
+            node.contact.report = report.map(|report| Box::new((report, self.now.steady)));
+        }
         node.contact.reads_extensions = reads_extensions;
         if is_changed {
             (node.host_name, node.name) = (host_name.clone(), name.clone());

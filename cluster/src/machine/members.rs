@@ -121,14 +121,6 @@ impl Machine {
         self.members.obstacle.as_deref()
     }
 
-    /// The report for a heartbeat to `to`. Other shards need it for their votes.
-    pub(super) fn report_for(&self, to: NodeKey) -> Option<Box<Report>> {
-        self.own_report()
-            .filter(|_| self.is_in_my_group(to) || !self.me().is_primary())
-            .cloned()
-            .map(Box::new)
-    }
-
     /// True if this replica needs the current report of a node for an election.
     pub(super) fn awaits_report_of(&self, key: NodeKey) -> bool {
         self.is_member() && self.failed_primary().is_some() && self.is_in_my_group(key)

@@ -191,7 +191,11 @@ impl Machine {
             extensions.group = Some(self.me().group);
             let is_darter = to.is_some_and(|to| !self.table[to].contact.delays_elections);
             extensions.moves = is_darter.then(|| self.moves.clone());
-            extensions.report = to.filter(|_| is_darter).and_then(|to| self.report_for(to));
+            extensions.report = self
+                .own_report()
+                .filter(|_| is_darter)
+                .cloned()
+                .map(Box::new);
             extensions.member_records =
                 to.filter(|_| is_darter).and_then(|to| self.records_for(to));
             extensions.note = to

@@ -8,7 +8,7 @@
 //! | `fence:GROUP/TERM/VERSION` | a member of that group with an older list gets no vote |
 //! | `candidate:SHARD/NODE` | the last member that may have got this node's vote in that shard. Only in nodes.conf |
 //! | `strays:RANGE;RANGE` | the sender, the primary of the receiver, still has keys of slots that it has given away. Only on the bus |
-//! | `backs` | the sender knows of no rival of the receiver. Only on the bus |
+//! | `backs:NODE` | the sender knows of no rival of this primary, for which the message is meant. Only on the bus |
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -34,8 +34,8 @@ pub struct MemberRecords {
     pub candidates: BTreeMap<GroupId, NodeId>,
     /// Slots whose stray keys the sender has not deleted yet.
     pub strays: Option<Box<SlotSet>>,
-    /// True if the sender takes the receiver for the only primary of its shard.
-    pub backs_receiver: bool,
+    /// The intended receiver, if the sender takes it for the only primary of its shard. Another node may have its address.
+    pub backed: Option<NodeId>,
 }
 
 impl MemberRecords {
@@ -92,7 +92,8 @@ impl MemberRecords {
                 Some(("strays", ranges)) => {
                     records.strays = Some(Box::new(SlotSet::parse(&ranges.replace(';', ","))?))
                 }
-                _ => records.backs_receiver |= word == "backs",
+                Some(("backs", id)) => records.backed = Some(NodeId::parse(id.as_bytes())?),
+                _ => {}
             }
         }
         Some(records)
@@ -109,8 +110,8 @@ impl fmt::Display for MemberRecords {
         if let Some(slots) = &self.strays {
             words.push(format!("strays:{}", slots.text(";")));
         }
-        if self.backs_receiver {
-            words.push("backs".to_owned());
+        if let Some(id) = self.backed {
+            words.push(format!("backs:{id}"));
         }
         formatter.write_str(&words.join(","))
     }
@@ -124,7 +125,8 @@ mod tests {
     fn records_are_read_back_and_unknown_words_are_skipped() {
         let (one, other) = ("a".repeat(40), "b".repeat(40));
         let fence = "0000000000000007/3-0000000000000009/2";
-        let text = format!("gone:{one},fence:{fence},candidate:{one}/{other},strays:1-3;7,backs");
+        let text =
+            format!("gone:{one},fence:{fence},candidate:{one}/{other},strays:1-3;7,backs:{other}");
         let records = MemberRecords::parse(&format!("{text},later:1")).unwrap();
         assert_eq!(records.to_string(), text);
         let bars = |list: &str| records.bars(list.parse().unwrap());

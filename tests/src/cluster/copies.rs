@@ -42,6 +42,9 @@ impl World {
         let Link::Checking { server, life } = self.servers[replica].link else {
             return;
         };
+        if let Err(why) = &verdict {
+            self.say(|_| format!("{replica} refuses {server}: {why}"));
+        }
         self.servers[replica].link = match verdict {
             Ok(()) if self.servers[server].view.may_be_copied => Link::Accepted { server, life },
             _ => Link::Resting {

@@ -50,10 +50,10 @@ fn rare_orders_of_moves_and_restarts_lose_nothing() {
     }
 }
 
-/// A new replica is promoted with stray keys, or without a list of members in its data.
+/// A new replica is promoted with stray keys or without a list of members, or gets the PINGs for its lost predecessor.
 #[test]
-fn rare_promotions_of_new_nodes_heal() {
-    for seed in [112, 994, 1125, 1270] {
+fn rare_histories_of_new_nodes_heal() {
+    for seed in [112, 994, 1125, 1270, 5041] {
         if let Err(failure) = run(seed, Fault::None, false).0 {
             panic!("SIM_SEED={seed}: {failure}");
         }
