@@ -125,8 +125,9 @@ mod tests {
     fn records_are_read_back_and_unknown_words_are_skipped() {
         let (one, other) = ("a".repeat(40), "b".repeat(40));
         let fence = "0000000000000007/3-0000000000000009/2";
-        let text =
-            format!("gone:{one},fence:{fence},candidate:{one}/{other},strays:1-3;7,backs:{other}");
+        let text = format!(
+            "gone:{one},fence:{fence},candidate:{one}/{other},strays:1-3;7-7,backs:{other}"
+        );
         let records = MemberRecords::parse(&format!("{text},later:1")).unwrap();
         assert_eq!(records.to_string(), text);
         let bars = |list: &str| records.bars(list.parse().unwrap());
