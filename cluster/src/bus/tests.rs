@@ -93,7 +93,7 @@ fn extensions() -> impl Strategy<Value = Extensions> {
         }),
         note: None,
         member_records: group.and_then(|id| {
-            crate::nodes::MemberRecords::parse(&format!("gone:{id},fence:7/3-9/2,backs"))
+            crate::nodes::MemberRecords::parse(&format!("gone:{id},fence:7/3-9/2,backs:{id}"))
                 .map(Box::new)
         }),
         report: name.as_ref().map(|it| {

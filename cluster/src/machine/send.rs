@@ -192,7 +192,11 @@ impl Machine {
             let is_darter = to.is_some_and(|to| !self.table[to].contact.delays_elections);
             extensions.definitions = self.definitions.own.filter(|_| is_darter);
             extensions.moves = is_darter.then(|| self.moves.clone());
-            extensions.report = to.filter(|_| is_darter).and_then(|to| self.report_for(to));
+            extensions.report = self
+                .own_report()
+                .filter(|_| is_darter)
+                .cloned()
+                .map(Box::new);
             extensions.member_records =
                 to.filter(|_| is_darter).and_then(|to| self.records_for(to));
             extensions.note = to
