@@ -1,5 +1,6 @@
-//! A target that has failed before any node knew its claim may return just as its replica is elected without the moved slots.
-//! Its group then has two primaries and lacks a replica. So the target moves these slots on to its successor, and follows it.
+//! A target that has failed before any node knew its claim may return just as its replica is elected without the moved slots. So may
+//! a source that takes the slots back. Its group then has two primaries and lacks a replica. So the node moves these slots on to its
+//! successor, and follows it.
 
 use engine::time::SteadyMillis;
 
@@ -16,12 +17,10 @@ pub(super) struct Rejoin {
 }
 
 impl Machine {
-    /// Handles the loss of slots to `claimant`, if that has replaced this node in all but those of its last import.
+    /// Handles the loss of slots to `claimant`, if that has replaced this node in all but those of its last move.
     pub(in crate::machine) fn note_partial_successor(&mut self, claimant: NodeKey) {
         let running = self.transfers.running.as_ref().map(|it| &it.report);
-        let last = running
-            .or(self.transfers.finished.back())
-            .filter(|it| !it.is_export);
+        let last = running.or(self.transfers.finished.back());
         let slots = self.owners.slots_of(NodeKey::ME).clone();
         if self.successor_in_group() == Some(claimant)
             && last.is_some_and(|it| slots.is_subset(&it.job.slots))
