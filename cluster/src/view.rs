@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use engine::table::hash::{HashSeed, hash};
+
 use crate::nodes::{ClientEndpoint, Endpoint, HostName, NodeId};
 use crate::slots::{Slot, SlotSet};
 
@@ -83,6 +85,15 @@ impl View {
         self.targets
             .iter()
             .any(|owner| self.members.iter().all(|it| it.0.id != owner.id))
+    }
+
+    /// Equal on nodes that know the same owners of slots.
+    pub fn digest_of_owners(&self) -> u64 {
+        let digests = self
+            .targets
+            .iter()
+            .map(|owner| hash(owner.id.as_bytes(), HashSeed(0)));
+        digests.fold(0, u64::wrapping_add)
     }
 
     /// Adds an owner with its slots.

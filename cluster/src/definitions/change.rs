@@ -23,7 +23,7 @@ pub enum Extent {
 /// A command that the caller sends. With [`Extent::Server`] each goes to this server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Ask all primaries for their versions.
+    /// Ask all primaries for their versions, and for the owners that they know.
     Survey,
     /// Check the change here, if this node has the `expected` version.
     Check {
@@ -56,6 +56,8 @@ pub enum Request {
 pub enum Answer {
     /// The version that each server had when the request arrived.
     Versions(Vec<Version>),
+    /// A primary knows other owners of slots than this node, so the survey may have missed one.
+    OtherOwners,
     /// The change is valid.
     Checked {
         /// The version before it.
@@ -202,6 +204,8 @@ impl Change {
                 ),
                 None => self.begin_again(now),
             },
+            (Stage::Surveying, Answer::OtherOwners) => self.begin_again(now),
+            (Stage::Confirming { .. }, Answer::OtherOwners) => self.await_laggards(now),
             (Stage::Surveying, Answer::Error(why)) if why.contains("unknown command") => {
                 self.is_unversioned = true;
                 self.enter(Stage::Checking { expected: None }, now)
@@ -296,7 +300,13 @@ impl Change {
         } else if agreed(found).is_some() {
             // A failover or a flush has undone it on all primaries.
             self.begin_again(now)
-        } else if self.is_overdue(now) {
+        } else {
+            self.await_laggards(now)
+        }
+    }
+
+    fn await_laggards(&mut self, now: SteadyMillis) -> Progress {
+        if self.is_overdue(now) {
             self.fail("a primary has not taken it in time".to_owned())
         } else {
             self.rest(now)

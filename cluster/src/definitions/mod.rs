@@ -12,8 +12,8 @@
 //! Invariants:
 //! 1. A change is made only on the version against which it was checked. The owner of the first slot
 //!    gets it first, so of two concurrent changes one is checked again after the other.
-//! 2. A change begins only when all primaries have the same version, and is acknowledged only when
-//!    all have it. So any primary that keeps its data has every acknowledged change.
+//! 2. A change begins only when all primaries have the same version and know the same owners, and is
+//!    acknowledged only when all have it. So any primary that keeps its data has every acknowledged change.
 //! 3. Documents are deleted only for the index that the first check has found, and never by catching up.
 //! 4. The version of an owner only grows, except by a flush or a loss of data. A primary without
 //!    slots follows the owners, as its own version may stem from another cluster.

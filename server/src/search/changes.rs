@@ -115,7 +115,13 @@ fn send(core: &mut ServerCore, id: u64) {
     running.due = None;
     let words = words_of(request, &running.command.words);
     let words = words.as_args();
-    let then = move |core: &mut ServerCore, reply: &[u8]| take(core, id, answer_of(request, reply));
+    let owners = core
+        .cluster
+        .as_ref()
+        .map_or(0, |cluster| cluster.view.digest_of_owners());
+    let then = move |core: &mut ServerCore, reply: &[u8]| {
+        take(core, id, answer_of(request, reply, owners))
+    };
     match request {
         _ if is_local || matches!(request, Request::Check { .. }) => {
             let name = String::from_utf8_lossy(words.at(0));
@@ -158,12 +164,14 @@ fn words_of(request: Request, command: &OwnedArgs) -> OwnedArgs {
         .collect()
 }
 
-fn answer_of(request: Request, reply: &[u8]) -> Answer {
+/// `owners` is the digest of the owners to which the request was sent.
+fn answer_of(request: Request, reply: &[u8], owners: u64) -> Answer {
     if let Some(why) = reply.strip_prefix(b"-") {
         return Answer::Error(String::from_utf8_lossy(why.trim_ascii_end()).into_owned());
     }
     let words = Vec::from_iter(array_elements(reply).into_iter().filter_map(bulk));
     let answer = match (request, &words[..]) {
+        (Request::Survey, _) => surveyed(&words, owners),
         (Request::SpreadUnversioned, _) => Some(Answer::Done),
         (Request::Purge { .. }, _) => integer(reply).map(|shards| Answer::Purged {
             has_more: shards > 0,
@@ -177,6 +185,18 @@ fn answer_of(request: Request, reply: &[u8]) -> Answer {
         }
     };
     answer.unwrap_or_else(|| Answer::Error("ERR A primary has sent a malformed reply".to_owned()))
+}
+
+fn surveyed(words: &[&[u8]], owners: u64) -> Option<Answer> {
+    let owners = owners.to_string();
+    let mut versions = Vec::new();
+    for [version, known_owners] in words.as_chunks().0 {
+        if *known_owners != owners.as_bytes() {
+            return Some(Answer::OtherOwners);
+        }
+        versions.push(Version::parse(version)?);
+    }
+    Some(Answer::Versions(versions))
 }
 
 fn checked(base: &[u8], next: &[u8], scope: Option<&[u8]>) -> Option<Answer> {

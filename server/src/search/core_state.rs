@@ -160,6 +160,7 @@ pub(crate) fn take_view(core: &mut ServerCore, view: &View) {
             || !view.importing.is_empty()
             || !view.leaving.is_empty(),
         in_cluster: view.owned(),
+        owners: view.digest_of_owners(),
         ..Slots::default()
     };
     view.mine

@@ -402,7 +402,11 @@ impl World {
     fn run_request(&mut self, server: usize, running: &Running) -> Answer {
         let own = self.servers[server].data.indexes();
         let scope = running.command.scope(&own);
+        let owners = |server: usize| self.servers[server].view.digest_of_owners();
         match running.change.request() {
+            Request::Survey if owners(server) != owners(running.server) => {
+                return Answer::OtherOwners;
+            }
             Request::Purge { scope: meant, .. } if scope != Some(meant) => {
                 return Answer::Error("Unknown Index name".to_owned());
             }

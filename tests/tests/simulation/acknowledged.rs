@@ -55,6 +55,23 @@ fn rare_orders_of_moves_and_restarts_lose_nothing() {
 #[test]
 fn rare_histories_of_new_nodes_heal() {
     for seed in [112, 994, 1125, 1270, 5041] {
+        if let Err(failure) = run_without_definitions(seed) {
+            panic!("SIM_SEED={seed}: {failure}");
+        }
+    }
+}
+
+#[test]
+fn a_source_that_takes_its_slots_back_rejoins_its_successor() {
+    if let Err(failure) = run_without_definitions(8054) {
+        panic!("{failure}");
+    }
+}
+
+/// A new node knows only some owners, or a primary is flushed while only it has the last change.
+#[test]
+fn rare_histories_undo_no_change_of_an_index() {
+    for seed in [409, 1289, 1569] {
         if let Err(failure) = run(seed, Fault::None, false).0 {
             panic!("SIM_SEED={seed}: {failure}");
         }

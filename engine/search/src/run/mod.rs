@@ -93,6 +93,8 @@ pub struct Slots {
     pub is_open: bool,
     /// Number of the slots that all nodes serve together.
     pub in_cluster: usize,
+    /// A digest of the nodes that own them.
+    pub owners: u64,
 }
 
 /// A value that is on its way from a disk.

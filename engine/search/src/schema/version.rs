@@ -1,7 +1,7 @@
 //! The version of a catalog, by which the nodes of a cluster compare their definitions.
 //!
 //! ```text
-//!   0-0 ── FT.CREATE ──> 1-9f3c.. ── FT.ALIASADD ──> 2-07ab.. ── FLUSHALL ──> 2-0 ── FT.CREATE ──> 3-51e0..
+//!   0-0 ── FT.CREATE ──> 2-9f3c.. ── FT.ALIASADD ──> 3-07ab.. ── FLUSHALL ──> 2-0 ── FT.CREATE ──> 4-51e0..
 //! ```
 //!
 //! A version follows from the previous version and the change, so a replica or a replayed AOF
@@ -18,7 +18,7 @@ const NOTE: &str = "darter-definitions ";
 /// Catalogs with the same version have the same definitions. The greater version is the newer one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
-    /// Number of changes so far.
+    /// Grows with each change.
     pub changes: u64,
     /// Hash of these changes, or 0 if a flush has followed them.
     history: u64,
@@ -31,17 +31,25 @@ impl Version {
     /// The version after a change with this digest.
     #[must_use]
     pub fn next(self, change: u64) -> Version {
+        // A change after a flush must be newer than any copy from before that flush.
+        let step = if self.history == 0 { 2 } else { 1 };
         Version {
-            changes: self.changes.saturating_add(1),
+            changes: self.changes.saturating_add(step),
             history: hash(&change.to_le_bytes(), HashSeed(self.history)).max(1),
         }
     }
 
-    /// The version after FLUSHALL. It is lower, so a flush of one node does not drop the indexes of
-    /// the others. It keeps the count, so the next change is newer than any copy from before the flush.
+    /// The version after FLUSHALL. A flush of one node must not drop the indexes of the others, which
+    /// may lack the last change. So it is lower than the version before that change, too.
     #[must_use]
     pub fn flushed(self) -> Version {
-        Version { history: 0, ..self }
+        match self.history {
+            0 => self,
+            _ => Version {
+                changes: self.changes.saturating_sub(1),
+                history: 0,
+            },
+        }
     }
 
     /// Reads the form that [`fmt::Display`] writes.

@@ -16,7 +16,7 @@ use crate::shard::context::ShardContext;
 const INTERNAL_READ: Flags = Flags::READONLY.union(Flags::ADMIN).union(Flags::NOSCRIPT);
 const CONDITIONAL: &[Argument] = &[text("version"), text("command"), OPTIONS];
 
-/// `_FT.DEFINITIONS [DUMP]`: an array with the version, and with DUMP the rest of the dump.
+/// `_FT.DEFINITIONS [DUMP]`: an array with the version and the digest of the known owners of slots, or with DUMP the dump.
 pub(super) const DEFINITIONS: Command = row(
     Head::read("_ft.definitions", Needs::Nothing, Route::ByKey),
     Arity::AtLeast(1),
@@ -92,7 +92,11 @@ fn definitions(
 ) -> Done {
     let catalog = context.shard().catalog();
     match args.len() {
-        1 => reply_with(&[catalog.version().to_string()], reply),
+        1 => {
+            let slots = context.shard().indexes.slots.as_ref();
+            let owners = slots.map_or(0, |slots| slots.owners);
+            reply_with(&[catalog.version().to_string(), owners.to_string()], reply);
+        }
         2 if args.is(1, "dump") => {
             let dump = catalog.dump();
             reply.array(dump.as_args().len());
