@@ -39,6 +39,8 @@ pub struct Member {
     pub report: Report,
     /// The newest list that it knows. The report lacks a list that has not come with its data.
     pub roster: Option<Roster>,
+    /// True if its data comes from a group whose list has not arrived yet.
+    pub lacks_list: bool,
     /// True for an elected primary with enough replicas.
     pub can_confirm: bool,
     /// True for a primary that has met a replica with newer data.
@@ -219,7 +221,9 @@ impl Machine {
         primary: NodeKey,
         failed: SteadyMillis,
     ) -> Option<bool> {
-        self.members.own.as_ref()?;
+        // A primary sends its report only once it knows this replica. Until then, its group may have acknowledged writes.
+        let may_be_bound =
+            self.members.own.as_ref()?.lacks_list && self.table[primary].contact.report.is_none();
         let mut others = self
             .table
             .replicas_of(primary)
@@ -227,6 +231,7 @@ impl Machine {
         match self.is_newest(failed) {
             Err(Unelectable::NoMembers)
                 if !self.is_bound(primary)
+                    && !may_be_bound
                     && others.all(|it| it.1.contact.received_at >= Some(failed)) =>
             {
                 None

@@ -163,6 +163,11 @@ impl Membership {
         self.source.is_some() && !self.roster.as_ref().is_some_and(has_me)
     }
 
+    /// True if the data comes from a group whose list has not arrived yet.
+    pub fn lacks_list(&self) -> bool {
+        self.lacks_list
+    }
+
     /// Highest term that this member has promised.
     pub fn promised(&self) -> Term {
         self.promised

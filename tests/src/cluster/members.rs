@@ -188,6 +188,7 @@ impl World {
             let member = Member {
                 report: state.membership.report(it.end(), String::new()),
                 roster: state.membership.roster().cloned(),
+                lacks_list: state.membership.lacks_list(),
                 can_confirm: state.membership.can_confirm(),
                 is_outdated: self.now < state.outdated_until,
                 wanted_fence: state

@@ -68,10 +68,11 @@ fn a_source_that_takes_its_slots_back_rejoins_its_successor() {
     }
 }
 
-/// A new node knows only some owners, or a primary is flushed while only it has the last change.
+/// A new node knows only some owners; a primary is flushed while only it has the last change; a new replica has the data but
+/// neither the list of members nor the report of its primary.
 #[test]
-fn rare_histories_undo_no_change_of_an_index() {
-    for seed in [409, 1289, 1569] {
+fn rare_histories_with_changes_of_indexes_heal() {
+    for seed in [409, 1289, 1569, 4876] {
         if let Err(failure) = run(seed, Fault::None, false).0 {
             panic!("SIM_SEED={seed}: {failure}");
         }

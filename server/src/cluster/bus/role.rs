@@ -83,6 +83,7 @@ pub(super) fn member(process: &Process) -> Option<Member> {
     Some(Member {
         report: membership.report(process.replication.history().offset(), String::new()),
         roster: membership.roster().cloned(),
+        lacks_list: membership.lacks_list(),
         can_confirm: membership.can_confirm(),
         is_outdated: members.is_outdated(),
         wanted_fence: membership.wanted_fence(),
