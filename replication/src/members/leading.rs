@@ -510,17 +510,21 @@ impl Leading {
         }
     }
 
-    /// Requests a much higher term if the list is settled only because members are lost. Returns true until that term is won.
-    fn outrun_lost(&mut self, roster: &Roster) -> bool {
+    /// Requests a much higher term if the list is settled only because members are lost, or are absent behind a fence. A former
+    /// primary among them may have restarted and elected itself. Returns true until that term is won.
+    fn outrun_lost(&mut self, roster: &mut Roster) -> bool {
         if self
             .since
             .is_some_and(|since| self.is_copied(roster, since))
-            || self.is_fenced(roster)
         {
             return false;
         }
+        let is_fenced = self.is_fenced(roster);
+        let is_left_behind = |id: &MemberId| {
+            self.is_lost(roster, *id) || is_fenced && self.present().all(|(other, _)| other != *id)
+        };
         let members = roster.members.keys().copied();
-        let lost: BTreeSet<MemberId> = members.filter(|id| self.is_lost(roster, *id)).collect();
+        let lost: BTreeSet<MemberId> = members.filter(is_left_behind).collect();
         if !lost.is_subset(&self.outrun) {
             let number = self.proposed_term(roster).number.saturating_add(LEAP);
             let (term, votes) = (
@@ -532,6 +536,11 @@ impl Leading {
             );
             self.candidacy = Some(Candidacy { term, votes });
             (self.outrun, self.calls) = (lost, true);
+            if is_fenced {
+                // The fence stands for their votes. The list in the new term needs a fence again, which bars their terms, too.
+                self.end_election(roster);
+                return true;
+            }
         }
         !self.outrun.is_empty() && self.candidacy.is_some()
     }

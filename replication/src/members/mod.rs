@@ -21,7 +21,7 @@
 //! 9. Absent members that may still exist could elect a primary of their own, so newcomers can't simply take their places. In a
 //!    cluster, a primary that has all acknowledged writes first makes a list that spares no vote. The cluster then sets a fence: it
 //!    confirms that it has promoted no other member, and from then on promotes none with an older list. Now every election needs
-//!    this primary, so it may go on without the absent members.
+//!    this primary. It takes a much higher term as in rule 3, gets a fence for that, and goes on without the absent members.
 //!
 //! N + 1 members have an acknowledged write, and all but N elect a primary. So one of the voters has the write, and the new
 //! primary, too. The former primary gets no more acknowledgements, because enough members have promised a higher term. This does

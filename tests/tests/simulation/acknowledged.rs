@@ -80,6 +80,13 @@ fn rare_histories_with_changes_of_indexes_heal() {
 }
 
 #[test]
+fn a_former_primary_that_elects_itself_stays_behind_the_fence() {
+    if let Err(failure) = run(16423, Fault::None, false).0 {
+        panic!("{failure}");
+    }
+}
+
+#[test]
 fn early_replies_and_ordinary_elections_are_detected() {
     let search = |fault| seeds::search(0..2000, |seed| run(seed, fault, false).0, add).0;
     assert!(matches!(
