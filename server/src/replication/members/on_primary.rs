@@ -20,6 +20,9 @@ use replication::primary::{LogStatus, ResyncRequest};
 use replication::restart::Claims;
 use replication::{ReplicationOffset, Resync};
 
+/// Milliseconds for which a new reason for refused writes has to last before it is logged.
+const PASSING_REASON: i64 = 1000;
+
 /// Time in milliseconds after the start in which a primary lists no members. It may have restarted, and must then meet a replica
 /// of its former group before it founds a new one with empty replicas.
 const REUNION: i64 = 2500;
@@ -113,6 +116,7 @@ fn end_membership(core: &mut ServerCore) {
     (state.membership, state.guest) = (None, None);
     wake_holders(&process, &mut state);
     drop(state);
+    tracing::info!("This server is no member any more: replies to writes don't wait for replicas");
     // Its primary would go on counting this replica, which keeps no promises any more.
     kill_link(core);
 }
@@ -398,7 +402,7 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
         }
         _ => None,
     };
-    explain_shortage(&process, shortage);
+    explain_shortage(&process, &mut state, shortage, context.steady);
     replication.members.publish(refuses_writes, is_outdated);
     if !is_leaving && is_farewell_due(&state, context.steady) {
         drop(state);
@@ -407,9 +411,25 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
 }
 
 /// Passes the reason why writes are refused to the log, to error replies and to the status page.
-fn explain_shortage(process: &Process, shortage: Option<Shortage>) {
+fn explain_shortage(
+    process: &Process,
+    state: &mut State,
+    shortage: Option<Shortage>,
+    now: SteadyMillis,
+) {
     let text = shortage.map(|shortage| shortage.explain(process.cluster.is_some()));
-    if process.replication.members.set_obstacle(text.as_deref()) {
+    let members = &process.replication.members;
+    if members.set_obstacle(text.as_deref()) {
+        // While replicas join, the reason changes several times in a moment, and its advice would mislead.
+        let is_change_of_reason = members.is_short() && text.is_some();
+        let delay = if is_change_of_reason {
+            PASSING_REASON
+        } else {
+            0
+        };
+        state.logs_reason_at = Some(SteadyMillis(now.0 + delay));
+    }
+    if state.logs_reason_at.take_if(|time| *time <= now).is_some() {
         match text {
             Some(text) => tracing::warn!("Writes are refused. {text}"),
             None => tracing::info!("Writes are accepted again"),

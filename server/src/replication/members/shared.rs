@@ -51,6 +51,8 @@ pub(crate) struct State {
     pub(super) waiting: BTreeSet<ShardId>,
     /// Time since which this primary has too few members.
     pub(super) short_since: Option<SteadyMillis>,
+    /// The time at which a changed reason for refused writes is logged.
+    pub(super) logs_reason_at: Option<SteadyMillis>,
     /// Members with newer data that have tried to follow this primary, until it is elected or they
     /// follow it.
     pub(super) ahead: Claims,
