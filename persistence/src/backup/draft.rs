@@ -67,6 +67,9 @@ impl Draft<'static> {
     /// # Errors
     /// Also `ResourceBusy`, if a running tool writes to `target`.
     pub fn claim(target: &Path) -> io::Result<Self> {
+        if let Some(above) = folder_of(target).parent() {
+            std::fs::create_dir_all(above)?;
+        }
         let inside = target.join(UNFINISHED);
         let temp = match inside.exists() || lock_path(&inside).exists() {
             // A killed tool may have moved a part of its files up, so that `target` is not empty.

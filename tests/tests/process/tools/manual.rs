@@ -69,7 +69,6 @@ fn a_flushall_is_undone_in_a_running_cluster() {
         );
         node.run("WAITAOF 1 0 0");
     }
-    fs::create_dir(scene.path("backups")).expect("the directory can be created");
     let before = finish_second();
     nodes[0].run("FLUSHALL; SET {b}later 1");
     nodes[1].run("FLUSHALL");
