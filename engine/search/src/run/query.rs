@@ -23,7 +23,7 @@ const DEEP_OFFSET: usize = 64;
 /// Most bytes of the rows before a page that are loaded, if the page has changed since its bounds were found.
 const EARLIER_BYTES: usize = 32 << 20;
 pub(super) const TIMEOUT: &str = "Timeout limit was reached";
-pub(super) const SLOTS_MOVE: &str = "TRYAGAIN Slots are moving, so the answer might be incomplete";
+pub(super) const SLOTS_MOVE: &str = "TRYAGAIN Slots are moving, so the answer might be incomplete. redis-cli --cluster fix ends an interrupted move";
 
 /// What a query needs next.
 #[derive(Debug, PartialEq, Eq)]
