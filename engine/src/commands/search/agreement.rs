@@ -48,6 +48,7 @@ pub(super) const CHECK: Command = row(
 /// `_FT.CHANGE version command ..`: an array with the version that it has found.
 pub(super) const CHANGE: Command = row(
     head("_ft.change", |args, _| {
+        version(args.at(1))?;
         Ok(Change::parse(verb_of(args.at(2))?.1, &args.skip(2)).map(drop)?)
     }),
     Arity::AtLeast(4),
@@ -128,9 +129,10 @@ fn try_change(
 
 fn change(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let found = context.shard().catalog().version();
+    let (_, verb) = verb_of(args.at(2))?;
+    Change::parse(verb, &args.skip(2))?;
     context.log().nothing();
     if version(args.at(1))? == found {
-        let (_, verb) = verb_of(args.at(2))?;
         define(verb, true, context, &args.skip(2))?;
     }
     reply_with(&[found.to_string()], reply);

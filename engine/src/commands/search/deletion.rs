@@ -37,7 +37,7 @@ pub(super) const PURGE: Command = row(
 
 /// `_FT.EXPIRE serial BEGIN last-use | DELETE | DROP | CANCEL`
 pub(super) const EXPIRE: Command = row(
-    head("_ft.expire", |args, _| integer(args.at(1)).map(drop)),
+    head("_ft.expire", |args, _| Step::parse(args).map(drop)),
     Arity::AtLeast(3),
     INTERNAL_WRITE,
     everywhere(expire, Join::Sum),
@@ -67,34 +67,52 @@ fn purge(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrite
     Ok(())
 }
 
-/// Replies 0 unless DELETE has left documents on the shard. A step that is too late does nothing,
-/// as a new index may have needed the name.
+/// A step in the removal of a temporary index.
+enum Step {
+    Begin { last_use: u64 },
+    Delete,
+    Drop,
+    Cancel,
+}
+
+impl Step {
+    fn parse(args: &Args<'_>) -> Done<Step> {
+        match (&args.at(2).to_ascii_lowercase()[..], args.len()) {
+            (b"begin", 4) => Ok(Step::Begin {
+                last_use: integer(args.at(3))? as u64,
+            }),
+            (b"delete", 3) => Ok(Step::Delete),
+            (b"drop", 3) => Ok(Step::Drop),
+            (b"cancel", 3) => Ok(Step::Cancel),
+            _ => Err(CommandError::SYNTAX),
+        }
+    }
+}
+
+/// Replies 0 unless DELETE has left documents on the shard.
 fn expire(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let step = Step::parse(args)?;
     let catalog = context.shard().catalog();
     let index = catalog.get(Serial(integer(args.at(1))? as u64));
-    let index = index.filter(|index| index.definition.lifetime_ms.is_some());
-    let ended = index.filter(|index| index.ended_at.is_some());
-    if let Some(index) = index {
-        check_access(context, args, &index.definition, Use::Deletion)?;
-    }
-    context.log().nothing();
     let mut is_done = true;
-    match (&args.at(2).to_ascii_lowercase()[..], args.len(), ended) {
-        (b"begin", 4, None) => {
-            let last_use = integer(args.at(3))? as u64;
-            if let Some(index) = index {
-                let catalog = catalog.with_end(index, Some(last_use));
-                context.shard().adopt_catalog(catalog);
+    context.log().nothing();
+    // A new index may have needed the name, and has then completed the removal.
+    if let Some(index) = index.filter(|index| index.definition.lifetime_ms.is_some()) {
+        check_access(context, args, &index.definition, Use::Deletion)?;
+        match (step, index.ended_at) {
+            (Step::Begin { last_use }, None) => {
+                context
+                    .shard()
+                    .adopt_catalog(catalog.with_end(index, Some(last_use)));
                 delete_some(context, index.serial, FIRST_TEMPORARY_BATCH, Disk::Later)?;
             }
+            (Step::Delete, Some(_)) => {
+                is_done = delete_some(context, index.serial, TEMPORARY_BATCH, Disk::Later)?;
+            }
+            (Step::Drop, Some(_)) => drop_with_documents(context, index)?,
+            (Step::Cancel, Some(_)) => context.shard().adopt_catalog(catalog.with_end(index, None)),
+            (Step::Begin { .. }, Some(_)) | (Step::Delete | Step::Drop | Step::Cancel, None) => {}
         }
-        (b"delete", 3, Some(index)) => {
-            is_done = delete_some(context, index.serial, TEMPORARY_BATCH, Disk::Later)?;
-        }
-        (b"drop", 3, Some(index)) => drop_with_documents(context, index)?,
-        (b"cancel", 3, Some(index)) => context.shard().adopt_catalog(catalog.with_end(index, None)),
-        (b"begin", 4, _) | (b"delete" | b"drop" | b"cancel", 3, None) => {}
-        _ => return Err(CommandError::SYNTAX),
     }
     reply.integer((!is_done).into());
     Ok(())
