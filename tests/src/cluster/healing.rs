@@ -1,9 +1,10 @@
 //! The repair of a shard with `replicas-before-reply` whose servers lose their volumes.
 //!
-//! As long as one copy with all acknowledged writes is left, writes must resume without a person, with one exception. A lost member
+//! As long as one copy with all acknowledged writes is left, writes must resume without a person, with two exceptions. A lost member
 //! that nobody has forgotten, and whose address no new node has, looks like one that is cut off. Then only the last elected primary can
 //! know that it has all writes, and only if it was not killed, no other member has got a vote, and it has restarted at most once.
-//! Otherwise a node has to say what to type, and these commands have to heal the shard.
+//! And if a primary is lost after it has set a fence, the replicas that it has left behind can't know that they lack nothing.
+//! In these cases a node has to say what to type, and these commands have to heal the shard.
 
 use cluster::machine::{FailoverMode, Order};
 use cluster::nodes::NodeId;
@@ -174,7 +175,14 @@ impl World {
                     .servers_of(shard)
                     .iter()
                     .any(|server| self.checks.has_got_vote(*server));
-            !is_replaced && !is_forgotten && !is_incumbent
+            let is_left_behind = |server: &usize| {
+                let machine = self.servers[*server].machine.as_ref();
+                let obstacle = machine.and_then(|machine| machine.obstacle_to_failover());
+                obstacle.is_some_and(|text| text.starts_with("The group has gone on without"))
+            };
+            let is_lost_behind_fence =
+                lost.server == shard && self.servers_of(shard).iter().any(is_left_behind);
+            !is_replaced && !is_forgotten && !is_incumbent || is_lost_behind_fence
         })
     }
 
@@ -213,6 +221,14 @@ impl World {
                 continue;
             };
             self.say(|_| format!("{server} says: {text}"));
+            // A fence stays although the primary behind it and its new replicas are lost. Switching the parameter off and on
+            // makes this replica a new member.
+            if text.contains("send CONFIG SET replicas-before-reply 0 here") {
+                self.leave_members(server);
+                self.report_member(server);
+                candidates.push(server);
+                continue;
+            }
             if text.contains("send CLUSTER FAILOVER FORCE to the replica with the highest offset") {
                 candidates.push(server);
                 continue;
