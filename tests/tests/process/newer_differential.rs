@@ -7,7 +7,7 @@ use std::process::Command;
 use darter_tests::differential::{Options, run};
 use darter_tests::real::crowd::{ask, connect, number};
 use darter_tests::real::filling::say;
-use darter_tests::real::replicas::until;
+use darter_tests::real::replicas::{follow, until};
 use darter_tests::real::{Client, Reply, Server};
 
 fn program(variable: &str) -> PathBuf {
@@ -71,10 +71,8 @@ fn redis_7_and_valkey_follow_the_commands_of_redis_8() {
 fn sync(from: &Server, to: &Server) -> Client {
     let (mut primary, mut replica) = (connect(from.address()), connect(to.address()));
     ask(&mut primary, "CONFIG SET repl-diskless-sync-delay 0");
-    ask(
-        &mut replica,
-        &format!("REPLICAOF 127.0.0.1 {}", from.address().port()),
-    );
+    // A write from before the sync has the offset 0, for which Redis's WAIT counts a replica that is still loading.
+    follow(&mut replica, from.address());
     ask(&mut primary, "SET mark 1");
     assert_eq!(ask(&mut primary, "WAIT 1 20000").number(), Some(1));
     ask(&mut replica, "REPLICAOF NO ONE");
