@@ -6,6 +6,9 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::path::Path;
 use std::time::Duration;
 
+/// The keepalive of connections that arrive before a core has set its own on the listening socket.
+const FIRST_KEEPALIVE: Duration = Duration::from_secs(300);
+
 /// Opens a listening socket. It has SO_REUSEPORT, so that another can replace it without a gap.
 /// Port 0 selects a free port. An IPv6 address accepts IPv6 only.
 ///
@@ -30,6 +33,8 @@ pub fn open_own_tcp(addr: SocketAddr, backlog: u32) -> std::io::Result<OwnedFd> 
 
 fn listen_tcp(addr: SocketAddr, shared: bool, backlog: u32) -> std::io::Result<OwnedFd> {
     let socket = bind_tcp(addr, shared)?;
+    // A connection inherits the options at its handshake, which may be long before it is accepted.
+    tune(&socket, Some(FIRST_KEEPALIVE));
     rustix::net::listen(&socket, backlog.min(i32::MAX as u32) as i32)?;
     Ok(socket)
 }

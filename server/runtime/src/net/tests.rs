@@ -584,6 +584,15 @@ fn a_listener_accepts_until_it_is_closed() {
     assert_eq!(net.ops().connections(), 1);
 }
 
+#[test]
+fn a_client_that_connects_before_a_core_listens_gets_the_options() {
+    let (listener, addr) = listener(16);
+    let _client = std::net::TcpStream::connect(addr).unwrap();
+    let (accepted, _) = listener.accept().unwrap();
+    assert!(accepted.nodelay().unwrap());
+    assert!(rustix::net::sockopt::socket_keepalive(&accepted).unwrap());
+}
+
 /// A local TCP listener with room for `backlog` + 1 connections, and its address.
 fn listener(backlog: u32) -> (std::net::TcpListener, std::net::SocketAddr) {
     let socket = socket::open_tcp(([127, 0, 0, 1], 0).into(), backlog).unwrap();
