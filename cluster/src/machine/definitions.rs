@@ -24,8 +24,8 @@ pub(super) struct Definitions {
     pub(super) own: Option<Summary>,
     /// The time at which the own version has changed.
     changed_at: SteadyMillis,
-    /// The version that all nodes were last told, and the earliest time for the next announcement.
-    announced: Version,
+    /// What all nodes were last told, and the earliest time for the next announcement.
+    announced: Summary,
     next_announcement: SteadyMillis,
     /// True from a start as an owner of slots, until it has libraries or knows that no owner has any.
     may_lack_libraries: bool,
@@ -57,18 +57,22 @@ impl Machine {
         }
     }
 
-    /// Announces a new version, and asks for a fetch if one is due.
+    /// Announces a change, and asks for a fetch if one is due.
     pub(super) fn tend_definitions(&mut self) {
         let Some(own) = self.definitions.own else {
             return;
         };
-        if own.has_libraries || !self.me().is_primary() || self.knows_of_no_libraries() {
+        if own.has_libraries || !self.me().is_primary() {
             self.definitions.may_lack_libraries = false;
         }
         if !self.may_take_definitions() {
             return;
         }
-        self.announce_version(own.version);
+        // Not decided on the first heartbeats after a start: an owner's may lag behind its FUNCTION LOAD.
+        if !self.is_in_start_delay() && self.knows_of_no_libraries() {
+            self.definitions.may_lack_libraries = false;
+        }
+        self.announce_summary(own);
         let Some((owner, wanted)) = self.better_owner(own.version) else {
             return self.definitions.lag = None;
         };
@@ -105,11 +109,11 @@ impl Machine {
             && self.now.steady <= self.served_until()
     }
 
-    fn announce_version(&mut self, version: Version) {
+    fn announce_summary(&mut self, summary: Summary) {
         let now = self.now.steady;
         let state = &mut self.definitions;
-        if state.announced != version && now >= state.next_announcement {
-            state.announced = version;
+        if state.announced != summary && now >= state.next_announcement {
+            state.announced = summary;
             state.next_announcement = SteadyMillis(now.0 + ANNOUNCEMENT_PAUSE);
             self.announce_to(|node| node.is_primary() && node.contact.definitions.is_some());
         }
@@ -124,7 +128,11 @@ impl Machine {
     fn knows_of_no_libraries(&self) -> bool {
         self.other_owners().all(|(_, node)| {
             let contact = &node.contact;
-            let has_none = contact.definitions.is_none_or(|it| !it.has_libraries);
+            // Redis sends no summary. A heartbeat of Darter without one says nothing.
+            let has_none = match contact.definitions {
+                Some(summary) => !summary.has_libraries,
+                None => contact.delays_elections,
+            };
             node.is_failed() || contact.received_at.is_some() && !contact.is_starting && has_none
         })
     }
