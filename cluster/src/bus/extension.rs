@@ -59,7 +59,7 @@ pub struct Extensions {
     pub note: Option<Box<Note>>,
     /// The sender as a member, with `replicas-before-reply`.
     pub report: Option<Box<Report>>,
-    /// What the sender has saved about members.
+    /// The sender's records for groups with `replicas-before-reply`, such as lost members and fences.
     pub member_records: Option<Box<MemberRecords>>,
 }
 

@@ -78,7 +78,7 @@ pub enum Answer {
     Error(String),
 }
 
-/// What the caller does after an answer.
+/// The caller's next step after an answer: another request, or the reply to the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// Send the next [`Change::request`] at this time.

@@ -31,7 +31,7 @@ pub use engine::search::schema::Version;
 
 use crate::view::Target;
 
-/// What a node tells the others about its definitions.
+/// The state of a node's search indexes and function libraries, as sent in its heartbeats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// The version of its search indexes.

@@ -9,8 +9,9 @@
 //!           <── "backs": saved, and no other member of your shard has got my vote since you ── a majority of the primaries
 //! ```
 //!
-//! Invariant: a rival of that primary needs the vote of one of these primaries. If the vote came first, the voter does not back the
-//! primary. If the fence came first, the rival has a list under which the members elect nobody without that primary.
+//! Invariant: a replica that is to replace the primary needs a vote from that majority. A node that has already voted for the replica
+//! does not back the primary. A node that has already saved the fence votes only for replicas with the primary's list of members or
+//! a newer one, and by such a list no replica can be elected without the primary.
 
 use std::collections::BTreeSet;
 
@@ -44,7 +45,8 @@ fn has_same_place(one: &Node, other: &Node) -> bool {
 }
 
 impl Machine {
-    /// What this node knows about the members of its group. The caller passes it on after each [`super::Event::Member`].
+    /// The members of this node's group that are gone, and the state of its fence. The caller passes this to the group's
+    /// replication after each [`super::Event::Member`].
     pub fn advice(&self) -> Advice {
         let darters = self.owners.iter().filter(|(key, _)| {
             let node = &self.table[*key];

@@ -24,8 +24,9 @@ pub(super) struct Definitions {
     pub(super) own: Option<Summary>,
     /// The time at which the own version has changed.
     changed_at: SteadyMillis,
-    /// What all nodes were last told, and the earliest time for the next announcement.
+    /// The summary that was last sent to all primaries.
     announced: Summary,
+    /// The earliest time at which a changed summary is sent again.
     next_announcement: SteadyMillis,
     /// True from a start as an owner of slots, until it has libraries or knows that no owner has any.
     may_lack_libraries: bool,

@@ -158,7 +158,7 @@ impl Machine {
         })
     }
 
-    /// Whether this replica has the newest data of enough members (rule 1).
+    /// True if this replica may be elected by rule 1 of [`replication::members`]: enough members have reported, and none has newer data.
     fn is_newest(&self, failed: SteadyMillis) -> Result<bool, Unelectable> {
         let reports = self.reports_since(failed);
         // Without the votes of the members that are gone, the list may be outdated. Then any node of the shard may have more.

@@ -1,4 +1,4 @@
-//! What a node has to remember about groups with `replicas-before-reply`; see `machine/absent.rs`.
+//! Saved records of lost members, fences and votes, for groups with `replicas-before-reply`. `machine/absent.rs` has the rules.
 //!
 //! nodes.conf and the bus have the same text: these words, separated by commas. Unknown words are skipped.
 //!

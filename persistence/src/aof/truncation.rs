@@ -73,7 +73,7 @@ pub struct Truncation {
     pub of_journal: Option<PathBuf>,
 }
 
-/// What a log shows up to the first timestamp after a point in time.
+/// The result of reading an AOF up to its first timestamp after a given time.
 #[derive(Debug, Default)]
 pub(crate) struct Reach {
     /// Position at which later writes begin. None if there are none.

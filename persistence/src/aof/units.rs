@@ -49,7 +49,7 @@ pub enum Kind {
 /// A complete command or line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Item {
-    /// What it is.
+    /// The kind of command or line.
     pub kind: Kind,
     /// Its length in bytes.
     pub len: usize,

@@ -1,4 +1,5 @@
-//! What a cluster knows about the members of a group (rules 8 and 9). A group with Sentinels has no such knowledge.
+//! Facts from the cluster that let a primary accept writes without absent replicas: which are gone for good, and which can no
+//! longer be elected (rules 8 and 9 of [`super`]). Sentinels supply no such facts.
 
 use std::collections::BTreeSet;
 

@@ -171,7 +171,7 @@ impl Copying<'_> {
     }
 }
 
-/// What the threads of one round share.
+/// State shared by the threads that fetch snapshots in one attempt to get the missing slots.
 struct Round<'r> {
     finder: &'r Finder<'r>,
     missing: SlotSet,

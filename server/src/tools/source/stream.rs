@@ -38,7 +38,7 @@ pub(super) struct Stream<'a> {
     pub(super) follow: Duration,
 }
 
-/// What a tool requests from a server.
+/// The kind of full sync that a tool requests: with or without the replication stream after the snapshot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Request {
     /// The server then keeps no writes for the tool, so that its output limit for replicas does not apply.

@@ -90,7 +90,7 @@ fn digest(client: &mut Client) -> Reply {
     ask(client, "DEBUG DIGEST")
 }
 
-/// What `darter backup --for` has made of a stream.
+/// The result of recording a replication stream with `darter backup --for`.
 struct Recorded {
     is_damaged: bool,
     /// Length of the units that it has taken.
