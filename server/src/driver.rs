@@ -18,10 +18,8 @@ mod reassignment;
 
 use crate::core::ServerCore;
 use crate::core::borrowing;
-use crate::core::clock::{steady_now, unix_now};
 use crate::core::mail::{Answer, Mail, Request};
 use crate::core::output::Output;
-use crate::core::process::WakeCore;
 use crate::listeners::sockets::Opened;
 use crate::listeners::{Accept, LISTENERS};
 use crate::log::shipping::waits_for_disk;
@@ -35,10 +33,12 @@ use bursts::Bursts;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::clock::Instant;
+use runtime::clock::{steady_now, unix_now};
 use runtime::event_loop::{CoreTask, Next};
 use runtime::lending::Peers;
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
 use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps, PeerAddr};
+use runtime::threads::WakeCore;
 use std::os::fd::AsRawFd;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -248,7 +248,7 @@ impl Driver {
     ///
     /// Invariant: a core wakes all receivers before it sleeps.
     fn wake(&mut self) {
-        let is_last = self.core.context.process.is_shutting_down();
+        let is_last = self.core.context.process.threads.are_ending();
         if !self.busy || self.since_wake >= GATHERED_PER_WAKE || is_last {
             self.port.wake_receivers();
             self.since_wake = 0;
@@ -391,7 +391,7 @@ impl Driver {
     }
 
     fn next(&mut self, now: Instant) -> Next {
-        if self.core.context.process.is_shutting_down() {
+        if self.core.context.process.threads.are_ending() {
             return Next::Stop;
         }
         if std::mem::take(&mut self.has_delivered) || self.has_work() {
@@ -429,7 +429,7 @@ impl CoreTask for Driver {
         }
         let opened = std::mem::take(&mut self.opened);
         self.listen(ops, opened);
-        let allocations = &self.core.context.process.allocations;
+        let allocations = &self.core.context.process.threads.allocations;
         allocations.note(self.core.context.me());
         self.core.context.process.memory.thread_started();
         // Counted here, because INFO may be answered before the main thread knows that all cores run.

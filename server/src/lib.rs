@@ -8,7 +8,6 @@ pub mod core;
 pub mod driver;
 mod forwarding;
 mod http;
-pub mod identity;
 pub mod info;
 pub mod launch;
 pub mod listeners;

@@ -7,7 +7,6 @@ use crate::cluster::exchange::Exchange;
 use crate::cluster::start as node;
 use crate::cluster::start::Node;
 use crate::core::process::Process;
-use crate::core::random::random_bytes;
 use crate::launch::logging::{self, Role};
 use crate::launch::shutdown_signals::ShutdownSignals;
 use crate::launch::{Ended, Launched, banner, open_files};
@@ -23,6 +22,7 @@ use config::resources::automatic_shards;
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
 use runtime::event_loop::available_cores;
+use runtime::random::random_bytes;
 use runtime::{allocator, code};
 use std::ffi::CString;
 use std::process::ExitCode;
@@ -86,7 +86,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         Some(_) => Role::Replica,
         None => Role::Primary,
     });
-    process.allocations.note_thread();
+    process.threads.allocations.note_thread();
     process.memory.thread_started();
     if let Ok(file) = CString::new(unfinished_name())
         && !is_sentinel
@@ -96,11 +96,11 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     obey_signals(launched.signals, process.clone())?;
     node.map_or(Ok(()), |node| node.start(&process))?;
     stored.load(&process, &settings)?;
-    if !process.is_shutting_down() {
+    if !process.threads.are_ending() {
         announce(launched);
     }
     // This thread only waits from now on. It has freed the buffers of the load since it last published its memory use.
-    process.allocations.note_thread();
+    process.threads.allocations.note_thread();
     allocator::flush_cache();
     code::release();
     let ended = running.join(&process);

@@ -62,7 +62,7 @@ impl HandDriven {
     /// Connects a client to the next core, and settles.
     pub fn connect(&mut self) -> ClientId {
         let number = self.clients.len();
-        let core = CoreId(number as u16 % self.server.process.cores);
+        let core = CoreId(number as u16 % self.server.process.threads.cores);
         self.clients.push(self.server.connect(core));
         self.server.settle();
         ClientId(number)
@@ -95,7 +95,7 @@ impl HandDriven {
 
     /// True if the server has finished its shutdown.
     pub fn has_ended(&self) -> bool {
-        self.server.process.is_shutting_down()
+        self.server.process.threads.are_ending()
     }
 
     /// True if the server has neither closed the connection nor ended.
@@ -170,7 +170,7 @@ impl HandDriven {
             .for_each(|core| server.machine.hold(core, None));
         if let Some(core) = core {
             server.machine.hold(CoreId(core), Some(Point::BeforeTime));
-            server.process.wake(ShardId(core));
+            server.process.threads.wake(ShardId(core));
             server.settle();
         }
     }
@@ -214,7 +214,7 @@ impl HandDriven {
     fn wake_cores(&self) {
         let sleeping = self.sleeping.map(|(core, _)| core);
         for core in self.server.core_ids().filter(|it| Some(*it) != sleeping) {
-            self.server.process.wake(ShardId(core.0));
+            self.server.process.threads.wake(ShardId(core.0));
         }
     }
 }

@@ -113,7 +113,7 @@ impl SimulatedServer {
     }
 
     pub(crate) fn core_ids(&self) -> impl Iterator<Item = CoreId> + use<> {
-        (0..self.process.cores).map(CoreId)
+        (0..self.process.threads.cores).map(CoreId)
     }
 
     pub(crate) fn connect(&self, core: CoreId) -> ClientSocket {
@@ -176,7 +176,7 @@ impl Drop for SimulatedServer {
             self.core_ids()
                 .for_each(|core| self.machine.hold(core, None));
             self.process.shut_down();
-            self.process.wake_all();
+            self.process.threads.wake_all();
             self.settle();
         }
     }

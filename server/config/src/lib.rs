@@ -22,6 +22,7 @@ mod effects;
 #[cfg(test)]
 mod example;
 pub mod help;
+pub mod identity;
 pub mod load;
 pub mod memory_size;
 pub mod parameter;

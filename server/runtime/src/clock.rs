@@ -9,6 +9,8 @@ use std::ops::{Add, AddAssign, Sub};
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use engine::time::{SteadyMillis, UnixMillis};
+
 /// A reading of the monotonic clock, like [`std::time::Instant`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Instant(std::time::Instant);
@@ -109,4 +111,18 @@ pub fn is_simulated() -> bool {
 /// Advances a simulated clock by the duration of long work. Does nothing on a real machine.
 pub fn count_work(_span: Duration) {
     simulated!(|machine| machine.spend(_span));
+}
+
+/// Wall-clock time since 1970 in milliseconds.
+#[inline]
+pub fn unix_now() -> UnixMillis {
+    UnixMillis(since_epoch().as_millis() as i64)
+}
+
+/// Monotonic time in milliseconds, the same for all threads.
+#[inline]
+pub fn steady_now() -> SteadyMillis {
+    /// Timestamps of 0 mean "never", so the clock starts at one day.
+    const DAY: i64 = 24 * 3600 * 1000;
+    SteadyMillis(DAY + uptime().as_millis() as i64)
 }

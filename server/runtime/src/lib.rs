@@ -11,6 +11,9 @@
 //! - [`load`]: processor time of a thread, and the time that other programs leave.
 //! - [`run_delay`]: measures how long a core waits for a processor.
 //! - [`allocator`]: the global allocator and its statistics.
+//! - [`threads`]: what all threads of a server share: [`allocations`], [`workers`], [`latency`] events, and a way to wake cores.
+//! - [`stopwatch`]: the cheapest clock for the duration of commands.
+//! - [`random`]: random bytes of the operating system.
 //! - [`code`]: releases the memory of code that is no longer needed.
 //! - [`clock`], [`thread`]: the server's only ways to read the time, to start a thread and to wait for one.
 //! - `simulation`: a machine for tests, whose threads, clocks and sockets follow from a seed.
@@ -26,10 +29,12 @@ macro_rules! simulated {
     };
 }
 
+pub mod allocations;
 pub mod allocator;
 pub mod clock;
 pub mod code;
 pub mod event_loop;
+pub mod latency;
 pub mod lending;
 pub mod load;
 pub mod mesh;
@@ -37,8 +42,12 @@ pub mod net;
 pub mod park;
 pub mod probe;
 pub mod processors;
+pub mod random;
 pub mod run_delay;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+pub mod stopwatch;
 pub mod thread;
+pub mod threads;
 pub mod tls;
+pub mod workers;

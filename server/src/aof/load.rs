@@ -497,8 +497,8 @@ impl Run<'_> {
         self.last_batches.rotate_right(1);
         (self.last_batches[0], self.bytes) = (std::mem::take(&mut self.count) as u64, 0);
         let is_wanted = self.process.append_only.replay.send(steps, most_left);
-        self.process.wake(ShardId(0));
-        self.process.allocations.note_thread();
+        self.process.threads.wake(ShardId(0));
+        self.process.threads.allocations.note_thread();
         match is_wanted {
             true => Ok(()),
             false => Err("The server is asked to end while it loads".to_owned()),

@@ -5,7 +5,6 @@ use super::orders::Order;
 use super::state::Phase;
 use super::timed_disk::TimedDisk;
 use super::{load, writer};
-use crate::core::clock::unix_now;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
@@ -22,6 +21,7 @@ use persistence::rdb::format::Version;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::file::{SnapshotFile, Target};
 use persistence::snapshot::header::Header;
+use runtime::clock::unix_now;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub fn go_on(process: &Arc<Process>, manifest: Manifest, end: load::LogEnd) -> R
     let _ = runtime::thread::receive(&is_open);
     process
         .append_only
-        .begin_and_wait(|| process.wake(ShardId(0)));
+        .begin_and_wait(|| process.threads.wake(ShardId(0)));
     Ok(())
 }
 

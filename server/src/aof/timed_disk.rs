@@ -5,7 +5,6 @@
 //! | `aof-rename` | giving a file its final name at the end of a rewrite |
 //! | `aof-fstat` | reading the size of a file |
 
-use crate::monitoring::events::note_event;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -35,7 +34,10 @@ impl TimedDisk {
         let began = Instant::now();
         let result = work(self.disk());
         let settings = self.process.append_only.settings();
-        note_event(&self.process, &settings, event, began.elapsed());
+        let took = began.elapsed();
+        if settings.slow_log.is_latency_event(took) {
+            self.process.threads.note_latency(event, took);
+        }
         result
     }
 }

@@ -8,7 +8,6 @@ mod syncing;
 mod trail;
 mod writing;
 
-use crate::monitoring::events::note_event;
 use runtime::thread::Thread;
 use std::collections::VecDeque;
 use std::path::Path;
@@ -27,7 +26,6 @@ use runtime::clock::Instant;
 
 use crate::aof::orders::{Increment, Order};
 use crate::aof::writer::group_commit::GroupCommit;
-use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use crate::log::excerpt::Excerpt;
 use crate::log::pressure;
@@ -36,6 +34,7 @@ use crate::replication::members::notes::PendingNote;
 use config::Settings;
 use config::topic::append_only::AppendFsync;
 use rewriting::Ending;
+use runtime::clock::steady_now;
 use syncing::SyncUnderWay;
 
 /// Interval of syncs with `everysec`, and delay before a failed write is tried again.
@@ -283,7 +282,9 @@ impl Writer {
 
     /// Reports the duration of an operation to LATENCY.
     fn note_latency(&self, event: &'static str, took: Duration) {
-        note_event(&self.process, &self.settings(), event, took);
+        if self.settings().slow_log.is_latency_event(took) {
+            self.process.threads.note_latency(event, took);
+        }
     }
 
     fn settings(&self) -> Arc<Settings> {
@@ -432,7 +433,7 @@ impl Writer {
         self.lacks_sync = false;
         self.process.append_only.set_error(None);
         self.process.append_only.progress.forget_unsafe();
-        self.process.wake_all();
+        self.process.threads.wake_all();
     }
 
     fn end(&mut self, done: Sender<()>) {
@@ -455,6 +456,6 @@ impl Writer {
 
     fn report(&self) {
         self.process.append_only.report().size = self.appender.size();
-        self.process.allocations.note_thread();
+        self.process.threads.allocations.note_thread();
     }
 }

@@ -109,6 +109,7 @@ impl Balance {
     }
 
     fn publish(&self, process: &Process, layout: Layout) {
+        process.threads.set_active(&layout.active);
         process.turns.expect_only(&layout.active);
         process.append_only.horizon.expect_only(&layout.active);
         let mut current = self.layout();
@@ -176,7 +177,8 @@ pub(crate) struct CoreBalance {
 impl CoreBalance {
     pub(crate) fn new(context: &CoreContext) -> Self {
         let process = &context.process;
-        let plans = context.me() == ShardId(0) && process.cores > 1 && !process.balance.is_fixed;
+        let plans =
+            context.me() == ShardId(0) && process.threads.cores > 1 && !process.balance.is_fixed;
         CoreBalance {
             layout: process.balance.layout().clone(),
             meter: LoadMeter::default(),
@@ -190,7 +192,7 @@ impl CoreBalance {
             .settings
             .threads
             .local_client_shards
-            .min(context.process.cores);
+            .min(context.process.threads.cores);
         if context.process.balance.is_fixed && serving > 0 {
             (self.layout.serving, self.layout.round) = (0..serving, serving.into());
         }
@@ -218,12 +220,12 @@ pub(crate) fn has_news(core: &ServerCore) -> bool {
 /// Asks core 0 for a reassignment, in which idle cores are parked and detached clients move.
 pub(crate) fn request_reassignment(process: &Process) {
     process.balance.is_requested.store(true, Ordering::Relaxed);
-    process.wake(ShardId(0));
+    process.threads.wake(ShardId(0));
 }
 
 /// Number of cores that should save the data.
 fn cores_for_snapshot(process: &Process) -> u16 {
-    let most = process.cores.min(process.balance.processors);
+    let most = process.threads.cores.min(process.balance.processors);
     (process.ledger.data_bytes() / SNAPSHOT_SHARE).clamp(1, most.into()) as u16
 }
 
@@ -233,7 +235,8 @@ pub(crate) fn spread_for_snapshot(
     begin: impl FnOnce(&mut CoreContext) + 'static,
 ) {
     let (process, holders) = (&context.process, context.engine.placement().shards());
-    let is_shuffled = context.settings.testing.shuffle_cores_us > 0 && holders < process.cores;
+    let is_shuffled =
+        context.settings.testing.shuffle_cores_us > 0 && holders < process.threads.cores;
     if holders >= cores_for_snapshot(process) && !is_shuffled {
         return begin(context);
     }
@@ -241,7 +244,7 @@ pub(crate) fn spread_for_snapshot(
         .balance
         .is_snapshot_waiting
         .store(true, Ordering::Release);
-    process.wake(ShardId(0));
+    process.threads.wake(ShardId(0));
     context.tasks.snapshot = Some(Box::new(begin));
 }
 

@@ -55,7 +55,7 @@ impl Planner {
             policy: Policy::new(process.balance.processors),
             isolation: Isolation::default(),
             serving: 1,
-            loads: vec![Load::default(); process.cores.into()],
+            loads: vec![Load::default(); process.threads.cores.into()],
             next_decision: SteadyMillis(0),
             next_plan: SteadyMillis(0),
             attempt: None,
@@ -138,7 +138,7 @@ impl Planner {
     fn take_reports(&mut self, context: &CoreContext, current: &Layout) {
         let (balance, cores, now) = (
             &context.process.balance,
-            context.process.cores,
+            context.process.threads.cores,
             context.steady,
         );
         let mut reports = balance.reports.lock();
@@ -179,8 +179,8 @@ impl Planner {
                 .settings
                 .threads
                 .local_client_shards
-                .min(process.cores),
-            process.cores,
+                .min(process.threads.cores),
+            process.threads.cores,
         );
         let isolated = &isolated[..isolated.len().min((cores - fixed).into())];
         let others = cores - isolated.len() as u16;
@@ -238,7 +238,7 @@ impl Planner {
             balance.is_snapshot_waiting.store(false, Ordering::Release);
         }
         balance.is_paused.store(false, Ordering::Relaxed);
-        context.process.wake_all();
+        context.process.threads.wake_all();
         false
     }
 }

@@ -114,7 +114,7 @@ fn check_sort(args: &Args<'_>) -> Result<(), CommandError> {
             () if args.is(at, "get") => Some("GET"),
             () => Some("BY").filter(|_| args.is(at, "by") && value.contains(&b'*')),
         };
-        match (option, crate::identity::reports_redis_8()) {
+        match (option, config::identity::reports_redis_8()) {
             (Some(option), false) => {
                 return Err(CommandError::with(format!(
                     "ERR {option} option of SORT denied in Cluster mode."

@@ -86,7 +86,7 @@ impl ScriptSlots {
         let spread = Spread::of(command, args);
         if spread.is_mixed && !self.mixes {
             let name = table().full_name(command);
-            return Err(match crate::identity::reports_redis_8() {
+            return Err(match config::identity::reports_redis_8() {
                 true => CommandError::with(format!(
                     "ERR Command '{name}' in script attempted to access keys that don't hash to the same slot"
                 )),

@@ -136,7 +136,7 @@ fn save_identity(parts: &mut Parts) -> Result<(), String> {
 pub(crate) fn check_loaded_keys(process: &Process, is_from_log: bool) {
     if let Some(exchange) = &process.cluster {
         exchange.tell_core(vec![ToCore::Duty(Duty::CheckKeys { is_from_log })]);
-        process.wake(ShardId(0));
+        process.threads.wake(ShardId(0));
     }
 }
 

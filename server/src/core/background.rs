@@ -34,11 +34,11 @@ impl CoreContext {
         let (sender, result) = mpsc::channel();
         let (process, me) = (self.process.clone(), self.me());
         let work = move || {
-            process.allocations.note_thread();
+            process.threads.allocations.note_thread();
             let _ = sender.send(work(&process));
-            process.wake(me);
+            process.threads.wake(me);
         };
-        self.process.workers.run(work)?;
+        self.process.threads.workers.run(work)?;
         let mut then = Some(then);
         self.tasks.background.threads.push(Box::new(move || {
             let result = result.try_recv().ok()?;
@@ -66,7 +66,7 @@ impl CoreContext {
                 let (call, error) = failure.take()?;
                 Some(Box::new(move |core: &mut ServerCore| call(core, Err(error))) as Then)
             }));
-            self.process.wake(self.me());
+            self.process.threads.wake(self.me());
         }
     }
 

@@ -32,7 +32,7 @@ pub(super) fn prepare(context: &mut CoreContext) {
 pub(crate) fn is_possible(context: &CoreContext) -> bool {
     !context.outgoing.is_flush_blocked
         && !context.connections.has_arriving()
-        && !context.process.is_shutting_down()
+        && !context.process.threads.are_ending()
 }
 
 /// The kind of the collected requests, if they may be delivered now.

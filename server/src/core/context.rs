@@ -3,7 +3,6 @@
 //! No method of the context runs code of a module. It only stores continuations, which receive the whole core later. So a function
 //! that takes a context changes no module's state on this core except the one that it is given, and is never re-entered.
 
-use super::clock::clock;
 use super::limits::limits;
 use super::mail::Mail;
 use super::outgoing::Outgoing;
@@ -26,6 +25,7 @@ use engine::shard::meter::Meter;
 use engine::shard::stats::ShardStats;
 use engine::time::{SteadyMillis, UnixMillis};
 use runtime::allocator::Retention;
+use runtime::clock::clock;
 use runtime::net::ConnId;
 use std::sync::Arc;
 
@@ -118,7 +118,7 @@ impl CoreContext {
     /// that another thread has allocated, which would otherwise show as a peak of `used_memory`.
     #[inline]
     pub(super) fn count_tick(&mut self) {
-        self.process.allocations.note(self.me());
+        self.process.threads.allocations.note(self.me());
         if let Some(began) = self.clock.tick_began.take() {
             self.statistics.counts.tick_time +=
                 self.engine.shard_ref().meter.now().wrapping_sub(began);

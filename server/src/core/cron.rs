@@ -159,7 +159,7 @@ fn serve_timed(context: &mut CoreContext) {
 /// Records the memory use, and frees buffers and pages that are not in use.
 fn return_memory(context: &mut CoreContext) {
     context.engine.shard().publish_memory();
-    let used = context.process.allocations.used(context.me());
+    let used = context.process.threads.allocations.used(context.me());
     context.process.memory.saw(used as usize);
     context.engine.release_unused();
     context.outgoing.buffers.release_unused();

@@ -69,7 +69,7 @@ impl Evictor {
             self.asked
                 .drain(..)
                 .filter(owes)
-                .for_each(|shard| context.process.wake(shard));
+                .for_each(|shard| context.process.threads.wake(shard));
             let has_progressed = take_turns(context);
             let shard = context.engine.shard();
             shard.publish_growth();

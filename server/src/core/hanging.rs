@@ -10,10 +10,10 @@
 pub(crate) mod gates;
 
 use super::ServerCore;
-use super::clock::steady_now;
 use crate::sessions::Hold;
 use engine::order::{CoreSet, ShardId};
 use engine::time::SteadyMillis;
+use runtime::clock::steady_now;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 /// Time in milliseconds without a turn after which a core counts as hanging.

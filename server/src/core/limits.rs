@@ -31,7 +31,7 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         lazy_eviction: settings.lazy_free.eviction,
         lazy_server_del: settings.lazy_free.server_del,
         lazy_user_flush: settings.lazy_free.user_flush,
-        answers_as_redis_7: !crate::identity::reports_redis_8(),
+        answers_as_redis_7: !config::identity::reports_redis_8(),
         bloom: BloomDefaults {
             error_rate: sizes.bf_error_rate.0,
             capacity: sizes.bf_initial_size,

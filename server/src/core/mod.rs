@@ -3,12 +3,10 @@
 //!
 //! Invariant: no client is served while messages wait for room in the mesh.
 
-pub mod allocations;
 mod answers;
 pub mod ask;
 pub mod background;
 pub(crate) mod borrowing;
-pub mod clock;
 pub mod context;
 pub mod cron;
 pub mod defrag;
@@ -24,7 +22,6 @@ mod output_stages;
 pub(crate) mod own_units;
 mod parking;
 pub mod process;
-pub(crate) mod random;
 pub mod reconfigure;
 mod reply_buffers;
 pub mod shutdown;
@@ -34,7 +31,6 @@ pub(crate) mod testing;
 pub(crate) mod tick_time;
 
 pub mod waiting;
-pub mod workers;
 
 use crate::balance::CoreBalance;
 use crate::cluster::core_state::CoreCluster;

@@ -12,10 +12,7 @@ use engine::order::ShardId;
 use engine::time::UnixMillis;
 use persistence::disk::{Disk, RealDisk};
 
-use super::allocations::Allocations;
-use super::clock::Rate;
 use super::defrag::Rounds;
-use super::workers::Workers;
 use crate::aof::state::AppendOnlyState;
 use crate::cluster::exchange::Exchange;
 use crate::core::hanging::Turns;
@@ -28,12 +25,13 @@ use acl::users::Users;
 use config::Settings;
 use config::load::Source;
 use engine::shard::eviction::Ledger;
+use runtime::stopwatch::Rate;
+use runtime::threads::Threads;
 
 use crate::balance::Balance;
 use crate::info::usage::LastSample;
 use crate::migration::Links;
 use crate::monitoring::hot_keys::Searches;
-use crate::monitoring::latency::Latency;
 use crate::monitoring::monitor::Monitors;
 use crate::monitoring::slow_log::{LogKind, SlowLog};
 use crate::pubsub::directory::Directory;
@@ -47,13 +45,10 @@ use crate::tracking::shared::SharedTracking;
 use lua::Libraries;
 use lua::ScriptRandom;
 
-/// Wakes a core that sleeps.
-pub type WakeCore = &'static (dyn Fn(ShardId) + Send + Sync);
-
 /// State shared by all cores.
 pub struct Process {
-    /// Number of cores.
-    pub cores: u16,
+    /// The cores and the threads beside them.
+    pub threads: Arc<Threads>,
     /// Number of cores that serve their sockets with epoll.
     pub on_epoll: AtomicUsize,
     pub(crate) memory_sample: LastSample,
@@ -85,18 +80,12 @@ pub struct Process {
     pub(crate) remote_directory: Directory,
     /// Shared state of client tracking (CLIENT TRACKING).
     pub tracking: SharedTracking,
-    /// Memory use of all cores and threads.
-    pub allocations: Allocations,
     /// The memory that counts towards `maxmemory`.
     pub ledger: Arc<Ledger>,
     /// State of the values on a disk.
     pub(crate) tier: crate::tier::shared::SharedTier,
     /// Rounds of active defragmentation.
     pub defrag: Rounds,
-    /// Threads for blocking work.
-    pub workers: Workers,
-    /// Low-priority threads that write snapshots.
-    pub writers: Workers,
     /// Open connections to the target servers of MIGRATE.
     pub(crate) links: Links,
     /// Certificates and handshakes.
@@ -117,7 +106,6 @@ pub struct Process {
     pub append_only: AppendOnlyState,
     /// State of loading data from files.
     pub loading: Loading,
-    waker: OnceLock<WakeCore>,
     /// Cache of the scripts that clients have loaded or run.
     pub scripts: ScriptCache,
     /// Random number generator of scripts.
@@ -138,7 +126,6 @@ pub struct Process {
     pub(crate) incoming_links: AtomicUsize,
     /// Number of links by which this server forwards commands.
     pub(crate) outgoing_links: AtomicUsize,
-    latency: Mutex<Latency>,
     next_client: AtomicU64,
     clients: AtomicUsize,
     /// The state of the shutdown.
@@ -154,7 +141,7 @@ impl Process {
         Process {
             on_epoll: AtomicUsize::new(0),
             memory_sample: LastSample::default(),
-            cores,
+            threads: Arc::new(Threads::new(cores)),
             started: Instant::now(),
             turns: Turns::new(cores),
             rate: Rate::begin(),
@@ -169,12 +156,9 @@ impl Process {
             directory: Directory::default(),
             remote_directory: Directory::default(),
             tracking: SharedTracking::new(cores),
-            allocations: Allocations::new(cores),
             ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
             tier: Default::default(),
             defrag: Rounds::default(),
-            workers: Workers::default(),
-            writers: Workers::nice(),
             links: Links::default(),
             tls: SharedTls::new(cores),
             client_sizes: SharedClientSizes::new(cores),
@@ -186,7 +170,6 @@ impl Process {
             saves: Saves::new(cores),
             append_only: AppendOnlyState::new(cores),
             loading: Loading::new(cores),
-            waker: OnceLock::new(),
             scripts: ScriptCache::default(),
             script_random: Arc::default(),
             scripts_call_all: AtomicBool::new(false),
@@ -198,7 +181,6 @@ impl Process {
             delayed_flush: Mutex::default(),
             incoming_links: AtomicUsize::new(0),
             outgoing_links: AtomicUsize::new(0),
-            latency: Mutex::default(),
             next_client: AtomicU64::new(1),
             clients: AtomicUsize::new(0),
             shutdown: Shutdown::default(),
@@ -246,11 +228,6 @@ impl Process {
         self.acl_log.lock()
     }
 
-    /// Locks the events of LATENCY. Callers keep the lock only briefly.
-    pub fn latency(&self) -> MutexGuard<'_, Latency> {
-        self.latency.lock()
-    }
-
     /// Number of clients connected to all cores.
     pub fn clients(&self) -> usize {
         self.clients.load(Ordering::Relaxed)
@@ -272,42 +249,17 @@ impl Process {
     /// Passes a signal to core 0, which begins or continues the shutdown.
     pub fn receive_signal(&self, signal: Signal) {
         self.shutdown.post_signal(signal);
-        self.wake(ShardId(0));
+        self.threads.wake(ShardId(0));
     }
 
     /// Tells every core to stop at its next tick.
     pub fn shut_down(&self) {
+        self.threads.end();
         self.shutdown.enter(shutdown::State::Ended);
         self.loading.stop();
         self.append_only.replay.give_up();
         self.append_only.note_started();
-        let active = self.balance.layout().active.clone();
-        ShardId::first(self.cores)
-            .filter(|core| !active.contains(*core))
-            .for_each(|core| self.wake(core));
-    }
-
-    /// True after the cores were told to stop.
-    pub fn is_shutting_down(&self) -> bool {
-        self.shutdown.has_ended()
-    }
-
-    /// Sets the function that wakes sleeping cores. Only the first call has an effect.
-    pub fn set_waker(&self, waker: WakeCore) {
-        let _ = self.waker.set(waker);
-    }
-
-    /// Wakes a core for work that does not arrive as a message from another core.
-    pub fn wake(&self, core: ShardId) {
-        if let Some(wake) = self.waker.get() {
-            wake(core);
-        }
-    }
-
-    /// Wakes every core that is not parked.
-    pub fn wake_all(&self) {
-        let active = self.balance.layout().active.clone();
-        active.iter().for_each(|core| self.wake(core));
+        self.threads.wake_parked();
     }
 
     /// Time of the last successful snapshot, in seconds since 1970. As in Redis, the start of the server counts as one.
@@ -320,19 +272,22 @@ impl Process {
 
     /// `used_memory`: all allocated bytes, but at least those that count towards `maxmemory`, whose reserve may be partly unused.
     pub fn used_memory(&self) -> u64 {
-        self.allocations.total().max(self.ledger.used())
+        self.threads.allocations.total().max(self.ledger.used())
     }
 
     /// Bytes in use that don't count towards `maxmemory`.
     pub fn not_counted_for_eviction(&self) -> u64 {
-        self.allocations.total().saturating_sub(self.ledger.used())
+        self.threads
+            .allocations
+            .total()
+            .saturating_sub(self.ledger.used())
     }
 
     /// The partitions, one for each core. A node of a cluster serves only some ranges of slots, which must not end up on few cores.
     pub(crate) fn partitioning(&self) -> Partitioning {
         match self.cluster {
-            Some(_) => Partitioning::striped(self.cores),
-            None => Partitioning::even(self.cores),
+            Some(_) => Partitioning::striped(self.threads.cores),
+            None => Partitioning::even(self.threads.cores),
         }
     }
 }

@@ -80,7 +80,7 @@ impl ServerCore {
         let context = &mut self.context;
         let Changed { settings, names } = change::set(&context.settings, &words, access)?;
         if names.contains(&"maxclients") {
-            open_files::make_room(&settings, context.process.cores).map_err(|few| {
+            open_files::make_room(&settings, context.process.threads.cores).map_err(|few| {
                 let reason = format!(
                     "The operating system is not able to handle the specified number of clients, try with {}",
                     few.clients
@@ -110,7 +110,7 @@ impl ServerCore {
         }
         if let Some(contexts) = tls {
             // Handshakes make do with the descriptors that are free, so a low hard limit is no reason to refuse TLS.
-            let _ = open_files::make_room(&settings, context.process.cores);
+            let _ = open_files::make_room(&settings, context.process.threads.cores);
             context.process.tls.certificates.replace(contexts);
         }
         if names.contains(&"proc-title-template") {

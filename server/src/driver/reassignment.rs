@@ -36,7 +36,7 @@ fn change_layout(own: &mut Driver, peers: &Peers<Driver>, layout: Layout) -> Opt
         is_at_rest(lent.task()).then_some(lent)
     };
     is_at_rest(own).then_some(())?;
-    let others = ShardId::first(own.core.context.process.cores).skip(1);
+    let others = ShardId::first(own.core.context.process.threads.cores).skip(1);
     let mut lent: Vec<_> = others.map(borrow).collect::<Option<_>>()?;
     let visible = own.port.collect();
     let mut all: Vec<&mut Driver> = [own]

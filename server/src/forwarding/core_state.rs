@@ -90,7 +90,7 @@ impl CoreForwarding {
     }
 
     fn open(&mut self, peers: &mut Links, context: &mut CoreContext, link: LinkId, node: &Node) {
-        let room = room_for_links(&context.settings, context.process.cores);
+        let room = room_for_links(&context.settings, context.process.threads.cores);
         let take = |used| (used < room).then_some(used + 1);
         match context
             .process
@@ -283,7 +283,8 @@ pub(super) fn free_descriptors(core: &mut ServerCore) {
         &core.context,
         core.context.process.outgoing_links.load(Relaxed),
     );
-    if used > 0 && used >= room_for_links(&context.settings, context.process.cores) / 8 * 7 {
+    if used > 0 && used >= room_for_links(&context.settings, context.process.threads.cores) / 8 * 7
+    {
         step(core, |_| Event::Crowded);
     }
 }

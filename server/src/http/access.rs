@@ -10,13 +10,13 @@ use runtime::net::PeerAddr;
 use super::Exchange;
 use super::request::Request;
 use super::response::{Response, Status};
-use crate::core::clock::unix_now;
 use crate::core::process::Process;
 use acl::check::may_run;
 use acl::log::{Context, Denied, Reason};
 use acl::user::User;
 use config::Settings;
 use config::topic::tls::AuthClients;
+use runtime::clock::unix_now;
 use std::sync::Arc;
 
 const PROTECTED: &str =

@@ -100,7 +100,7 @@ impl Exchange {
 
     pub(super) fn request(&self, process: &Process, figures: Figures) {
         self.requested.fetch_or(figures as u8, Ordering::Release);
-        process.wake(ShardId(0));
+        process.threads.wake(ShardId(0));
     }
 
     /// Counts a failed login. Core 0 takes the count with the next request, within a second.

@@ -33,7 +33,7 @@ impl Probes {
 
     /// Fails with the reason if the server is not healthy.
     pub(super) fn health(&self, process: &Process) -> Result<(), String> {
-        match process.is_shutting_down() {
+        match process.threads.are_ending() {
             // The cores have ended, but the last writes may still be on their way to the disk.
             true => Ok(()),
             false => self.check_cores(&process.turns, FATAL_SILENCE),

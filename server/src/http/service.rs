@@ -30,10 +30,10 @@ use super::response::{Response, Status};
 use super::routes::{Document, Facts, Route, route};
 use crate::cluster::emulated;
 use crate::cluster::exchange::ToBus;
-use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use crate::info::Report;
 use config::Settings;
+use runtime::clock::steady_now;
 use tls::explain;
 
 /// Largest number of connections. A further one replaces the oldest, so that silent connections can't lock out a probe.
@@ -154,7 +154,7 @@ impl Service {
             self.request_figures(now);
             self.advance_analysis(net.ops());
             // This thread frees reports that the cores have allocated.
-            self.process.allocations.note_thread();
+            self.process.threads.allocations.note_thread();
             let wait = Wait::Until(Some(self.next_wake(now)));
             if let Err(error) = net.turn(wait, &mut |ops, event| self.take_event(ops, event)) {
                 return error;

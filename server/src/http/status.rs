@@ -13,11 +13,11 @@ use super::history::{History, Point};
 use super::routes::Facts;
 use super::warnings::WARNINGS;
 use crate::aof::state::Phase;
-use crate::identity;
 use crate::info::Report;
 use crate::info::metrics::CoreFigures;
 use crate::monitoring::slow_log::Entry;
 use cluster::nodes::NodeId;
+use config::identity;
 
 const MOST_SLOW_COMMANDS: usize = 20;
 const MOST_COSTLY_COMMANDS: usize = 8;

@@ -218,7 +218,7 @@ pub(super) const WARNINGS: &[Warning] = &[
         problem: "The container or machine has too little memory for maxmemory and the buffers",
         remedy: "Give it at least mem_container_minimum of INFO memory, or lower maxmemory or shards.",
         applies: |Facts { report, .. }| {
-            container_minimum(&report.settings, report.process.cores) > available_memory()
+            container_minimum(&report.settings, report.process.threads.cores) > available_memory()
         },
     },
     Warning {

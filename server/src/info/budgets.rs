@@ -87,7 +87,9 @@ pub(crate) const BUDGETS: &[Budget] = &[
     Budget {
         name: "tier",
         used: |it| it.sum.gauges.tier_bytes,
-        limit: |it| u64::from(it.process.cores) * engine::shard::tiering::QUEUE_BYTES as u64,
+        limit: |it| {
+            u64::from(it.process.threads.cores) * engine::shard::tiering::QUEUE_BYTES as u64
+        },
     },
     Budget {
         name: "eval_scripts",
@@ -107,7 +109,7 @@ pub(crate) const BUDGETS: &[Budget] = &[
     Budget {
         name: "lua",
         used: |it| it.sum.gauges.lua_bytes,
-        limit: |it| u64::from(it.process.cores) * lua::MAX_MACHINE_BYTES as u64,
+        limit: |it| u64::from(it.process.threads.cores) * lua::MAX_MACHINE_BYTES as u64,
     },
     Budget {
         name: "tracking",

@@ -78,7 +78,11 @@ fn partition_keys(shard: &Shard) -> Vec<u64> {
 pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metrics {
     core.context.engine.shard().publish_memory();
     core.balance.meter.update_totals(&core.context);
-    core.context.process.allocations.note(core.context.me());
+    core.context
+        .process
+        .threads
+        .allocations
+        .note(core.context.me());
     let databases = 0..core.context.settings.general.databases;
     let databases = databases.map(|db| database_metrics(&mut core.context, DbIndex(db)));
     let databases: Vec<_> = databases.collect();

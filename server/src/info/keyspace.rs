@@ -22,7 +22,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         let labels: Labels = &[("db", &name)];
         if keys > 0 {
             let mut fields = format!("keys={keys},expires={expiring},avg_ttl={ttl}");
-            if crate::identity::reports_redis_8() {
+            if config::identity::reports_redis_8() {
                 let sizes = report.sum.key_sizes.get(&number).into_iter();
                 let hashes: isize = sizes
                     .flat_map(|it| it.histogram(&[SizedType::ExpiringHash]))

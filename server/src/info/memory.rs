@@ -98,7 +98,7 @@ fn budgets(report: &Report, text: &mut Text) {
         text.sample(USED, &[("budget", &name)], used);
         text.sample(LIMIT, &[("budget", &name)], limit);
     }
-    let minimum = container_minimum(&report.settings, report.process.cores);
+    let minimum = container_minimum(&report.settings, report.process.threads.cores);
     text.line("mem_container_minimum", minimum)
         .gauge("darter_memory_container_minimum_bytes");
 }

@@ -71,7 +71,7 @@ fn write_delays(report: &Report, text: &mut Text) {
     text.sample(SLOW_LENGTH, &[], length);
     text.sample(SLOW_ID, &[], id);
     text.sample(SLOW_TIME, &[], micros as f64 / 1e6);
-    for (event, history) in report.process.latency().all() {
+    for (event, history) in report.process.threads.latency().all() {
         let labels: Labels = &[("event_name", &event)];
         text.sample(SPIKE_AT, labels, history.last().time);
         text.sample(SPIKE_TIME, labels, history.last().millis as f64 / 1e3);

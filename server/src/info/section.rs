@@ -167,7 +167,7 @@ impl Wanted {
 
     pub(super) fn holds(&self, section: &Section) -> bool {
         let shown = match section.shown {
-            Shown::SinceRedis8 if !crate::identity::reports_redis_8() => false,
+            Shown::SinceRedis8 if !config::identity::reports_redis_8() => false,
             Shown::Default | Shown::SinceRedis8 => {
                 self.has("default") || self.has("all") || self.has("everything")
             }

@@ -2,10 +2,10 @@
 
 use super::families::{Family, gauge};
 use super::{Report, Text};
-use crate::core::clock;
-use crate::core::clock::since_epoch;
-use crate::identity;
 use crate::launch::supervised::Supervisor;
+use config::identity;
+use runtime::clock;
+use runtime::clock::since_epoch;
 use std::sync::atomic::Ordering;
 
 const START: Family = gauge("redis_start_time_seconds", "Unix time of the start.");
@@ -14,7 +14,7 @@ const IO_CORES: Family = gauge("darter_io_cores", "Cores by their interface for 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let (process, settings) = (&report.process, &report.settings);
     text.line("redis_version", identity::redis_version());
-    text.line("redis_git_sha1", identity::COMMIT);
+    text.line("redis_git_sha1", identity::commit());
     text.line("redis_git_dirty", 0);
     text.line("redis_build_id", identity::VERSION);
     text.line(
@@ -28,7 +28,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     text.line("os", system());
     text.line("arch_bits", usize::BITS);
     text.line("monotonic_clock", clock::name(&process.rate));
-    let cores = usize::from(process.cores);
+    let cores = usize::from(process.threads.cores);
     let on_epoll = process.on_epoll.load(Ordering::Relaxed);
     let is_on_rings = on_epoll < cores;
     text.line(
@@ -83,7 +83,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
 /// Writes the lines that Redis does not have.
 fn write_own(report: &Report, on_epoll: usize, text: &mut Text) {
     let process = &report.process;
-    let cores = usize::from(process.cores);
+    let cores = usize::from(process.threads.cores);
     for (name, value) in process.tls.figures() {
         let row = text.line(&name, value);
         match &*name {

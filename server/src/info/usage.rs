@@ -2,11 +2,11 @@
 
 use super::metrics::Metrics;
 use super::ratio::part;
-use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use engine::time::SteadyMillis;
 use parking_lot::Mutex;
 use runtime::allocator::{self, Figures};
+use runtime::clock::steady_now;
 
 /// Time in milliseconds for which a sample is used, as in Redis.
 const SAMPLE_LIFE: i64 = 100;

@@ -13,7 +13,7 @@ pub fn announce(loaded: &Loaded, configured: bool) {
     let (bits, pid) = (usize::BITS, std::process::id());
     tracing::info!(
         "Darter version={VERSION}, compatible with Redis {}, bits={bits}, pid={pid}, just started",
-        crate::identity::redis_version()
+        config::identity::redis_version()
     );
     if configured {
         tracing::info!("Configuration loaded");

@@ -20,11 +20,11 @@ mod syslog;
 pub mod title;
 
 use crate::commands;
-use crate::identity::version_line;
 use crate::sentinel;
 use acl::start;
 use config::command_line::{self, Request};
 use config::directive::Fatal;
+use config::identity::{VERSION, commit, redis_version};
 use config::load::{self, Loaded};
 use config::{Settings, help};
 use engine::command::table::Mode;
@@ -112,7 +112,7 @@ pub fn launch(
     let mut loaded = load::load(&sources, &mut io::stdin().lock())
         .map_err(|fault| Ended::Failed(fault.to_string()))?;
     let failed = |fault: Fatal| Ended::Failed(fault.to_string());
-    crate::identity::report_version(loaded.settings.general.redis_version);
+    config::identity::report_version(loaded.settings.general.redis_version);
     commands::register_renamed(&loaded.deferred.renamed_commands, mode).map_err(failed)?;
     start::check(&loaded.deferred.users).map_err(failed)?;
     if loaded.settings.general.set_proc_title {
@@ -205,4 +205,27 @@ fn prepare(
         }
     });
     Ok((supervisor, signals, pidfile))
+}
+
+/// Version as one line. It starts like that of the compatible Redis version, because programs parse it to choose features.
+fn version_line() -> String {
+    format!(
+        "Redis server v={} sha={}:0 malloc={} bits={} build=0 (Darter {VERSION})",
+        redis_version(),
+        commit(),
+        runtime::allocator::name(),
+        usize::BITS
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_version_is_one_line() {
+        assert!(version_line().starts_with("Redis server v=8.6."));
+        assert!(version_line().ends_with(&format!("(Darter {VERSION})")));
+        assert_eq!(version_line().lines().count(), 1);
+    }
 }

@@ -199,7 +199,7 @@ impl Journaling {
     pub(crate) fn wake_waiting(&mut self, process: &Process) {
         if std::mem::take(&mut self.has_reported) {
             let horizon = &process.append_only.horizon;
-            horizon.wake_waiting(self.me, |core| process.wake(core));
+            horizon.wake_waiting(self.me, |core| process.threads.wake(core));
         }
     }
 

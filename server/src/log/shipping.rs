@@ -60,7 +60,7 @@ struct Question {
 impl Shipping {
     /// Creates the state of a new core.
     pub fn new(context: &CoreContext) -> Self {
-        let (me, cores) = (context.me(), context.process.cores);
+        let (me, cores) = (context.me(), context.process.threads.cores);
         let desk = || Desk {
             keeper: new_keeper(context),
             questions: vec![Question::default(); usize::from(cores)],
@@ -173,7 +173,7 @@ impl CoreLog {
             let forgotten = std::mem::replace(&mut desk.keeper, new_keeper(context));
             let pressure = &context.process.append_only.pressure;
             if pressure.remove(forgotten.waiting_bytes()) {
-                context.process.wake_all();
+                context.process.threads.wake_all();
             }
         }
     }
@@ -277,7 +277,7 @@ pub(crate) fn merge_log(core: &mut ServerCore) {
         let note = core.replication.note_after(context, &core.log, &batch);
         record_fed(context, batch.below);
         if context.process.append_only.append(batch, excerpt, note) {
-            context.process.wake_all();
+            context.process.threads.wake_all();
         }
     }
 }

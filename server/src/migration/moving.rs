@@ -174,7 +174,7 @@ fn send_dumps(
             &parcels,
         );
         drop(parcels);
-        process.allocations.note_thread();
+        process.threads.allocations.note_thread();
         delivery
     };
     let then = move |core: &mut ServerCore, delivery| {

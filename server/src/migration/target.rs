@@ -12,11 +12,11 @@ use persistence::rdb::format::Version;
 use persistence::rdb::payload;
 
 use super::links::Links;
-use crate::core::clock::unix_now;
 use crate::migration::options::MigrateOptions;
 use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::peers::resolve::resolve;
 use crate::tls::Certificates;
+use runtime::clock::unix_now;
 
 /// Limits of a reply. Every valid one is a single line.
 const LIMITS: ValueLimits = ValueLimits {

@@ -2,7 +2,6 @@
 
 pub(crate) mod client_state;
 pub(crate) mod core_state;
-pub(crate) mod events;
 pub(crate) mod gates;
 pub mod graph;
 pub(crate) mod hot_keys;
@@ -192,8 +191,8 @@ pub(crate) fn set_slow_threshold(context: &mut CoreContext) {
     }
     let reports_all = profile.is_on();
     let long = LONG_COMMAND.as_nanos() as f64 / context.process.rate.nanos_per_unit();
-    profile.long_from =
-        (context.process.cores > 1 && !context.process.balance.is_fixed).then_some(long as u64);
+    profile.long_from = (context.process.threads.cores > 1 && !context.process.balance.is_fixed)
+        .then_some(long as u64);
     let units = units.min(profile.long_from.unwrap_or(u64::MAX));
     let meter = &mut context.engine.shard().meter;
     meter.turn(counts, units);

@@ -11,7 +11,6 @@
 use super::core_state::CoreMonitoring;
 use super::secrets::shown;
 use crate::core::ServerCore;
-use crate::core::clock::since_epoch;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use engine::command::args::Args;
@@ -20,6 +19,7 @@ use engine::command::listing::is_script;
 use engine::command::table::{CommandId, table};
 use engine::order::ShardId;
 use engine::shard::DbIndex;
+use runtime::clock::since_epoch;
 use runtime::net::{ConnId, PeerAddr};
 use std::fmt::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};

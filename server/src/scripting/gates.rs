@@ -68,7 +68,7 @@ pub(crate) fn callable(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
 #[inline]
 pub(crate) fn without_block(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     if !call.row.has(Traits::BLOCK_OPTION)
-        || crate::identity::reports_redis_8()
+        || config::identity::reports_redis_8()
         || !has_block(&call.args)
     {
         return Ok(());

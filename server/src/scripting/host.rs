@@ -21,11 +21,12 @@ use super::learned_keys::KeyRecorder;
 use super::permissions::Permissions;
 use super::restrictions::Restrictions;
 use super::traces::Traces;
-use crate::core::clock::{since_epoch, write_time};
-use crate::identity::redis_version;
+use crate::commands::about::time::write_time;
 use crate::info::cpu::CpuTime;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::pass_script_gates;
+use config::identity::redis_version;
+use runtime::clock::since_epoch;
 
 /// The clock of time slices.
 pub(super) fn uptime() -> Duration {

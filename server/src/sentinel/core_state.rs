@@ -272,9 +272,9 @@ impl CoreSentinel {
         let (process, mailbox) = (context.process.clone(), self.mailbox.clone());
         let job = move || {
             work(&mailbox);
-            process.wake(ShardId(0));
+            process.threads.wake(ShardId(0));
         };
-        if let Err(error) = context.process.workers.run(job) {
+        if let Err(error) = context.process.threads.workers.run(job) {
             self.events.push_back(failed(error.to_string()));
         }
     }

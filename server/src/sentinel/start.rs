@@ -7,13 +7,13 @@ use rustix::fs::{Access, access};
 
 use super::overlay;
 use super::state_file::StateFile;
-use crate::core::clock::steady_now;
-use crate::core::random::random_bytes;
 use acl::start::password;
 use config::Settings;
 use config::directive::Directive;
 use config::load::{Loaded, Source};
 use config::value::Value;
+use runtime::clock::steady_now;
+use runtime::random::random_bytes;
 
 /// A Sentinel that is ready to run.
 #[derive(Debug)]

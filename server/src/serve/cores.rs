@@ -2,7 +2,7 @@
 
 use crate::cluster::start::check_loaded_keys;
 use crate::core::ServerCore;
-use crate::core::process::{Process, WakeCore};
+use crate::core::process::Process;
 use crate::driver::{Driver, ServerPort};
 use crate::http;
 use crate::listeners::sockets::Opened;
@@ -19,6 +19,7 @@ use runtime::lending::Peers;
 use runtime::mesh::{MonotonicClock, mesh};
 use runtime::net::NetDriver;
 use runtime::park::Waker;
+use runtime::threads::WakeCore;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -62,10 +63,10 @@ impl RunningCores {
         settings: &Arc<Settings>,
         parts: Parts,
     ) -> Result<(Self, StoredData), String> {
-        let spec = core_spec(process.cores, settings)?;
+        let spec = core_spec(process.threads.cores, settings)?;
         process.replication.following.set_starting(true);
         process.balance.start(process, settings);
-        process.set_waker(leaked(&spec, Waker::notify));
+        process.threads.set_waker(leaked(&spec, Waker::notify));
         http::start(process, settings)?;
         let (recovery, member) = match parts.sentinel {
             Some(_) => (Recovery::Nothing, None),
@@ -79,7 +80,12 @@ impl RunningCores {
         }
         recovery.continue_history(process, settings);
         let wake = leaked(&spec, Waker::wake);
-        let ports = mesh(process.cores, parts.mesh_capacity, MonotonicClock, wake);
+        let ports = mesh(
+            process.threads.cores,
+            parts.mesh_capacity,
+            MonotonicClock,
+            wake,
+        );
         let listeners = parts
             .listeners
             .into_iter()

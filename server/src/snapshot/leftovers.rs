@@ -34,7 +34,7 @@ pub(super) fn remove(process: &Process, folder: &Path) {
     }
     if !open.is_empty() {
         // If no thread can be started, the files are closed here, which only takes longer.
-        let _ = process.workers.run(move || drop(open));
+        let _ = process.threads.workers.run(move || drop(open));
     }
 }
 

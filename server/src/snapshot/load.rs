@@ -15,7 +15,6 @@ use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::{Batch, Duplicates};
 use persistence::snapshot::reader::{Portion, Record, SnapshotReader};
 
-use crate::core::clock::unix_now;
 use crate::core::process::Process;
 use crate::log::json_source::Author;
 use crate::replication::position::{self, Position};
@@ -24,6 +23,7 @@ use crate::snapshot::loading::{Began, Destination, Summary};
 use crate::snapshot::long_values::LongValues;
 use config::Settings;
 use lua::Library;
+use runtime::clock::unix_now;
 
 /// Contents of a snapshot besides its keys.
 #[derive(Debug, Default)]
@@ -180,7 +180,9 @@ impl<'p> Router<'p> {
         Router {
             process,
             partitioning: process.partitioning(),
-            batches: (0..process.cores).map(|_| Batch::default()).collect(),
+            batches: (0..process.threads.cores)
+                .map(|_| Batch::default())
+                .collect(),
             brought: Brought::default(),
             delay,
             keys: 0,
@@ -286,8 +288,10 @@ impl<'p> Router<'p> {
     fn send(&self, partition: Partition, batch: Batch) -> Result<(), LoadFault> {
         if !batch.is_empty() {
             self.process.loading.send(partition, batch)?;
-            self.process.wake(self.process.balance.holder(partition));
-            self.process.allocations.note_thread();
+            self.process
+                .threads
+                .wake(self.process.balance.holder(partition));
+            self.process.threads.allocations.note_thread();
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use engine::key::partition::Partition;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::{Batch, Duplicates, Loaded};
 
-use crate::core::clock::unix_now;
+use runtime::clock::unix_now;
 
 /// Bytes of undecoded batches from which the reader waits: once, and for each core.
 const MAX_WAITING_BYTES: usize = 3 << 20;

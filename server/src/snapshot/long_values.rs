@@ -15,10 +15,10 @@ use persistence::rdb::values::Maker;
 use persistence::snapshot::batch::Batch;
 use persistence::snapshot::reader::RawKey;
 
-use crate::core::clock::unix_now;
 use crate::core::limits::limits;
 use crate::core::process::Process;
 use config::Settings;
+use runtime::clock::unix_now;
 
 /// Encoded size from which on a value gets a thread, in bytes.
 const LONG: usize = 1 << 20;
@@ -61,7 +61,7 @@ impl<'scope, 'env> LongValues<'scope, 'env> {
 
     /// Waits for the oldest thread and returns its value, unless there is room for that of `key`.
     pub(super) fn make_room(&mut self, key: &RawKey<'_>) -> Option<(Partition, Batch)> {
-        let is_full = self.under_way.len() >= usize::from(self.process.cores)
+        let is_full = self.under_way.len() >= usize::from(self.process.threads.cores)
             || self.bytes + key.value.len() > self.max_bytes;
         if is_full { self.next() } else { None }
     }
@@ -74,7 +74,7 @@ impl<'scope, 'env> LongValues<'scope, 'env> {
         let (process, limits) = (self.process, self.limits);
         let seed = process.seed.0 ^ key.offset;
         let thread = self.scope.spawn(move || {
-            process.allocations.note_thread();
+            process.threads.allocations.note_thread();
             batch.decode(&mut Maker {
                 limits: &limits,
                 seed: process.seed,

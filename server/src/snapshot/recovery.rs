@@ -24,7 +24,6 @@ use replication::members::stored::{Note, Notes};
 use runtime::clock::Instant;
 
 use crate::aof::{self, load::LogEnd};
-use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use crate::replication::members::identity::FormerMember;
 use crate::replication::position::Position;
@@ -32,6 +31,7 @@ use crate::snapshot::leftovers;
 use crate::snapshot::load;
 use crate::snapshot::load::load_front;
 use config::Settings;
+use runtime::clock::steady_now;
 
 /// Stored data that a start loads.
 #[derive(Debug)]
@@ -123,7 +123,7 @@ impl Recovery {
             Recovery::LogOnce(manifest) => load_log_once(process, settings, &manifest),
         };
         match result {
-            Err(_) if process.is_shutting_down() => Ok(()),
+            Err(_) if process.threads.are_ending() => Ok(()),
             Ok(()) => {
                 process.loading.end();
                 Ok(())
@@ -235,7 +235,7 @@ fn load_first_base(
         "appendonly is on and there is no append-only file yet: loading {path}, which becomes its first base"
     );
     load_snapshot(process, settings, member)?;
-    if process.is_shutting_down() {
+    if process.threads.are_ending() {
         return Ok(());
     }
     let manifest = aof::start::adopt_snapshot(process, settings)?;
@@ -250,7 +250,7 @@ fn load_log(
 ) -> Result<(), String> {
     let mut end = apply_journal(process, settings, &manifest)?;
     aof::load::load_files(process, settings, &manifest, &mut end)?;
-    if process.is_shutting_down() {
+    if process.threads.are_ending() {
         return Ok(());
     }
     match member

@@ -4,18 +4,18 @@ use super::job::{Destination, Ended, Job, Outcome, Purpose};
 use super::transfer::Transfer;
 use super::writer;
 use crate::core::ServerCore;
-use crate::core::clock::since_epoch;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
-use crate::identity;
 use crate::log::shipping::complete_log;
 use crate::replication::position::{Position, own_position};
 use crate::replication::replica::link::{pause_stream, resume_stream};
+use config::identity;
 use config::topic::memory::EvictionPolicy;
 use engine::order::{Exclusive, ShardId, ShardTask};
 use engine::search::schema;
 use engine::shard::Shard;
 use engine::shard::context::Caller;
+use runtime::clock::since_epoch;
 
 use crate::balance::spread_for_snapshot;
 use persistence::snapshot::chunk::{Chunk, Encoding, Usage};
@@ -191,13 +191,13 @@ fn start_writer(
     let work = move || {
         // The thread frees buffers that cores have allocated, so it reports its memory use after each chunk.
         let chunks = std::iter::from_fn(|| runtime::thread::receive(&chunks).ok());
-        let mut chunks = chunks.inspect(|_| process.allocations.note_thread());
+        let mut chunks = chunks.inspect(|_| process.threads.allocations.note_thread());
         let (disk, destination) = (&*process.disk, job.destination);
         let outcome = writer::write(disk, destination, &header, &mut chunks, &for_thread);
         for_thread.end(outcome);
-        process.wake(me);
+        process.threads.wake(me);
     };
-    if let Err(error) = context.process.writers.run(work) {
+    if let Err(error) = context.process.threads.writers.run(work) {
         tracing::warn!("Can't save in background: {error}");
         transfer.give_up();
         transfer.end(Outcome::Failed);
@@ -221,7 +221,10 @@ fn snapshot_header(
         ("redis-ver", identity::redis_version().to_owned()),
         ("redis-bits", usize::BITS.to_string()),
         ("ctime", since.as_secs().to_string()),
-        ("used-mem", context.process.allocations.total().to_string()),
+        (
+            "used-mem",
+            context.process.threads.allocations.total().to_string(),
+        ),
         (
             "aof-base",
             u8::from(job.purpose == Purpose::Rewrite).to_string(),

@@ -15,9 +15,9 @@ use persistence::rdb::format::Version;
 use persistence::snapshot::chunk::{Chunk, ChunkMaker, Encoding, Outlet, Part, ROOM, Source};
 use persistence::snapshot::header::DatabaseSize;
 
-use crate::core::allocations;
 use crate::snapshot::job::Outcome;
 use crate::snapshot::snapshot_memory::SnapshotMemory;
+use runtime::allocations;
 
 /// Number of bytes in flight to the writer thread from which on cores pause their walks (back-pressure). Entries that are about
 /// to change are sent regardless. Deliberately low: the writer only gets processor time that clients leave, and this holds the

@@ -132,7 +132,7 @@ impl CoreTier {
         // A replica can't refuse its primary's data, so it waits for its disk to work again.
         let waits = can_help || is_failing && process.replication.following.is_replica();
         if process.tier.regulate(used, max_memory, waits) {
-            process.wake_all();
+            process.threads.wake_all();
         }
         // A load's temporary buffers can fill memory, so this warning would be a false alarm until the load ends.
         if let Some(trouble) = trouble.filter(|it| !is_loading || *it != Trouble::KeysFillMemory)

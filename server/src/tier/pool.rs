@@ -50,7 +50,7 @@ impl Pool {
     /// Queues a job. Returns it if the system allows no thread for it.
     pub(super) fn submit(&self, job: Job, owner: &Arc<Owner>) -> Option<Job> {
         let max_threads = self.max_threads.get_or_init(|| {
-            let wanted = USUAL_THREADS.max(owner.process.cores.into());
+            let wanted = USUAL_THREADS.max(owner.process.threads.cores.into());
             wanted.min(available_threads() / 4)
         });
         let (lane, max_threads) = match job {
@@ -86,9 +86,9 @@ impl Lane {
             };
             drop(queue);
             let done = job.run(&*owner.file);
-            owner.process.allocations.note_thread();
+            owner.process.threads.allocations.note_thread();
             if owner.results.send(done).is_ok() {
-                owner.process.wake(owner.core);
+                owner.process.threads.wake(owner.core);
             }
         }
     }

@@ -191,7 +191,7 @@ impl Thread {
             }
             self.pass_on(net.ops());
             self.end_oldest(net.ops());
-            self.process.allocations.note_thread();
+            self.process.threads.allocations.note_thread();
             let deadline = self.deadlines.first().map(|(at, _)| *at);
             net.turn(Wait::Until(deadline), &mut |ops, event| {
                 self.on_event(ops, event)
@@ -316,7 +316,7 @@ impl Thread {
         match (destination, &process.cluster) {
             (Destination::Core(core), _) => {
                 process.tls.arrivals.put(core, arrival);
-                process.wake(core);
+                process.threads.wake(core);
             }
             (Destination::Bus, Some(bus)) => bus.tell_bus(ToBus::Arrived(arrival)),
             (Destination::Bus, None) => {}
@@ -326,8 +326,8 @@ impl Thread {
     /// Ends the handshakes that are overdue, or for which there is no room.
     fn end_oldest(&mut self, ops: &mut NetOps) {
         let threads = self.process.tls.handshakes.threads.len();
-        let room =
-            room_for_handshakes(self.process.clients(), self.process.cores).div_ceil(threads);
+        let room = room_for_handshakes(self.process.clients(), self.process.threads.cores)
+            .div_ceil(threads);
         while let Some(&(deadline, conn)) = self.deadlines.first() {
             let why = match () {
                 () if deadline <= Instant::now() => {

@@ -12,9 +12,9 @@ use runtime::clock::Instant;
 use runtime::tls::Session;
 use tls::{Clocks, Contexts};
 
-use crate::core::clock::{steady_now, unix_now};
 use crate::core::context::CoreContext;
 use config::Settings;
+use runtime::clock::{steady_now, unix_now};
 
 const CLOCKS: Clocks = Clocks {
     unix: unix_now,
@@ -191,8 +191,8 @@ pub(super) fn check_if_due(context: &CoreContext) {
         return;
     };
     let (process, checked) = (context.process.clone(), contexts.clone());
-    let started = context.process.workers.run(move || {
-        process.allocations.note_thread();
+    let started = context.process.threads.workers.run(move || {
+        process.threads.allocations.note_thread();
         process
             .tls
             .certificates

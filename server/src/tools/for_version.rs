@@ -9,7 +9,7 @@ use persistence::snapshot::reader::SnapshotReader;
 
 use super::key_list::KeyList;
 use super::progress::ProgressLine;
-use crate::core::clock::unix_now;
+use runtime::clock::unix_now;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct TargetArguments {

@@ -35,7 +35,7 @@ use persistence::moment::Moment;
 
 use progress::ProgressLine;
 
-use crate::core::clock::unix_now;
+use runtime::clock::unix_now;
 
 /// Error for servers that don't support replication.
 const UNKNOWN_COMMAND: &str = "the server does not replicate";

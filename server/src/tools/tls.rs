@@ -1,6 +1,6 @@
 //! The flags for TLS of tools that connect to a server. They have the names of redis-cli's.
 
-use crate::core::clock::unix_now;
+use runtime::clock::unix_now;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 

@@ -32,6 +32,14 @@ topic! {
     }
 }
 
+impl SlowLog {
+    /// True if a duration reaches `latency-monitor-threshold`.
+    pub fn is_latency_event(&self, took: std::time::Duration) -> bool {
+        let threshold = u64::try_from(self.latency_monitor_threshold);
+        threshold.is_ok_and(|threshold| threshold > 0 && took.as_millis() as u64 >= threshold)
+    }
+}
+
 /// Percentiles from 0 to 100, in the order given.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Percentiles(pub Vec<f64>);

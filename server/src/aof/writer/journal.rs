@@ -17,7 +17,7 @@ impl Writer {
             return;
         }
         let (state, folder) = (&self.process.append_only, self.appender.folder());
-        let create = |()| Journal::create(&*self.process.disk, folder, self.process.cores);
+        let create = |()| Journal::create(&*self.process.disk, folder, self.process.threads.cores);
         match self.hold_folder().and_then(create) {
             Ok(journal) => {
                 state.pressure.set_ceiling(journal.capacity() / OVERHEAD);
@@ -78,7 +78,7 @@ impl Writer {
             }
         }
         if self.process.append_only.journal.note_written(below) {
-            self.process.wake_all();
+            self.process.threads.wake_all();
         }
     }
 }

@@ -40,7 +40,7 @@ impl Writer {
         // Clients that are held for the disk must get the error instead, or the reply that waited for this write.
         let state = &self.process.append_only;
         if state.pressure.release() || state.journal.has_gap() {
-            self.process.wake_all();
+            self.process.threads.wake_all();
         }
     }
 

@@ -56,7 +56,7 @@ impl Writer {
                         .append_only
                         .progress
                         .waiting(self.written_below);
-                    waiting.for_each(|core| self.process.wake(core));
+                    waiting.for_each(|core| self.process.threads.wake(core));
                 }
             }
         }
@@ -73,13 +73,13 @@ impl Writer {
         let (sender, result) = channel();
         let process = self.process.clone();
         let work = move || {
-            process.allocations.note_thread();
+            process.threads.allocations.note_thread();
             let result = sync.run();
             // Sending fails only if the writer thread has ended, which then needs no result.
             let _ = sender.send((sync, result));
             process.append_only.order(Order::Look);
         };
-        if self.process.workers.run(work).is_err() {
+        if self.process.threads.workers.run(work).is_err() {
             return self.sync();
         }
         self.synced_at = Instant::now();
@@ -195,10 +195,10 @@ impl Writer {
         let progress = &self.process.append_only.progress;
         progress.note_safe(below);
         match self.process.append_only.is_asked_for() {
-            true => self.process.wake_all(),
+            true => self.process.threads.wake_all(),
             false => progress
                 .waiting(below)
-                .for_each(|core| self.process.wake(core)),
+                .for_each(|core| self.process.threads.wake(core)),
         }
     }
 }

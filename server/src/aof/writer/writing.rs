@@ -8,9 +8,8 @@ use std::time::Duration;
 use crate::aof::repair;
 use crate::aof::writer::refusal::Step;
 use crate::aof::writer::{SECOND, Writer};
-use crate::core::clock::since_epoch;
-use crate::monitoring::latency;
 use runtime::clock::Instant;
+use runtime::clock::since_epoch;
 
 impl Writer {
     /// Writes all pending bytes, until the disk refuses some.
@@ -56,10 +55,10 @@ impl Writer {
                 let shipped_bytes = pending.shipped_bytes;
                 drop(pending);
                 // Updates `used_memory` first: clients that continue must find the memory of the written bytes released.
-                self.process.allocations.note_thread();
+                self.process.threads.allocations.note_thread();
                 self.note_progress();
                 if self.process.append_only.pressure.remove(shipped_bytes) {
-                    self.process.wake_all();
+                    self.process.threads.wake_all();
                 }
             }
         }
@@ -143,7 +142,7 @@ impl Writer {
         self.speed.note(bytes, took);
         let speed = (!self.syncs_always()).then(|| self.speed.get());
         self.process.append_only.pressure.set_speed(speed);
-        if latency::is_long(&self.settings(), took) {
+        if self.settings().slow_log.is_latency_event(took) {
             let kind = if self.sync_under_way.is_some() {
                 "aof-write-pending-fsync"
             } else if self.process.saves.is_running() {

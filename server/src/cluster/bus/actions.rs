@@ -143,8 +143,8 @@ impl Bus<'_> {
     /// Runs blocking work on another thread. Its result is a message for this one.
     fn on_thread(&self, work: impl FnOnce() -> ToBus + Send + 'static) -> io::Result<()> {
         let process = self.process.clone();
-        self.process.workers.run(move || {
-            process.allocations.note_thread();
+        self.process.threads.workers.run(move || {
+            process.threads.allocations.note_thread();
             if let Some(exchange) = &process.cluster {
                 exchange.tell_bus(work());
             }

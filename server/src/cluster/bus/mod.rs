@@ -26,10 +26,10 @@ use super::exchange::{Asker, Exchange, ToBus, ToCore};
 use super::nodes_file::NodesFile;
 use super::question::Description;
 use super::settings::BusSettings;
-use crate::core::clock::{steady_now, unix_now};
 use crate::core::process::Process;
 use crate::tls::handshakes::{self, Destination};
 use role::Role;
+use runtime::clock::{steady_now, unix_now};
 use runtime::net::Stream;
 use sockets::{News, Sockets};
 
@@ -154,7 +154,7 @@ impl Bus<'_> {
             self.take(message);
         }
         if self.exchange.take_held_publishers() {
-            self.process.wake_all();
+            self.process.threads.wake_all();
         }
         self.flush();
     }
@@ -164,7 +164,7 @@ impl Bus<'_> {
         let limit = (self.settings.machine.node_timeout / 2).max(LEAST_HANG);
         let hangs = steady_now().0 - self.process.turns.latest().0 > limit;
         let is_stuck = hangs || self.exchange.is_silenced() || self.exchange.is_core_behind();
-        is_stuck && !self.process.is_shutting_down()
+        is_stuck && !self.process.threads.are_ending()
     }
 
     /// Passes an event to the state machine, and carries out its actions.
@@ -188,7 +188,7 @@ impl Bus<'_> {
         self.sockets.release_unused();
         self.close_lagging_links();
         self.on(Event::Tick);
-        self.process.allocations.note_thread();
+        self.process.threads.allocations.note_thread();
     }
 
     fn close_lagging_links(&mut self) {
@@ -387,7 +387,7 @@ impl Bus<'_> {
     fn flush(&mut self) {
         loop {
             if self.exchange.tell_core(std::mem::take(&mut self.for_core)) {
-                self.process.wake(ShardId(0));
+                self.process.threads.wake(ShardId(0));
             }
             let closed = std::mem::take(&mut self.failed);
             if closed.is_empty() {

@@ -10,7 +10,7 @@ use engine::random::Random;
 use engine::resp::reply::ReplyWriter;
 
 use crate::commands::call::{Answered, Call, Handler};
-use crate::identity;
+use config::identity;
 
 /// LOLWUT [VERSION version]
 pub(super) const LOLWUT: Command = Command {

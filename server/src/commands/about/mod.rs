@@ -2,7 +2,7 @@
 
 mod lolwut;
 mod role;
-mod time;
+pub(crate) mod time;
 
 use engine::command::spec::Command;
 

@@ -1,6 +1,6 @@
 //! TIME.
 
-use crate::core::clock::write_time;
+use std::time::Duration;
 use std::time::Duration;
 
 use engine::command::args::Args;
@@ -12,8 +12,8 @@ use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 
 use crate::commands::call::{Answered, Call, Handler};
-use crate::core::clock::since_epoch;
 use crate::core::waiting::Waiting;
+use runtime::clock::since_epoch;
 
 /// TIME
 pub(super) const TIME: Command = Command {
@@ -42,4 +42,11 @@ fn time(
     };
     write_time(reply, since);
     Ok(Answered::Now)
+}
+
+/// Writes a time since 1970 in the format of TIME.
+pub(crate) fn write_time(reply: &mut ReplyWriter<'_>, since: Duration) {
+    reply.array(2);
+    reply.bulk_integer(since.as_secs() as i64);
+    reply.bulk_integer(i64::from(since.subsec_micros()));
 }

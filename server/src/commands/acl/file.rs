@@ -52,7 +52,7 @@ pub(super) fn load(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -
     let users = file::load(path, new_channels(settings))
         .map_err(|why| CommandError::with(format!("ERR {why}")))?;
     let version = published_users(&call.core.context)
-        .change(|old| old.replace(&users, crate::identity::reports_redis_8()));
+        .change(|old| old.replace(&users, config::identity::reports_redis_8()));
     Ok(publish(call, version, |reply| reply.ok()))
 }
 

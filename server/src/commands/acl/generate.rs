@@ -9,7 +9,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::{ANYTIME, Done, row};
 use crate::commands::call::{Answered, Call, Handler};
-use crate::core::random::random_bytes;
+use runtime::random::random_bytes;
 
 /// `ACL GENPASS [bits]`
 pub(super) const GENPASS: Command = row(

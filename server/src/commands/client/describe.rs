@@ -22,7 +22,7 @@ pub(crate) fn describe(client: &Connection, now: SteadyMillis, running: bool) ->
     add_session(client, now, &mut line);
     add_buffers(client, running, &mut line);
     add_options(client, &mut line);
-    if crate::identity::reports_redis_8() {
+    if config::identity::reports_redis_8() {
         add_newer_fields(client, &mut line);
     }
     line.0
@@ -101,7 +101,7 @@ fn add_buffers(client: &Connection, running: bool, line: &mut Line) {
         " multi=",
         queue.map_or(-1, |queue| queue.commands.len() as i64),
     );
-    if crate::identity::reports_redis_8() {
+    if config::identity::reports_redis_8() {
         line.number(" watch=", client.transaction.watched_keys());
     }
     line.number(" qbuf=", request + unparsed);

@@ -11,8 +11,8 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use super::auth::log_in;
 use super::{ANYTIME, row};
 use crate::commands::call::{Answered, Call, Handler};
-use crate::identity;
 use crate::monitoring::secrets;
+use config::identity;
 
 /// HELLO [protover [AUTH username password] [SETNAME name]]
 pub(super) const HELLO: Command = row(

@@ -7,12 +7,15 @@ use engine::resp::reply::ReplyWriter;
 
 use super::Done;
 use crate::commands::call::{Answered, Call};
-use crate::monitoring::latency::Latency;
 use config::Settings;
+use runtime::latency::Latency;
 
 pub(super) fn doctor(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let core = &call.core;
-    let report = report(&core.context.process.latency(), &core.context.settings);
+    let report = report(
+        &core.context.process.threads.latency(),
+        &core.context.settings,
+    );
     reply.verbatim("txt", report.as_bytes());
     Ok(Answered::Now)
 }
@@ -91,7 +94,7 @@ fn advices(latency: &Latency, settings: &Settings) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::monitoring::latency::Sample;
+    use runtime::latency::Sample;
 
     #[test]
     fn events_come_with_advice() {

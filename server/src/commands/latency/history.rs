@@ -7,10 +7,10 @@ use engine::resp::reply::ReplyWriter;
 use super::Done;
 use crate::commands::call::{Answered, Call};
 use crate::monitoring::graph::draw;
-use crate::monitoring::latency::History;
+use runtime::latency::History;
 
 pub(super) fn latest(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let latency = call.core.context.process.latency();
+    let latency = call.core.context.process.threads.latency();
     reply.array(latency.all().len());
     for (event, history) in latency.all() {
         let last = history.last();
@@ -24,7 +24,7 @@ pub(super) fn latest(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<
 }
 
 pub(super) fn history(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let latency = call.core.context.process.latency();
+    let latency = call.core.context.process.threads.latency();
     let Some(history) = latency.of(args.at(2)) else {
         reply.array(0);
         return Ok(Answered::Now);
@@ -39,7 +39,7 @@ pub(super) fn history(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWri
 }
 
 pub(super) fn reset(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let mut latency = call.core.context.process.latency();
+    let mut latency = call.core.context.process.threads.latency();
     let gone = match args.len() {
         2 => latency.forget_all(),
         _ => args
@@ -53,7 +53,7 @@ pub(super) fn reset(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWrite
 }
 
 pub(super) fn graph(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let latency = call.core.context.process.latency();
+    let latency = call.core.context.process.threads.latency();
     let event = String::from_utf8_lossy(args.at(2));
     let Some(history) = latency.of(args.at(2)) else {
         return Err(CommandError::with(format!(

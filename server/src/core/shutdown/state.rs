@@ -68,8 +68,6 @@ pub struct Shutdown {
     callers: Mutex<Vec<Caller>>,
     /// False only while there is neither a shutdown nor a signal. Ticks then need no lock.
     is_active: AtomicBool,
-    /// True in [`State::Ended`], for the same reason.
-    has_ended: AtomicBool,
 }
 
 impl Shutdown {
@@ -115,19 +113,12 @@ impl Shutdown {
         self.is_active.load(Ordering::Acquire)
     }
 
-    #[inline]
-    pub(crate) fn has_ended(&self) -> bool {
-        self.has_ended.load(Ordering::Acquire)
-    }
-
     pub(crate) fn enter(&self, next: State) {
         let mut state = self.state.lock();
         if *state == State::Ended {
             return;
         }
         *state = next;
-        self.has_ended
-            .store(next == State::Ended, Ordering::Release);
         // The lock is kept, so that a signal that arrives now is not left without the flag.
         let signal = self.signal.lock();
         let is_active = next != State::Running || signal.is_some();

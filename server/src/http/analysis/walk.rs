@@ -86,7 +86,7 @@ impl SharedWalk {
 
     fn pass_to(&self, process: &Process, core: ShardId) {
         self.core.store(core.0, Ordering::Release);
-        process.wake(core);
+        process.threads.wake(core);
     }
 }
 

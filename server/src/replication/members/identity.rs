@@ -21,10 +21,10 @@ use replication::members::{MemberId, Membership, Origin, Term};
 use replication::{ReplicationId, ReplicationOffset};
 
 use super::guests::Guest;
-use crate::core::clock::steady_now;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use config::Settings;
+use runtime::clock::steady_now;
 
 /// State of the file with the member's number. Its lock is held while the file is written.
 #[derive(Debug, Default)]
@@ -100,6 +100,7 @@ pub(in crate::replication) fn keep_number_saved(context: &CoreContext) {
         // Without a thread, the next period tries again.
         let _ = context
             .process
+            .threads
             .workers
             .run(move || save_number(&process, &settings));
     }

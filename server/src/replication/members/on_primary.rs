@@ -357,7 +357,7 @@ fn is_streaming(context: &CoreContext) -> bool {
 fn wake_holders(process: &Process, state: &mut State) {
     for core in std::mem::take(&mut state.waiting) {
         process.replication.announce(core);
-        process.wake(core);
+        process.threads.wake(core);
     }
 }
 

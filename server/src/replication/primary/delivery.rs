@@ -225,7 +225,7 @@ pub(crate) fn replica_acknowledges(
     }
     for core in state.waiting_cores() {
         state.announce(core);
-        context.process.wake(core);
+        context.process.threads.wake(core);
     }
     member_acknowledges(context, connection, offset);
     count_good_replicas(context);

@@ -62,7 +62,7 @@ impl CoreReplication {
             state.announce(core);
             // This core looks for news before it sleeps.
             if core != context.me() {
-                context.process.wake(core);
+                context.process.threads.wake(core);
             }
         }
         self.count_stream_bytes(bytes.len());

@@ -179,7 +179,7 @@ impl Pipe {
         let is_made = matches!(self.ending, Ending::Mark(_));
         state.is_read && state.readers.is_empty()
             || is_made && self.process.saves.is_given_up()
-            || self.process.is_shutting_down()
+            || self.process.threads.are_ending()
     }
 
     fn push(&self, bytes: &[u8], end: Option<End>) -> io::Result<()> {
@@ -206,7 +206,7 @@ impl Pipe {
         drop(state);
         for core in cores {
             self.process.replication.announce(core);
-            self.process.wake(core);
+            self.process.threads.wake(core);
         }
     }
 }

@@ -12,8 +12,8 @@ use persistence::disk::{Disk, DiskFile};
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::{Record, SnapshotReader};
 
-use crate::core::clock::since_epoch;
 use crate::core::process::Process;
+use runtime::clock::since_epoch;
 
 /// Bytes that may wait in the queue before core 0 stops reading.
 const MOST_WAITING: usize = 8 << 20;
@@ -92,7 +92,7 @@ impl Incoming {
     /// The sync ended before the snapshot was complete.
     fn next(&self, process: &Process) -> io::Result<Option<Vec<u8>>> {
         // This thread has freed the previous bytes, which core 0 had allocated.
-        process.allocations.note_thread();
+        process.threads.allocations.note_thread();
         let bytes = match runtime::thread::receive(&self.parts) {
             Ok(Part::Bytes(bytes)) => bytes,
             Ok(Part::End) => return Ok(None),
@@ -101,7 +101,7 @@ impl Incoming {
         let before = self.waiting.fetch_sub(bytes.len(), Ordering::Relaxed);
         let is_free = before - bytes.len() <= MOST_WAITING / 2;
         if is_free && before > MOST_WAITING / 2 {
-            process.wake(ShardId(0));
+            process.threads.wake(ShardId(0));
         }
         Ok(Some(bytes))
     }

@@ -44,7 +44,7 @@ fn can_never_fit(candidate: &Candidate<'_>) -> bool {
     let context = &candidate.core.context;
     let limit = context.engine.shard_ref().limits.max_memory;
     let largest = limit
-        .saturating_sub(reserve(context.process.cores))
+        .saturating_sub(reserve(context.process.threads.cores))
         .max(SMALL);
     candidate.row().flags.contains(Flags::DENYOOM)
         && candidate
@@ -58,6 +58,6 @@ fn needs_memory(candidate: &Candidate<'_>) -> bool {
     let ends_queue = candidate.row().has(Traits::ENDS_MULTI);
     (candidate.connection.transaction.is_open()
         && !ends_queue
-        && !crate::identity::reports_redis_8())
+        && !config::identity::reports_redis_8())
         || candidate.has_any(Flags::DENYOOM)
 }

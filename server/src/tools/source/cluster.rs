@@ -21,12 +21,12 @@ use persistence::snapshot::reader::SnapshotReader;
 
 use super::stream::{Request, full_sync, receive_into, unwritten};
 use super::{Brought, Source, origin};
-use crate::core::clock::unix_now;
 use crate::tools::client::{Address, Client, Credentials, text_of};
 use crate::tools::cluster::primaries::{self, Finder, Primary};
 use crate::tools::coverage::unowned_gap;
 use crate::tools::progress::ProgressLine;
 use crate::tools::{complain, now};
+use runtime::clock::unix_now;
 
 /// Number of rounds in a row that may bring nothing. Their pauses add up to a minute, for a failover.
 const MAX_EMPTY_ROUNDS: u32 = 6;

@@ -9,7 +9,7 @@ use std::sync::mpsc::{SendError, Sender, channel};
 use std::sync::{Arc, Weak};
 
 use super::allocations;
-use runtime::processors;
+use crate::processors;
 
 type Job = Box<dyn FnOnce() + Send>;
 type Idle = Mutex<Vec<Sender<Job>>>;
@@ -50,7 +50,7 @@ impl Workers {
             processors::yield_to_others(niceness);
             work(job, &idle)
         };
-        runtime::thread::spawn("darter-files", begin).map(drop)
+        crate::thread::spawn("darter-files", begin).map(drop)
     }
 }
 
@@ -67,7 +67,7 @@ fn work(mut job: Job, idle: &Weak<Idle>) {
         idle.lock().push(sender);
         drop(idle);
         // The channel closes when the process ends and drops the list of idle threads.
-        let Ok(next) = runtime::thread::receive(&jobs) else {
+        let Ok(next) = crate::thread::receive(&jobs) else {
             return;
         };
         job = next;

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use engine::order::ShardId;
 
-use runtime::allocator;
+use crate::allocator;
 
 #[derive(Debug, Default)]
 #[repr(align(64))]

@@ -1,22 +1,10 @@
 //! Clock for the duration of commands: the processor's time stamp counter if it runs evenly on all cores, otherwise the
 //! kernel's monotonic clock. The length of its unit is measured by comparison with the kernel's clock, see [`Rate`].
 
-use engine::resp::reply::ReplyWriter;
 use std::sync::OnceLock;
-use std::time::Duration;
 
+use crate::clock::{Instant, is_simulated, nanos};
 use engine::shard::meter::Clock;
-use engine::time::{SteadyMillis, UnixMillis};
-use runtime::clock::{Instant, is_simulated, nanos, uptime};
-
-pub use runtime::clock::since_epoch;
-
-/// Writes a time since 1970 in the format of TIME.
-pub(crate) fn write_time(reply: &mut ReplyWriter<'_>, since: Duration) {
-    reply.array(2);
-    reply.bulk_integer(since.as_secs() as i64);
-    reply.bulk_integer(i64::from(since.subsec_micros()));
-}
 
 /// Returns the cheapest reliable clock of this machine.
 pub fn clock() -> Clock {
@@ -88,20 +76,6 @@ impl Rate {
             _ => *self.fixed.get_or_init(|| rate),
         }
     }
-}
-
-/// Wall-clock time since 1970 in milliseconds.
-#[inline]
-pub fn unix_now() -> UnixMillis {
-    UnixMillis(since_epoch().as_millis() as i64)
-}
-
-/// Monotonic time in milliseconds, the same for all threads.
-#[inline]
-pub fn steady_now() -> SteadyMillis {
-    /// Timestamps of 0 mean "never", so the clock starts at one day.
-    const DAY: i64 = 24 * 3600 * 1000;
-    SteadyMillis(DAY + uptime().as_millis() as i64)
 }
 
 #[cfg(test)]

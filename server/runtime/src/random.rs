@@ -4,7 +4,7 @@
 ///
 /// # Errors
 /// The system has no source of random bytes.
-pub(crate) fn random_bytes<const N: usize>() -> Result<[u8; N], String> {
+pub fn random_bytes<const N: usize>() -> Result<[u8; N], String> {
     let mut bytes = [0; N];
     let file = std::fs::File::open("/dev/urandom");
     file.and_then(|mut file| std::io::Read::read_exact(&mut file, &mut bytes))

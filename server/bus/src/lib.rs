@@ -1,0 +1,1 @@
+//! The thread of the cluster bus, and nodes.conf.

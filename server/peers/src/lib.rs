@@ -1,0 +1,1 @@
+//! Connections that Darter opens to other servers, outside of its cores.

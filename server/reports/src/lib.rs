@@ -1,0 +1,1 @@
+//! What Darter reports about itself: INFO, metrics, warnings and the status page.

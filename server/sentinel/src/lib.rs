@@ -1,0 +1,1 @@
+//! A Sentinel's files, scripts and child process.

@@ -1,0 +1,1 @@
+//! Darter's command-line tools: backup, restore, check and cluster.
