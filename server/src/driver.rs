@@ -431,9 +431,9 @@ impl CoreTask for Driver {
         self.listen(ops, opened);
         let allocations = &self.core.context.process.threads.allocations;
         allocations.note(self.core.context.me());
-        self.core.context.process.memory.thread_started();
+        self.core.context.process.records.memory.thread_started();
         // Counted here, because INFO may be answered before the main thread knows that all cores run.
-        let on_epoll = &self.core.context.process.on_epoll;
+        let on_epoll = &self.core.context.process.instance.on_epoll;
         on_epoll.fetch_add(ops.is_on_epoll().into(), Ordering::Relaxed);
     }
 

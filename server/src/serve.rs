@@ -74,7 +74,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     banner::show_logo(&settings, cores as usize, is_sentinel);
     banner::server_initialized();
     let process = new_process(cores, exchange, certificates, launched)?;
-    process.begin_with(users);
+    process.acl.begin_with(users);
     if let Some(inquiry) = inquiry {
         process.replication.join_group(inquiry);
     }
@@ -87,7 +87,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         None => Role::Primary,
     });
     process.threads.allocations.note_thread();
-    process.memory.thread_started();
+    process.records.memory.thread_started();
     if let Ok(file) = CString::new(unfinished_name())
         && !is_sentinel
     {

@@ -73,6 +73,8 @@ pub enum RenameError {
 
 /// All commands of the process.
 pub struct CommandTable {
+    /// All top-level rows, including those that the mode lacks.
+    in_any_mode: Vec<&'static Command>,
     rows: Vec<Registered>,
     /// Rows by the name that clients use, hashed by [`hash_name`].
     by_name: HashTable<CommandId>,
@@ -132,14 +134,21 @@ pub fn install_changed<E>(
 }
 
 impl CommandTable {
+    /// Finds a command by its original name, also if the mode of the process lacks it.
+    pub fn find_in_any_mode(&self, word: &[u8]) -> Option<&'static Command> {
+        find_row(&self.in_any_mode, word)
+    }
+
     /// Builds a table of those of `commands` and their subcommands that `mode` has. Panics if two have the same name.
     pub fn new(commands: impl Iterator<Item = &'static Command>, mode: Mode) -> Self {
         let mut table = CommandTable {
+            in_any_mode: Vec::new(),
             rows: Vec::new(),
             by_name: HashTable::new(),
             known: Vec::new(),
         };
         for command in commands {
+            table.in_any_mode.push(command);
             let subcommands = command.subcommands.iter().filter(|row| mode.has(row));
             let subcommands: Vec<&'static Command> = subcommands.copied().collect();
             let is_there = match command.run {

@@ -26,6 +26,7 @@ pub mod password;
 pub mod published;
 pub mod rule;
 pub mod selector;
+pub mod shared;
 pub mod start;
 pub mod user;
 pub mod users;

@@ -1,1 +1,14 @@
 //! What Darter reports about itself: INFO, metrics, warnings and the status page.
+//!
+//! ```text
+//!   cores ── figures ──> info::Report ──┬──> sections of INFO, on the client's core
+//!     │                                 └──> http: metrics, warnings, page, on the thread `darter-http`
+//!     └── slow commands, hot keys ──> records ──> SLOWLOG, HOTKEYS
+//! ```
+//! The only thread is that of [`http`]. This crate knows no cores, clients or files, and not the state of other features: the
+//! server copies their figures into plain structs.
+
+pub mod http;
+pub mod info;
+pub mod instance;
+pub mod records;

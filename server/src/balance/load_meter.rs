@@ -37,14 +37,7 @@ impl Reports {
     }
 }
 
-/// The work of one core so far. Unlike its statistics, this stays its own when it is parked.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct CoreTotals {
-    pub(crate) commands: u64,
-    pub(crate) ticks: u64,
-    pub(crate) times: ThreadTimes,
-    pub(crate) cpu: CpuTime,
-}
+pub(crate) use reports::info::metrics::CoreTotals; // MOVED
 
 /// Measures the load of one core.
 #[derive(Debug, Default)]

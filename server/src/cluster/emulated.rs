@@ -18,7 +18,7 @@ use config::Settings;
 pub(crate) fn describe(process: &Process, settings: &Settings, local: &PeerAddr) -> Description {
     let announced = BusSettings::of(settings, 0).machine;
     let reached = local.ip().map(Address::from);
-    let me = NodeId::parse(process.run_id.as_bytes()).map(|id| NodeInfo {
+    let me = NodeId::parse(process.instance.run_id.as_bytes()).map(|id| NodeInfo {
         id,
         group: Some(id),
         endpoint: Endpoint {

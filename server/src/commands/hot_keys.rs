@@ -154,7 +154,15 @@ fn reset(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
 
 fn replace(call: &mut Call<'_>, search: Option<Search>, refusal: &'static str) -> Done {
     follow(call.core);
-    if !call.core.context.process.hot_keys.lock().replace(search) {
+    if !call
+        .core
+        .context
+        .process
+        .records
+        .hot_keys
+        .lock()
+        .replace(search)
+    {
         return Err(CommandError::new(refusal));
     }
     Ok(call.on_all_cores(follow))
@@ -162,7 +170,7 @@ fn replace(call: &mut Call<'_>, search: Option<Search>, refusal: &'static str) -
 
 fn stop(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let context = &call.core.context;
-    match context.process.hot_keys.lock().running() {
+    match context.process.records.hot_keys.lock().running() {
         Some(search) => search.stopped = Some(Clocks::now(context)),
         None => {
             reply.null();
@@ -275,7 +283,7 @@ fn get(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
         |core: &mut ServerCore| core.monitoring.hot_keys.counts(&mut core.context).cloned();
     Ok(call.ask_all(counts, |core, counts, reply| {
         let counts: Vec<HotKeys> = counts.into_iter().flatten().map(|counts| *counts).collect();
-        let search = core.context.process.hot_keys.lock().last().cloned();
+        let search = core.context.process.records.hot_keys.lock().last().cloned();
         match search {
             Some(search) => write_results(core, &search, &counts, reply),
             None => reply.null(),

@@ -26,11 +26,13 @@ pub mod scripting;
 pub mod sentinel;
 pub mod shutdown;
 pub mod slow_log;
+#[cfg(test)]
+mod tests;
 pub mod transaction;
 
 use engine::command::head::checked;
 use engine::command::spec::Command;
-use engine::command::table::{CommandTable, Mode, RenameError, find_row, install, install_changed};
+use engine::command::table::{CommandTable, Mode, RenameError, install, install_changed};
 
 use ::config::directive::{Directive, Fatal};
 
@@ -65,11 +67,6 @@ pub const FAMILIES: &[&[&Command]] = checked(&[
     &[&slow_log::SLOWLOG, &slow_log::COMMANDLOG],
     transaction::FAMILY,
 ]);
-
-/// Finds one of these commands by its original name, also if the mode of the process lacks it.
-pub(crate) fn find_in_any_mode(word: &[u8]) -> Option<&'static Command> {
-    FAMILIES.iter().find_map(|family| find_row(family, word))
-}
 
 /// Registers all commands of the engine and the server. Further calls have no effect.
 pub fn register() {

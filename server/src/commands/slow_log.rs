@@ -184,7 +184,7 @@ fn get(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Don
 }
 
 fn list(call: &Call<'_>, count: usize, kind: LogKind, reply: &mut ReplyWriter<'_>) -> Done {
-    let log = call.core.context.process.command_log(kind);
+    let log = call.core.context.process.records.command_log(kind);
     reply.array(count.min(log.len()));
     log.newest()
         .take(count)
@@ -205,13 +205,13 @@ fn show(entry: &Entry, reply: &mut ReplyWriter<'_>) {
 
 fn len(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let kind = args.get(2).map_or(Ok(LogKind::Slow), kind)?;
-    reply.count(call.core.context.process.command_log(kind).len());
+    reply.count(call.core.context.process.records.command_log(kind).len());
     Ok(Answered::Now)
 }
 
 fn reset(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let kind = args.get(2).map_or(Ok(LogKind::Slow), kind)?;
-    call.core.context.process.command_log(kind).reset();
+    call.core.context.process.records.command_log(kind).reset();
     reply.ok();
     Ok(Answered::Now)
 }

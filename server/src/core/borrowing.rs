@@ -23,7 +23,7 @@ const MANY_TRANSACTIONS: usize = 8;
 
 /// Prepares a new core.
 pub(super) fn prepare(context: &mut CoreContext) {
-    let units = LONG_SCRIPT / context.process.rate.nanos_per_unit();
+    let units = LONG_SCRIPT / context.process.instance.rate.nanos_per_unit();
     context.engine.set_long_script(units as u64);
 }
 

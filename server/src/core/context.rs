@@ -65,7 +65,7 @@ impl CoreContext {
         CoreContext {
             engine: Core::new(me, placement, shard),
             connections: Registry::default(),
-            users: process.users(&settings).newest(),
+            users: process.acl.users(&settings).newest(),
             process,
             settings,
             statistics: Statistics::new(),

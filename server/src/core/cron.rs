@@ -160,7 +160,7 @@ fn serve_timed(context: &mut CoreContext) {
 fn return_memory(context: &mut CoreContext) {
     context.engine.shard().publish_memory();
     let used = context.process.threads.allocations.used(context.me());
-    context.process.memory.saw(used as usize);
+    context.process.records.memory.saw(used as usize);
     context.engine.release_unused();
     context.outgoing.buffers.release_unused();
     allocator::return_unused();

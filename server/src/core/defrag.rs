@@ -253,7 +253,7 @@ impl CoreDefrag {
             self.pass = Some(pass);
             return;
         }
-        context.process.memory_sample.forget();
+        context.process.records.memory.forget_sample();
         let rounds = &context.process.defrag;
         let time = rounds.current_time(context.steady);
         if rounds.cores.fetch_sub(1, Ordering::AcqRel) == 1 {

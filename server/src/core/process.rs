@@ -1,11 +1,9 @@
 //! State shared by all cores: constants of the process, shared counters, and the shared state of the server's features.
 
-use parking_lot::{Mutex, MutexGuard};
-use runtime::clock::Instant;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use acl::start::password;
 use engine::key::partition::Partitioning;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
@@ -19,21 +17,15 @@ use crate::core::hanging::Turns;
 use crate::core::shutdown::{self, Shutdown};
 use crate::launch::shutdown_signals::Signal;
 use crate::tls::SharedTls;
-use acl::log::AclLog;
-use acl::published::Published;
-use acl::users::Users;
-use config::Settings;
+use acl::shared::SharedAcl;
 use config::load::Source;
 use engine::shard::eviction::Ledger;
-use runtime::stopwatch::Rate;
+use reports::instance::Instance;
+use reports::records::Records;
 use runtime::threads::Threads;
 
 use crate::balance::Balance;
-use crate::info::usage::LastSample;
 use crate::migration::Links;
-use crate::monitoring::hot_keys::Searches;
-use crate::monitoring::monitor::Monitors;
-use crate::monitoring::slow_log::{LogKind, SlowLog};
 use crate::pubsub::directory::Directory;
 use crate::replication::state::ReplicationState;
 use crate::scripting::busy::Busy;
@@ -49,31 +41,22 @@ use lua::ScriptRandom;
 pub struct Process {
     /// The cores and the threads beside them.
     pub threads: Arc<Threads>,
-    /// Number of cores that serve their sockets with epoll.
-    pub on_epoll: AtomicUsize,
-    pub(crate) memory_sample: LastSample,
-    /// Start time of the process.
-    pub started: Instant,
-    /// 40 random hexadecimal digits, new at every start.
-    pub run_id: String,
+    /// Identity and start of this run.
+    pub instance: Arc<Instance>,
+    /// Slow commands, hot keys, monitoring clients and the peak of memory.
+    pub records: Arc<Records>,
+    /// Users, and the log of denials.
+    pub acl: Arc<SharedAcl>,
     /// Seed of the key hashes of all shards.
     pub seed: HashSeed,
-    /// Configuration file that CONFIG REWRITE writes to.
-    pub source: Source,
-    /// The absolute path of the running program.
-    pub executable: String,
     /// Time of each core's last turn.
     pub turns: Turns,
-    /// Length of a clock unit in which commands are timed.
-    pub rate: Rate,
-    /// Memory use after the start, and its peak.
-    pub memory: MemoryMarks,
     /// State of replication.
     pub replication: ReplicationState,
     /// Connection between the cores and the bus thread, on a node of a cluster.
     pub(crate) cluster: Option<Exchange>,
     /// Connection between core 0 and the HTTP thread, if `http-port` is set.
-    pub(crate) http: OnceLock<Arc<crate::http::Exchange>>,
+    pub(crate) http: OnceLock<Arc<reports::http::Exchange>>,
     /// Number of subscribers of each channel and pattern, by core.
     pub directory: Directory,
     /// The same for clients of `plain-port` on other servers, by the core of their feed.
@@ -94,10 +77,6 @@ pub struct Process {
     pub client_sizes: SharedClientSizes,
     /// The cores that the load needs.
     pub balance: Balance,
-    /// Number of monitoring clients (MONITOR) on each core.
-    pub monitors: Monitors,
-    users: OnceLock<Published>,
-    acl_log: Mutex<AclLog>,
     /// Access to files.
     pub disk: Arc<dyn Disk>,
     /// State of snapshots.
@@ -118,8 +97,6 @@ pub struct Process {
     pub libraries: Libraries,
     /// Slow scripts. While one runs, other clients get BUSY errors.
     pub busy: Busy,
-    command_logs: [Mutex<SlowLog>; 3],
-    pub(crate) hot_keys: Mutex<Searches>,
     /// Time of memcached's delayed `flush_all`.
     pub(crate) delayed_flush: Mutex<Option<UnixMillis>>,
     /// Number of links by which other servers forward commands to this one.
@@ -135,22 +112,14 @@ pub struct Process {
 impl Process {
     /// Creates the state, before any core runs.
     pub fn new(cores: u16, seed: HashSeed, run_id: String, source: Source) -> Self {
-        let executable = std::env::current_exe()
-            .map(|path| path.display().to_string())
-            .unwrap_or_default();
         Process {
-            on_epoll: AtomicUsize::new(0),
-            memory_sample: LastSample::default(),
             threads: Arc::new(Threads::new(cores)),
-            started: Instant::now(),
             turns: Turns::new(cores),
-            rate: Rate::begin(),
-            memory: MemoryMarks::default(),
             replication: ReplicationState::new(&run_id, cores),
-            run_id,
+            instance: Arc::new(Instance::new(run_id, source)),
+            records: Arc::new(Records::new(cores)),
+            acl: Arc::default(),
             seed,
-            source,
-            executable,
             cluster: None,
             http: OnceLock::new(),
             directory: Directory::default(),
@@ -163,9 +132,6 @@ impl Process {
             tls: SharedTls::new(cores),
             client_sizes: SharedClientSizes::new(cores),
             balance: Balance::new(cores),
-            monitors: Monitors::new(cores),
-            users: OnceLock::new(),
-            acl_log: Mutex::default(),
             disk: Arc::new(RealDisk),
             saves: Saves::new(cores),
             append_only: AppendOnlyState::new(cores),
@@ -176,8 +142,6 @@ impl Process {
             search: Default::default(),
             libraries: Libraries::default(),
             busy: Busy::new(cores),
-            command_logs: Default::default(),
-            hot_keys: Mutex::default(),
             delayed_flush: Mutex::default(),
             incoming_links: AtomicUsize::new(0),
             outgoing_links: AtomicUsize::new(0),
@@ -199,33 +163,6 @@ impl Process {
     /// Returns the ID of a new client. IDs count from 1, in the order in which clients connect to any core.
     pub fn next_client_id(&self) -> u64 {
         self.next_client.fetch_add(1, Ordering::Relaxed)
-    }
-
-    /// Sets the ACL users before any core runs. Without this call, the only user is the default user with `requirepass`.
-    pub fn begin_with(&self, users: Users) {
-        // Users that are already in use are deliberately kept.
-        let _ = self.users.set(Published::new(users));
-    }
-
-    /// The published ACL users, through which they are changed.
-    pub fn users(&self, settings: &Settings) -> &Published {
-        let first = || Published::new(Users::new(password(settings)));
-        self.users.get_or_init(first)
-    }
-
-    /// Locks the entries of SLOWLOG. Callers keep the lock only briefly.
-    pub fn slow_log(&self) -> MutexGuard<'_, SlowLog> {
-        self.command_log(LogKind::Slow)
-    }
-
-    /// Locks one of the logs of COMMANDLOG.
-    pub fn command_log(&self, kind: LogKind) -> MutexGuard<'_, SlowLog> {
-        self.command_logs[kind as usize].lock()
-    }
-
-    /// Locks the entries of ACL LOG. Callers keep the lock only briefly.
-    pub fn acl_log(&self) -> MutexGuard<'_, AclLog> {
-        self.acl_log.lock()
     }
 
     /// Number of clients connected to all cores.
@@ -266,7 +203,7 @@ impl Process {
     pub fn last_save(&self, now: UnixMillis) -> i64 {
         match self.saves.last().saved {
             Some(at) => at.seconds(),
-            None => now.seconds() - self.started.elapsed().as_secs() as i64,
+            None => now.seconds() - self.instance.started.elapsed().as_secs() as i64,
         }
     }
 
@@ -289,34 +226,5 @@ impl Process {
             Some(_) => Partitioning::striped(self.threads.cores),
             None => Partitioning::even(self.threads.cores),
         }
-    }
-}
-
-/// Memory use after the start, and its peak, in bytes.
-#[derive(Debug, Default)]
-pub struct MemoryMarks {
-    start: AtomicUsize,
-    peak: AtomicUsize,
-}
-
-impl MemoryMarks {
-    /// Adds the memory that the calling thread has taken for the start. Each thread reports its own before it serves clients, whose
-    /// data would otherwise count as a fixed cost.
-    pub fn thread_started(&self) {
-        let used = runtime::allocator::thread_allocated().max(0) as usize;
-        self.saw(self.start.fetch_add(used, Ordering::Relaxed) + used);
-    }
-
-    /// Raises the peak to the current memory use, if that is higher.
-    pub fn saw(&self, used: usize) {
-        self.peak.fetch_max(used, Ordering::Relaxed);
-    }
-
-    /// Memory use after the start, and its peak.
-    pub fn start_and_peak(&self) -> (usize, usize) {
-        (
-            self.start.load(Ordering::Relaxed),
-            self.peak.load(Ordering::Relaxed),
-        )
     }
 }

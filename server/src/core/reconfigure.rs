@@ -114,7 +114,7 @@ impl ServerCore {
             context.process.tls.certificates.replace(contexts);
         }
         if names.contains(&"proc-title-template") {
-            title::show(&settings, context.process.source.title());
+            title::show(&settings, context.process.instance.source.title());
         }
         if names.contains(&"loglevel") {
             logging::set_level(settings.general.loglevel);

@@ -76,7 +76,8 @@ pub(crate) fn accept(
         client.update_gates();
         // Behind a load balancer an ID may be used at another server, as by CLIENT TRACKING
         // REDIRECT. It must not name a stranger there, and has to fit a double.
-        client.id += u64::from_str_radix(&core.context.process.run_id[..4], 16).unwrap_or(0) << 36;
+        client.id +=
+            u64::from_str_radix(&core.context.process.instance.run_id[..4], 16).unwrap_or(0) << 36;
     }
 }
 

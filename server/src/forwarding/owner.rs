@@ -204,7 +204,7 @@ fn open(
         .cluster
         .as_ref()
         .and_then(|cluster| cluster.view.me);
-    reply.simple(&welcome(&context.process.run_id, history, node));
+    reply.simple(&welcome(&context.process.instance.run_id, history, node));
     Ok(Answered::Now)
 }
 

@@ -1,29 +1,8 @@
-//! `http-port`: health checks, metrics and the status page, on a thread that exists only if the port is set.
-//!
-//! ```text
-//!   sockets <──> HTTP thread ── requests ──> core 0 <──> all cores
-//!                   │    ^──── answers ────────┘
-//!                   └──<──> bus thread, in a cluster
-//! ```
-//!
-//! Invariants:
-//! - Probes read shared state only, so they are answered while a core is busy or hangs.
-//! - Cores only copy their figures. The thread formats them, once for all requests that wait.
-//! - At most one report and one reading are being collected, however many requests arrive.
+//! The cores' side of `http-port`, whose thread is in the crate `reports`.
 
-mod access;
-mod analysis;
-mod exchange;
-mod history;
-mod incidents;
-mod page;
-mod probes;
-mod request;
-mod response;
-mod routes;
-mod service;
-mod status;
-mod warnings;
+mod conditions;
+mod requests;
+mod walk;
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -31,18 +10,21 @@ use std::sync::Arc;
 use crate::core::modules::Module;
 use crate::core::process::Process;
 use crate::listeners::sockets::open_for_thread;
-use analysis::walk;
 use config::Settings;
+use reports::http::{Sources, spawn};
+use runtime::tls::Session;
+use std::io;
 
-pub(crate) use exchange::{Answers, Exchange, configure};
+pub(crate) use reports::http::{Answers, open_files}; // MOVED
+pub(crate) use requests::configure;
 
 /// Collects figures for the HTTP thread.
 pub(crate) const MODULE: Module = Module {
-    before_clients: exchange::serve_requests,
+    before_clients: requests::serve_requests,
     background: walk::background,
     short_deadline: walk::deadline,
     reassigned: walk::reassigned,
-    park: analysis::traffic::leave_counts,
+    park: requests::leave_counts,
     ..Module::IDLE
 };
 
@@ -54,10 +36,30 @@ pub(crate) fn start(process: &Arc<Process>, settings: &Arc<Settings>) -> Result<
     if settings.http.port == 0 {
         return Ok(());
     }
-    service::spawn(process, settings, open(settings)?)
+    let exchange = spawn(sources(process), settings, open(settings)?)
         .map_err(|error| format!("Can't serve http-port: {error}"))?;
+    process.http.get_or_init(|| exchange);
     tracing::info!("Serving HTTP on port {}", settings.http.port);
     Ok(())
+}
+
+fn sources(process: &Arc<Process>) -> Sources {
+    let certificates = process.tls.certificates.clone();
+    let (observed, reporter) = (process.clone(), process.clone());
+    Sources {
+        threads: process.threads.clone(),
+        instance: process.instance.clone(),
+        acl: process.acl.clone(),
+        ledger: process.ledger.clone(),
+        vitals: Box::new(move |settings| conditions::vitals(&observed, settings)),
+        begin_session: Box::new(move || {
+            Session::server(certificates.contexts()?.for_http.clone()).map_err(io::Error::other)
+        }),
+        report_tls_failure: Box::new(move |ip, why| {
+            let failures = &reporter.tls.failures;
+            failures.report("accepting a connection on http-port from", ip, why);
+        }),
+    }
 }
 
 /// Checks that a server's Sentinel (`with-sentinel`) can open its `http-port`.
@@ -71,15 +73,6 @@ pub(crate) fn check_child(sentinel: &Settings, server: &Settings) -> Result<(), 
             Err(format!("{port} is the server's http-port: set another"))
         }
         _ => open(sentinel).map(drop),
-    }
-}
-
-/// Number of descriptors to reserve, so that probes are answered while `maxclients` clients are connected.
-pub(crate) fn open_files(settings: &Settings) -> u64 {
-    match settings.http.port {
-        0 => 0,
-        // New connections are accepted before old ones are closed for them.
-        _ => 2 * service::MOST_CONNECTIONS as u64,
     }
 }
 

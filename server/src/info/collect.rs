@@ -1,11 +1,8 @@
 //! Collection of a core's figures for INFO, and the report about all cores.
 
-use super::Report;
-use super::metrics::{CommandMetrics, CoreFigures, DatabaseMetrics, Gauges, Metrics};
-use super::usage::Usage;
+use super::Moment;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::listeners;
 use crate::sessions::Connection;
 use crate::sessions::budgets::{Buffer, BufferSizes};
 use crate::sessions::pause::blocked_clients;
@@ -14,6 +11,8 @@ use engine::command::table::CommandId;
 use engine::command::table::table;
 use engine::random::Random;
 use engine::shard::{DbIndex, Shard};
+use reports::info::Report;
+use reports::info::metrics::{CommandMetrics, CoreFigures, DatabaseMetrics, Gauges, Metrics};
 use std::collections::BTreeMap;
 
 /// Number of random keys examined for the mean time to live.
@@ -24,17 +23,32 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
     let clients = Vec::from_iter(cores.iter().map(|it| (it.core, it.gauges.clients)));
     let sum = Metrics::sum(cores);
     let context = &core.context;
-    let usage = Usage::measure(&context.process, &sum);
+    let process = &context.process;
+    let moment = Moment::of(context);
+    let gauges = sum.gauges;
+    let (used, reserve) = (
+        process.used_memory() as usize,
+        process.ledger.reserve() as usize,
+    );
+    let bus = process.cluster.as_ref().map_or(0, |bus| bus.unsent());
     Report {
-        process: context.process.clone(),
+        instance: process.instance.clone(),
+        records: process.records.clone(),
+        threads: process.threads.clone(),
         settings: context.settings.clone(),
         now: context.now,
         steady: context.steady,
-        listeners: listeners::describe(&context.settings),
         cores: core_figures(context, &clients, &sum),
+        usage: process.records.memory.measure(used, reserve, bus, &sum),
         sum,
-        usage,
-
+        server: moment.on_demand(Moment::server),
+        clients: moment.on_demand(Moment::clients),
+        memory: moment.on_demand(move |moment| moment.memory(&gauges)),
+        tier: moment.on_demand(Moment::tier),
+        persistence: moment.on_demand(Moment::persistence),
+        stats: moment.on_demand(Moment::stats),
+        replication: moment.on_demand(Moment::replication),
+        search_cursors: moment.on_demand(Moment::search_cursors),
         sentinel: core.sentinel.as_ref().map(|sentinel| sentinel.info()),
     }
 }

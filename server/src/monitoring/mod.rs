@@ -8,8 +8,8 @@ pub(crate) mod hot_keys;
 pub mod latency;
 pub mod monitor;
 pub(crate) mod progress;
-pub mod secrets;
-pub mod slow_log;
+
+pub(crate) use reports::records::secrets; // MOVED
 
 use crate::balance::LONG_COMMAND;
 use crate::core::ServerCore;
@@ -18,14 +18,15 @@ use crate::core::modules::Module;
 use crate::core::own_units::is_own;
 use crate::sessions::Connection;
 use engine::command::args::Args;
+use engine::command::flags::Flags;
 use engine::command::table::CommandId;
 use engine::command::table::table;
 use engine::key::slot::Slot;
 use engine::order::slow::Measured;
 use engine::profile::{Costs, request_len};
 use latency::note_latency_of;
+use reports::records::slow_log::{Entry, LogKind, LoggedClient, Words, kept};
 use runtime::net::ConnId;
-use slow_log::{LogKind, LoggedClient, Words, note_in_log};
 
 /// Keeps the threshold of slow commands current.
 pub(crate) const MODULE: Module = Module {
@@ -80,7 +81,7 @@ fn report(
     if context.engine.shard_ref().meter.is_logged(took, replied) {
         note_slow(
             context,
-            &LoggedClient::of(connection),
+            &logged_client(connection),
             command,
             measured,
             (args, &[]),
@@ -113,7 +114,7 @@ fn note_request(context: &CoreContext, connection: &Connection, args: &Args<'_>)
         note_in_log(
             context,
             kind,
-            &LoggedClient::of(connection),
+            &logged_client(connection),
             command,
             [bytes, now],
             (args, &[]),
@@ -131,7 +132,7 @@ pub(crate) fn note_slow_on_shards(context: &mut CoreContext) {
         let connection = context
             .connections
             .get(ConnId::from_bits(slow.client.connection));
-        let who = connection.map(LoggedClient::of).unwrap_or_default();
+        let who = connection.map(logged_client).unwrap_or_default();
 
         let words = (&slow.args.as_args(), slow.cut.as_slice());
         note_slow(context, &who, slow.command, slow.measured, words);
@@ -160,8 +161,46 @@ fn note_slow(
     }
 }
 
+/// Adds a command to a log if its amount reaches the log's threshold.
+fn note_in_log(
+    context: &CoreContext,
+    kind: LogKind,
+    who: &LoggedClient,
+    command: CommandId,
+    [amount, ended]: [u64; 2],
+    words: Words<'_, '_>,
+) {
+    let args = words.0;
+    if amount < kind.threshold(&context.settings)
+        || args.is_empty()
+        || table().row(command).flags.contains(Flags::SKIP_SLOWLOG)
+    {
+        return;
+    }
+    let entry = Entry {
+        id: 0,
+        time: context.now.0 / 1000,
+        amount,
+        ended,
+        words: kept(words),
+        who: who.clone(),
+    };
+    context
+        .process
+        .records
+        .command_log(kind)
+        .push(entry, kind.most_entries(&context.settings));
+}
+
+fn logged_client(connection: &Connection) -> LoggedClient {
+    LoggedClient {
+        peer: connection.socket.peer.to_string(),
+        name: connection.options.name().to_vec(),
+    }
+}
+
 pub(crate) fn to_micros(context: &CoreContext, units: u64) -> u64 {
-    (units as f64 * context.process.rate.nanos_per_unit() / 1000.0) as u64
+    context.process.instance.micros(units)
 }
 
 /// Sets the duration and size from which the meter reports commands. Called repeatedly, because the length of the meter's
@@ -178,7 +217,7 @@ pub(crate) fn set_slow_threshold(context: &mut CoreContext) {
     let units = micros.map_or(u64::MAX, |micros| {
         // 2 % below the threshold, as the unit's length is not exact. The exact comparison follows when a command is
         // recorded.
-        let units = micros as f64 * 1000.0 / context.process.rate.nanos_per_unit();
+        let units = micros as f64 * 1000.0 / context.process.instance.rate.nanos_per_unit();
         (units * 0.98) as u64
     });
     let counts = slow_log.latency_tracking;
@@ -190,7 +229,7 @@ pub(crate) fn set_slow_threshold(context: &mut CoreContext) {
         false => profile.slots = Vec::new(),
     }
     let reports_all = profile.is_on();
-    let long = LONG_COMMAND.as_nanos() as f64 / context.process.rate.nanos_per_unit();
+    let long = LONG_COMMAND.as_nanos() as f64 / context.process.instance.rate.nanos_per_unit();
     profile.long_from = (context.process.threads.cores > 1 && !context.process.balance.is_fixed)
         .then_some(long as u64);
     let units = units.min(profile.long_from.unwrap_or(u64::MAX));

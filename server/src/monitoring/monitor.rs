@@ -9,7 +9,6 @@
 //! always reported. Without monitoring clients, reading the count is the only cost.
 
 use super::core_state::CoreMonitoring;
-use super::secrets::shown;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
@@ -17,80 +16,10 @@ use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::listing::is_script;
 use engine::command::table::{CommandId, table};
-use engine::order::ShardId;
-use engine::shard::DbIndex;
-use runtime::clock::since_epoch;
-use runtime::net::{ConnId, PeerAddr};
-use std::fmt::{self, Write};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use reports::records::monitor::line_of_client;
+use runtime::net::ConnId;
 
-/// Number of monitoring clients on each core.
-#[derive(Debug)]
-pub struct Monitors {
-    by_core: Box<[AtomicUsize]>,
-    /// Their sum, which each tick reads.
-    all: AtomicUsize,
-}
-
-impl Monitors {
-    /// Creates counts of 0 for this number of cores.
-    pub fn new(cores: u16) -> Self {
-        Monitors {
-            by_core: (0..cores).map(|_| AtomicUsize::new(0)).collect(),
-            all: AtomicUsize::new(0),
-        }
-    }
-
-    fn add(&self, core: ShardId) {
-        self.by_core[core.index()].fetch_add(1, Ordering::SeqCst);
-        self.all.fetch_add(1, Ordering::SeqCst);
-    }
-
-    /// Returns the former count of `core`.
-    fn remove(&self, core: ShardId) -> usize {
-        self.all.fetch_sub(1, Ordering::SeqCst);
-        self.by_core[core.index()].fetch_sub(1, Ordering::SeqCst)
-    }
-
-    /// True if any core has a monitoring client.
-    pub fn any(&self) -> bool {
-        self.all.load(Ordering::SeqCst) > 0
-    }
-
-    /// Cores other than `me` that have monitoring clients.
-    fn elsewhere(&self, me: ShardId) -> Vec<ShardId> {
-        let cores = (0..).map(ShardId).zip(self.by_core.iter());
-        cores
-            .filter(|(core, count)| *core != me && count.load(Ordering::SeqCst) > 0)
-            .map(|(core, _)| core)
-            .collect()
-    }
-}
-
-/// Formats the line for a command that a script calls.
-pub fn line_of_script(db: DbIndex, args: &Args<'_>) -> Vec<u8> {
-    line_of(db, format_args!("lua"), args)
-}
-
-/// Formats a line like Redis: `+time [db address] "argument" ..`.
-fn line_of(DbIndex(db): DbIndex, from: fmt::Arguments<'_>, args: &Args<'_>) -> Vec<u8> {
-    let now = since_epoch();
-    let mut line =
-        String::with_capacity(64 + args.iter().map(|word| word.len() + 3).sum::<usize>());
-    // Writing to a `String` can't fail.
-    let _ = write!(
-        line,
-        "+{}.{:06} [{db} {from}]",
-        now.as_secs(),
-        now.subsec_micros(),
-    );
-    for word in shown(*args) {
-        line.push(' ');
-        data::resp::words::push_quoted(&mut line, word);
-    }
-    line.push_str("\r\n");
-    line.into_bytes()
-}
+pub(crate) use reports::records::monitor::line_of_script; // MOVED
 
 impl CoreMonitoring {
     /// Ends MONITOR for a connection, if it was active.
@@ -102,7 +31,7 @@ impl CoreMonitoring {
         if std::mem::take(&mut connection.monitoring.is_on) {
             connection.update_gates();
             self.clients.retain(|conn| *conn != connection.conn);
-            let before = context.process.monitors.remove(context.me());
+            let before = context.process.records.monitors.remove(context.me());
             debug_assert!(before > 0, "each monitoring client is counted");
         }
     }
@@ -121,7 +50,7 @@ impl CoreMonitoring {
         if args.is_empty() || is_hidden {
             return;
         }
-        let line = line_of_client(connection, args);
+        let line = line_of_client(connection.db, &connection.socket.peer, args);
         self.show_line(context, Some(connection), line);
     }
 
@@ -132,7 +61,7 @@ impl CoreMonitoring {
         served: Option<&mut Connection>,
         line: Vec<u8>,
     ) {
-        let elsewhere = context.process.monitors.elsewhere(context.me());
+        let elsewhere = context.process.records.monitors.elsewhere(context.me());
         self.show_here(context, served, &line);
         if !elsewhere.is_empty() {
             let task = move |core: &mut ServerCore| {
@@ -167,13 +96,13 @@ pub(crate) fn begin_monitoring(core: &mut ServerCore, connection: &mut Connectio
     connection.monitoring.is_on = true;
     connection.update_gates();
     core.monitoring.clients.push(connection.conn);
-    core.context.process.monitors.add(core.context.me());
+    core.context.process.records.monitors.add(core.context.me());
     refresh_monitored(core);
 }
 
 /// Updates this core's copy of `Monitors::any`.
 pub(crate) fn refresh_monitored(core: &mut ServerCore) {
-    let is_monitored = core.context.process.monitors.any();
+    let is_monitored = core.context.process.records.monitors.any();
     if is_monitored != core.monitoring.is_active {
         core.monitoring.is_active = is_monitored;
         core.scripting.pool.borrow_mut().set_monitored(is_monitored);
@@ -185,30 +114,5 @@ fn show_to(context: &mut CoreContext, conn: ConnId, line: &[u8]) {
         connection.push_message(line);
         context.mark(&mut connection);
         context.connections.put(connection);
-    }
-}
-
-fn line_of_client(connection: &Connection, args: &Args<'_>) -> Vec<u8> {
-    match &connection.socket.peer {
-        PeerAddr::Unix(path) => {
-            let path = path.display();
-            line_of(connection.db, format_args!("unix:{path}"), args)
-        }
-        peer => line_of(connection.db, format_args!("{peer}"), args),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn clients_are_counted_by_core() {
-        let monitors = Monitors::new(3);
-        assert!(!monitors.any());
-        monitors.add(ShardId(1));
-        assert!(monitors.any());
-        assert_eq!(monitors.elsewhere(ShardId(0)), [ShardId(1)]);
-        assert!(monitors.elsewhere(ShardId(1)).is_empty());
     }
 }

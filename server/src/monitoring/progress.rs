@@ -1,89 +1,45 @@
-//! Progress of long work: loads, snapshots, rewrites and full syncs. INFO and the log show the same estimate.
+//! Reads the progress of loads, snapshots, rewrites and full syncs, and logs it.
 
-use std::fmt;
 use std::time::Duration;
 
 use engine::order::ShardId;
+use reports::info::progress::Progress;
 use runtime::clock::Instant;
 
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::snapshot::job::Purpose;
+use crate::snapshot::saves::Running;
 
 /// Time before the first line in the log, and between the next ones.
 const PERIOD: Duration = Duration::from_secs(3);
 
-/// State of some work.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Progress {
-    activity: &'static str,
-    unit: &'static str,
-    done: u64,
-    /// 0 if it is unknown.
-    total: u64,
-    elapsed: Duration,
+/// The running load.
+pub(crate) fn of_load(process: &Process) -> Option<Progress> {
+    let began = process.loading.began()?;
+    Some(Progress {
+        activity: "Loading",
+        unit: "bytes",
+        done: process.loading.progress(),
+        total: began.size,
+        elapsed: began.since.elapsed(),
+    })
 }
 
-impl Progress {
-    /// The running load.
-    pub(crate) fn of_load(process: &Process) -> Option<Progress> {
-        let began = process.loading.began()?;
-        Some(Progress {
-            activity: "Loading",
-            unit: "bytes",
-            done: process.loading.progress(),
-            total: began.size,
-            elapsed: began.since.elapsed(),
-        })
-    }
-
-    /// The running snapshot.
-    pub(crate) fn of_snapshot(process: &Process) -> Option<Progress> {
-        let running = process.saves.running()?;
-        let activity = match running.purpose {
-            Purpose::Rewrite => "Rewriting the append-only file",
-            Purpose::Slots => "Sending slots to another node",
-            Purpose::Replicas => "Sending a snapshot to replicas",
-            _ => "Writing a snapshot",
-        };
-        Some(Progress {
-            activity,
-            unit: "keys",
-            done: running.transfer.keys(),
-            total: running.keys,
-            elapsed: running.since.elapsed(),
-        })
-    }
-
-    /// The share that is done; 0 if the total is unknown.
-    pub(crate) fn percent(self) -> f64 {
-        self.done.min(self.total) as f64 * 100.0 / self.total.max(1) as f64
-    }
-
-    /// The remaining time at the speed so far.
-    pub(crate) fn seconds_left(self) -> Option<u64> {
-        let rest = self.total.saturating_sub(self.done) as f64 / self.done as f64;
-        (self.done > 0 && self.total > 0).then(|| (self.elapsed.as_secs_f64() * rest).ceil() as u64)
-    }
-}
-
-impl fmt::Display for Progress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Progress {
-            activity,
-            unit,
-            done,
-            total,
-            elapsed,
-        } = self;
-        match self.seconds_left() {
-            Some(left) => write!(
-                f,
-                "{activity}: {}% of {total} {unit}, about {left} s left",
-                self.percent().floor()
-            ),
-            None => write!(f, "{activity}: {done} {unit} in {} s", elapsed.as_secs()),
-        }
+/// The running snapshot.
+pub(crate) fn of_snapshot(running: Running) -> Progress {
+    let activity = match running.purpose {
+        Purpose::Rewrite => "Rewriting the append-only file",
+        Purpose::Slots => "Sending slots to another node",
+        Purpose::Replicas => "Sending a snapshot to replicas",
+        _ => "Writing a snapshot",
+    };
+    Progress {
+        activity,
+        unit: "keys",
+        done: running.transfer.keys(),
+        total: running.keys,
+        elapsed: running.since.elapsed(),
     }
 }
 
@@ -103,8 +59,8 @@ impl ProgressLog {
         let (process, now) = (&*context.process, Instant::now());
         let received = self.of_sync(process);
         let all = [
-            Progress::of_load(process).or(received),
-            Progress::of_snapshot(process),
+            of_load(process).or(received),
+            process.saves.running().map(of_snapshot),
         ];
         if self.next_line.is_none_or(|at| now >= at) {
             for progress in all.iter().flatten().filter(|it| it.elapsed >= PERIOD) {
@@ -128,28 +84,5 @@ impl ProgressLog {
             total: total.unwrap_or(0),
             elapsed: since.elapsed(),
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_rest_takes_as_long_as_the_speed_so_far_says() {
-        let line = |done, total| {
-            Progress {
-                activity: "Work",
-                unit: "keys",
-                done,
-                total,
-                elapsed: Duration::from_secs(10),
-            }
-            .to_string()
-        };
-        assert_eq!(line(50, 200), "Work: 25% of 200 keys, about 30 s left");
-        assert_eq!(line(201, 200), "Work: 100% of 200 keys, about 0 s left");
-        assert_eq!(line(0, 200), "Work: 0 keys in 10 s");
-        assert_eq!(line(50, 0), "Work: 50 keys in 10 s");
     }
 }

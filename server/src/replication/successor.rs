@@ -113,7 +113,8 @@ impl Search<'_> {
         let describe: [&[u8]; 3] = [b"SENTINEL", b"MASTER", group];
         let described = peer.demand(&describe)?;
         // Otherwise the request would replace another server.
-        if field(&described, b"runid").and_then(Value::text) != Some(self.process.run_id.as_bytes())
+        if field(&described, b"runid").and_then(Value::text)
+            != Some(self.process.instance.run_id.as_bytes())
         {
             return Err("it does not know this server as the primary".into());
         }

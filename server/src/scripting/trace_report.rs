@@ -1,18 +1,20 @@
 //! Publishes the side effects of this core's scripts: in the statistics, to monitoring clients, and in the ACL log.
 
 use super::traces::DeniedTo;
+use super::traces::{Calls, CountedBy, Outcome};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use crate::sessions::users::note_denied;
 use engine::order::ShardId;
+use reports::info::statistics::Statistics;
 use runtime::net::ConnId;
 
 /// Publishes the side effects of scripts that have ended. `served` is the connection whose command is running, if any.
 pub(crate) fn publish_script_traces(core: &mut ServerCore, mut served: Option<&mut Connection>) {
     let mut pool = core.scripting.pool.borrow_mut();
     for calls in pool.traces().calls.drain(..) {
-        core.context.statistics.called_by_script(&calls);
+        count_calls(&mut core.context.statistics, &calls);
     }
     if pool.traces().is_empty() {
         return;
@@ -53,5 +55,30 @@ pub(crate) fn record_denial(
                 context.connections.put(connection);
             }
         }
+    }
+}
+
+/// Counts calls of one command by a script, all with the same outcome.
+fn count_calls(statistics: &mut Statistics, calls: &Calls) {
+    let times = calls.times;
+    if let Some(command) = calls.command {
+        let counts = &mut statistics.by_command[command.index()];
+        match calls.outcome {
+            Outcome::Done => counts.calls += times,
+            Outcome::Failed(_) => {
+                counts.calls += times;
+                counts.failed += times;
+            }
+            Outcome::Rejected(_) => counts.rejected += times,
+        }
+    }
+    match &calls.outcome {
+        Outcome::Rejected(_) => {}
+        Outcome::Done | Outcome::Failed(_) => statistics.counts.commands += times,
+    }
+    if let Outcome::Failed(CountedBy::Reply(reply)) | Outcome::Rejected(CountedBy::Reply(reply)) =
+        &calls.outcome
+    {
+        statistics.count_errors_like(reply, times);
     }
 }

@@ -77,7 +77,7 @@ impl CoreSearch {
 
 fn log_denials(context: &mut CoreContext) {
     for (caller, object) in std::mem::take(&mut context.engine.shard().indexes.denials) {
-        let users = context.process.users(&context.settings).newest().users;
+        let users = context.process.acl.users(&context.settings).newest().users;
         let Some(user) = caller.user.and_then(|it| users.of_ticket(it)) else {
             continue;
         };

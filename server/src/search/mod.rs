@@ -81,7 +81,7 @@ fn connect_shard(core: &mut ServerCore) {
         clock: clock::uptime,
         epoch: process.search.epoch,
         permits: Box::new(move |ticket, args, prefix, writes| {
-            let users = process.users(&settings).newest().users;
+            let users = process.acl.users(&settings).newest().users;
             users
                 .of_ticket(ticket)
                 .is_some_and(|user| may_use_prefix(user, args, prefix, writes))

@@ -57,13 +57,7 @@ pub(crate) struct CoreSentinel {
     next_save: Option<(SaveId, Vec<String>)>,
 }
 
-/// Contribution of a Sentinel to INFO.
-pub(crate) struct SentinelInfo {
-    /// Lines of the section `Sentinel`.
-    pub(crate) section: String,
-    pub(crate) is_save_failing: bool,
-    pub(crate) groups: Vec<cluster::sentinel::GroupSummary>,
-}
+use reports::info::sentinel::SentinelInfo; // MOVED
 
 /// A connection to a server or to another Sentinel.
 struct Link {

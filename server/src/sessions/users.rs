@@ -105,7 +105,7 @@ impl ServerCore {
 
 /// Returns the current version of the ACL users, which all cores share. All changes of users are made there.
 pub(crate) fn published_users(context: &CoreContext) -> &Published {
-    context.process.users(&context.settings)
+    context.process.acl.users(&context.settings)
 }
 
 /// True if `connection` is authenticated as far as `command` requires it.
@@ -248,7 +248,8 @@ pub(crate) fn note_denied(
     let most = context.settings.security.acllog_max_len;
     context
         .process
-        .acl_log()
+        .acl
+        .log()
         .note(what, times, client, context.now, most);
 }
 

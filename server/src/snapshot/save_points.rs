@@ -44,7 +44,7 @@ pub(super) fn publish_changes(context: &CoreContext) {
 fn seconds_since_save(context: &CoreContext) -> i64 {
     match context.process.saves.last().ended {
         Some(at) => (context.steady.0 - at.0) / 1000,
-        None => context.process.started.elapsed().as_secs() as i64,
+        None => context.process.instance.started.elapsed().as_secs() as i64,
     }
 }
 

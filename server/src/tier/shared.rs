@@ -12,35 +12,7 @@ const SHOWN: i64 = 1000;
 /// Milliseconds between two lines in the log about the same trouble.
 const QUIET: i64 = 60_000;
 
-/// A reason why the tier can't make room in memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
-    Failing,
-    Full,
-    KeysFillMemory,
-}
-
-impl Trouble {
-    /// Its value of `tier_status`.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Trouble::Failing => "failing",
-            Trouble::Full => "full",
-            Trouble::KeysFillMemory => "keys_fill_memory",
-        }
-    }
-
-    /// For the log and the status page.
-    pub(crate) const fn description(self) -> &'static str {
-        match self {
-            Trouble::Failing => "The disk of tier-dir takes no writes",
-            Trouble::Full => "The values in tier-dir have reached 80 % of tier-max-size",
-            Trouble::KeysFillMemory => {
-                "Memory is full of keys and values that can't move to tier-dir"
-            }
-        }
-    }
-}
+pub(crate) use engine::tier::trouble::Trouble; // MOVED
 
 /// Figures of one core, or their sums.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

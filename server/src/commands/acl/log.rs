@@ -45,7 +45,7 @@ pub(super) fn log(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
     let count = match args.len() {
         2 => SHOWN,
         3 if args.is(2, "reset") => {
-            call.core.context.process.acl_log().reset();
+            call.core.context.process.acl.log().reset();
             reply.ok();
             return Ok(Answered::Now);
         }
@@ -54,7 +54,7 @@ pub(super) fn log(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
         _ => return Err(CommandError::subcommand_syntax("ACL", args.at(1))),
     };
     let now = call.core.context.now;
-    let log = call.core.context.process.acl_log();
+    let log = call.core.context.process.acl.log();
     let entries = log.newest();
     reply.array(count.min(entries.len()));
     entries

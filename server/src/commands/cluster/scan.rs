@@ -113,7 +113,7 @@ fn start_of(slot: usize) -> u64 {
 }
 
 fn process_name(context: &CoreContext) -> &str {
-    &context.process.run_id[..8]
+    &context.process.instance.run_id[..8]
 }
 
 fn scan(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {

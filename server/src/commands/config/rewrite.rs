@@ -63,7 +63,7 @@ pub(crate) fn rewrite_configuration(context: &CoreContext, everything: bool) -> 
         users: Some(declared_users(context)),
         everything,
     };
-    let written = rewrite::rewrite(&context.settings, &context.process.source, &extras);
+    let written = rewrite::rewrite(&context.settings, &context.process.instance.source, &extras);
     match &written {
         Ok(()) => tracing::info!("CONFIG REWRITE executed with success."),
         Err(fault) => tracing::warn!("CONFIG REWRITE failed: {fault}"),

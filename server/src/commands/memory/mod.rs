@@ -106,7 +106,7 @@ fn malloc_stats(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
 
 fn purge(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     allocator::purge();
-    call.core.context.process.memory_sample.forget();
+    call.core.context.process.records.memory.forget_sample();
     reply.ok();
     Ok(Answered::Now)
 }

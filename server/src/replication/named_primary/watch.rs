@@ -109,7 +109,8 @@ fn check_address(context: &mut CoreContext, named: Named) {
     let login = Login::of(&context.settings, &context.process.tls.certificates);
     let (settings, primary) = (context.settings.clone(), named.primary.clone());
     let work = move |process: &Process| {
-        let leads_here = run_id_of(&named.primary, &login).is_some_and(|id| id == process.run_id);
+        let leads_here =
+            run_id_of(&named.primary, &login).is_some_and(|id| id == process.instance.run_id);
         if leads_here && names_another(&named, &settings) {
             tracing::warn!(
                 "{} leads to this server, which announces another name. It stays a replica, as the name server may be out of date",

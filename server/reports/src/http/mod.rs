@@ -1,0 +1,44 @@
+//! `http-port`: health checks, metrics and the status page, on a thread that exists only if the port is set.
+//!
+//! ```text
+//!   sockets <──> HTTP thread ── requests ──> core 0 <──> all cores
+//!                   │    ^──── answers ────────┘
+//!                   └──<──> bus thread, in a cluster
+//! ```
+//!
+//! Invariants:
+//! - Probes read shared state only, so they are answered while a core is busy or hangs.
+//! - Cores only copy their figures. The thread formats them, once for all requests that wait.
+//! - At most one report and one reading are being collected, however many requests arrive.
+
+mod access;
+mod analysis;
+mod exchange;
+mod history;
+mod incidents;
+mod page;
+mod probes;
+mod request;
+mod response;
+mod routes;
+mod service;
+mod status;
+mod warnings;
+
+use config::Settings;
+
+pub use analysis::traffic::{ClientTraffic, CoreTraffic, Description};
+pub use exchange::{Answer, Answers, Exchange, Figures};
+pub use history::{CoreReading, Readings};
+pub use probes::{Turn, Vitals};
+pub use service::{Sources, spawn};
+pub use warnings::Conditions;
+
+/// Number of descriptors to reserve, so that probes are answered while `maxclients` clients are connected.
+pub fn open_files(settings: &Settings) -> u64 {
+    match settings.http.port {
+        0 => 0,
+        // New connections are accepted before old ones are closed for them.
+        _ => 2 * service::MOST_CONNECTIONS as u64,
+    }
+}

@@ -1,0 +1,117 @@
+//! The paths, and the documents that are made of a report of all cores.
+
+use cluster::describe::Overview;
+
+use super::access::Access;
+use super::analysis::Viewer;
+use super::history::History;
+use super::probes::Probes;
+use super::response::{Response, Status};
+use super::service::Sources;
+use super::warnings::{Conditions, Severity, WARNINGS};
+use super::{page, status};
+use crate::info::Report;
+use crate::info::families::{Family, counter, gauge};
+
+const READY: Family = gauge("darter_ready", "1 if /readyz succeeds.");
+const WARNING: Family = gauge(
+    "darter_warning",
+    "1 while the status page shows this warning.",
+);
+const PROBLEM: Family = gauge(
+    "darter_problem",
+    "1 while the status page shows this warning or notice.",
+);
+const WAIT: Family = counter(
+    "darter_core_wait_seconds_total",
+    "Time in which the core waited for a processor.",
+);
+
+/// A document that needs a report.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Document {
+    Metrics,
+    Status,
+}
+
+/// The way in which a request is answered.
+pub(super) enum Route {
+    Now(Response),
+    AfterReport(Document),
+    AfterAnalysis(Viewer),
+}
+
+/// All that the documents show.
+pub(super) struct Facts<'a> {
+    pub(super) report: &'a Report,
+    pub(super) conditions: &'a Conditions,
+    pub(super) cluster: Option<&'a Overview>,
+    pub(super) history: &'a History,
+    pub(super) readiness: Result<(), String>,
+}
+
+/// Checks a request, and decides on its answer.
+///
+/// # Errors
+/// The response that refuses the request.
+pub(super) fn route(
+    access: &Access<'_>,
+    probes: &Probes,
+    sources: &Sources,
+) -> Result<Route, Response> {
+    let vitals = || (sources.vitals)(access.settings);
+    let probe = |result: Result<(), String>| match result {
+        Ok(()) => Ok(Route::Now(Response::text(Status::Ok, "ok"))),
+        Err(why) => Err(Response::text(Status::Unavailable, &why)),
+    };
+    match access.request.path {
+        "/healthz" => probe(probes.health(&sources.threads, &vitals())),
+        "/readyz" => probe(probes.readiness(&vitals())),
+        "/metrics" => access
+            .check_metrics()
+            .and(Ok(Route::AfterReport(Document::Metrics))),
+        "/" => access.check_page().map(|_| Route::Now(page::response())),
+        "/analysis.json" => Ok(Route::AfterAnalysis(Viewer(access.check_page()?))),
+        "/status.json" => access
+            .check_page()
+            .and(Ok(Route::AfterReport(Document::Status))),
+        _ => Err(Response::text(
+            Status::NotFound,
+            "The paths are /, /metrics, /healthz and /readyz",
+        )),
+    }
+}
+
+impl Document {
+    pub(super) fn write(self, facts: &Facts<'_>) -> Response {
+        match self {
+            Document::Metrics => Response::document("text/plain; version=0.0.4", metrics(facts)),
+            Document::Status => Response::document("application/json", status::write(facts)),
+        }
+    }
+}
+
+fn metrics(facts: &Facts<'_>) -> String {
+    let mut families = facts.report.families(facts.cluster);
+    families.add(READY, &[], u8::from(facts.readiness.is_ok()));
+    for warning in WARNINGS {
+        let applies = u8::from((warning.applies)(facts));
+        if warning.severity != Severity::Notice {
+            families.add(WARNING, &[("name", &warning.name)], applies);
+        }
+        families.add(
+            PROBLEM,
+            &[
+                ("name", &warning.name),
+                ("severity", &warning.severity.name()),
+            ],
+            applies,
+        );
+    }
+    for (core, reading) in facts.history.totals.iter().enumerate() {
+        if let Some(waiting) = reading.times.waiting {
+            families.add(WAIT, &[("core", &core)], waiting.as_secs_f64());
+        }
+    }
+    families.into_text()
+}

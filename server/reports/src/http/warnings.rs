@@ -1,0 +1,297 @@
+//! Conditions that an operator should mend, each with its remedy. The status page and `darter_warning` follow from this table.
+
+use std::sync::atomic::Ordering;
+
+use cluster::sentinel::GroupSummary;
+
+use super::access::has_open_port;
+use super::routes::Facts;
+use crate::info::budgets::container_minimum;
+use cluster::nodes::NodeFlags;
+use config::resources::available_memory;
+use config::topic::memory::EvictionPolicy;
+use config::topic::threads::IoBackend;
+use engine::tier::trouble::Trouble;
+
+/// Time in seconds without an acknowledgement from which a replica lags. Replicas send one every second.
+const LAG: i64 = 5;
+
+/// States of the server's features that warnings show, but INFO does not.
+pub struct Conditions {
+    /// True while the append-only file can't be written.
+    pub aof_failed: bool,
+    /// True if the disk refused the last background snapshot.
+    pub snapshot_failed: bool,
+    /// True on a replica without a working link to its primary.
+    pub is_disconnected: bool,
+    /// True on a primary that refuses writes for lack of replicas.
+    pub lacks_replicas: bool,
+    /// The reason why `replicas-before-reply` holds something up, with the remedy.
+    pub members_obstacle: Option<String>,
+    /// Bytes that count towards `maxmemory`.
+    pub counted_memory: u64,
+    /// True if a certificate expires soon, or has expired.
+    pub certificate_expires: bool,
+    /// True if the certificate files have changed, but can't be used.
+    pub renewal_failed: bool,
+    /// True if the default user needs no password.
+    pub is_open: bool,
+}
+
+/// The urgency of a warning.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Severity {
+    /// Clients get errors, or data is not saved.
+    Critical,
+    /// Redundancy is lost, or a limit is near.
+    Warning,
+    /// A choice that may be intended.
+    Notice,
+}
+
+impl Severity {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Severity::Critical => "critical",
+            Severity::Warning => "warning",
+            Severity::Notice => "notice",
+        }
+    }
+}
+
+/// A condition and its remedy.
+pub(super) struct Warning {
+    pub(super) name: &'static str,
+    pub(super) severity: Severity,
+    pub(super) problem: &'static str,
+    pub(super) remedy: &'static str,
+    pub(super) applies: fn(&Facts<'_>) -> bool,
+}
+
+/// Name of the warning whose remedy depends on the state of the group.
+const MEMBERS_MISSING: &str = "members_missing";
+
+impl Warning {
+    /// The remedy in the present state of the server.
+    pub(super) fn present_remedy(&self, facts: &Facts<'_>) -> String {
+        let obstacle = facts.conditions.members_obstacle.clone();
+        let obstacle = obstacle.filter(|_| self.name == MEMBERS_MISSING);
+        obstacle.unwrap_or_else(|| self.remedy.to_owned())
+    }
+}
+
+/// All warnings.
+pub(super) const WARNINGS: &[Warning] = &[
+    Warning {
+        name: "append_only_failed",
+        severity: Severity::Critical,
+        problem: "The append-only file can't be written",
+        remedy: "Free space on its disk. The log has the error; writes continue once it is gone.",
+        applies: |facts| facts.conditions.aof_failed,
+    },
+    Warning {
+        name: "snapshot_failed",
+        severity: Severity::Critical,
+        problem: "The last snapshot failed",
+        remedy: "Check the free space and the permissions of dir, then run BGSAVE.",
+        applies: |facts| facts.conditions.snapshot_failed,
+    },
+    Warning {
+        name: "cluster_down",
+        severity: Severity::Critical,
+        problem: "The cluster is down",
+        remedy: "Start the missing primaries. redis-cli --cluster check finds slots without an owner.",
+        applies: |facts| facts.cluster.is_some_and(|cluster| !cluster.is_ok),
+    },
+    Warning {
+        name: "primary_down",
+        severity: Severity::Critical,
+        problem: "The primary can't be reached",
+        remedy: "Check that it runs, and its address and password. The log has the reason.",
+        applies: |facts| {
+            let link = facts.report.replication.link.as_ref();
+            let is_copying = link.is_some_and(|link| link.arriving.is_some());
+            facts.conditions.is_disconnected && !is_copying
+                || any_group(facts, |group| group.status != "ok")
+        },
+    },
+    Warning {
+        name: "no_quorum",
+        severity: Severity::Warning,
+        problem: "Too few Sentinels are up for a failover",
+        remedy: "Start the missing Sentinels. SENTINEL RESET forgets those that were removed.",
+        applies: |facts| any_group(facts, |group| group.quorum.is_err()),
+    },
+    Warning {
+        name: "too_few_replicas",
+        severity: Severity::Critical,
+        problem: "Writes are refused for lack of replicas",
+        remedy: "Start the missing replicas, lower min-replicas-to-write, or set replicas-before-reply to 0.",
+        applies: |facts| facts.conditions.lacks_replicas,
+    },
+    Warning {
+        name: MEMBERS_MISSING,
+        severity: Severity::Critical,
+        problem: "replicas-before-reply holds up writes or a failover",
+        remedy: "The log names the missing members, and the commands that give them up.",
+        applies: |facts| facts.conditions.members_obstacle.is_some(),
+    },
+    Warning {
+        name: "out_of_memory",
+        severity: Severity::Critical,
+        problem: "Writes are refused for lack of memory",
+        remedy: "Raise maxmemory, delete keys, or choose a maxmemory-policy that finds keys to evict.",
+        applies: |facts| facts.history.incidents.memory.is_recent(),
+    },
+    Warning {
+        name: "writes_unconfirmed",
+        severity: Severity::Critical,
+        problem: "Replicas have not confirmed writes in time, so their clients were closed",
+        remedy: "Check the load and the network of the replicas, or raise replicas-before-reply-timeout.",
+        applies: |facts| facts.history.incidents.unconfirmed.is_recent(),
+    },
+    Warning {
+        name: "connections_refused",
+        severity: Severity::Warning,
+        problem: "Connections are refused",
+        remedy: "Raise maxclients, or set a password if protected mode refuses them.",
+        applies: |facts| facts.history.incidents.connections.is_recent(),
+    },
+    Warning {
+        name: "redundancy_lost",
+        severity: Severity::Warning,
+        problem: "A replica, a node or a Sentinel is missing",
+        remedy: "Start it. If it was removed, run CONFIG RESETSTAT on a primary, CLUSTER FORGET in a cluster, or SENTINEL RESET.",
+        applies: |facts| {
+            let mut nodes = facts.cluster.iter().flat_map(|it| &it.nodes);
+            facts.history.incidents.lacks_replica
+                || nodes.any(|it| {
+                    it.flags
+                        .intersects(NodeFlags::FAILED | NodeFlags::SUSPECTED)
+                })
+                || any_group(facts, |it| {
+                    it.usable_replicas < it.replicas || it.usable_sentinels < it.sentinels
+                })
+        },
+    },
+    Warning {
+        name: "replica_lags",
+        severity: Severity::Warning,
+        problem: "A replica has stopped acknowledging writes",
+        remedy: "Check its load and its network. It is disconnected after repl-timeout.",
+        applies: |Facts { report, .. }| {
+            let mut online = report
+                .replication
+                .replicas
+                .iter()
+                .filter(|it| it.is_online());
+            online.any(|it| !it.introduction.is_mute && it.lag(report.steady) >= LAG)
+        },
+    },
+    Warning {
+        name: "tier_failing",
+        severity: Severity::Critical,
+        problem: Trouble::Failing.description(),
+        remedy: "Free space on it, or fail over to a replica. The log has the error.",
+        applies: |facts| facts.report.tier.trouble == Some(Trouble::Failing),
+    },
+    Warning {
+        name: "tier_full",
+        severity: Severity::Warning,
+        problem: Trouble::Full.description(),
+        remedy: "Raise tier-max-size, or delete keys. Until then maxmemory-policy applies.",
+        applies: |facts| facts.report.tier.trouble == Some(Trouble::Full),
+    },
+    Warning {
+        name: "keys_fill_memory",
+        severity: Severity::Warning,
+        problem: Trouble::KeysFillMemory.description(),
+        remedy: "Raise maxmemory, or lower tier-min-value. Until then maxmemory-policy applies.",
+        applies: |facts| facts.report.tier.trouble == Some(Trouble::KeysFillMemory),
+    },
+    Warning {
+        name: "memory_full",
+        severity: Severity::Warning,
+        problem: "Over 90 % of maxmemory is used, and no keys are evicted",
+        remedy: "Writes fail at the limit. Raise maxmemory, delete keys, or choose a maxmemory-policy.",
+        applies: |Facts {
+                      report, conditions, ..
+                  }| {
+            let (memory, used) = (&report.settings.memory, conditions.counted_memory);
+            let evicts = match memory.maxmemory_policy {
+                EvictionPolicy::Noeviction => false,
+                policy => {
+                    EvictionPolicy::WORDS[policy as usize].starts_with("allkeys")
+                        || report.sum.all_databases().expiring > 0
+                }
+            };
+            !evicts && report.settings.tier.dir.is_none() && is_near(used, memory.maxmemory.bytes())
+        },
+    },
+    Warning {
+        name: "memory_limit_low",
+        severity: Severity::Warning,
+        problem: "The container or machine has too little memory for maxmemory and the buffers",
+        remedy: "Give it at least mem_container_minimum of INFO memory, or lower maxmemory or shards.",
+        applies: |Facts { report, .. }| {
+            container_minimum(&report.settings, report.threads.cores) > available_memory()
+        },
+    },
+    Warning {
+        name: "clients_full",
+        severity: Severity::Warning,
+        problem: "Over 90 % of maxclients are connected",
+        remedy: "Raise maxclients and the limit of open files, or close idle clients with timeout.",
+        applies: |Facts { report, .. }| {
+            let most = report.settings.network.maxclients;
+            is_near(report.clients.connected as u64, most.into())
+        },
+    },
+    Warning {
+        name: "certificate_expires",
+        severity: Severity::Warning,
+        problem: "A certificate expires soon, or has expired",
+        remedy: "Replace its files; no restart is needed. INFO server shows which one it is.",
+        applies: |facts| facts.conditions.certificate_expires,
+    },
+    Warning {
+        name: "renewal_failed",
+        severity: Severity::Warning,
+        problem: "The new certificate can't be used, so the former one stays",
+        remedy: "Check that certificate and key belong together. The log has the reason.",
+        applies: |facts| facts.conditions.renewal_failed,
+    },
+    Warning {
+        name: "no_password",
+        severity: Severity::Notice,
+        problem: "Anyone who reaches the port can run commands",
+        remedy: "Set requirepass, or turn protected-mode on.",
+        applies: |Facts {
+                      report, conditions, ..
+                  }| {
+            has_open_port(&report.settings)
+                && !report.settings.network.protected_mode
+                && conditions.is_open
+        },
+    },
+    Warning {
+        name: "no_io_uring",
+        severity: Severity::Notice,
+        problem: "The kernel refuses io_uring, so cores use epoll",
+        remedy: "The log of the start has the reason. Allow io_uring, or accept more system calls with io-backend epoll.",
+        applies: |Facts { report, .. }| {
+            report.settings.threads.io_backend == IoBackend::Auto
+                && report.instance.on_epoll.load(Ordering::Relaxed) > 0
+        },
+    },
+];
+
+fn any_group(facts: &Facts<'_>, is_so: fn(&GroupSummary) -> bool) -> bool {
+    let sentinel = facts.report.sentinel.iter();
+    sentinel.flat_map(|it| &it.groups).any(is_so)
+}
+
+/// True above 90 % of a limit. A limit of 0 means none.
+fn is_near(used: u64, limit: u64) -> bool {
+    limit > 0 && used as f64 > limit as f64 * 0.9
+}

@@ -1,0 +1,99 @@
+//! `# CPU`: processor time of the process and of its cores.
+
+use super::{Report, Text};
+use engine::resp::fixed_point::FixedPoint;
+use std::time::Duration;
+
+/// Processor time.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CpuTime {
+    /// Time in the kernel.
+    pub(crate) system: Duration,
+    /// Time in user space.
+    pub(crate) user: Duration,
+}
+
+impl CpuTime {
+    /// Processor time of the calling thread so far.
+    pub fn of_thread() -> Self {
+        Self::of(libc::RUSAGE_THREAD)
+    }
+
+    /// Processor time of all threads so far.
+    pub(crate) fn of_process() -> Self {
+        Self::of(libc::RUSAGE_SELF)
+    }
+
+    fn of(who: libc::c_int) -> Self {
+        // SAFETY: `rusage` consists of numbers, for which zeros are valid. The call fills it and keeps no pointer to it.
+        let usage = unsafe {
+            let mut usage: libc::rusage = std::mem::zeroed();
+            libc::getrusage(who, &mut usage);
+            usage
+        };
+        let duration = |time: libc::timeval| {
+            Duration::from_secs(time.tv_sec.max(0) as u64)
+                + Duration::from_micros(time.tv_usec.max(0) as u64)
+        };
+        CpuTime {
+            system: duration(usage.ru_stime),
+            user: duration(usage.ru_utime),
+        }
+    }
+
+    /// Adds another processor time.
+    pub(crate) fn add(&mut self, other: CpuTime) {
+        self.system += other.system;
+        self.user += other.user;
+    }
+
+    /// Sum of kernel and user time.
+    pub fn total(self) -> Duration {
+        self.system + self.user
+    }
+}
+
+/// Writes the processor times. The threads of all cores together are reported as Redis's main thread.
+pub(super) fn write(report: &Report, text: &mut Text) {
+    let times = [
+        ("", CpuTime::of(libc::RUSAGE_SELF)),
+        ("_children", CpuTime::of(libc::RUSAGE_CHILDREN)),
+        ("_main_thread", of_cores(report)),
+    ];
+    for (whose, time) in times {
+        text.line(
+            &format!("used_cpu_sys{whose}"),
+            FixedPoint::new(time.system.as_secs_f64(), 6),
+        )
+        .counter(format_args!("redis_cpu_sys{whose}_seconds_total"));
+        text.line(
+            &format!("used_cpu_user{whose}"),
+            FixedPoint::new(time.user.as_secs_f64(), 6),
+        )
+        .counter(format_args!("redis_cpu_user{whose}_seconds_total"));
+    }
+}
+
+fn of_cores(report: &Report) -> CpuTime {
+    let mut sum = CpuTime::default();
+    report
+        .cores
+        .iter()
+        .for_each(|core| sum.add(core.totals.cpu));
+    sum
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn processor_time_is_measured() {
+        let before = CpuTime::of_thread();
+        let mut sum = 0_u64;
+        while CpuTime::of_thread().total() < before.total() + Duration::from_millis(20) {
+            sum = (0..100_000).fold(sum, |sum, number| std::hint::black_box(sum ^ number));
+        }
+        assert!(CpuTime::of(libc::RUSAGE_SELF).total() >= Duration::from_millis(20));
+    }
+}

@@ -1,0 +1,44 @@
+//! Facts about this run of the server, which are settled when its cores have started.
+
+use std::sync::atomic::AtomicUsize;
+
+use config::load::Source;
+use runtime::clock::Instant;
+use runtime::stopwatch::Rate;
+
+/// One run of the server.
+pub struct Instance {
+    /// Start time of the process.
+    pub started: Instant,
+    /// 40 random hexadecimal digits, new at every start.
+    pub run_id: String,
+    /// The absolute path of the running program.
+    pub executable: String,
+    /// Configuration file that CONFIG REWRITE writes to.
+    pub source: Source,
+    /// Length of a clock unit in which commands are timed.
+    pub rate: Rate,
+    /// Number of cores that serve their sockets with epoll.
+    pub on_epoll: AtomicUsize,
+}
+
+impl Instance {
+    /// Describes a server that starts now.
+    pub fn new(run_id: String, source: Source) -> Self {
+        let executable = std::env::current_exe().unwrap_or_default();
+        Instance {
+            started: Instant::now(),
+            run_id,
+            executable: executable.display().to_string(),
+            source,
+            rate: Rate::begin(),
+            on_epoll: AtomicUsize::new(0),
+        }
+    }
+
+    /// Converts a time from units of the meter's clock to microseconds.
+    #[inline]
+    pub fn micros(&self, units: u64) -> u64 {
+        (units as f64 * self.rate.nanos_per_unit() / 1000.0) as u64
+    }
+}

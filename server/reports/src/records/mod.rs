@@ -1,0 +1,41 @@
+//! Records that the cores keep for operators while they run commands.
+
+pub mod hot_keys;
+pub mod monitor;
+pub mod secrets;
+pub mod slow_log;
+
+use parking_lot::{Mutex, MutexGuard};
+
+use crate::info::usage::MemoryMarks;
+use hot_keys::Searches;
+use monitor::Monitors;
+use slow_log::{LogKind, SlowLog};
+
+/// The records that all cores share.
+pub struct Records {
+    /// Memory use after the start, and its peak.
+    pub memory: MemoryMarks,
+    /// Number of monitoring clients (MONITOR) on each core.
+    pub monitors: Monitors,
+    /// The last search of HOTKEYS.
+    pub hot_keys: Mutex<Searches>,
+    command_logs: [Mutex<SlowLog>; 3],
+}
+
+impl Records {
+    /// Creates empty records for this number of cores.
+    pub fn new(cores: u16) -> Self {
+        Records {
+            memory: MemoryMarks::default(),
+            monitors: Monitors::new(cores),
+            hot_keys: Mutex::default(),
+            command_logs: Default::default(),
+        }
+    }
+
+    /// Locks one of the logs of COMMANDLOG. Callers keep the lock only briefly.
+    pub fn command_log(&self, kind: LogKind) -> MutexGuard<'_, SlowLog> {
+        self.command_logs[kind as usize].lock()
+    }
+}

@@ -1,0 +1,3 @@
+//! Tests of other crates' code that need the rows of the server's own commands.
+
+mod secrets;

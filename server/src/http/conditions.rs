@@ -1,0 +1,60 @@
+//! Reads the states of the server's features that probes and warnings show.
+
+use config::Settings;
+use reports::http::{Conditions, Turn, Vitals};
+
+use crate::core::hanging::SILENCE;
+use crate::core::process::Process;
+use crate::core::shutdown;
+use crate::info::Moment;
+use crate::replication::refusals::{MASTERDOWN, is_stale, lacks_replicas};
+use crate::replication::replica::following::ReplicationRole;
+use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
+use crate::tls::renewal::WARNING_DAYS;
+
+/// Runs on the HTTP thread, also while cores hang. So it must not wait for a core.
+pub(super) fn vitals(process: &Process, settings: &Settings) -> Vitals {
+    let (following, aof) = (&process.replication.following, &process.append_only);
+    let (core, at) = process.turns.oldest();
+    let is_loading = following.is_starting() || process.loading.keeps_clients();
+    let refusals = [
+        cannot_save(process, settings).then_some(CANNOT_SAVE),
+        aof.has_failed_write().then(|| aof.refusal()).flatten(),
+        is_stale(process, settings).then_some(MASTERDOWN),
+    ];
+    let link = following.report();
+    Vitals {
+        oldest_turn: Turn { core, at },
+        hanging_millis: SILENCE,
+        is_shutting_down: process.shutdown.state() != shutdown::State::Running,
+        is_loading,
+        busy: process.busy.origin().map(|script| script.busy()),
+        awaits_cluster: process
+            .cluster
+            .as_ref()
+            .is_some_and(|bus| !bus.has_served()),
+        refusal: refusals.into_iter().flatten().next(),
+        is_syncing: link.is_some_and(|link| !link.was_joined || link.awaits_listing),
+    }
+}
+
+pub(super) fn conditions(
+    Moment {
+        process, settings, ..
+    }: &Moment,
+) -> Conditions {
+    let certificates = &process.tls.certificates;
+    let mut remaining = certificates.remaining().into_iter();
+    let users = process.acl.users(settings);
+    Conditions {
+        aof_failed: process.append_only.has_failed(),
+        snapshot_failed: process.saves.has_failed(),
+        is_disconnected: process.replication.following.role() == ReplicationRole::Disconnected,
+        lacks_replicas: lacks_replicas(process, settings),
+        members_obstacle: process.replication.members.obstacle(),
+        counted_memory: process.ledger.used(),
+        certificate_expires: remaining.any(|(_, seconds)| seconds < WARNING_DAYS * 86_400),
+        renewal_failed: certificates.has_renewal_failed(),
+        is_open: users.look(|users| users.default_user().is_open()),
+    }
+}

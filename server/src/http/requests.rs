@@ -1,0 +1,137 @@
+//! Collects the figures for which the HTTP thread has asked core 0.
+
+use std::time::Duration;
+
+use acl::log::Reason;
+use engine::order::ShardId;
+use reports::http::{
+    Answer, Answers, ClientTraffic, CoreReading, CoreTraffic, Exchange, Figures, Readings,
+};
+use reports::info::metrics::Metrics;
+use runtime::net::PeerAddr;
+
+use super::conditions::conditions;
+use crate::cluster::emulated;
+use crate::cluster::exchange::ToBus;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::info::Moment;
+use crate::info::collect::{core_metrics, info_report};
+use crate::monitoring::set_slow_threshold;
+
+/// Clients that have been idle for this time are not described: they have no part in the result.
+const IDLE: Duration = Duration::from_secs(3);
+
+/// Passes a new configuration to the HTTP thread, if there is one.
+pub(crate) fn configure(context: &CoreContext) {
+    if let Some(exchange) = context.process.http.get() {
+        exchange.configure(context.settings.clone());
+    }
+}
+
+/// Begins to collect the requested figures.
+#[inline]
+pub(super) fn serve_requests(core: &mut ServerCore) {
+    if let Some(exchange) = core.context.process.http.get()
+        && core.context.me() == ShardId(0)
+        && exchange.has_requests()
+    {
+        collect(&exchange.clone(), &mut core.context);
+    }
+}
+
+#[cold]
+fn collect(exchange: &Exchange, context: &mut CoreContext) {
+    let is_requested = exchange.take_requests();
+    let denied = exchange.take_denied_logins();
+    context.statistics.denied(Reason::Auth, denied);
+    if is_requested(Figures::Report) {
+        let answers = exchange.answers.clone();
+        context.ask_each(
+            |core| core_metrics(core, true),
+            move |core, cores| send_report(core, cores, &answers),
+        );
+    }
+    let is_end = is_requested(Figures::TrafficEnd);
+    if is_end || is_requested(Figures::Traffic) {
+        let answers = exchange.answers.clone();
+        context.ask_each(
+            move |core| take_traffic(&mut core.context, is_end),
+            move |_, cores| answers.send(Answer::Traffic(cores)),
+        );
+    }
+    if is_requested(Figures::Readings) {
+        let answers = exchange.answers.clone();
+        context.ask_each(
+            |core| {
+                let context = &mut core.context;
+                core.balance.meter.report(context);
+                CoreReading::new(context.engine.shard_ref(), &context.statistics)
+            },
+            move |core, cores| {
+                let process = &core.context.process;
+                answers.send(Answer::Readings(Box::new(Readings {
+                    cores,
+                    totals: process.balance.totals(),
+                    used_memory: process.used_memory(),
+                    replication: Moment::of(&core.context).on_demand(Moment::replication),
+                })));
+            },
+        );
+    }
+}
+
+fn send_report(core: &ServerCore, cores: Vec<Metrics>, answers: &Answers) {
+    let CoreContext {
+        process, settings, ..
+    } = &core.context;
+    let report = Box::new(info_report(core, cores));
+    let conditions = Moment::of(&core.context).on_demand(conditions);
+    answers.send(Answer::Report(report, conditions));
+    if let Some(bus) = &process.cluster {
+        bus.tell_bus(ToBus::Inspect(answers.clone()));
+    } else if settings.cluster.answers_as_cluster() {
+        let local = PeerAddr::Inet(([127, 0, 0, 1], 0).into());
+        answers.send_cluster(emulated::describe(process, settings, &local).overview);
+    }
+}
+
+/// Reads the counts of the clients. Begins to count the uses of keys, or ends that.
+fn take_traffic(context: &mut CoreContext, is_end: bool) -> CoreTraffic {
+    let keys = std::mem::replace(
+        &mut context.engine.profile.key_uses,
+        (!is_end).then(Box::default),
+    );
+    set_slow_threshold(context);
+    let clients = context.connections.iter().map(|client| ClientTraffic {
+        id: client.id,
+        commands: client.socket.traffic.commands,
+        bytes: client.socket.traffic.received + client.socket.traffic.sent,
+        description: (is_end && client.idle(context.steady) < IDLE).then(|| {
+            Box::new((
+                client.options.name().to_vec(),
+                client.socket.peer.clone(),
+                client.last_command,
+            ))
+        }),
+    });
+    CoreTraffic {
+        keys,
+        clients: clients.collect(),
+    }
+}
+
+/// Leaves the counts of a core that is being parked to core 0, if that has fewer.
+pub(super) fn leave_counts(core: &mut ServerCore, first: &mut ServerCore) {
+    if let Some((own, kept)) = core
+        .context
+        .engine
+        .profile
+        .key_uses
+        .take()
+        .zip(first.context.engine.profile.key_uses.as_mut())
+        && own.total > kept.total
+    {
+        *kept = own;
+    }
+}
