@@ -11,6 +11,7 @@ pub mod id;
 pub mod limits;
 pub mod order;
 pub mod profile;
+pub mod session;
 pub mod shard;
 pub mod tier;
 

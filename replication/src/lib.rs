@@ -1,5 +1,6 @@
 //! Primary and replica as state machines. See README.md.
 
+pub mod arguments;
 pub mod backlog;
 pub mod failover;
 pub mod history;

@@ -2,7 +2,7 @@
 
 use super::flags::{Acl, Flags};
 use super::head::{Head, Route};
-use super::spec::{Arity, Command, Docs, Handler, Run};
+use super::spec::{Arity, Command, Docs, Handler, Run, SessionHandler};
 use crate::resp::reply::ReplyWriter;
 
 /// Command row for a container's HELP, with the container's group, its first version and its ACL category. `handler` calls
@@ -23,6 +23,28 @@ pub const fn help_row(
         docs: Docs::new(group, since, "O(1)", "Lists the subcommands"),
         run: Run::OneShard(handler),
         subcommands: &[],
+    }
+}
+
+/// The text of a HELP subcommand, which takes the place of a handler in the row of a session command.
+pub struct Help {
+    /// Name of the command, in capitals.
+    pub container: &'static str,
+    /// The lines for [`help`].
+    pub lines: &'static [&'static str],
+}
+
+impl SessionHandler for Help {}
+
+/// As [`help_row`] without a category, for a HELP that runs as a session command.
+pub const fn session_help_row(
+    group: &'static str,
+    since: &'static str,
+    help: &'static Help,
+) -> Command {
+    Command {
+        run: Run::Session(help),
+        ..help_row(group, since, Acl::empty(), |_, _, _| Ok(()))
     }
 }
 

@@ -21,6 +21,7 @@ pub mod number;
 pub mod payload;
 pub(crate) mod query;
 pub mod route;
+pub mod row;
 pub mod spec;
 pub mod steps;
 pub mod syntax;

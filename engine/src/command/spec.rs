@@ -240,8 +240,9 @@ impl Argument {
 pub type Handler =
     fn(&mut ShardContext<'_>, &Args<'_>, &mut ReplyWriter<'_>) -> Result<(), CommandError>;
 
-/// Handler of a command that runs on the core of the client's connection. It needs types that the engine does not know.
-/// Therefore the server implements this trait, and converts the handler back to its own type before it calls it.
+/// Handler of a command that runs on the core of the client's connection. It may need types that the engine does
+/// not know. Therefore each crate implements this trait for its own type of handlers, and the server converts a handler back to that
+/// type before it calls it.
 pub trait SessionHandler: Any + Sync {}
 
 /// Parses a query on a shard, which has the definitions of the indexes.

@@ -10,6 +10,8 @@ use super::user::User;
 use super::users::{NewChannels, Users};
 use config::rewrite;
 use config::topic::general::os_text;
+use engine::resp::words::quote;
+use engine::session::hello::is_plain;
 
 /// End of the message that lists all errors of a file.
 const UNCHANGED: &str =
@@ -129,6 +131,18 @@ fn user(line: &[u8], channels: NewChannels) -> Result<User, Fault> {
     } else {
         Err(Fault::Rules(faults))
     }
+}
+
+/// Formats a user for the configuration file, without the leading word `user`.
+pub fn declaration(user: &User) -> Vec<u8> {
+    let line = user.line();
+    let words = line.split(|byte| *byte == b' ').skip(1);
+    let is_plain = |word: &[u8]| is_plain(word) && !word.iter().any(|byte| b"\"'\\".contains(byte));
+    let words = words.map(|word| match is_plain(word) {
+        true => word.to_vec(),
+        false => quote(word),
+    });
+    words.collect::<Vec<_>>().join(&b' ')
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 //! ```
 //! [`check::may_run`] checks if a user may run a command, [`log`] records denials, [`mod@file`] and
 //! [`start`] load users, and [`published`] holds the version that all cores share.
+//! [`commands`] has the subcommands of ACL that only read.
 //!
 //! This crate knows commands only by their rows, and no cores, clients or sockets. The server logs
 //! clients in, and moves them to new versions of their users.
@@ -17,6 +18,7 @@
 pub mod channel_pattern;
 pub mod check;
 pub mod command_rules;
+pub mod commands;
 mod databases;
 pub mod denial;
 pub mod file;

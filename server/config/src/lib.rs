@@ -9,13 +9,13 @@
 //! Invariant: [`Settings`] only holds values that the table accepts; all changes go through it.
 //! Only [`load`], [`rewrite`] and [`resources`] read or write files.
 //!
-//! This crate knows no cores, clients or sockets. The server sends the replies, distributes new
+//! This crate knows no cores, clients or sockets. The server distributes new
 //! settings and applies them.
 
-pub mod built_in;
 pub mod catalogue;
 pub mod change;
 pub mod command_line;
+pub mod commands;
 pub mod directive;
 #[cfg(test)]
 mod effects;

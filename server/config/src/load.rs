@@ -193,7 +193,9 @@ impl Loader {
             (b"include", 1) => self.include(&directive)?,
             (b"rename-command", 2) => deferred.renamed_commands.push(directive),
             (b"user", 1..) => deferred.users.push(directive),
-            (b"loadmodule", words @ 1..) if super::built_in::has_file(&directive.words[0]) => {
+            (b"loadmodule", words @ 1..)
+                if engine::session::built_in::has_file(&directive.words[0]) =>
+            {
                 if words > 1 {
                     return Err(
                         directive.refused("this module is built in, and takes no arguments")

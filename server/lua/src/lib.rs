@@ -9,6 +9,7 @@
 
 mod api;
 mod call_context;
+pub mod commands;
 mod context_ptr;
 mod heap;
 mod host;

@@ -3,11 +3,12 @@
 //! ```text
 //!   cores ── figures ──> info::Report ──┬──> sections of INFO, on the client's core
 //!     │                                 └──> http: metrics, warnings, page, on the thread `darter-http`
-//!     └── slow commands, hot keys ──> records ──> SLOWLOG, HOTKEYS
+//!     └── slow commands, hot keys ──> records ──> commands: SLOWLOG, HOTKEYS ..
 //! ```
 //! The only thread is that of [`http`]. This crate knows no cores, clients or files, and not the state of other features: the
 //! server copies their figures into plain structs.
 
+pub mod commands;
 pub mod http;
 pub mod info;
 pub mod instance;

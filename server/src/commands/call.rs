@@ -2,15 +2,21 @@
 
 use std::any::Any;
 
-use engine::command::args::Args;
+use crate::core::ServerCore;
+use crate::core::waiting::Waiting;
+use crate::info::collect::{core_metrics, info_report};
+use crate::sessions::Connection;
+use acl::commands::{AclCall, OnUsers};
+use config::commands::OnSettings;
+use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
+use engine::command::help::{Help, help};
 use engine::command::spec::{Run, SessionHandler};
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
-
-use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
-use crate::sessions::Connection;
+use engine::session::Stateless;
+use engine::session::client::OnOptions;
+use reports::commands::{OnRecords, OnReport, RecordsCall};
 
 /// Way in which a session command is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,36 +66,86 @@ impl Call<'_> {
     }
 }
 
-/// Handler of a session command, as its row names it: `Run::Session(&Handler(ping))`.
+/// Handler of a session command that needs the core, as its row names it: `Run::Session(&Handler(ping))`.
 pub struct Handler(pub Function);
 
-type Function =
-    fn(&mut Call<'_>, &Args<'_>, &mut ReplyWriter<'_>) -> Result<Answered, CommandError>;
+type Function = fn(&mut Call<'_>, &Args<'_>, &mut ReplyWriter<'_>) -> Done;
+
+/// Result of a handler. An error becomes the reply.
+pub(crate) type Done = Result<Answered, CommandError>;
 
 impl SessionHandler for Handler {}
 
-impl Handler {
-    /// Finds the handler in the row of a session command.
-    pub fn of(command: CommandId) -> &'static Handler {
+impl Call<'_> {
+    /// Runs a session command.
+    pub(crate) fn run(
+        &mut self,
+        command: CommandId,
+        args: &Args<'_>,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Done {
         let row = table().row(command);
         let Run::Session(handler) = row.run else {
             unreachable!("{} is no session command", row.name())
         };
         let handler: &dyn Any = handler;
-        let handler = handler.downcast_ref();
-        handler.expect("`Handler` is the only type of session handlers")
+        match handler.downcast_ref() {
+            Some(Handler(run)) => run(self, args, reply),
+            None => self.run_without_core(handler, args, reply),
+        }
     }
 
-    /// Runs the command.
-    ///
-    /// # Errors
-    /// The error that becomes the reply.
-    pub fn run(
-        &self,
-        call: &mut Call<'_>,
+    /// Runs a handler of a crate below the server, which gets only the state of its subject.
+    #[cold]
+    fn run_without_core(
+        &mut self,
+        handler: &dyn Any,
         args: &Args<'_>,
         reply: &mut ReplyWriter<'_>,
-    ) -> Result<Answered, CommandError> {
-        (self.0)(call, args, reply)
+    ) -> Done {
+        let context = &self.core.context;
+        let (process, settings, now) = (&context.process, &context.settings, context.now);
+        if let Some(Help { container, lines }) = handler.downcast_ref() {
+            help(container, lines, reply);
+        } else if let Some(Stateless(run)) = handler.downcast_ref() {
+            run(args, reply)?;
+        } else if let Some(OnOptions(run)) = handler.downcast_ref() {
+            run(&mut self.connection.options, args, reply)?;
+        } else if let Some(OnSettings(run)) = handler.downcast_ref() {
+            run(settings, args, reply)?;
+        } else if let Some(OnUsers(run)) = handler.downcast_ref() {
+            let call = AclCall {
+                users: &context.users.users,
+                shared: &process.acl,
+                settings,
+                user: self.connection.login.user(),
+                db: self.connection.db,
+                now,
+            };
+            run(&call, args, reply)?;
+        } else if let Some(OnRecords(run)) = handler.downcast_ref() {
+            let call = RecordsCall {
+                records: &process.records,
+                threads: &process.threads,
+                settings,
+                now,
+            };
+            run(&call, args, reply)?;
+        } else {
+            let handler = handler.downcast_ref();
+            let &OnReport {
+                with_commands,
+                write,
+            } = handler.expect("each type of session handlers has a branch");
+            let args = OwnedArgs::copy(args);
+            return Ok(self.ask_all(
+                move |core| core_metrics(core, with_commands),
+                move |core, cores, reply| {
+                    write(&info_report(core, cores), &args.as_args(), reply);
+                    Ok(())
+                },
+            ));
+        }
+        Ok(Answered::Now)
     }
 }

@@ -1,31 +1,25 @@
 //! Commands that the connection's own core runs: those about connections, the server and transactions. As in the engine, each
-//! command's table row is defined next to its handler, and names it.
+//! command's table row is defined next to its handler, and names it. Those that need no core are in the crate of their subject.
 
 pub mod about;
 pub mod acl;
 pub mod call;
 pub mod client;
 pub mod cluster;
-pub mod command;
 pub mod config;
 pub mod connection;
 pub mod debug;
 mod hot_keys;
 pub mod info;
-pub mod latency;
-pub mod memory;
 pub mod migrate;
-pub mod module;
 pub mod monitor;
 pub mod persistence;
 pub mod pubsub;
 pub mod replica_of;
 pub mod replication;
-mod row;
 pub mod scripting;
 pub mod sentinel;
 pub mod shutdown;
-pub mod slow_log;
 #[cfg(test)]
 mod tests;
 pub mod transaction;
@@ -33,6 +27,10 @@ pub mod transaction;
 use engine::command::head::checked;
 use engine::command::spec::Command;
 use engine::command::table::{CommandTable, Mode, RenameError, install, install_changed};
+
+use engine::command::row; // MOVED
+use engine::session::{command, module};
+use reports::commands::{latency, memory, slow_log};
 
 use ::config::directive::{Directive, Fatal};
 

@@ -1,6 +1,6 @@
 //! MONITOR.
 
-use super::call::{Answered, Call, Handler};
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::waiting::Waiting;
 use crate::monitoring::monitor::begin_monitoring;
 use engine::command::args::Args;
@@ -30,11 +30,7 @@ pub(super) const MONITOR: Command = Command {
     subcommands: &[],
 };
 
-fn monitor(
-    call: &mut Call<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn monitor(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     if matches!(call.waiting, Waiting::Piece(..)) {
         return Err(CommandError::new(
             "ERR MONITOR isn't allowed for DENY BLOCKING client",

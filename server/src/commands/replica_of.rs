@@ -1,7 +1,6 @@
 //! REPLICAOF and SLAVEOF: make this server a replica or a primary.
 
-use super::call::{Answered, Call, Handler};
-use super::row::row;
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::replication::replica::role::change_role;
 use config::topic::replication::Primary;
 use config::value::Text;
@@ -9,6 +8,7 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -65,11 +65,7 @@ pub(super) const SLAVEOF: Command = row(
     .deprecated("5.0.0", "`REPLICAOF`"),
 );
 
-fn replica_of(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn replica_of(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     if call.core.context.settings.cluster.enabled {
         return Err(CommandError::new(
             "ERR REPLICAOF not allowed in cluster mode.",

@@ -1,7 +1,8 @@
 //! SHUTDOWN.
 
-use super::call::{Answered, Call, Handler};
-use crate::core::shutdown::{Caller, ShutdownOptions, on_abort, request_shutdown};
+use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::core::shutdown::{Caller, on_abort, request_shutdown};
+use config::commands::shutdown::{Request, read};
 use config::topic::general::SaveOnSignal;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -49,20 +50,7 @@ pub(super) const SHUTDOWN: Command = Command {
     subcommands: &[],
 };
 
-/// A parsed request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Request {
-    /// Shuts the server down.
-    End(ShutdownOptions),
-    /// Cancels a pending shutdown.
-    Abort,
-}
-
-fn shutdown(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn shutdown(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     match read(args)? {
         Request::End(options) => {
             // The final snapshot would have to wait for the running script, which may never end.
@@ -85,72 +73,6 @@ fn shutdown(
                 core.reply_to(waiting, |_, reply| result.map(|()| reply.ok()));
             });
             Ok(Answered::Later)
-        }
-    }
-}
-
-/// Parses the arguments.
-fn read(args: &Args<'_>) -> Result<Request, CommandError> {
-    let (mut save, mut nosave, mut now, mut force, mut abort) = (false, false, false, false, false);
-    let mut failover = false;
-    for word in args.skip(1).iter() {
-        match word.to_ascii_lowercase().as_slice() {
-            b"save" => save = true,
-            b"nosave" => nosave = true,
-            b"now" => now = true,
-            b"force" => force = true,
-            b"failover" => failover = true,
-            b"abort" => abort = true,
-            _ => return Err(CommandError::SYNTAX),
-        }
-    }
-    let save_on = match (save, nosave) {
-        (true, true) => return Err(CommandError::SYNTAX),
-        (true, false) => SaveOnSignal::Save,
-        (false, true) => SaveOnSignal::Nosave,
-        (false, false) => SaveOnSignal::Default,
-    };
-    match abort {
-        true if save || nosave || now || force || failover => Err(CommandError::SYNTAX),
-        true => Ok(Request::Abort),
-        false => Ok(Request::End(ShutdownOptions {
-            save: save_on,
-            now,
-            force,
-            failover,
-        })),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use engine::command::args::OwnedArgs;
-
-    fn options(words: &str) -> Option<Request> {
-        let args: OwnedArgs = words.split(' ').map(str::as_bytes).collect();
-        read(&args.as_args()).ok()
-    }
-
-    #[test]
-    fn conflicting_options_are_refused() {
-        for good in [
-            "shutdown",
-            "shutdown NOSAVE now",
-            "shutdown save FORCE now",
-            "shutdown now now",
-        ] {
-            let is_end = matches!(options(good), Some(Request::End(_)));
-            assert!(is_end, "{good}");
-        }
-        assert_eq!(options("shutdown abort"), Some(Request::Abort));
-        for bad in [
-            "shutdown later",
-            "shutdown save nosave",
-            "shutdown abort now",
-            "shutdown nosave abort",
-        ] {
-            assert_eq!(options(bad), None, "{bad}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! MULTI, EXEC, DISCARD, WATCH and UNWATCH: see [`crate::sessions::transaction`].
 
-use super::call::{Answered, Call, Handler};
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::sessions::transaction::watch::{end_watch, watch_keys};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -29,7 +29,7 @@ const fn row(
 ) -> Command {
     Command {
         acl: Acl::TRANSACTION,
-        ..crate::commands::row::row(head, handler, arity, flags, docs)
+        ..engine::command::row::row(head, handler, arity, flags, docs)
     }
 }
 
@@ -102,8 +102,6 @@ const WATCH: Command = Command {
         .arguments(&[Argument::key().multiple()]),
     )
 };
-
-type Done = Result<Answered, CommandError>;
 
 fn multi(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     if call.connection.transaction.is_open() {

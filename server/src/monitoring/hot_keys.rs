@@ -22,7 +22,7 @@ impl CoreSearch {
             && let Some(seconds) = search.options.seconds
             && context.steady.since(search.began.steady).as_secs() >= seconds
         {
-            search.stopped = Some(Clocks::at(context.now, context.steady));
+            search.stopped = Some(clocks(context));
         }
         if self.revision != searches.revision() {
             (self.revision, self.stopped) = (searches.revision(), None);
@@ -68,4 +68,9 @@ impl CoreSearch {
             .take()
             .or(std::mem::take(self).stopped)
     }
+}
+
+/// Reads the clocks that a search records.
+pub(crate) fn clocks(context: &CoreContext) -> Clocks {
+    Clocks::at(context.now, context.steady)
 }

@@ -3,7 +3,7 @@
 pub(crate) mod client_state;
 pub(crate) mod core_state;
 pub(crate) mod gates;
-pub mod graph;
+
 pub(crate) mod hot_keys;
 pub mod latency;
 pub mod monitor;

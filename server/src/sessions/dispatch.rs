@@ -11,7 +11,7 @@ use super::transaction::leaves_queue;
 use super::transaction::watch::end_watch;
 use super::users::admit_command;
 use super::{Connection, Hold};
-use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::call::{Answered, Call};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
@@ -340,7 +340,7 @@ impl ServerCore {
             connection,
             waiting,
         };
-        let answered = Handler::of(id).run(&mut call, args, &mut reply);
+        let answered = call.run(id, args, &mut reply);
         answered.unwrap_or_else(|error| {
             reply.truncate(0);
             reply.error(error.line());

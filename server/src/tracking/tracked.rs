@@ -1,30 +1,11 @@
 //! Options with which a connection tracks keys (CLIENT TRACKING).
 
-use std::collections::BTreeSet;
-
 use engine::order::ShardId;
 
 use engine::shard::tracking::Origin;
 use runtime::net::ConnId;
 
-/// Keys for which a client gets invalidations.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Mode {
-    /// All keys that it reads.
-    Reads,
-    /// Only keys read by the command after CLIENT CACHING YES.
-    OptIn {
-        /// True if CLIENT CACHING YES was the last command.
-        caches: bool,
-    },
-    /// All keys that it reads, except by the command after CLIENT CACHING NO.
-    OptOut {
-        /// True if CLIENT CACHING NO was the last command.
-        skips: bool,
-    },
-    /// All keys that start with one of these prefixes, whether it reads them or not.
-    Broadcast(BTreeSet<Box<[u8]>>),
-}
+pub(crate) use engine::session::client::tracking::Mode; // MOVED
 
 /// The client that receives the invalidations instead (REDIRECT).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! The section Modules.
 
 use super::{Report, Text};
-use config::built_in::{BUILT_IN, BuiltIn};
+use engine::session::built_in::{BUILT_IN, BuiltIn};
 
 pub(super) fn write(_: &Report, text: &mut Text) {
     for BuiltIn { name, version, .. } in BUILT_IN {

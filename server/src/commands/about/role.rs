@@ -1,14 +1,12 @@
 //! ROLE: the replication role with the offsets of the server and its replicas.
 
+use crate::commands::call::{Answered, Call, Done, Handler};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 use replication::replica::LinkState;
-
-use crate::commands::call::{Answered, Call, Handler};
 
 /// ROLE
 pub(super) const ROLE: Command = Command {
@@ -32,11 +30,7 @@ pub(super) const ROLE: Command = Command {
     subcommands: &[],
 };
 
-fn role(
-    call: &mut Call<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn role(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     if let Some(sentinel) = &call.core.sentinel {
         let groups = sentinel.groups();
         reply.array(2);

@@ -1,18 +1,15 @@
 //! TIME.
 
 use std::time::Duration;
-use std::time::Duration;
 
+use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::core::waiting::Waiting;
 use engine::command::args::Args;
-use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
-
-use crate::commands::call::{Answered, Call, Handler};
-use crate::core::waiting::Waiting;
 use runtime::clock::since_epoch;
 
 /// TIME
@@ -30,11 +27,7 @@ pub(super) const TIME: Command = Command {
     subcommands: &[],
 };
 
-fn time(
-    call: &mut Call<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn time(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let since = match call.waiting {
         // All commands of a transaction return the same time.
         Waiting::Piece(..) => Duration::from_millis(call.core.context.now.0.max(0) as u64),

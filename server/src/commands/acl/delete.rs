@@ -1,12 +1,13 @@
 //! ACL DELUSER.
 
-use super::{ADMIN, Done, publish, row};
-use crate::commands::call::{Call, Handler};
-use crate::commands::row::ON_ALL_NODES;
+use super::publish;
+use crate::commands::call::{Call, Done, Handler};
 use crate::sessions::users::published_users;
+use acl::commands::ADMIN;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
+use engine::command::row::{ON_ALL_NODES, row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 

@@ -1,14 +1,14 @@
 //! ACL GENPASS: generates a random password.
 
+use crate::commands::call::{Answered, Call, Done, Handler};
+use acl::commands::ANYTIME;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::number::integer;
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::{ANYTIME, Done, row};
-use crate::commands::call::{Answered, Call, Handler};
 use runtime::random::random_bytes;
 
 /// `ACL GENPASS [bits]`

@@ -1,27 +1,17 @@
 //! ACL: lists and changes users while the server runs.
 
-mod category;
 mod delete;
-mod dry_run;
-mod file;
 mod generate;
-mod get;
-mod help;
-mod list;
-mod log;
+mod load;
 mod set;
-#[cfg(test)]
-mod tests;
 
-use engine::command::error::CommandError;
-use engine::command::flags::Flags;
+use crate::commands::call::{Answered, Call};
+use acl::commands::{category, dry_run, get, help, list, log, save};
+use acl::published::Version;
 use engine::command::head::{Head, Route};
+use engine::command::row::container;
 use engine::command::spec::{Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::row::{container, row};
-use crate::commands::call::{Answered, Call};
-use acl::published::Version;
 
 pub(super) const ACL: Command = container(
     Head::server("acl", Route::Local),
@@ -39,24 +29,14 @@ pub(super) const ACL: Command = container(
         &get::GETUSER,
         &help::HELP,
         &list::LIST,
-        &file::LOAD,
+        &load::LOAD,
         &log::LOG,
-        &file::SAVE,
+        &save::SAVE,
         &set::SETUSER,
         &list::USERS,
         &list::WHOAMI,
     ],
 );
-
-/// Flags of subcommands for any user: available at any time except in scripts, also on a Sentinel.
-const ANYTIME: Flags = Flags::NOSCRIPT
-    .union(Flags::LOADING)
-    .union(Flags::STALE)
-    .union(Flags::SENTINEL);
-/// Flags of administrative subcommands.
-const ADMIN: Flags = ANYTIME.union(Flags::ADMIN);
-
-type Done = Result<Answered, CommandError>;
 
 /// Makes all cores adopt a new version of the users, then replies. If the calling client has to be disconnected, too, it still
 /// gets the reply.

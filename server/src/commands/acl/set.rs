@@ -1,13 +1,14 @@
 //! ACL SETUSER.
 
-use super::{ADMIN, Done, publish, row};
-use crate::commands::call::{Call, Handler};
-use crate::commands::row::ON_ALL_NODES;
+use super::publish;
+use crate::commands::call::{Call, Done, Handler};
 use crate::sessions::users::published_users;
+use acl::commands::ADMIN;
 use acl::start::new_channels;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Known, Route};
+use engine::command::row::{ON_ALL_NODES, row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;

@@ -1,5 +1,8 @@
 //! CLIENT ID and CLIENT UNBLOCK.
 
+use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::core::ServerCore;
+use crate::sessions::unblock::Unblock;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
@@ -7,11 +10,7 @@ use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::order::UnblockReason;
 use engine::resp::reply::ReplyWriter;
-
-use super::{ADMIN, Done, OWN, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::core::ServerCore;
-use crate::sessions::unblock::Unblock;
+use engine::session::client::{ADMIN, OWN, row};
 
 /// CLIENT ID
 pub(super) const ID: Command = row(

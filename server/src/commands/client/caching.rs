@@ -1,15 +1,14 @@
 //! CLIENT CACHING, CLIENT TRACKINGINFO and CLIENT GETREDIR.
 
+use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::tracking::tracked::Tracked;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
-
-use super::{Done, OWN, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::tracking::tracked::Tracked;
+use engine::session::client::{OWN, row};
 
 /// CLIENT CACHING YES | NO
 pub(super) const CACHING: Command = row(

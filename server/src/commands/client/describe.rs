@@ -3,16 +3,15 @@
 use std::io::Write;
 use std::net::SocketAddr;
 
-use engine::command::error::printed;
-use engine::command::table::table;
-use engine::resp::reply::Protocol;
-use engine::time::SteadyMillis;
-
 use super::caching::redirection;
 use crate::pubsub::Kind;
 use crate::sessions::socket::Traffic;
 use crate::sessions::{Connection, Hold};
 use data::appender::append;
+use engine::command::error::printed;
+use engine::command::table::table;
+use engine::resp::reply::Protocol;
+use engine::time::SteadyMillis;
 use engine::value::string::IntBuffer;
 use runtime::net::PeerAddr;
 

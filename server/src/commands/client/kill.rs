@@ -1,8 +1,7 @@
 //! CLIENT KILL: disconnects clients on all cores.
 
-use super::filter::Filter;
-use super::{ADMIN, Done, row};
-use crate::commands::call::{Call, Handler};
+use super::filter::matches;
+use crate::commands::call::{Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::replication::replica::link::kill_link;
 use engine::command::args::Args;
@@ -10,6 +9,8 @@ use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
+use engine::session::client::{ADMIN, row};
+use reports::commands::client_filter::Filter;
 
 const TYPES: &[Argument] = &[
     Argument::word("normal", "NORMAL"),
@@ -131,13 +132,13 @@ fn kill_clients(core: &mut ServerCore, filter: &Filter, asker: u64, spares_plain
         .connections
         .iter()
         .filter(|client| !(spares_plain && client.forwarding.takes_part()))
-        .filter(|client| filter.matches(client, asker, now));
+        .filter(|client| matches(filter, client, asker, now));
     let matching: Vec<_> = matching.map(|client| (client.conn, client.id)).collect();
     for (conn, _) in matching.iter().filter(|(_, id)| *id != asker) {
         core.kill(*conn);
     }
     let primary = core.replication.primary_as_client();
-    let is_primary_meant = primary.is_some_and(|link| filter.matches(link, asker, now));
+    let is_primary_meant = primary.is_some_and(|link| matches(filter, link, asker, now));
     let links = usize::from(is_primary_meant && kill_link(core));
     Killed {
         count: matching.len() + links,

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use super::describe::describe;
+use super::filter::matches;
+use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::core::ServerCore;
+use crate::sessions::Connection;
+use acl::users::Users;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::describe::describe;
-use super::filter::Filter;
-use super::{ADMIN, Done, OWN, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::core::ServerCore;
-use crate::sessions::Connection;
-use acl::users::Users;
+use engine::session::client::{ADMIN, OWN, row};
+use reports::commands::client_filter::Filter;
 
 /// CLIENT INFO
 pub(super) const INFO: Command = Command {
@@ -145,7 +145,7 @@ fn length_of(args: &Args<'_>) -> u32 {
 fn describe_clients(core: &mut ServerCore, wanted: &Wanted, asker: u64) -> Vec<(u64, Vec<u8>)> {
     let now = core.context.steady;
     let is_wanted = |client: &&Connection| match wanted {
-        Wanted::Matching(filter) => filter.matches(client, asker, now),
+        Wanted::Matching(filter) => matches(filter, client, asker, now),
         Wanted::Ids(ids) => ids.contains(&(client.id as i64)),
     };
 

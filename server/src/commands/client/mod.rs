@@ -3,24 +3,24 @@
 mod about;
 mod caching;
 mod capabilities;
-pub(crate) mod client_state;
+
 pub(crate) mod describe;
 mod filter;
-mod help;
+
 mod kill;
 mod list;
-mod mode;
-mod name;
+mod reply;
+
 mod pause;
 mod tracking;
 
-use engine::command::error::CommandError;
-use engine::command::flags::{Acl, Flags};
+use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Route};
-use engine::command::spec::{Arity, Command, Docs};
+use engine::command::row::container;
+use engine::command::spec::{Command, Docs};
+use engine::session::client::{help, mode, name};
 
-use crate::commands::call::{Answered, Handler};
-use crate::commands::row::container;
+pub(crate) use engine::session::client::options as client_state; // MOVED
 
 pub(super) const CLIENT: Command = Command {
     flags: Flags::SENTINEL,
@@ -39,14 +39,14 @@ pub(super) const CLIENT: Command = Command {
             &caching::GETREDIR,
             &help::HELP,
             &about::ID,
-            &capabilities::IMPORT_SOURCE,
+            &mode::IMPORT_SOURCE,
             &list::INFO,
             &kill::KILL,
             &list::LIST,
             &mode::NO_EVICT,
             &mode::NO_TOUCH,
             &pause::PAUSE,
-            &mode::REPLY,
+            &reply::REPLY,
             &name::SETINFO,
             &name::SETNAME,
             &tracking::TRACKING,
@@ -56,25 +56,3 @@ pub(super) const CLIENT: Command = Command {
         ],
     )
 };
-
-/// Flags of subcommands for any user.
-const LOCAL: Flags = Flags::NOSCRIPT.union(Flags::LOADING).union(Flags::STALE);
-/// The same for subcommands that Sentinel also has.
-const OWN: Flags = LOCAL.union(Flags::SENTINEL);
-/// Flags of administrative subcommands.
-const ADMIN: Flags = OWN.union(Flags::ADMIN);
-
-const fn row(
-    head: Head,
-    handler: &'static Handler,
-    arity: Arity,
-    flags: Flags,
-    docs: Docs,
-) -> Command {
-    Command {
-        acl: Acl::CONNECTION,
-        ..crate::commands::row::row(head, handler, arity, flags, docs)
-    }
-}
-
-type Done = Result<Answered, CommandError>;

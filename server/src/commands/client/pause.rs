@@ -1,16 +1,15 @@
 //! CLIENT PAUSE and CLIENT UNPAUSE, on all cores.
 
+use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::sessions::pause::{Paused, Reason};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
+use engine::session::client::{ADMIN, row};
 use engine::time::SteadyMillis;
-
-use super::{ADMIN, Done, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::sessions::pause::{Paused, Reason};
 
 /// CLIENT PAUSE timeout [WRITE | ALL]
 pub(super) const PAUSE: Command = row(

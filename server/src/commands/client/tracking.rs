@@ -1,21 +1,20 @@
 //! CLIENT TRACKING: turns client-side caching on or off for a connection.
 
-use super::{Done, OWN, row};
-use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::core::waiting::Waiting;
 use crate::sessions::Connection;
 use crate::tracking::redirect::look_up_target;
-use crate::tracking::tracked::{Mode, Redirect, Tracked};
+use crate::tracking::tracked::{Redirect, Tracked};
 use engine::command::args::Args;
-use engine::command::error::{CommandError, printed};
+use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
-use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
+use engine::session::client::tracking::{Prefixes, TrackingOptions};
+use engine::session::client::{OWN, row};
 use runtime::net::ConnId;
-use std::collections::BTreeSet;
 
 /// `CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ..] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(super) const TRACKING: Command = row(
@@ -48,147 +47,6 @@ pub(super) const TRACKING: Command = row(
         Argument::word("noloop", "NOLOOP").optional(),
     ]),
 );
-
-type Prefixes = Vec<Box<[u8]>>;
-
-/// Parsed options.
-#[derive(Debug, Default)]
-struct TrackingOptions {
-    redirect: Option<u64>,
-    prefixes: Prefixes,
-    broadcast: bool,
-    opt_in: bool,
-    opt_out: bool,
-    no_loop: bool,
-}
-
-impl TrackingOptions {
-    /// Parses the options after ON or OFF. REDIRECT may be given only once.
-    fn read(args: &Args<'_>) -> Result<Self, CommandError> {
-        let mut options = TrackingOptions::default();
-        let mut at = 3;
-        while at < args.len() {
-            let value = args.get(at + 1);
-            match (args.at(at).to_ascii_lowercase().as_slice(), value) {
-                (b"redirect", Some(_)) if options.redirect.is_some_and(|id| id != 0) => {
-                    return Err(CommandError::new(
-                        "ERR A client can only redirect to a single other client",
-                    ));
-                }
-                (b"redirect", Some(id)) => options.redirect = Some(integer(id)? as u64),
-                (b"prefix", Some(prefix)) => options.prefixes.push(prefix.into()),
-                (b"bcast", _) => options.broadcast = true,
-                (b"optin", _) => options.opt_in = true,
-                (b"optout", _) => options.opt_out = true,
-                (b"noloop", _) => options.no_loop = true,
-                _ => return Err(CommandError::SYNTAX),
-            }
-            let takes_value = args.is(at, "redirect") || args.is(at, "prefix");
-            at += 1 + usize::from(takes_value);
-        }
-        Ok(options)
-    }
-
-    /// Returns the new tracking options of `connection`, and the prefixes that it did not track before.
-    fn grant(
-        self,
-        connection: &Connection,
-        redirect: Option<Redirect>,
-    ) -> Result<(Tracked, Prefixes), CommandError> {
-        let before = connection.tracked.as_ref().map(|tracked| tracked.mode());
-        self.check(before)?;
-        let (mode, new) = match before {
-            Some(Mode::Broadcast(there)) => self.listen(there)?,
-            _ if self.broadcast => self.listen(&BTreeSet::new())?,
-            Some(mode @ Mode::OptIn { .. }) if self.opt_in => (mode.clone(), Vec::new()),
-            Some(mode @ Mode::OptOut { .. }) if self.opt_out => (mode.clone(), Vec::new()),
-            _ if self.opt_in => (Mode::OptIn { caches: false }, Vec::new()),
-            _ if self.opt_out => (Mode::OptOut { skips: false }, Vec::new()),
-            _ => (Mode::Reads, Vec::new()),
-        };
-        Ok((Tracked::new(mode, self.no_loop, redirect), new))
-    }
-
-    /// Checks the options against each other and against the current mode.
-    fn check(&self, before: Option<&Mode>) -> Result<(), CommandError> {
-        let was_broadcast = |mode: &Mode| matches!(mode, Mode::Broadcast(_));
-        let switches = match before {
-            Some(Mode::OptIn { .. }) => self.opt_out,
-            Some(Mode::OptOut { .. }) => self.opt_in,
-            _ => false,
-        };
-        let wrong = match () {
-            () if !self.broadcast && !self.prefixes.is_empty() => {
-                "ERR PREFIX option requires BCAST mode to be enabled"
-            }
-            () if before.is_some_and(|mode| was_broadcast(mode) != self.broadcast) => {
-                "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it \
-                 with a different mode."
-            }
-            () if self.broadcast && (self.opt_in || self.opt_out) => {
-                "ERR OPTIN and OPTOUT are not compatible with BCAST"
-            }
-            () if self.opt_in && self.opt_out => {
-                "ERR You can't specify both OPTIN mode and OPTOUT mode"
-            }
-            () if switches => {
-                "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it \
-                 with a different mode."
-            }
-            () => return Ok(()),
-        };
-        Err(CommandError::new(wrong))
-    }
-
-    /// Combines the existing prefixes `there` with the requested ones, and returns the new ones separately. Prefixes must not
-    /// overlap. The only exception is the empty prefix, which is used when no prefix is given.
-    fn listen(&self, there: &BTreeSet<Box<[u8]>>) -> Result<(Mode, Prefixes), CommandError> {
-        let faulty = with_overlap(there.iter().chain(&self.prefixes).map(|it| &**it).collect());
-        if let Some(index) = self.prefixes.iter().position(|it| faulty.contains(&**it)) {
-            let prefix = &self.prefixes[index];
-            if let Some(other) = there.iter().find(|other| overlap(prefix, other)) {
-                return Err(overlapping(prefix, "an existing prefix", other));
-            }
-            let behind = &self.prefixes[index + 1..];
-            if let Some(other) = behind.iter().find(|other| overlap(prefix, other)) {
-                return Err(overlapping(prefix, "another provided prefix", other));
-            }
-        }
-        let mut wanted = self.prefixes.clone();
-        if wanted.is_empty() {
-            wanted.push(Box::default());
-        }
-        wanted.retain(|prefix| !there.contains(prefix));
-        let all = there.iter().chain(&wanted).cloned().collect();
-        Ok((Mode::Broadcast(all), wanted))
-    }
-}
-
-/// The prefixes that overlap with another one. Sorting puts each right before its extensions.
-fn with_overlap(mut prefixes: Vec<&[u8]>) -> BTreeSet<&[u8]> {
-    prefixes.sort_unstable();
-    let mut found = BTreeSet::new();
-    prefixes.dedup_by(|later, kept| {
-        let extends = later.starts_with(kept);
-        if extends {
-            found.extend([*later, *kept]);
-        }
-        extends
-    });
-    found
-}
-
-fn overlap(one: &[u8], other: &[u8]) -> bool {
-    one.starts_with(other) || other.starts_with(one)
-}
-
-fn overlapping(prefix: &[u8], whose: &str, other: &[u8]) -> CommandError {
-    CommandError::with(format!(
-        "ERR Prefix '{}' overlaps with {whose} '{}'. Prefixes for a single client must not overlap.",
-        printed(prefix),
-        printed(other)
-    ))
-}
 
 fn tracking(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let options = TrackingOptions::read(args)?;
@@ -252,7 +110,9 @@ fn begin_tracking(
     options: TrackingOptions,
     redirect: Option<Redirect>,
 ) -> Result<Prefixes, CommandError> {
-    let (tracked, new) = options.grant(connection, redirect)?;
+    let before = connection.tracked.as_ref().map(|tracked| tracked.mode());
+    let (mode, new) = options.grant(before)?;
+    let tracked = Tracked::new(mode, options.no_loop, redirect);
     core.tracking
         .track(&mut core.context, connection, tracked, &new);
     Ok(new)

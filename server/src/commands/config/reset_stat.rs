@@ -1,13 +1,12 @@
 //! CONFIG RESETSTAT: resets the statistics of all cores.
 
+use crate::commands::call::{Call, Done, Handler};
+use config::commands::ADMIN;
 use engine::command::args::Args;
 use engine::command::head::{Head, Route};
+use engine::command::row::{ON_ALL_NODES, row};
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::{ADMIN, Done, row};
-use crate::commands::call::{Call, Handler};
-use crate::commands::row::ON_ALL_NODES;
 
 /// CONFIG RESETSTAT
 pub(super) const RESETSTAT: Command = Command {

@@ -1,17 +1,15 @@
 //! CONFIG REWRITE: core 0 writes the file, so that concurrent calls run one after the other.
 
-use super::{ADMIN, Done, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::connection::hello::is_plain;
-use crate::commands::row::ON_ALL_NODES;
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use acl::user::User;
+use acl::file::declaration;
+use config::commands::ADMIN;
 use config::rewrite::{self, Extras, Fault};
-use data::resp::words::quote;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
+use engine::command::row::{ON_ALL_NODES, row};
 use engine::command::spec::{Arity, Command, Docs};
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
@@ -75,16 +73,4 @@ pub(crate) fn rewrite_configuration(context: &CoreContext, everything: bool) -> 
 pub(crate) fn declared_users(context: &CoreContext) -> Vec<Vec<u8>> {
     let users = context.users.users.iter();
     users.map(|user| declaration(user)).collect()
-}
-
-/// Formats a user for the configuration file, without the leading word `user`.
-fn declaration(user: &User) -> Vec<u8> {
-    let line = user.line();
-    let words = line.split(|byte| *byte == b' ').skip(1);
-    let is_plain = |word: &[u8]| is_plain(word) && !word.iter().any(|byte| b"\"'\\".contains(byte));
-    let words = words.map(|word| match is_plain(word) {
-        true => word.to_vec(),
-        false => quote(word),
-    });
-    words.collect::<Vec<_>>().join(&b' ')
 }

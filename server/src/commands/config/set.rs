@@ -1,19 +1,18 @@
 //! CONFIG SET: core 0 creates the new configuration, all cores adopt it, then the client gets its reply.
 
+use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::core::ServerCore;
+use config::change::Access;
+use config::commands::ADMIN;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::head::{Head, Route};
+use engine::command::head::{Head, Known, Route};
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
-
-use super::{ADMIN, Done, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::core::ServerCore;
-use crate::monitoring::secrets;
-use config::change::Access;
-use engine::command::head::Known;
+use reports::records::secrets;
 
 /// CONFIG SET parameter value ..
 pub(super) const SET: Command = Command {

@@ -1,7 +1,7 @@
 //! AUTH. The default for the username is `default`.
 
-use super::{ANYTIME, hello, row};
-use crate::commands::call::{Answered, Call, Handler};
+use super::ANYTIME;
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::forwarding::client_state::note_login;
 use crate::sessions::users::note_wrong_password;
 use engine::command::args::Args;
@@ -12,6 +12,8 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
+use engine::session::client::row;
+use engine::session::hello;
 
 /// `AUTH [username] password`
 pub(super) const AUTH: Command = row(
@@ -39,11 +41,7 @@ pub(super) const AUTH: Command = row(
 const WRONG_PASSWORD: CommandError =
     CommandError::new("WRONGPASS invalid username-password pair or user is disabled.");
 
-fn auth(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn auth(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let (user, password) = words(args).ok_or(CommandError::SYNTAX)?;
     if args.len() == 2
         && call

@@ -1,5 +1,9 @@
 //! HELLO: selects the protocol version, and optionally authenticates.
 
+use super::ANYTIME;
+use super::auth::log_in;
+use crate::commands::call::{Answered, Call, Done, Handler};
+use config::identity;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -7,12 +11,9 @@ use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
 use engine::resp::reply::{Protocol, ReplyWriter};
-
-use super::auth::log_in;
-use super::{ANYTIME, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::monitoring::secrets;
-use config::identity;
+use engine::session::client::row;
+use engine::session::hello::read;
+use reports::records::secrets;
 
 /// HELLO [protover [AUTH username password] [SETNAME name]]
 pub(super) const HELLO: Command = row(
@@ -53,17 +54,7 @@ pub(super) const HELLO: Command = row(
     )]),
 );
 
-pub(super) struct HelloOptions<'a> {
-    protocol: Option<Protocol>,
-    pub(super) login: Option<(&'a [u8], &'a [u8])>,
-    name: Option<&'a [u8]>,
-}
-
-fn hello(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn hello(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let options = read(args)?;
     if let Some((user, password)) = options.login {
         log_in(call, args, user, password)?;
@@ -87,61 +78,6 @@ fn hello(
     );
     reply.raw(&bytes);
     Ok(Answered::Now)
-}
-
-pub(super) fn read<'a>(args: &Args<'a>) -> Result<HelloOptions<'a>, CommandError> {
-    let mut options = HelloOptions {
-        protocol: None,
-        login: None,
-        name: None,
-    };
-    let Some(version) = args.get(1) else {
-        return Ok(options);
-    };
-    let version: Option<i64> = std::str::from_utf8(version)
-        .ok()
-        .and_then(|text| text.parse().ok());
-    options.protocol = match version {
-        None => {
-            return Err(CommandError::new(
-                "ERR Protocol version is not an integer or out of range",
-            ));
-        }
-        Some(2) => Some(Protocol::Resp2),
-        Some(3) => Some(Protocol::Resp3),
-        Some(_) => return Err(CommandError::new("NOPROTO unsupported protocol version")),
-    };
-    let mut at = 2;
-    while at < args.len() {
-        if args.is(at, "auth") && at + 2 < args.len() {
-            options.login = Some((args.at(at + 1), args.at(at + 2)));
-            at += 3;
-        } else if args.is(at, "setname") && at + 1 < args.len() {
-            options.name = Some(valid_name(args.at(at + 1))?);
-            at += 2;
-        } else {
-            let option = String::from_utf8_lossy(args.at(at));
-            return Err(CommandError::with(format!(
-                "ERR Syntax error in HELLO option '{option}'"
-            )));
-        }
-    }
-    Ok(options)
-}
-
-/// Checks a client name. It must not have spaces, line breaks or special characters, as CLIENT LIST shows it in one line.
-pub(crate) fn valid_name(name: &[u8]) -> Result<&[u8], CommandError> {
-    if is_plain(name) {
-        return Ok(name);
-    }
-    Err(CommandError::new(
-        "ERR Client names cannot contain spaces, newlines or special characters.",
-    ))
-}
-
-/// True if `text` consists of printable ASCII without spaces.
-pub(crate) fn is_plain(text: &[u8]) -> bool {
-    text.iter().all(|byte| (b'!'..=b'~').contains(byte))
 }
 
 fn describe(call: &Call<'_>, reply: &mut ReplyWriter<'_>) {
@@ -188,7 +124,7 @@ fn describe(call: &Call<'_>, reply: &mut ReplyWriter<'_>) {
     reply.bulk(b"modules");
     match is_sentinel {
         true => reply.array(0),
-        false => crate::commands::module::write_list(reply),
+        false => engine::session::module::write_list(reply),
     }
     if let Some(zone) = zone {
         reply.bulk(b"availability_zone");

@@ -6,10 +6,8 @@ pub mod ping;
 pub mod reset;
 pub mod select;
 
-use crate::commands::call::Handler;
-use engine::command::flags::{Acl, Flags};
-use engine::command::head::Head;
-use engine::command::spec::{Arity, Command, Docs};
+use engine::command::flags::Flags;
+use engine::command::spec::Command;
 
 /// Commands of this module.
 pub const FAMILY: &[&Command] = &[
@@ -29,17 +27,3 @@ const ANYTIME: Flags = Flags::NOSCRIPT
     .union(Flags::FAST)
     .union(Flags::NO_AUTH)
     .union(Flags::ALLOW_BUSY);
-
-/// Creates a command of this group without keys.
-pub(crate) const fn row(
-    head: Head,
-    handler: &'static Handler,
-    arity: Arity,
-    flags: Flags,
-    docs: Docs,
-) -> Command {
-    Command {
-        acl: Acl::CONNECTION,
-        ..crate::commands::row::row(head, handler, arity, flags, docs)
-    }
-}

@@ -1,5 +1,6 @@
 //! PING and ECHO.
 
+use crate::commands::call::{Answered, Call, Done, Handler};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -7,9 +8,7 @@ use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
-
-use super::row;
-use crate::commands::call::{Answered, Call, Handler};
+use engine::session::client::row;
 
 const MESSAGE: Argument = Argument::new("message", ArgumentKind::String);
 
@@ -52,11 +51,7 @@ pub(super) const ECHO: Command = row(
     .arguments(&[MESSAGE]),
 );
 
-fn ping(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn ping(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     match args.len() {
         1 | 2 if call.connection.only_listens() => {
             // A RESP2 client with subscriptions expects messages, not replies.
@@ -71,11 +66,7 @@ fn ping(
     Ok(Answered::Now)
 }
 
-fn echo(
-    _: &mut Call<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn echo(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.bulk(args.at(1));
     Ok(Answered::Now)
 }

@@ -1,15 +1,15 @@
 //! RESET and QUIT.
 
-use super::{ANYTIME, row};
-use crate::commands::call::{Answered, Call, Handler};
+use super::ANYTIME;
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::forwarding::client_state::note_login;
 use crate::sessions::transaction::watch::end_watch;
 use engine::command::args::Args;
-use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::{Protocol, ReplyWriter};
+use engine::session::client::row;
 use engine::shard::DbIndex;
 
 /// RESET
@@ -40,11 +40,7 @@ pub(super) const QUIT: Command = row(
         .deprecated("7.2.0", "just closing the connection"),
 );
 
-fn reset(
-    call: &mut Call<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn reset(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     end_watch(&mut call.core.context, call.connection);
     call.core
         .pubsub
@@ -69,11 +65,7 @@ fn reset(
     Ok(Answered::Unmuted)
 }
 
-fn quit(
-    call: &mut Call<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn quit(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.ok();
     call.core.context.close_when_sent(call.connection);
     Ok(Answered::Now)

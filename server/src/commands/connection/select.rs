@@ -1,16 +1,14 @@
 //! SELECT.
 
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::sessions::database_number::database_number;
 use engine::command::args::Args;
-use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Databases;
 use engine::resp::reply::ReplyWriter;
-
-use super::row;
-use crate::commands::call::{Answered, Call, Handler};
+use engine::session::client::row;
 
 /// SELECT index
 pub(super) const SELECT: Command = row(
@@ -29,11 +27,7 @@ pub(super) const SELECT: Command = row(
     .arguments(&[Argument::new("index", ArgumentKind::Integer)]),
 );
 
-fn select(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn select(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     call.connection.db = database_number(args.at(1), call.core.context.settings.general.databases)?;
     reply.ok();
     Ok(Answered::Now)

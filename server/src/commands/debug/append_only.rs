@@ -1,12 +1,12 @@
 //! DEBUG LOADAOF and DEBUG AOF-FLUSH-SLEEP.
 
-use super::Done;
+use std::sync::atomic::Ordering;
+
 use crate::aof::reload::reload_log;
-use crate::commands::call::{Answered, Call};
+use crate::commands::call::{Answered, Call, Done};
 use engine::command::args::Args;
 use engine::command::number::integer;
 use engine::resp::reply::ReplyWriter;
-use std::sync::atomic::Ordering;
 
 /// DEBUG LOADAOF
 pub(super) fn load(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {

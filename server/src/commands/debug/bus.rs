@@ -1,8 +1,7 @@
 //! DEBUG CLUSTERLINK and DEBUG DROP-CLUSTER-PACKET-FILTER: faults on the cluster bus, for tests.
 
-use super::Done;
 use crate::cluster::core_state::order_cluster;
-use crate::commands::call::{Answered, Call};
+use crate::commands::call::{Answered, Call, Done};
 use cluster::bus::Kind;
 use cluster::machine::Order;
 use cluster::nodes::NodeId;

@@ -1,7 +1,6 @@
 //! DEBUG RELOAD and DEBUG FAIL-SNAPSHOT.
 
-use super::Done;
-use crate::commands::call::{Answered, Call};
+use crate::commands::call::{Answered, Call, Done};
 use crate::snapshot::reload::{Reload, reload_data};
 use engine::command::args::Args;
 use engine::command::error::CommandError;

@@ -1,20 +1,11 @@
-//! DEBUG ERROR, DEBUG LOG and DEBUG REPLICATE: write the client's text as an error reply, to the log or to the replication
-//! stream.
+//! DEBUG LOG and DEBUG REPLICATE: write the client's text to the log or to the replication stream.
 
+use crate::commands::call::{Answered, Call, Done};
+use crate::core::ServerCore;
 use engine::command::args::Args;
 use engine::order::ShardId;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use replication::primary::LogStatus;
-
-use super::Done;
-use crate::commands::call::{Answered, Call};
-use crate::core::ServerCore;
-
-/// DEBUG ERROR message
-pub(super) fn error(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    reply.error(&String::from_utf8_lossy(args.at(2)));
-    Ok(Answered::Now)
-}
 
 /// DEBUG LOG message
 pub(super) fn log(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {

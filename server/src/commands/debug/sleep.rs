@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
+use crate::commands::call::{Call, Done, Handler};
 use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Command, Join, Run, anything};
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
-
-use super::Done;
-use crate::commands::call::{Call, Handler};
 
 /// DEBUG SLEEP seconds. Every core sleeps at the same position in the global order.
 pub(super) fn sleep(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {

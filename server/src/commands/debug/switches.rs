@@ -2,15 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
-use engine::command::args::Args;
-use engine::command::error::CommandError;
-use engine::command::number::integer;
-use engine::resp::reply::ReplyWriter;
-
-use super::Done;
-use crate::commands::call::{Answered, Call};
+use crate::commands::call::{Answered, Call, Done};
 use crate::commands::config::rewrite::rewrite_file;
 use config::memory_size;
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::resp::reply::ReplyWriter;
 
 /// DEBUG PAUSE-CRON flag
 pub(super) fn pause_cron(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
@@ -67,19 +64,6 @@ pub(super) fn skip_checksums(
     Ok(call.on_all_cores(move |core| core.context.engine.shard().limits.skips_checksums = skips))
 }
 
-/// DEBUG REPLYBUFFER PEAK-RESET-TIME time | RESIZING flag
-pub(super) fn reply_buffer(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    if args.is(2, "peak-reset-time") {
-        if !args.is(3, "never") && !args.is(3, "reset") {
-            integer(args.at(3))?;
-        }
-    } else if !args.is(2, "resizing") {
-        return Err(CommandError::subcommand_syntax("DEBUG", args.at(1)));
-    }
-    reply.ok();
-    Ok(Answered::Now)
-}
-
 /// DEBUG SET-DISABLE-DENY-SCRIPTS flag
 pub(super) fn allow_in_scripts(
     call: &mut Call<'_>,
@@ -88,12 +72,6 @@ pub(super) fn allow_in_scripts(
 ) -> Done {
     let all = &call.core.context.process.scripts_call_all;
     all.store(is_on(args.at(2)), Ordering::Relaxed);
-    reply.ok();
-    Ok(Answered::Now)
-}
-
-/// Accepts a switch that has no effect.
-pub(super) fn accept(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.ok();
     Ok(Answered::Now)
 }

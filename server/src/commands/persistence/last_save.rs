@@ -1,13 +1,11 @@
 //! LASTSAVE.
 
+use crate::commands::call::{Answered, Call, Done, Handler};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
-
-use crate::commands::call::{Answered, Call, Handler};
 
 /// LASTSAVE
 pub(super) const LASTSAVE: Command = Command {
@@ -27,11 +25,7 @@ pub(super) const LASTSAVE: Command = Command {
     subcommands: &[],
 };
 
-fn last_save(
-    call: &mut Call<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn last_save(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.integer(call.core.context.process.last_save(call.core.context.now));
     Ok(Answered::Now)
 }

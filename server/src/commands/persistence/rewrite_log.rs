@@ -1,7 +1,7 @@
 //! BGREWRITEAOF.
 
 use crate::aof::rewrite::{Rewrite, rewrite_log, schedule_log_rewrite};
-use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::core::waiting::Waiting;
 use engine::command::args::Args;
@@ -35,11 +35,7 @@ pub(super) const BGREWRITEAOF: Command = Command {
 const UNDER_WAY: CommandError =
     CommandError::new("ERR Background append only file rewriting already in progress");
 
-fn bgrewriteaof(
-    call: &mut Call<'_>,
-    _: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn bgrewriteaof(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     // Within EXEC, the rewrite is only scheduled and starts after the transaction.
     let is_in_exec = matches!(call.waiting, Waiting::Piece(..));
     let begin = move |core: &mut ServerCore| match is_in_exec {

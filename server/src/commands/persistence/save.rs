@@ -1,6 +1,6 @@
 //! SAVE and BGSAVE. Both write the snapshot in the background; SAVE replies when it is complete.
 
-use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
@@ -60,8 +60,6 @@ const OTHER_UNDER_WAY: CommandError = CommandError::new(
     "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE SCHEDULE in order to schedule a BGSAVE \
      whenever possible.",
 );
-
-type Done = Result<Answered, CommandError>;
 
 fn save(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let (core, waiting) = (&mut *call.core, call.waiting);

@@ -1,7 +1,7 @@
 //! WAITAOF: waits until the client's writes are synced to append-only files, here and on replicas.
 
 use crate::aof::state::Phase;
-use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::waiting::Waiting;
 use crate::log::copy_waits::{NO_FILE, Wanted, known_copies, wait_for_copies};
 use crate::replication::replica::following::ReplicationRole;
@@ -47,11 +47,7 @@ const ON_REPLICA: CommandError = CommandError::new(
      propagated.",
 );
 
-fn wait_aof(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn wait_aof(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let local = match integer(args.at(1))? {
         number @ 0..=1 => number == 1,
         _ => return Err(LOCAL_RANGE),

@@ -1,19 +1,18 @@
 //! PUBSUB: reports the subscriptions of all cores.
 
-use engine::command::args::Args;
-use engine::command::error::CommandError;
-use engine::command::flags::Flags;
-use engine::command::head::{Head, Route};
-use engine::command::help as write_help;
-use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
-use engine::resp::reply::ReplyWriter;
+use std::collections::BTreeSet;
 
-use super::{BASE, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::row::container;
+use super::BASE;
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::pubsub::Kind;
 use crate::pubsub::directory::{Directory, Name};
-use std::collections::BTreeSet;
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
+use engine::command::help::{Help, session_help_row};
+use engine::command::row::{container, row};
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::resp::reply::ReplyWriter;
 
 /// PUBSUB
 pub(super) const PUBSUB: Command = container(
@@ -109,12 +108,13 @@ const NUMPAT: Command = row(
     ),
 );
 
-const HELP: Command = row(
-    Head::server("help", Route::Local),
-    &Handler(help),
-    Arity::Exactly(2),
-    Flags::LOADING.union(Flags::STALE),
-    Docs::new("pubsub", "6.2.0", "O(1)", "Lists the subcommands"),
+const HELP: Command = session_help_row(
+    "pubsub",
+    "6.2.0",
+    &Help {
+        container: "PUBSUB",
+        lines: LINES,
+    },
 );
 
 const LINES: &[&str] = &[
@@ -130,30 +130,23 @@ const LINES: &[&str] = &[
     "    Counts who listens to each shard channel.",
 ];
 
-type Outcome = Result<Answered, CommandError>;
-
-fn help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
-    write_help::help("PUBSUB", LINES, reply);
-    Ok(Answered::Now)
-}
-
-fn channels(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+fn channels(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     list(call, args, reply, Kind::Channel)
 }
 
-fn shard_channels(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+fn shard_channels(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     list(call, args, reply, Kind::ShardChannel)
 }
 
-fn numsub(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+fn numsub(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     count(call, args, reply, Kind::Channel)
 }
 
-fn shard_numsub(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+fn shard_numsub(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     count(call, args, reply, Kind::ShardChannel)
 }
 
-fn numpat(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+fn numpat(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.count(match call.connection.forwarding.takes_part() {
         true => names(call, Kind::Pattern, None).len(),
         false => call.core.context.process.directory.len(Kind::Pattern),
@@ -161,7 +154,7 @@ fn numpat(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Out
     Ok(Answered::Now)
 }
 
-fn list(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>, kind: Kind) -> Outcome {
+fn list(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>, kind: Kind) -> Done {
     if args.len() > 3 {
         return Err(CommandError::subcommand_syntax("PUBSUB", args.at(1)));
     }
@@ -171,7 +164,7 @@ fn list(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>, kind:
     Ok(Answered::Now)
 }
 
-fn count(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>, kind: Kind) -> Outcome {
+fn count(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>, kind: Kind) -> Done {
     reply.array((args.len() - 2) * 2);
     for name in args.iter().skip(2) {
         reply.bulk(name);

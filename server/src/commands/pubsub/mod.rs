@@ -7,8 +7,6 @@ mod subscribe;
 use engine::command::flags::Flags;
 use engine::command::spec::Command;
 
-use super::row::row;
-
 /// Commands of this module.
 pub const FAMILY: &[&Command] = &[
     &subscribe::SUBSCRIBE,

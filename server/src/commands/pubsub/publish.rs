@@ -1,22 +1,20 @@
 //! PUBLISH and SPUBLISH.
 
+use super::BASE;
+use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::commands::sentinel;
+use crate::core::waiting::Waiting;
+use crate::pubsub::delivery::Message;
+use crate::pubsub::{Ports, Scope};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::keys::{KeyFlags, KeySpec};
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::{Channels, Traits};
 use engine::effect::readers::Reader;
 use engine::resp::reply::ReplyWriter;
-
-use super::{BASE, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::sentinel;
-use crate::core::waiting::Waiting;
-use crate::pubsub::Ports;
-use crate::pubsub::Scope;
-use crate::pubsub::delivery::Message;
 
 const MESSAGE: Argument = Argument::new("message", ArgumentKind::String);
 const FLAGS: Flags = BASE.union(Flags::FAST).union(Flags::MAY_REPLICATE);
@@ -58,11 +56,7 @@ pub(super) const SPUBLISH: Command = Command {
     )
 };
 
-fn publish(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn publish(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     if call.core.sentinel.is_some() {
         // Other Sentinels send their hello messages by this command.
         return sentinel::ask(call, args, reply);
@@ -70,11 +64,7 @@ fn publish(
     Ok(publish_in(call, args, reply, Scope::Global))
 }
 
-fn spublish(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn spublish(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     Ok(publish_in(call, args, reply, Scope::Shard))
 }
 

@@ -1,17 +1,17 @@
 //! SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE and their counterparts. Each channel or pattern is confirmed by a message of its own.
 
+use super::BASE;
+use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::pubsub::Kind;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::keys::{KeyFlags, KeySpec};
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::{Channels, Traits};
 use engine::resp::reply::ReplyWriter;
-
-use super::{BASE, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::pubsub::Kind;
 
 const SHARD_FLAGS: Flags = BASE.union(Flags::NOSCRIPT);
 const FLAGS: Flags = SHARD_FLAGS.union(Flags::SENTINEL);
@@ -123,7 +123,6 @@ pub(super) const SUNSUBSCRIBE: Command = Command {
 };
 
 type Reply<'a, 'b> = &'a mut ReplyWriter<'b>;
-type Outcome = Result<Answered, CommandError>;
 
 /// Subscribes to each channel or pattern.
 fn begin(
@@ -132,7 +131,7 @@ fn begin(
     reply: Reply<'_, '_>,
     kind: Kind,
     word: &[u8],
-) -> Outcome {
+) -> Done {
     if kind == Kind::ShardChannel && call.connection.transaction.is_running() {
         return Err(CommandError::new(
             "ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client",
@@ -155,7 +154,7 @@ fn end(
     reply: Reply<'_, '_>,
     kind: Kind,
     word: &[u8],
-) -> Outcome {
+) -> Done {
     if args.len() > 1 {
         for name in args.iter().skip(1) {
             let count =

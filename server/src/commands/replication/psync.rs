@@ -2,8 +2,7 @@
 //! FAILOVER, the sender is the current primary, which hands over to this server and becomes its replica.
 
 use super::FLAGS;
-use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::row::row;
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::replication::members::on_primary::admit_member;
 use crate::replication::replica::drain_old_primary::await_stream_end;
@@ -15,6 +14,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::number::integer;
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
@@ -55,12 +55,10 @@ pub(super) const SYNC: Command = row(
     ),
 );
 
-type Done = Result<Answered, CommandError>;
-
 fn psync(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let number = integer(args.at(2)).map_err(|_| {
         let replica = ip(call.connection);
-        tracing::warn!("Replica {replica} asks for synchronization but with a wrong offset");
+        tracing::warn!(peer = %call.connection.socket.peer, "Replica {replica} asks for synchronization but with a wrong offset");
         CommandError::new("ERR value is not an integer or out of range")
     })?;
     let history = ReplicationId::parse(args.at(1));
@@ -68,7 +66,7 @@ fn psync(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
     let request = history.map(|history| ResyncRequest { history, offset });
     if args.is(3, "failover") && !call.connection.is_replica() {
         let name = String::from_utf8_lossy(args.at(1));
-        tracing::warn!("Failover request received for replid {name}.");
+        tracing::warn!(peer = %call.connection.socket.peer, "Failover request received for replid {name}.");
         return take_over(call, request);
     }
     begin(call.core, call.connection, request, false)

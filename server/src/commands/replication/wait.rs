@@ -1,7 +1,6 @@
 //! WAIT: waits until replicas have acknowledged the client's writes.
 
-use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::row::row;
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::waiting::Waiting;
 use crate::replication::primary::wait::{count_acknowledged, wait_for_replicas};
 use engine::command::args::Args;
@@ -9,6 +8,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Known, Route};
 use engine::command::number::integer;
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use engine::time::SteadyMillis;
@@ -40,11 +40,7 @@ const ON_REPLICA: CommandError = CommandError::new(
      writable (which is not the default) writes to replicas are just local and are not propagated.",
 );
 
-fn wait(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
+fn wait(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let wanted = integer(args.at(1))
         .map_err(|_| CommandError::new("ERR value is not an integer or out of range"))?;
     let deadline = deadline(call.core.context.steady, args.at(2))?;

@@ -1,24 +1,18 @@
 //! FUNCTION: manages libraries of functions.
 
 use super::script::end_busy;
-use crate::commands::call::{Answered, Call};
+use crate::commands::call::{Answered, Call, Done};
 use crate::core::waiting::Waiting;
 use crate::scripting::busy::Origin;
 use crate::scripting::library_change::LibraryChange;
 use crate::scripting::library_changes::change_libraries;
 use engine::command::args::{Args, OwnedArgs};
-use engine::command::error::{CommandError, printed};
-use engine::command::help::help;
+use engine::command::error::CommandError;
 use engine::command::table::table;
-use engine::key::glob;
 use engine::resp::reply::ReplyWriter;
-use engine::shard::context::ShardContext;
-use lua::FLAG_NAMES;
-use lua::Library;
 use persistence::rdb::format::Version;
 use persistence::rdb::functions_payload;
 
-type Done = Result<Answered, CommandError>;
 type Context<'c, 's> = &'c mut Call<'s>;
 
 /// FUNCTION LOAD, DELETE, FLUSH and RESTORE. The change is applied under all locks, so that it has a definite position in the
@@ -89,86 +83,6 @@ pub(super) fn stats(call: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter
 }
 
 pub(super) fn list(call: Context<'_, '_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let (mut pattern, mut has_code) = (None, false);
-    let mut at = 2;
-    while at < args.len() {
-        if !has_code && args.is(at, "withcode") {
-            has_code = true;
-        } else if pattern.is_none() && args.is(at, "libraryname") {
-            at += 1;
-            let given = args.get(at);
-            pattern =
-                Some(given.ok_or(CommandError::new("ERR library name argument was not given"))?);
-        } else {
-            let word = printed(args.at(at));
-            return Err(CommandError::with(format!("ERR Unknown argument {word}")));
-        }
-        at += 1;
-    }
-    let mut libraries = call.core.context.process.libraries.list();
-    libraries.retain(|library| {
-        pattern.is_none_or(|pattern| glob::matches(pattern, &library.name, glob::Case::Ignore))
-    });
-    reply.array(libraries.len());
-    libraries
-        .iter()
-        .for_each(|library| write_library(library, has_code, reply));
+    lua::commands::function::list(&call.core.context.process.libraries, args, reply)?;
     Ok(Answered::Now)
-}
-
-fn write_library(library: &Library, has_code: bool, reply: &mut ReplyWriter<'_>) {
-    reply.map(if has_code { 4 } else { 3 });
-    reply.bulk(b"library_name");
-    reply.bulk(&library.name);
-    reply.bulk(b"engine");
-    reply.bulk(b"LUA");
-    reply.bulk(b"functions");
-    reply.array(library.functions.len());
-    for function in &library.functions {
-        reply.map(3);
-        reply.bulk(b"name");
-        reply.bulk(&function.name);
-        reply.bulk(b"description");
-        match &function.description {
-            Some(description) => reply.bulk(description),
-            None => reply.null(),
-        }
-        reply.bulk(b"flags");
-        let named = FLAG_NAMES
-            .iter()
-            .filter(|(_, flag)| function.flags.contains(*flag));
-        reply.set(named.clone().count());
-        named.for_each(|(name, _)| reply.simple(name));
-    }
-    if has_code {
-        reply.bulk(b"library_code");
-        reply.bulk(&library.source);
-    }
-}
-
-pub(super) fn show_help(
-    _: &mut ShardContext<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<(), CommandError> {
-    const LINES: [&str; 16] = [
-        "LOAD [REPLACE] <FUNCTION CODE>",
-        "    Adds a library.",
-        "DELETE <LIBRARY NAME>",
-        "    Deletes a library.",
-        "LIST [LIBRARYNAME PATTERN] [WITHCODE]",
-        "    Lists libraries with their functions.",
-        "STATS",
-        "    Tells which function runs, and how many there are.",
-        "KILL",
-        "    Ends the function that runs, unless it has written.",
-        "FLUSH [ASYNC|SYNC]",
-        "    Deletes all libraries.",
-        "DUMP",
-        "    Hands out all libraries in one string.",
-        "RESTORE <PAYLOAD> [FLUSH|APPEND|REPLACE]",
-        "    Adds the libraries that were dumped.",
-    ];
-    help("FUNCTION", &LINES, reply);
-    Ok(())
 }

@@ -1,15 +1,15 @@
 //! Table rows of FUNCTION. The handlers are in [`super::function`].
 
+use super::FLUSH_MODE;
+use super::function;
 use crate::commands::call::Handler;
-use engine::command::flags::{Acl, Flags};
+use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Merge, Needs, Removes, Route, Undo, WriteEffect};
-use engine::command::help::help_row;
+use engine::command::row::container;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
-
-use super::function::{self, show_help};
-use super::{FLUSH_MODE, row};
-use crate::commands::row::container;
+use lua::commands::function::HELP;
+use lua::commands::row;
 
 const ON_ALL: &[&str] = &["request_policy:all_shards", "response_policy:all_succeeded"];
 const NEW: Flags = Flags::NOSCRIPT.union(Flags::WRITE).union(Flags::DENYOOM);
@@ -77,8 +77,6 @@ const FLUSH: Command = Command {
         docs("O(N) for N functions deleted", "Deletes all libraries").arguments(&[FLUSH_MODE]),
     )
 };
-
-const HELP: Command = help_row("scripting", "7.0.0", Acl::SCRIPTING, show_help);
 
 /// FUNCTION KILL
 const KILL: Command = Command {

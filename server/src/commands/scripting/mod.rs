@@ -1,17 +1,13 @@
 //! EVAL, FCALL, SCRIPT, FUNCTION and their variants.
 
-mod eval;
-mod fcall;
 mod function;
 mod function_rows;
 mod script;
 
-use crate::commands::call::Handler;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::flags::{Acl, Flags};
-use engine::command::head::Head;
-use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::spec::{Argument, ArgumentKind, Command};
+use lua::commands::{eval, fcall};
 
 /// Commands of this module.
 pub const FAMILY: &[&Command] = &[
@@ -24,19 +20,6 @@ pub const FAMILY: &[&Command] = &[
     &function_rows::FUNCTION,
     &script::SCRIPT,
 ];
-
-const fn row(
-    head: Head,
-    handler: &'static Handler,
-    arity: Arity,
-    flags: Flags,
-    docs: Docs,
-) -> Command {
-    Command {
-        acl: Acl::SCRIPTING,
-        ..crate::commands::row::row(head, handler, arity, flags, docs)
-    }
-}
 
 const FLUSH_MODE: Argument = Argument::new(
     "flush-type",

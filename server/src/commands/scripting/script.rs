@@ -1,22 +1,20 @@
 //! SCRIPT: manages the cache of scripts, and terminates a slow script.
 
+use super::{FLUSH_MODE, check_flush_mode};
+use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::scripting::busy::{Killed, Origin};
+use crate::scripting::cache::Retention;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::flags::{Acl, Flags};
+use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Merge, Route};
-use engine::command::help::{help, help_row};
+use engine::command::row::container;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
-use engine::shard::context::ShardContext;
-
-use super::{FLUSH_MODE, check_flush_mode, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::row::container;
-use crate::scripting::busy::Killed;
-use crate::scripting::busy::Origin;
-use crate::scripting::cache::Retention;
 use lua::Sha;
+use lua::commands::row;
+use lua::commands::script::{DEBUG, HELP};
 
 pub(super) const SCRIPT: Command = container(
     Head::server("script", Route::Local),
@@ -27,28 +25,6 @@ pub(super) const SCRIPT: Command = container(
         "Manages cached Lua scripts",
     ),
     &[&DEBUG, &EXISTS, &FLUSH, &HELP, &KILL, &LOAD, &SHOW],
-);
-
-/// SCRIPT DEBUG <YES | SYNC | NO>
-const DEBUG: Command = row(
-    Head::server("debug", Route::Local),
-    &Handler(debug),
-    Arity::Exactly(3),
-    Flags::NOSCRIPT,
-    Docs::new(
-        "scripting",
-        "3.2.0",
-        "O(1)",
-        "Sets the debug mode for scripts",
-    )
-    .arguments(&[Argument::new(
-        "mode",
-        ArgumentKind::OneOf(&[
-            Argument::word("yes", "YES"),
-            Argument::word("sync", "SYNC"),
-            Argument::word("no", "NO"),
-        ]),
-    )]),
 );
 
 /// SCRIPT EXISTS sha1 [sha1 ..]
@@ -92,8 +68,6 @@ const FLUSH: Command = Command {
         .history(&[("6.2.0", "Takes the modes `ASYNC` and `SYNC`.")]),
     )
 };
-
-const HELP: Command = help_row("scripting", "5.0.0", Acl::SCRIPTING, show_help);
 
 /// SCRIPT KILL
 const KILL: Command = Command {
@@ -141,18 +115,6 @@ const SHOW: Command = row(
     )
     .arguments(&[Argument::new("sha1", ArgumentKind::String)]),
 );
-
-type Done = Result<Answered, CommandError>;
-
-fn debug(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    if !args.is(2, "no") {
-        return Err(CommandError::new(
-            "ERR the script debugger is not part of this server",
-        ));
-    }
-    reply.ok();
-    Ok(Answered::Now)
-}
 
 fn exists(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let scripts = &call.core.context.process.scripts;
@@ -223,27 +185,4 @@ pub(super) fn end_busy(call: &mut Call<'_>, origin: Origin, reply: &mut ReplyWri
             Origin::Function => Origin::Script.busy(),
         })),
     }
-}
-
-fn show_help(
-    _: &mut ShardContext<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<(), CommandError> {
-    const LINES: [&str; 12] = [
-        "DEBUG (YES|SYNC|NO)",
-        "    Debugs scripts from now on, or not.",
-        "EXISTS <sha1> [<sha1> ...]",
-        "    Tells which of these scripts are known.",
-        "FLUSH [ASYNC|SYNC]",
-        "    Forgets all scripts.",
-        "KILL",
-        "    Ends the script that runs, unless it has written.",
-        "LOAD <script>",
-        "    Keeps a script for those who name it.",
-        "SHOW <sha1>",
-        "    Returns the source of a script.",
-    ];
-    help("SCRIPT", &LINES, reply);
-    Ok(())
 }
