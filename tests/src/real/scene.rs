@@ -3,6 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// Number of lines from the end of a log that a failed test shows.
+const LOG_LINES: usize = 30;
+
 /// A temporary directory, deleted when this is dropped.
 pub struct Scene(PathBuf);
 
@@ -43,6 +46,17 @@ impl Scene {
 
 impl Drop for Scene {
     fn drop(&mut self) {
+        // A failure on another machine can only be explained by the server's log.
+        if std::thread::panicking()
+            && let Ok(log) = fs::read_to_string(self.0.join("log"))
+        {
+            let lines: Vec<&str> = log.lines().collect();
+            let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
+            #[expect(clippy::print_stderr, reason = "the output of a failed test")]
+            {
+                eprintln!("The end of {}:\n{}", self.path("log"), last.join("\n"));
+            }
+        }
         let _ = fs::remove_dir_all(&self.0);
     }
 }
