@@ -1,5 +1,6 @@
 //! The binary `darter`: cores, sockets, sessions, configuration. See README.md.
 
+pub(crate) use ::launch; // MOVED
 pub mod aof;
 pub mod balance;
 pub mod cluster;
@@ -9,7 +10,6 @@ pub mod driver;
 mod forwarding;
 mod http;
 pub mod info;
-pub mod launch;
 pub mod listeners;
 pub mod log;
 mod memcached;
@@ -24,6 +24,7 @@ pub mod sentinel;
 pub mod serve;
 pub mod sessions;
 pub mod snapshot;
+pub mod start;
 pub mod tier;
 mod tls;
 pub mod tools;

@@ -11,7 +11,7 @@ fn main() -> ExitCode {
     if let Some(status) = server::tools::run(&program, &arguments) {
         return status;
     }
-    match server::launch::launch(&program, arguments) {
+    match server::start::launch(&program, arguments) {
         Ok(launched) => server::serve::serve(launched),
         Err(ended) => ended.report(),
     }

@@ -7,26 +7,27 @@ use crate::cluster::exchange::Exchange;
 use crate::cluster::start as node;
 use crate::cluster::start::Node;
 use crate::core::process::Process;
-use crate::launch::logging::{self, Role};
-use crate::launch::shutdown_signals::ShutdownSignals;
-use crate::launch::{Ended, Launched, banner, open_files};
 use crate::listeners::sockets;
 use crate::listeners::{self, LISTENERS};
 use crate::replication::named_primary;
 use crate::sentinel::{self, ChildSentinel};
 use crate::snapshot::job::unfinished_name;
+use crate::start::Launched;
 use crate::tls::Certificates;
 use acl::start;
 use config::Settings;
 use config::resources::automatic_shards;
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
+use launch::logging::{self, Role};
+use launch::{Ended, banner, open_files};
 use runtime::event_loop::available_cores;
 use runtime::random::random_bytes;
 use runtime::{allocator, code};
 use std::ffi::CString;
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 pub use cores::{Parts, RunningCores, StoredData};
 
@@ -34,7 +35,7 @@ pub use cores::{Parts, RunningCores, StoredData};
 pub fn serve(mut launched: Launched) -> ExitCode {
     match run(&mut launched) {
         Ok(()) => {
-            launched.supervisor.stopping();
+            launched.prepared.supervisor.stopping();
             tracing::warn!("Darter is now ready to exit, bye bye...");
             ExitCode::SUCCESS
         }
@@ -53,7 +54,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         false => launched.loaded.settings.clone(),
     };
     let users = start::users(&settings, &launched.loaded.deferred.users)?;
-    let cores = match settings.threads.shards {
+    let cores = match settings.threads.cores {
         0 => automatic_shards(available_cores()),
         shards => shards,
     };
@@ -86,14 +87,19 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         Some(_) => Role::Replica,
         None => Role::Primary,
     });
+    banner::cores_running(cores, process.on_epoll.load(Ordering::Relaxed));
     process.threads.allocations.note_thread();
     process.memory.thread_started();
     if let Ok(file) = CString::new(unfinished_name())
         && !is_sentinel
     {
-        launched.signals.remove_at_once(file);
+        launched.prepared.signals.remove_at_once(file);
     }
-    obey_signals(launched.signals, process.clone())?;
+    let signalled = process.clone();
+    launched.prepared.signals.forward(move |signal| {
+        tracing::warn!("{}", signal.message(signalled.loading.is_under_way()));
+        signalled.receive_signal(signal);
+    })?;
     node.map_or(Ok(()), |node| node.start(&process))?;
     stored.load(&process, &settings)?;
     if !process.threads.are_ending() {
@@ -141,26 +147,7 @@ fn announce(launched: &Launched) {
     let listeners = LISTENERS.iter();
     let active = listeners.filter(|listener| (listener.address)(settings).is_some());
     active.for_each(|listener| banner::ready(listener.name));
-    launched.supervisor.ready(false);
-}
-
-/// Starts a thread that waits for SIGTERM and SIGINT and requests the shutdown from core 0.
-fn obey_signals(signals: ShutdownSignals, process: Arc<Process>) -> Result<(), String> {
-    let wait = move || {
-        loop {
-            if let Some(signal) = signals.wait() {
-                let is_loading = process.loading.is_under_way();
-                tracing::warn!("{}", signal.message(is_loading));
-                process.receive_signal(signal);
-            }
-        }
-    };
-    let thread = std::thread::Builder::new()
-        .name("darter-signals".into())
-        .spawn(wait);
-    thread
-        .map(drop)
-        .map_err(|error| format!("Can't start a thread: {error}"))
+    launched.prepared.supervisor.ready(false);
 }
 
 fn random_u64() -> Result<u64, String> {

@@ -17,7 +17,7 @@ pub fn help() -> String {
 Later values override earlier ones, in the order FILE, standard input, flags. Every parameter is also a flag.
 The environment variable DARTER_DEFAULTS may name a file that is read before all of them.
 
-  darter                                        port 6379, one shard per available core
+  darter                                        port 6379, one core for each available processor
   darter --port 7000 --save \"\"                  no snapshots
   darter /etc/redis/redis.conf --appendonly yes
   darter darter.toml
@@ -75,7 +75,7 @@ pub fn reference() -> String {
             "- **`{}`** `{}`, by default {value}. {}{fixed}{alias}\n",
             row.name,
             form(&row.kind),
-            row.about.trim()
+            about(row)
         );
     }
     text += "\n## Accepted without effect\n\n";
@@ -85,6 +85,13 @@ pub fn reference() -> String {
             .map(|(why, names)| format!("- {}: {why}.\n", names.join(", "))),
     );
     text
+}
+
+fn about(row: &Parameter) -> String {
+    match row.marks.has(Marks::DARTER) {
+        true => format!("{} Specific to Darter.", row.about.trim()),
+        false => row.about.trim().to_owned(),
+    }
 }
 
 fn heading(topic: &str) -> String {
@@ -117,7 +124,7 @@ fn entry(row: &Parameter, default: &Settings) -> String {
     format!(
         "\n  {name} {} [{value}]\n      {}{effect}\n",
         form(&row.kind),
-        row.about.trim()
+        about(row)
     )
 }
 

@@ -786,7 +786,7 @@ mod tests {
 
     #[test]
     fn files_of_newer_servers_are_read_with_one_note() {
-        let text = "array-slice-size 4096\nlog-format json\narray-slice-size 1\nprimaryauth secret\n\
+        let text = "array-slice-size 4096\nhash-seed abc\narray-slice-size 1\nprimaryauth secret\n\
             commandlog-execution-slower-than 5\nimport-mode no";
         let loaded = run(&["-"], text).expect("the configuration is valid");
         assert_eq!(value(&loaded, "masterauth"), "secret");
@@ -795,7 +795,7 @@ mod tests {
             panic!("{:?}", loaded.notes)
         };
         assert!(
-            note.contains(": array-slice-size (") && note.contains("; log-format ("),
+            note.contains(": array-slice-size (") && note.contains("; hash-seed ("),
             "{note}"
         );
     }

@@ -5,7 +5,7 @@ use super::value::{Kind, Reason, ValueLine};
 
 /// Set of properties of a parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Marks(u8);
+pub struct Marks(u16);
 
 impl Marks {
     /// No special property: a single word that can be changed at run time.
@@ -27,6 +27,8 @@ impl Marks {
     /// Unknown to Redis 7.2. `CONFIG GET *` does not find it, as tools may try to set all parameters they find on a Redis
     /// server. It is found by its name or its prefix, and listed in `--help`.
     pub const OWN: Self = Self(1 << 7);
+    /// Unknown to newer versions of Redis and to Valkey, too. Includes [`Marks::OWN`].
+    pub const DARTER: Self = Self(1 << 8).and(Self::OWN);
 
     /// Union of both sets.
     pub const fn and(self, other: Self) -> Self {

@@ -192,13 +192,13 @@ mod tests {
         assert_eq!(ignored(&settings), None);
         settings.threads.io_threads = 4;
         settings.threads.io_threads_do_reads = true;
-        let row = catalogue::find(b"log-format").expect("it exists");
-        row.assign(&mut settings, &[b"json"]).expect("it is valid");
+        let row = catalogue::find(b"hash-seed").expect("it exists");
+        row.assign(&mut settings, &[b"abc"]).expect("it is valid");
         let line = ignored(&settings).expect("ignored parameters are set");
         assert_eq!(
             line,
-            "Parameters accepted without effect: io-threads, io-threads-do-reads (every shard serves its own sockets; see shards); \
-             log-format (the default always applies)"
+            "Parameters accepted without effect: io-threads, io-threads-do-reads (every core serves its own sockets; see cores); \
+             hash-seed (the default always applies)"
         );
     }
 }

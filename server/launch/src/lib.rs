@@ -1,1 +1,147 @@
-//! The start of Darter's process: logging, crash reports, signals, PID file and limits.
+//! The start of Darter's process, and what it sets up for the process as a whole.
+//!
+//! ```text
+//! background -> log -> crash reports -> supervisor -> signals -> PID file -> title -> banner -> limit of open files
+//! ```
+//! This crate knows the configuration, but no cores, clients or commands. Its only lasting thread waits for signals.
+
+pub mod banner;
+pub mod crash;
+pub mod daemonize;
+pub mod huge_pages;
+mod log_line;
+pub mod logging;
+pub mod oom_score;
+pub mod open_files;
+pub mod pidfile;
+pub mod shutdown_signals;
+pub mod supervised;
+mod syslog;
+pub mod title;
+
+use config::Settings;
+use config::identity::{VERSION, commit, redis_version};
+use pidfile::PidFile;
+use runtime::processors;
+use shutdown_signals::ShutdownSignals;
+use std::{fmt, io};
+use supervised::Supervisor;
+
+/// The parts of a prepared process that the server needs later.
+#[derive(Debug)]
+pub struct Prepared {
+    /// Supervisor to notify when the server accepts connections.
+    pub supervisor: Supervisor,
+    /// Signals that request a shutdown.
+    pub signals: ShutdownSignals,
+    /// PID file. It is removed when dropped, so it must be dropped last.
+    pub pidfile: Option<PidFile>,
+}
+
+/// Reasons why the process ends without running a server.
+#[derive(Debug)]
+pub enum Ended {
+    /// It was only asked for this text, for standard output; exit status 0.
+    Answered(String),
+    /// It failed with this message, for standard error; exit status 1.
+    Failed(String),
+}
+
+impl fmt::Display for Ended {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Answered(text) | Self::Failed(text) => f.write_str(text),
+        }
+    }
+}
+
+impl Ended {
+    /// Prints the text and returns the exit status.
+    pub fn report(&self) -> std::process::ExitCode {
+        use io::Write;
+        // If the terminal is gone, the text can't be shown anywhere.
+        match self {
+            Self::Answered(text) => {
+                let _ = writeln!(io::stdout(), "{text}");
+                std::process::ExitCode::SUCCESS
+            }
+            Self::Failed(text) => {
+                let _ = writeln!(io::stderr(), "{text}");
+                std::process::ExitCode::FAILURE
+            }
+        }
+    }
+}
+
+/// Moves the process to the background if the configuration says so, and sets up its log, signals and PID file.
+/// [`crash::install`] explains `survives_bus_error`.
+///
+/// # Safety
+/// The process has a single thread: the fork into the background would lose all others.
+///
+/// # Errors
+/// The system refuses one of the steps.
+pub unsafe fn prepare(
+    settings: &Settings,
+    survives_bus_error: fn(usize) -> bool,
+) -> Result<Prepared, Ended> {
+    let failed =
+        |action: &'static str| move |error: io::Error| Ended::Failed(format!("{action}: {error}"));
+    let general = &settings.general;
+    let supervisor = Supervisor::detect(general.supervised);
+    let background = general.daemonize && matches!(supervisor, Supervisor::Absent);
+    if background {
+        daemonize::daemonize().map_err(failed("Can't run in the background"))?;
+    }
+    let log = logging::Target::of(general);
+    logging::install(general, log.clone());
+    // SAFETY: there is one thread, as the caller promises.
+    if !unsafe { processors::try_scheduling() } {
+        tracing::info!(
+            "A system call filter (SystemCallFilter= of systemd) forbids setting priorities and processors: server_cpulist has \
+             no effect, and threads that write files run with normal priority"
+        );
+    }
+    crash::turn(general.crash_log_enabled);
+    crash::install(&log, survives_bus_error).map_err(failed("Can't handle crashes"))?;
+    supervisor.starting();
+    let signals = ShutdownSignals::install().map_err(failed("Can't handle signals"))?;
+    if general.disable_thp {
+        huge_pages::turn_off();
+    }
+    let pidfile = PidFile::of(general, background).and_then(|path| match PidFile::write(path) {
+        Ok(pidfile) => Some(pidfile),
+        Err(error) => {
+            tracing::warn!("Failed to write PID file: {error}");
+            None
+        }
+    });
+    Ok(Prepared {
+        supervisor,
+        signals,
+        pidfile,
+    })
+}
+
+/// Version as one line. It starts like that of the compatible Redis version, because programs parse it to choose features.
+pub fn version_line() -> String {
+    format!(
+        "Redis server v={} sha={}:0 malloc={} bits={} build=0 (Darter {VERSION})",
+        redis_version(),
+        commit(),
+        runtime::allocator::name(),
+        usize::BITS
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_version_is_one_line() {
+        assert!(version_line().starts_with("Redis server v=8.6."));
+        assert!(version_line().ends_with(&format!("(Darter {VERSION})")));
+        assert_eq!(version_line().lines().count(), 1);
+    }
+}

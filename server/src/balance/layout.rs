@@ -39,7 +39,7 @@ impl Layout {
     pub(super) fn first(partitioning: Partitioning, settings: &Settings) -> Self {
         let serving = settings
             .threads
-            .local_client_shards
+            .serving_cores
             .clamp(1, partitioning.count());
         let holders = match settings.tier.dir {
             Some(_) => partitioning.count(),

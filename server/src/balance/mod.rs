@@ -191,7 +191,7 @@ impl CoreBalance {
         let serving = context
             .settings
             .threads
-            .local_client_shards
+            .serving_cores
             .min(context.process.threads.cores);
         if context.process.balance.is_fixed && serving > 0 {
             (self.layout.serving, self.layout.round) = (0..serving, serving.into());

@@ -164,7 +164,7 @@ impl Planner {
                 .quota_taken(balance.processors.into()),
         };
         let most = cores - self.isolation.isolated(now).len() as u16;
-        if context.settings.threads.local_client_shards == 0 {
+        if context.settings.threads.serving_cores == 0 {
             self.serving =
                 self.policy
                     .decide(now, &self.loads[..current.serving.end.into()], most, read);
@@ -178,7 +178,7 @@ impl Planner {
             context
                 .settings
                 .threads
-                .local_client_shards
+                .serving_cores
                 .min(process.threads.cores),
             process.threads.cores,
         );

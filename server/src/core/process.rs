@@ -17,7 +17,6 @@ use crate::aof::state::AppendOnlyState;
 use crate::cluster::exchange::Exchange;
 use crate::core::hanging::Turns;
 use crate::core::shutdown::{self, Shutdown};
-use crate::launch::shutdown_signals::Signal;
 use crate::tls::SharedTls;
 use acl::log::AclLog;
 use acl::published::Published;
@@ -25,6 +24,7 @@ use acl::users::Users;
 use config::Settings;
 use config::load::Source;
 use engine::shard::eviction::Ledger;
+use launch::shutdown_signals::Signal;
 use runtime::stopwatch::Rate;
 use runtime::threads::Threads;
 

@@ -8,7 +8,6 @@ use super::ServerCore;
 use super::context::CoreContext;
 use crate::aof::rewrite::switch_log;
 use crate::cluster::core_state::configure_bus;
-use crate::launch::{crash, logging, oom_score, open_files, title};
 use crate::listeners;
 use crate::listeners::sockets::Opened;
 use crate::monitoring::set_slow_threshold;
@@ -24,6 +23,7 @@ use config::topic::general::os_text;
 use config::{Settings, query};
 use engine::limits::Limits;
 use engine::order::ShardId;
+use launch::{crash, logging, oom_score, open_files, title};
 use std::sync::Arc;
 use std::time::Duration;
 use tls::Contexts;
@@ -116,9 +116,7 @@ impl ServerCore {
         if names.contains(&"proc-title-template") {
             title::show(&settings, context.process.source.title());
         }
-        if names.contains(&"loglevel") {
-            logging::set_level(settings.general.loglevel);
-        }
+        logging::configure(&settings.general);
         crash::turn(settings.general.crash_log_enabled);
         names
             .iter()

@@ -96,7 +96,7 @@ fn check_ports(settings: &Settings) -> Result<(), String> {
 /// Parameters of a Sentinel's core: it has no data, so it saves, loads, replicates and evicts nothing.
 pub(crate) fn core_settings(written: &Settings) -> Settings {
     let mut settings = written.clone();
-    settings.threads.shards = 1;
+    settings.threads.cores = 1;
     settings.snapshot.save.0.clear();
     settings.append_only.appendonly = false;
     settings.replication.replicaof = None;

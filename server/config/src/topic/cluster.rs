@@ -29,10 +29,10 @@ topic! {
     pub struct Cluster in cluster {
         /// Runs the server as a node of a cluster.
         enabled: bool = false, "cluster-enabled", Kind::Switch, [IMMUTABLE];
-        /// Lets a single server answer cluster clients as a cluster of one node that owns all slots. Specific to Darter.
-        emulated: bool = false, "cluster-emulated", Kind::Switch, [IMMUTABLE | OWN];
-        /// Allows keys of several slots in one command if this node owns all of them. Specific to Darter.
-        cross_slot: bool = false, "cluster-cross-slot", Kind::Switch, [OWN];
+        /// Lets a single server answer cluster clients as a cluster of one node that owns all slots.
+        emulated: bool = false, "cluster-emulated", Kind::Switch, [IMMUTABLE | DARTER];
+        /// Allows keys of several slots in one command if this node owns all of them.
+        cross_slot: bool = false, "cluster-cross-slot", Kind::Switch, [DARTER];
         /// File in which the node stores the state of the cluster.
         config_file: Text = "nodes.conf".into(), "cluster-config-file", Kind::Text, [IMMUTABLE];
         /// Time in milliseconds without an answer after which a node counts as failing.
@@ -79,8 +79,8 @@ topic! {
         /// Cluster bus port announced to other nodes; 0 announces the actual one.
         announce_bus_port: u16 = 0, "cluster-announce-bus-port", PORT;
         /// Hosts and client ports at which this node searches for known nodes that have changed their addresses. A name may have
-        /// many addresses. Specific to Darter.
-        seeds: Vec<Seed> = Vec::new(), "cluster-seeds", Kind::Special("host:port .."), [MULTI | OWN];
+        /// many addresses.
+        seeds: Vec<Seed> = Vec::new(), "cluster-seeds", Kind::Special("host:port .."), [MULTI | DARTER];
         /// Interval of pings on the cluster bus in milliseconds; 0 uses the default.
         ping_interval: i64 = 0, "cluster-ping-interval", WIDE_NATURAL, [HIDDEN];
     }

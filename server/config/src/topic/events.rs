@@ -12,7 +12,7 @@ topic! {
         notify_keyspace_events: EventClasses = EventClasses::NONE, "notify-keyspace-events",
             Kind::Special("[Ag$lshzxeKEtmdnocaSTIV]");
         /// Longest delay in milliseconds with which a busy core batches Pub/Sub messages into fewer sends; 0 disables batching.
-        pubsub_gather_ms: u32 = 25, "pubsub-gather-ms", Kind::Integer(0, 1000), [OWN];
+        pubsub_gather_ms: u32 = 25, "pubsub-gather-ms", Kind::Integer(0, 1000), [DARTER];
     }
 }
 

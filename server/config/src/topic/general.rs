@@ -23,6 +23,30 @@ choice! {
 }
 
 choice! {
+    /// Form of a line in the log.
+    pub enum LogFormat {
+        /// Redis's lines, which have no fields.
+        Legacy = "legacy",
+        /// Pairs of name and value.
+        Logfmt = "logfmt",
+        /// A JSON object.
+        Json = "json",
+    }
+}
+
+choice! {
+    /// Form of the time in a line of the log.
+    pub enum LogTimestampFormat {
+        /// Local time, as in `21 Nov 2026 11:28:00.123`.
+        Legacy = "legacy",
+        /// Local time with its offset, as in `2026-11-21T11:28:00.123+01:00`.
+        Iso8601 = "iso8601",
+        /// Milliseconds since 1970.
+        Milliseconds = "milliseconds",
+    }
+}
+
+choice! {
     /// Version of Redis that the server reports.
     pub enum RedisVersion {
         /// The newest whose commands on data all exist here.
@@ -85,6 +109,11 @@ topic! {
         pidfile: Option<Text> = None, "pidfile", Kind::Text, [IMMUTABLE];
         /// Lowest priority of messages that are logged.
         loglevel: LogLevel = LogLevel::Notice, "loglevel", Kind::Choice(LogLevel::WORDS);
+        /// Form of the lines in the log. With logfmt and json, events name their peer, node, client or file in a field.
+        log_format: LogFormat = LogFormat::Legacy, "log-format", Kind::Choice(LogFormat::WORDS), [OWN];
+        /// Form of the time in the lines of the log.
+        log_timestamp_format: LogTimestampFormat = LogTimestampFormat::Legacy, "log-timestamp-format",
+            Kind::Choice(LogTimestampFormat::WORDS), [OWN];
         /// File to which log messages are appended; empty for standard output.
         logfile: Text = Text::default(), "logfile", Kind::Text, [IMMUTABLE];
         /// Also sends log messages to syslog.
@@ -117,8 +146,8 @@ topic! {
             Kind::Choice(SignalShutdown::WORDS), [MULTI];
         /// Time in seconds that a shutdown waits for a failover and for replicas.
         shutdown_timeout: u32 = 10, "shutdown-timeout", NATURAL;
-        /// Version of Redis that HELLO, INFO and scripts report. All commands exist with either. Specific to Darter.
-        redis_version: RedisVersion = RedisVersion::V8, "redis-version", Kind::Choice(RedisVersion::WORDS), [IMMUTABLE | OWN];
+        /// Version of Redis that HELLO, INFO and scripts report. All commands exist with either.
+        redis_version: RedisVersion = RedisVersion::V8, "redis-version", Kind::Choice(RedisVersion::WORDS), [IMMUTABLE | DARTER];
         /// Zone that INFO and HELLO report, so that clients can prefer a replica near them.
         availability_zone: Option<Text> = None, "availability-zone", Kind::Checked(one_line), [OWN];
         /// Locale for comparing text in SORT; empty for that of the environment.

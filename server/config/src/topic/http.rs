@@ -4,17 +4,19 @@ use super::PORT;
 use super::network::Addresses;
 use crate::value::Kind;
 
+/// Largest number of open connections to `http-port`.
+pub const MOST_CONNECTIONS: usize = 128;
+
 topic! {
     /// Health checks, metrics and the status page.
     pub struct Http in http {
-        /// TCP port for /healthz, /readyz, /metrics and the status page; 0 disables them. Specific to Darter.
-        port: u16 = 0, "http-port", PORT, [IMMUTABLE | OWN];
-        /// Addresses of that port; by default those that `bind` has at the start. Specific to Darter.
-        bind: Addresses = Addresses(Vec::new()), "http-bind", Kind::Special("address .."), [MULTI | IMMUTABLE | OWN];
+        /// TCP port for /healthz, /readyz, /metrics and the status page; 0 disables them.
+        port: u16 = 0, "http-port", PORT, [IMMUTABLE | DARTER];
+        /// Addresses of that port; by default those that `bind` has at the start.
+        bind: Addresses = Addresses(Vec::new()), "http-bind", Kind::Special("address .."), [MULTI | IMMUTABLE | DARTER];
         /// Host names under which browsers may open the status page, besides localhost and the machine's name; `*` allows all.
-        /// Specific to Darter.
-        hosts: Addresses = Addresses(Vec::new()), "http-hosts", Kind::Special("name .."), [MULTI | OWN];
-        /// Requires the login of a user who may run INFO for /metrics. Specific to Darter.
-        metrics_auth: bool = false, "http-metrics-auth", Kind::Switch, [OWN];
+        hosts: Addresses = Addresses(Vec::new()), "http-hosts", Kind::Special("name .."), [MULTI | DARTER];
+        /// Requires the login of a user who may run INFO for /metrics.
+        metrics_auth: bool = false, "http-metrics-auth", Kind::Switch, [DARTER];
     }
 }

@@ -19,10 +19,10 @@ topic! {
         bind_source_addr: Option<Text> = None, "bind-source-addr", Kind::Text;
         /// TCP port; 0 disables TCP.
         port: u16 = 6379, "port", PORT;
-        /// TCP port for clients of memcached; 0 disables it. Specific to Darter.
-        memcached_port: u16 = 0, "memcached-port", PORT, [OWN];
-        /// Largest item that clients of memcached can store. Specific to Darter.
-        memcached_item_max: usize = 1 << 20, "memcached-item-max", Kind::Memory(1024, LARGEST_ITEM as i128), [OWN];
+        /// TCP port for clients of memcached; 0 disables it.
+        memcached_port: u16 = 0, "memcached-port", PORT, [DARTER];
+        /// Largest item that clients of memcached can store.
+        memcached_item_max: usize = 1 << 20, "memcached-item-max", Kind::Memory(1024, LARGEST_ITEM as i128), [DARTER];
         /// Accepts clients only from this machine if the default user has no password.
         protected_mode: bool = true, "protected-mode", Kind::Switch;
         /// Length of the kernel's queue of connections that are not accepted yet.

@@ -73,7 +73,7 @@ unread! {
         array_sparse_kmax: "array-sparse-kmax" = "10",
         array_sparse_kmin: "array-sparse-kmin" = "5",
     }
-    "vector sets run on the shards" => {
+    "vector sets run on the cores" => {
         vset_force_single_threaded_execution: "vset-force-single-threaded-execution" = "no",
     }
     "there are no cuckoo filters" => {
@@ -107,11 +107,11 @@ unread! {
         hash_seed: "hash-seed" = "",
         hide_user_data_from_log: "hide-user-data-from-log" = "no",
         key_memory_histograms: "key-memory-histograms" = "no",
-        log_format: "log-format" = "legacy",
-        log_timestamp_format: "log-timestamp-format" = "legacy",
         rdb_version_check: "rdb-version-check" = "relaxed",
         slowlog_entry_max_argc: "slowlog-entry-max-argc" = "32",
         slowlog_entry_max_string_len: "slowlog-entry-max-string-len" = "128",
+    }
+    "the Unix socket belongs to the group of the server's user" => {
         unixsocketgroup: "unixsocketgroup" = "",
     }
 }

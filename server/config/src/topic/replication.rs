@@ -72,10 +72,10 @@ topic! {
         replicaof: Option<Primary> = None, "replicaof" / "slaveof", Kind::Special("host port"), [IMMUTABLE | MULTI];
         /// Group and addresses of Sentinels that are asked for the primary at the start. This server follows it, unless the
         /// address is its own. If no Sentinel answers, the role is as configured.
-        sentinels: Option<SentinelGroup> = None, "sentinels", Kind::Special("group host:port .."), [IMMUTABLE | MULTI | OWN];
+        sentinels: Option<SentinelGroup> = None, "sentinels", Kind::Special("group host:port .."), [IMMUTABLE | MULTI | DARTER];
         /// Configuration file of a Sentinel that this server runs as a child process. Without `sentinels`, the server asks the
         /// Sentinels in this file for the primary.
-        with_sentinel: Option<Text> = None, "with-sentinel", Kind::Text, [IMMUTABLE | OWN];
+        with_sentinel: Option<Text> = None, "with-sentinel", Kind::Text, [IMMUTABLE | DARTER];
         /// Password for the primary.
         masterauth: Option<Text> = None, "masterauth", Kind::Text, [SECRET];
         /// User name for the primary.
@@ -108,11 +108,11 @@ topic! {
         /// Priority for promotion by Sentinel, lower values first; 0 excludes the replica.
         priority: u32 = 100, "replica-priority" / "slave-priority", NATURAL;
         /// Lets REPLICAOF NO ONE promote a replica that has stopped at a command of its primary, and so lacks writes.
-        promote_incomplete: bool = false, "replica-promote-incomplete", Kind::Switch, [OWN];
+        promote_incomplete: bool = false, "replica-promote-incomplete", Kind::Switch, [DARTER];
         /// Drops a Redis or Valkey replica before a write that it lacks, or that it can't be asked about.
-        check_commands: bool = true, "repl-check-commands", Kind::Switch, [OWN];
+        check_commands: bool = true, "repl-check-commands", Kind::Switch, [DARTER];
         /// Module whose meaning the JSON writes of a primary or an AOF have; auto goes by the kind of server.
-        json_source: JsonSource = JsonSource::Auto, "json-source", Kind::Choice(JsonSource::WORDS), [OWN];
+        json_source: JsonSource = JsonSource::Auto, "json-source", Kind::Choice(JsonSource::WORDS), [DARTER];
         /// Makes Sentinel report this replica to clients.
         announced: bool = true, "replica-announced", Kind::Switch;
         /// Address announced to the primary and to Sentinel.
@@ -125,9 +125,9 @@ topic! {
         min_replicas_max_lag: u32 = 10, "min-replicas-max-lag" / "min-slaves-max-lag", NATURAL;
         /// Number of replicas that must have a write before its reply is sent; 0 sends replies at once. Failovers then lose no
         /// acknowledged write. All servers of a group need it.
-        replicas_before_reply: u32 = 0, "replicas-before-reply", NATURAL, [OWN];
+        replicas_before_reply: u32 = 0, "replicas-before-reply", NATURAL, [DARTER];
         /// Longest time in milliseconds for which such a reply waits. Then the client gets an error.
-        replicas_before_reply_timeout: u32 = 5000, "replicas-before-reply-timeout", POSITIVE, [OWN];
+        replicas_before_reply_timeout: u32 = 5000, "replicas-before-reply-timeout", POSITIVE, [DARTER];
         /// Makes replicas ignore maxmemory and leave eviction to the primary.
         ignore_maxmemory: bool = true, "replica-ignore-maxmemory" / "slave-ignore-maxmemory", Kind::Switch;
         /// Lets a replica continue if it can't write its append-only file.

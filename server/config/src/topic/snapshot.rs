@@ -25,7 +25,7 @@ topic! {
         rdbcompression: bool = true, "rdbcompression", Kind::Switch;
         /// Version of the snapshot format: 10 as in Redis 7.0, or 11 as in 7.2. Version 12 (Redis 7.4) is always used for
         /// hashes with expiring fields, and only for these: 12 has the same effect as 11. 13 and 14 are those of Redis 8.6 and 8.8.
-        rdb_version: u16 = 10, "rdb-version", Kind::Integer(10, 14), [OWN];
+        rdb_version: u16 = 10, "rdb-version", Kind::Integer(10, 14), [DARTER];
         /// Appends a checksum to snapshots, and verifies it when loading.
         rdbchecksum: bool = true, "rdbchecksum", Kind::Switch, [IMMUTABLE];
         /// Sources of values that are checked in depth when they are loaded.
@@ -38,7 +38,7 @@ topic! {
         rdb_save_incremental_fsync: bool = true, "rdb-save-incremental-fsync", Kind::Switch;
         /// Largest amount of memory for snapshot data that waits for the disk or for replicas, in bytes or as a percentage of
         /// maxmemory. A snapshot that needs more is aborted; 0 disables the limit.
-        snapshot_memory_limit: MemoryShare = MemoryShare::Percent(100), "snapshot-memory-limit", Kind::MemoryOrPercent, [OWN];
+        snapshot_memory_limit: MemoryShare = MemoryShare::Percent(100), "snapshot-memory-limit", Kind::MemoryOrPercent, [DARTER];
         /// Deletes snapshot files made for replication if no persistence is enabled.
         rdb_del_sync_files: bool = false, "rdb-del-sync-files", Kind::Switch;
     }

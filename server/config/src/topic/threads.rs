@@ -1,4 +1,4 @@
-//! Shards and threads.
+//! Cores and other threads.
 
 use rustix::thread::CpuSet;
 
@@ -18,25 +18,24 @@ choice! {
 }
 
 topic! {
-    /// Shards and threads.
+    /// Cores and other threads.
     pub struct Threads in threads {
-        /// Number of shards, each with a thread of its own; 0 uses one for each available core, or fewer in a container with
-        /// little memory. Specific to Darter.
-        shards: u16 = 0, "shards", Kind::Integer(0, 1024), [IMMUTABLE | OWN];
-        /// Number of cores that serve clients, local and remote ones, and hold the keys; 0 uses as few as the load allows.
-        /// Specific to Darter.
-        local_client_shards: u16 = 0, "local-client-shards", Kind::Integer(0, 1024), [OWN];
-        /// Kernel interface for sockets: io_uring, epoll, or auto for io_uring with epoll on shards for which the kernel
-        /// refuses it. Specific to Darter.
-        io_backend: IoBackend = IoBackend::Auto, "io-backend", Kind::Choice(IoBackend::WORDS), [IMMUTABLE | OWN];
+        /// Number of cores: threads that each hold a shard of the keys. 0 uses one for each available processor, or fewer in a
+        /// container with little memory.
+        cores: u16 = 0, "cores" / "shards", Kind::Integer(0, 1024), [IMMUTABLE | DARTER];
+        /// Number of cores that serve clients and hold the keys; 0 uses as few as the load allows.
+        serving_cores: u16 = 0, "serving-cores" / "local-client-shards", Kind::Integer(0, 1024), [DARTER];
+        /// Kernel interface for sockets: io_uring, epoll, or auto for io_uring with epoll on cores for which the kernel
+        /// refuses it.
+        io_backend: IoBackend = IoBackend::Auto, "io-backend", Kind::Choice(IoBackend::WORDS), [IMMUTABLE | DARTER];
         /// Number of threads for reading and writing sockets.
         io_threads: u8 = 1, "io-threads", Kind::Integer(1, 128), [IMMUTABLE],
-            ignored "every shard serves its own sockets; see shards";
+            ignored "every core serves its own sockets; see cores";
         /// Uses these threads for reading, too.
         io_threads_do_reads: bool = false, "io-threads-do-reads", Kind::Switch, [IMMUTABLE],
-            ignored "every shard serves its own sockets; see shards";
-        /// Processors of the shards, as in 0,2,8-14:3. Each shard is pinned to one of them; by default the system places the
-        /// shards.
+            ignored "every core serves its own sockets; see cores";
+        /// Processors of the cores, as in 0,2,8-14:3. Each core is pinned to one of them; by default the system places the
+        /// cores.
         server_cpulist: ProcessorList = ProcessorList::default(), "server_cpulist",
             Kind::Special("processor,from-to:step,.."), [IMMUTABLE];
         /// Processors for background work.
@@ -44,10 +43,10 @@ topic! {
             ignored "background work runs on any processor";
         /// Processors for rewriting the append-only file.
         aof_rewrite_cpulist: Option<Text> = None, "aof_rewrite_cpulist", Kind::Text, [IMMUTABLE],
-            ignored "rewrites run on the shards";
+            ignored "rewrites run on the cores";
         /// Processors for snapshots.
         bgsave_cpulist: Option<Text> = None, "bgsave_cpulist", Kind::Text, [IMMUTABLE],
-            ignored "snapshots run on the shards";
+            ignored "snapshots run on the cores";
     }
 }
 

@@ -9,16 +9,16 @@ use crate::value::{Kind, Reason, Text, Value, single};
 topic! {
     /// Values on a disk.
     pub struct Tier in tier {
-        /// Folder on an SSD to which rarely used values move when `maxmemory` is nearly reached. Specific to Darter.
-        dir: Option<Text> = None, "tier-dir", Kind::Text, [IMMUTABLE | OWN];
-        /// Limit of the files in `tier-dir`, in bytes or as a percentage of `maxmemory`. Specific to Darter.
-        max_size: TierSize = TierSize::Percent(1500), "tier-max-size", Kind::MemoryOrPercent, [OWN];
-        /// Values with fewer bytes stay in memory. Specific to Darter.
-        min_value: u64 = 64, "tier-min-value", SIZE, [OWN];
-        /// Milliseconds after which a read or write in `tier-dir` counts as failed. Specific to Darter.
-        read_timeout: u32 = 5000, "tier-read-timeout", POSITIVE, [OWN];
-        /// For tests: moves all values to `tier-dir` as soon as possible. Specific to Darter.
-        always: bool = false, "tier-always", Kind::Switch, [OWN];
+        /// Folder on an SSD to which rarely used values move when `maxmemory` is nearly reached.
+        dir: Option<Text> = None, "tier-dir", Kind::Text, [IMMUTABLE | DARTER];
+        /// Limit of the files in `tier-dir`, in bytes or as a percentage of `maxmemory`.
+        max_size: TierSize = TierSize::Percent(1500), "tier-max-size", Kind::MemoryOrPercent, [DARTER];
+        /// Values with fewer bytes stay in memory.
+        min_value: u64 = 64, "tier-min-value", SIZE, [DARTER];
+        /// Milliseconds after which a read or write in `tier-dir` counts as failed.
+        read_timeout: u32 = 5000, "tier-read-timeout", POSITIVE, [DARTER];
+        /// For tests: moves all values to `tier-dir` as soon as possible.
+        always: bool = false, "tier-always", Kind::Switch, [DARTER];
     }
 }
 

@@ -33,10 +33,10 @@ topic! {
     pub struct Tls in tls {
         /// TCP port for TLS connections; 0 disables them.
         port: u16 = 0, "tls-port", PORT;
-        /// Like plain-port, for clients with TLS. Specific to Darter.
-        plain_port: u16 = 0, "plain-tls-port", PORT, [IMMUTABLE | OWN];
-        /// Like memcached-port, for clients with TLS. Specific to Darter.
-        memcached_port: u16 = 0, "memcached-tls-port", PORT, [IMMUTABLE | OWN];
+        /// Like plain-port, for clients with TLS.
+        plain_port: u16 = 0, "plain-tls-port", PORT, [IMMUTABLE | DARTER];
+        /// Like memcached-port, for clients with TLS.
+        memcached_port: u16 = 0, "memcached-tls-port", PORT, [IMMUTABLE | DARTER];
         /// Certificate file in PEM format.
         cert_file: Option<Text> = None, "tls-cert-file", Kind::Text, [VOLATILE];
         /// Private key file of the certificate in PEM format.
@@ -63,8 +63,8 @@ topic! {
         replication: bool = false, "tls-replication", Kind::Switch;
         /// Encrypts the cluster bus and MIGRATE.
         cluster: bool = false, "tls-cluster", Kind::Switch;
-        /// Encrypts `http-port`. Its clients need no certificate. Specific to Darter.
-        http: bool = false, "http-tls", Kind::Switch, [IMMUTABLE | OWN];
+        /// Encrypts `http-port`. Its clients need no certificate.
+        http: bool = false, "http-tls", Kind::Switch, [IMMUTABLE | DARTER];
         /// Accepted protocol versions, by name.
         protocols: Option<Text> = None, "tls-protocols", Kind::Text;
         /// Accepted ciphers up to TLS 1.2.
@@ -82,9 +82,9 @@ topic! {
         /// Seconds between two checks whether the files of certificates and keys have changed; 0 turns them off.
         auto_reload_interval: u32 = 60, "tls-auto-reload-interval", NATURAL, [OWN];
         /// Requires the certificate of a server to which this one connects to contain its host name or address.
-        check_hostname: bool = false, "tls-check-hostname", Kind::Switch, [OWN];
+        check_hostname: bool = false, "tls-check-hostname", Kind::Switch, [DARTER];
         /// Name that outgoing connections send and check instead of the host.
-        server_name: Option<Text> = None, "tls-server-name", Kind::Text, [OWN];
+        server_name: Option<Text> = None, "tls-server-name", Kind::Text, [DARTER];
     }
 }
 

@@ -10,7 +10,7 @@ use engine::time::SteadyMillis;
 use parking_lot::Mutex;
 
 use super::ShutdownOptions;
-use crate::launch::shutdown_signals::Signal;
+use launch::shutdown_signals::Signal;
 
 /// The steps of a shutdown, in their order. A shutdown skips the steps that it does not need.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

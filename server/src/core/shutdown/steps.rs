@@ -17,7 +17,6 @@ use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
 use crate::core::waiting::Waiting;
 use crate::forwarding::owner::await_end_of_links;
-use crate::launch::shutdown_signals;
 use crate::log::shipping::complete_log;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::link::{pause_stream, resume_stream};
@@ -25,6 +24,7 @@ use crate::replication::successor::{Search, is_replica};
 use crate::sessions::pause::Reason;
 use crate::snapshot::job::{Job, Purpose};
 use crate::snapshot::save::begin_save;
+use launch::shutdown_signals;
 
 const CANNOT: CommandError = CommandError::new("ERR Errors trying to SHUTDOWN. Check logs.");
 

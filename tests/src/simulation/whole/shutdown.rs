@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use config::{Settings, catalogue};
 use engine::random::Random;
+use launch::shutdown_signals::Signal;
 use persistence::disk::MemoryDisk;
 use runtime::event_loop::CoreId;
 use runtime::simulation::Conditions;
 use server::core::shutdown::State;
-use server::launch::shutdown_signals::Signal;
 use server::snapshot::job::Purpose;
 
 use super::link::{Link, last_line};

@@ -4,7 +4,7 @@
 //! === DARTER BUG REPORT START: Cut & paste starting from here ===
 //! Darter 1.0.0 crashed by signal: 11, si_code: 1, accessing address 0x0, in thread darter-1
 //! ------ STACK TRACE ------
-//! darter(+0x1f03b2)                          addr2line -Cfipe target/release/darter 0x1f03b2
+//! darter(+0x1f03b2)                          addr2line -Cfipe darter 0x1f03b2, with a build of packages/build
 //! ------ FUNCTIONS ------
 //! server::driver::Driver::begin at server/src/driver.rs:81
 //! === DARTER BUG REPORT END ===
@@ -24,10 +24,9 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use corosensei::stack::DefaultStack;
-use persistence::disk::Mapping;
 use rustix::fs::{Mode, OFlags, open};
 
-use super::logging::Target;
+use crate::logging::{self, Target};
 
 /// Largest number of stack frames in a report.
 const MOST: usize = 100;
@@ -47,16 +46,19 @@ const SIGNALS: [c_int; 5] = [
 static LOG: OnceLock<Option<CString>> = OnceLock::new();
 /// Address at which the program is loaded.
 static BASE: AtomicUsize = AtomicUsize::new(0);
+static SURVIVES_BUS_ERROR: OnceLock<fn(usize) -> bool> = OnceLock::new();
 static IS_ON: AtomicBool = AtomicBool::new(true);
 static HAS_CRASHED: AtomicBool = AtomicBool::new(false);
 
 type Frames = [usize; MOST];
 
-/// Installs the handlers that write crash reports.
+/// Installs the handlers that write crash reports. After SIGBUS the handler calls `survives_bus_error` with the address, and goes on if
+/// that returns true: a mapped file on a full disk is no reason to crash.
 ///
 /// # Errors
 /// A handler can't be installed.
-pub fn install(target: &Target) -> io::Result<()> {
+pub fn install(target: &Target, survives_bus_error: fn(usize) -> bool) -> io::Result<()> {
+    SURVIVES_BUS_ERROR.get_or_init(|| survives_bus_error);
     let path = match target {
         Target::Stdout => None,
         Target::File(path) => CString::new(path.as_os_str().as_bytes()).ok(),
@@ -75,7 +77,7 @@ pub fn turn(is_on: bool) {
 }
 
 /// Crashes the process, for DEBUG SEGFAULT.
-pub(crate) fn fault() {
+pub fn fault() {
     // SAFETY: raising a signal touches no memory.
     unsafe { libc::raise(libc::SIGSEGV) };
 }
@@ -103,7 +105,11 @@ extern "C" fn on_fault(signal: c_int, info: *const libc::siginfo_t, _: *const c_
     // SAFETY: the kernel passes a complete siginfo_t, which is valid while the handler runs. It contains an address for
     // faults, and an arbitrary number for other signals.
     let (code, address) = unsafe { ((*info).si_code, (*info).si_addr() as usize) };
-    if signal == libc::SIGBUS && Mapping::survive_fault(address) {
+    if signal == libc::SIGBUS
+        && SURVIVES_BUS_ERROR
+            .get()
+            .is_some_and(|survives| survives(address))
+    {
         return;
     }
     // SAFETY: the call accesses no memory. A second signal of the same kind ends the process.
@@ -130,13 +136,11 @@ fn report(signal: c_int, code: c_int, address: usize) {
     let frames = frames();
     let mut log = Log::open();
     let version = env!("CARGO_PKG_VERSION");
-    log.line(format_args!(
-        "\n=== DARTER BUG REPORT START: Cut & paste starting from here ==="
-    ));
+    log.heading("=== DARTER BUG REPORT START: Cut & paste starting from here ===");
     log.line(format_args!(
         "Darter {version} crashed by signal: {signal}, si_code: {code}, accessing address {address:#x}"
     ));
-    log.line(format_args!("\n------ STACK TRACE ------"));
+    log.heading("------ STACK TRACE ------");
     let base = BASE.load(Ordering::Relaxed);
     for frame in shown(&frames) {
         log.line(format_args!("darter(+{:#x})", frame.wrapping_sub(base)));
@@ -146,10 +150,10 @@ fn report(signal: c_int, code: c_int, address: usize) {
         libc::signal(libc::SIGALRM, libc::SIG_DFL);
         libc::alarm(TIMEOUT);
     }
-    log.line(format_args!("\n------ FUNCTIONS ------"));
+    log.heading("------ FUNCTIONS ------");
     let names = std::thread::Builder::new().spawn(move || name(&frames));
     let _ = names.map(std::thread::JoinHandle::join);
-    log.line(format_args!("\n=== DARTER BUG REPORT END ==="));
+    log.heading("=== DARTER BUG REPORT END ===");
 }
 
 fn frames() -> Frames {
@@ -203,10 +207,19 @@ impl Log {
             .map_or(rustix::stdio::stdout(), OwnedFd::as_fd)
     }
 
+    fn heading(&mut self, text: &str) {
+        if logging::is_legacy() {
+            self.line(format_args!(""));
+        }
+        self.line(format_args!("{text}"));
+    }
+
     fn line(&mut self, text: fmt::Arguments<'_>) {
         // There is no other place to report a failed write.
-        let _ = self.write_fmt(text);
-        let _ = self.write_str("\n");
+        let _ = match logging::is_legacy() {
+            true => writeln!(self, "{text}"),
+            false => logging::write_warning(self, text),
+        };
     }
 }
 

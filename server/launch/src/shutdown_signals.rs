@@ -81,6 +81,23 @@ impl ShutdownSignals {
         let _ = HALF_WRITTEN.set(file);
     }
 
+    /// Starts a thread that passes each request for a shutdown to `receive`.
+    ///
+    /// # Errors
+    /// The system can't create another thread.
+    pub fn forward(self, receive: impl Fn(Signal) + Send + 'static) -> Result<(), String> {
+        let wait = move || loop {
+            if let Some(signal) = self.wait() {
+                receive(signal);
+            }
+        };
+        let thread = std::thread::Builder::new().name("darter-signals".into());
+        thread
+            .spawn(wait)
+            .map(drop)
+            .map_err(|error| format!("Can't start a thread: {error}"))
+    }
+
     /// Waits for a signal. None if the request was cancelled meanwhile.
     pub fn wait(&self) -> Option<Signal> {
         use rustix::event::{PollFd, PollFlags, poll};

@@ -1,11 +1,11 @@
 //! Log messages during the start. Scripts and test suites for Redis wait for these texts.
 
-use super::logging;
+use crate::logging;
 use config::Settings;
+use config::identity::VERSION;
 use config::load::Loaded;
+use config::topic::general::LogFormat;
 use std::io::IsTerminal;
-
-const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Logs the version and the configuration, once the configuration is loaded.
 pub fn announce(loaded: &Loaded, configured: bool) {
@@ -26,7 +26,7 @@ pub fn announce(loaded: &Loaded, configured: bool) {
 }
 
 /// Shows the logo if the log is a terminal, otherwise one line with the same data.
-pub fn show_logo(settings: &Settings, shards: usize, is_sentinel: bool) {
+pub fn show_logo(settings: &Settings, cores: usize, is_sentinel: bool) {
     let mode = match (is_sentinel, settings.cluster.enabled) {
         (true, _) => "sentinel",
         (false, true) => "cluster",
@@ -34,14 +34,15 @@ pub fn show_logo(settings: &Settings, shards: usize, is_sentinel: bool) {
     };
     let port = settings.main_port();
     let watched = settings.general.logfile.is_empty() && std::io::stdout().is_terminal();
-    if settings.general.always_show_logo || watched {
-        logging::raw(&logo(mode, port, shards, std::process::id()));
+    let is_for_people = settings.general.log_format == LogFormat::Legacy;
+    if is_for_people && (settings.general.always_show_logo || watched) {
+        logging::raw(&logo(mode, port, cores, std::process::id()));
     } else {
         tracing::info!("Running mode={mode}, port={port}.");
     }
 }
 
-fn logo(mode: &str, port: u16, shards: usize, pid: u32) -> String {
+fn logo(mode: &str, port: u16, cores: usize, pid: u32) -> String {
     format!(
         r"
       __      __
@@ -49,7 +50,7 @@ fn logo(mode: &str, port: u16, shards: usize, pid: u32) -> String {
   (__    \  /    __)
      \____\/____/        Running in {mode} mode
   ========()=======>>    Port: {port}
-      ____/\____         Shards: {shards}
+      ____/\____         Cores: {cores}
      (__ /  \ __)        PID: {pid}
 
 ",
@@ -68,6 +69,16 @@ pub fn server_initialized() {
     tracing::info!("Server initialized");
 }
 
+/// Logs the number of cores and their network driver. `on_epoll` of them use epoll, the others io_uring.
+pub fn cores_running(cores: u16, on_epoll: usize) {
+    let network = match on_epoll {
+        0 => "io_uring",
+        _ if on_epoll == usize::from(cores) => "epoll",
+        _ => "io_uring and epoll",
+    };
+    tracing::info!(cores, network, "Cores: {cores}, network driver: {network}");
+}
+
 /// Logs that a listener accepts connections.
 pub fn ready(name: &str) {
     tracing::info!("Ready to accept connections {name}");
@@ -84,7 +95,7 @@ mod tests {
         assert!(
             logo.contains("cluster mode")
                 && logo.contains("Port: 7000")
-                && logo.contains("Shards: 4"),
+                && logo.contains("Cores: 4"),
             "{logo}"
         );
         assert!(logo.ends_with("\n\n"));

@@ -15,6 +15,10 @@ const OF_A_CORE: u64 = 6;
 /// Descriptors of the cluster bus: two links with each of 1000 nodes.
 const OF_THE_BUS: u64 = 2000;
 
+/// Descriptors of `http-port`, so that probes are answered while `maxclients` clients are connected. New connections are accepted
+/// before old ones are closed for them.
+const OF_HTTP: u64 = 2 * config::topic::http::MOST_CONNECTIONS as u64;
+
 /// Descriptors for connections whose TLS handshake is not over.
 const OF_HANDSHAKES: u64 = 16 << 10;
 
@@ -48,7 +52,8 @@ fn beside_clients(settings: &Settings, cores: u16) -> u64 {
     ];
     let ports = 1 + further.into_iter().filter(|port| *port != 0).count() as u64;
     let sockets = ports * settings.network.bind.0.len().max(1) as u64;
-    RESERVED + u64::from(cores) * (OF_A_CORE + sockets) + crate::http::open_files(settings)
+    let of_http = if settings.http.port == 0 { 0 } else { OF_HTTP };
+    RESERVED + u64::from(cores) * (OF_A_CORE + sockets) + of_http
 }
 
 /// Raises the limit of open files for `maxclients` clients.
@@ -80,14 +85,14 @@ pub fn make_room(settings: &Settings, cores: u16) -> Result<(), TooFewFiles> {
 }
 
 /// Number of links that `plain-port` may open without taking the descriptors of clients or files.
-pub(crate) fn room_for_links(settings: &Settings, cores: u16) -> usize {
+pub fn room_for_links(settings: &Settings, cores: u16) -> usize {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let others = beside_clients(settings, cores) + u64::from(settings.network.maxclients);
     limit.saturating_sub(others).max(SHARED_LINKS) as usize
 }
 
 /// Number of TLS handshakes that may wait. They leave a quarter of the free descriptors to files, links and new clients.
-pub(crate) fn room_for_handshakes(clients: usize, cores: u16) -> usize {
+pub fn room_for_handshakes(clients: usize, cores: u16) -> usize {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let free = limit.saturating_sub(clients as u64 + RESERVED + u64::from(cores) * OF_A_CORE);
     (free - free / 4).clamp(RESERVED / 4, OF_HANDSHAKES) as usize
