@@ -12,6 +12,7 @@ use engine::keyspace::HashSeed;
 use engine::random::Random;
 use engine::tier::Codec;
 use engine::time::UnixMillis;
+use engine::value::Encoding;
 use engine::value::collection::Collection;
 use engine::value::list::List;
 use engine::value::string::StringValue;
@@ -39,7 +40,7 @@ fn encode(value: ValueRef<'_>, out: &mut Vec<u8>) {
     };
     let mut writer = Writer::new(out, version, false);
     let layout = if let ValueRef::Hash(hash) = value
-        && let ("listpackex", Some(pack)) = (hash.encoding(), hash.listpack())
+        && let (Encoding::ListpackEx, Some(pack)) = (hash.encoding(), hash.listpack())
     {
         // It keeps this encoding even if no field expires any more.
         writer.string(pack.bytes());
@@ -69,9 +70,13 @@ fn encode(value: ValueRef<'_>, out: &mut Vec<u8>) {
         | ValueRef::Suggestions(_) => {}
     }
     let mut flags = match value.encoding() {
-        "raw" | "quicklist" | "hashtable" | "skiplist" => GENERAL,
-        "embstr" => EMBEDDED,
-        _ => 0,
+        Encoding::Raw | Encoding::Quicklist | Encoding::Hashtable | Encoding::Skiplist => GENERAL,
+        Encoding::Embedded => EMBEDDED,
+        Encoding::Int
+        | Encoding::Listpack
+        | Encoding::ListpackEx
+        | Encoding::Intset
+        | Encoding::Stream => 0,
     };
     if let extra @ 1.. = (out.len() - end) as u32 {
         out.extend(extra.to_le_bytes());

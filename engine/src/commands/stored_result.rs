@@ -29,7 +29,7 @@ pub(super) fn log_result(context: &mut ShardContext<'_>, key: &[u8]) {
                 commands.push(words);
             }
         }
-        Some(other) => unreachable!("a {} is not logged as a result", other.type_name()),
+        Some(other) => unreachable!("a {:?} is not logged as a result", other.value_type()),
     }
     for words in commands {
         context.log().instead_owned(words);

@@ -6,6 +6,7 @@
 //! - The values that a command needs are in memory, see [`crate::command::value_use`].
 //! - All keys of a command belong to this shard, as the planner has checked.
 
+use crate::value::Type;
 use std::cell::Cell;
 use std::ptr::NonNull;
 
@@ -419,14 +420,14 @@ impl<'a> ShardContext<'a> {
         }
     }
 
-    /// The length of the value at `key`, which has the type with this name; 0 for a missing key. Errors: WRONGTYPE.
-    pub fn read_len(&mut self, key: &[u8], type_name: &str) -> Result<usize, CommandError> {
+    /// The length of the value at `key`, which must have this type; 0 for a missing key. Errors: WRONGTYPE.
+    pub fn read_len(&mut self, key: &[u8], wanted: Type) -> Result<usize, CommandError> {
         let due_by = self.due_by;
         let Some(entry) = self.read(key) else {
             return Ok(0);
         };
         match (entry.outline(), entry.hot_value()) {
-            (outline, _) if outline.type_name != type_name => Err(CommandError::WRONG_TYPE),
+            (outline, _) if outline.value_type != wanted => Err(CommandError::WRONG_TYPE),
             (_, Some(ValueRef::Hash(hash))) => Ok(hash.live_len(due_by)),
             (outline, _) => Ok(outline.len),
         }
@@ -600,8 +601,8 @@ impl<'a> ShardContext<'a> {
         let is_increment = event == Event::INCRBY || event == Event::INCRBYFLOAT;
         let old = self.peek(key).filter(|_| !is_increment);
         let changes_type = old.map(|old| match &value {
-            NewValue::Owned(new) => new.as_ref().type_name() != old.outline().type_name,
-            _ => old.outline().type_name != "string",
+            NewValue::Owned(new) => new.as_ref().value_type() != old.value_type(),
+            _ => old.value_type() != Type::String,
         });
         let report = |context: &mut Self| {
             if changes_type.is_some() {

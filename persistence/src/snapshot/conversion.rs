@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::str::FromStr;
 
 use engine::time::UnixMillis;
-use engine::value::Value;
+use engine::value::{Origin, Type, Value};
 
 use super::LoadFault;
 use super::header::Header;
@@ -31,8 +31,19 @@ pub struct Target {
     pub has_bloom: bool,
     /// True if it has RediSearch.
     pub has_search: bool,
-    /// Even a Redis 8 without modules has them.
-    has_vector_sets: bool,
+    is_redis_8: bool,
+}
+
+impl Target {
+    fn has(self, origin: Origin) -> bool {
+        match origin {
+            Origin::Redis7 => true,
+            Origin::Redis8 => self.is_redis_8,
+            Origin::JsonModule => self.has_json,
+            Origin::BloomModule => self.has_bloom,
+            Origin::SearchModule => self.has_search,
+        }
+    }
 }
 
 impl FromStr for Target {
@@ -70,7 +81,7 @@ impl FromStr for Target {
             has_json: has_modules,
             has_bloom: has_modules,
             has_search: has_modules,
-            has_vector_sets: has_modules,
+            is_redis_8: has_modules,
         })
     }
 }
@@ -177,18 +188,33 @@ impl Conversion<'_> {
             self.target,
             values::version_for(value.as_ref(), Version::V10),
         );
-        match value.as_ref().type_name() {
-            "ReJSON-RL" if !target.has_json => return lose("JSON documents"),
-            "ReJSON-RL" if values::stored_rounding(&raw.key, raw.layout, raw.value).is_some() => {
+        let value_type = value.as_ref().value_type();
+        let is_lost = !target.has(value_type.origin());
+        match value_type {
+            Type::Json if is_lost => return lose("JSON documents"),
+            Type::VectorSet if is_lost => return lose("vector sets"),
+            Type::Suggestions if is_lost => return lose("suggestions"),
+            Type::Bloom if is_lost => return lose("Bloom filters"),
+            _ if is_lost => return lose(value_type.name()),
+            Type::Json if values::stored_rounding(&raw.key, raw.layout, raw.value).is_some() => {
                 lose("the last digits of long numbers in JSON documents")
             }
-            "vectorset" if !target.has_vector_sets => return lose("vector sets"),
-            "trietype0" if !target.has_search => return lose("suggestions"),
-            "MBbloom--" if !target.has_bloom => return lose("Bloom filters"),
-            "stream" if needed > target.version || needed > Version::V11 && target.is_valkey => {
+            Type::Stream
+                if needed > target.version || needed > Version::V11 && target.is_valkey =>
+            {
                 lose("the state of IDMP or XNACK in streams")
             }
-            _ => {}
+            // A target that has one of these types holds all of such a value, except for the expiries of fields below.
+            Type::String
+            | Type::List
+            | Type::Hash
+            | Type::Set
+            | Type::SortedSet
+            | Type::Stream
+            | Type::Json
+            | Type::Bloom
+            | Type::VectorSet
+            | Type::Suggestions => {}
         }
         if let Value::Hash(hash) = &mut value
             && needed > target.version

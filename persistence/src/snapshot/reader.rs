@@ -595,7 +595,7 @@ impl RecordContext<'_> {
             let (name, id) = (reader.string()?, reader.number()?);
             if self.drops_missing_types
                 && code == ValueType::Module.code()
-                && !module::is_built_in(id)
+                && module::built_in(id).is_none()
             {
                 skip_module(reader)?;
                 return Ok(Parsed::DroppedKey(
@@ -606,7 +606,7 @@ impl RecordContext<'_> {
                     name.into_owned(),
                 ));
             }
-            if code != ValueType::Module.code() || !module::is_built_in(id) {
+            if code != ValueType::Module.code() || module::built_in(id).is_none() {
                 return Err(LoadFault::Module(module::name(id)));
             }
             *reader = start;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use data::resp::value::Value;
-use data::value::TYPE_NAMES;
+use data::value::Type;
 use engine::command::missing::missing_feature;
 use engine::command::table::table;
 use engine::commands::search::public_name;
@@ -270,9 +270,9 @@ fn types(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
             for ([_, key], kind) in questions.iter().zip(client.ask_all(&questions)?) {
                 let kind = text_of(kind)?;
                 // `none` is a key that was deleted meanwhile.
-                if kind != "none" && !TYPE_NAMES.contains(&&*kind) {
+                if kind != "none" && Type::named(&kind).is_none() {
                     lacking.entry(kind).or_default().add(key, db);
-                } else if kind == "ReJSON-RL"
+                } else if kind == Type::Json.name()
                     && module == Source::ValkeyJson
                     && let Some(feature) = check_json::obstacle(client, key)?
                 {

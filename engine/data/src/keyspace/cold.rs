@@ -5,24 +5,15 @@
 //! ```
 
 use crate::time::UnixMillis;
-use crate::value::{TYPE_NAMES, ValueRef};
+use crate::value::{Encoding, Type, ValueRef};
 
 /// Bytes without an alarm.
 pub(super) const FIXED: usize = 12;
 const HAS_ALARM: u16 = 1 << 15;
-const ENCODINGS: [&str; 10] = [
-    "raw",
-    "embstr",
-    "int",
-    "listpack",
-    "listpackex",
-    "quicklist",
-    "hashtable",
-    "intset",
-    "skiplist",
-    "stream",
-];
-const _: () = assert!(TYPE_NAMES.len() <= 16 && ENCODINGS.len() <= 16);
+const _: () = assert!(
+    Type::ALL.len() <= 16 && Encoding::ALL.len() <= 16,
+    "each has four bits"
+);
 
 /// Location of a cold value. The keyspace only stores and compares it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -36,10 +27,10 @@ pub struct Extent {
 /// The facts about a value that stay in memory when it becomes cold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outline {
-    /// As TYPE reports it.
-    pub type_name: &'static str,
-    /// As OBJECT ENCODING reports it.
-    pub encoding: &'static str,
+    /// Its type.
+    pub value_type: Type,
+    /// Its encoding.
+    pub encoding: Encoding,
     /// Bytes of a string, or elements of a collection.
     pub len: usize,
 }
@@ -53,7 +44,7 @@ impl Outline {
             collection => collection.elements(),
         };
         Outline {
-            type_name: value.type_name(),
+            value_type: value.value_type(),
             encoding: value.encoding(),
             len,
         }
@@ -75,12 +66,6 @@ impl Cold {
     /// Invariant: the length of the value fits 32 bits.
     pub(super) fn new(value: ValueRef<'_>, extent: Extent) -> Cold {
         let outline = Outline::of(value);
-        let index = |names: &[&str], name| {
-            names
-                .iter()
-                .position(|it| *it == name)
-                .expect("the list is complete") as u8
-        };
         let alarm = match value {
             ValueRef::Hash(hash) => hash.next_expiry().map(|next| hash.alarm().unwrap_or(next)),
             _ => None,
@@ -88,15 +73,15 @@ impl Cold {
         Cold {
             extent,
             alarm,
-            shape: index(TYPE_NAMES, outline.type_name) << 4 | index(&ENCODINGS, outline.encoding),
+            shape: (outline.value_type as u8) << 4 | outline.encoding as u8,
             len: u32::try_from(outline.len).expect("longer values stay in memory"),
         }
     }
 
     pub(super) fn outline(&self) -> Outline {
         Outline {
-            type_name: TYPE_NAMES[usize::from(self.shape >> 4)],
-            encoding: ENCODINGS[usize::from(self.shape & 15)],
+            value_type: Type::ALL[usize::from(self.shape >> 4)],
+            encoding: Encoding::ALL[usize::from(self.shape & 15)],
             len: self.len as usize,
         }
     }

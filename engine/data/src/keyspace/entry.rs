@@ -34,6 +34,7 @@ use crate::table::item::Item;
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
+use crate::value::Type;
 use crate::value::string::long::LongString;
 use crate::value::string::shared::SharedBytes;
 use crate::value::{NewValue, Value, ValueRef};
@@ -290,11 +291,11 @@ impl<'a> Entry<'a> {
             .map_or_else(|| Outline::of(self.value()), |cold| cold.outline())
     }
 
-    /// Name of the value's type. Unlike [`Entry::outline`], it reads no collection.
+    /// Type of the value. Unlike [`Entry::outline`], it reads no collection.
     #[inline]
-    pub fn type_name(&self) -> &'static str {
+    pub fn value_type(&self) -> Type {
         self.hot_value()
-            .map_or_else(|| self.outline().type_name, |value| value.type_name())
+            .map_or_else(|| self.outline().value_type, |value| value.value_type())
     }
 
     #[cold]

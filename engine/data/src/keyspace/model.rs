@@ -129,7 +129,7 @@ impl Model {
         };
         match how % 3 {
             0 => {
-                let is_int = entry.value().encoding() == "int";
+                let is_int = entry.value().encoding().name() == "int";
                 assert_eq!(entry.overwrite_int(how as i64), is_int);
                 if is_int {
                     known.value = (how as i64).to_string().into_bytes();
@@ -141,7 +141,7 @@ impl Model {
                     .into_bytes_mut(0..0)
                     .extend_from_slice(b"more");
                 known.value.extend_from_slice(b"more");
-                assert_eq!(entry.value().encoding(), "raw");
+                assert_eq!(entry.value().encoding().name(), "raw");
             }
             _ => {
                 let epoch = entry.epoch();
@@ -603,19 +603,20 @@ fn values_keep_their_encoding_through_the_table() {
     ] {
         db.put(key(b"k"), value, None, 0);
         let entry = db.get(key(b"k")).expect("just put");
-        assert_eq!(entry.value().encoding(), encoding);
+        assert_eq!(entry.value().encoding().name(), encoding);
         assert!(entry.allocated() >= entry.key().len() + 8);
         let owned = entry.value().to_owned();
         db.put(key(b"copy"), NewValue::Owned(owned), Some(UnixMillis(7)), 0);
         let copy = db.get(key(b"copy")).expect("just put");
-        assert_eq!(copy.value().encoding(), encoding);
+        assert_eq!(copy.value().encoding().name(), encoding);
         assert_eq!(copy.expiry(), Some(UnixMillis(7)));
         assert!(db.set_expiry(key(b"copy"), None));
         assert_eq!(
             db.get(key(b"copy"))
                 .expect("still there")
                 .value()
-                .encoding(),
+                .encoding()
+                .name(),
             encoding
         );
     }

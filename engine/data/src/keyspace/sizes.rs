@@ -1,6 +1,7 @@
 //! The numbers of a database's keys by the type and the size of their values, for INFO.
 
 use super::entry::Entry;
+use crate::value::Type;
 use crate::value::ValueRef;
 use crate::value::collection::Collection;
 
@@ -53,13 +54,15 @@ impl SizeClass {
             }
         };
         if let Some(cold) = entry.cold() {
-            let kind = match cold.outline().type_name {
-                "string" => SizedType::String,
-                "list" => SizedType::List,
-                "set" => SizedType::Set,
-                "zset" => SizedType::SortedSet,
-                "hash" => of_hash(cold.alarm.is_some()),
-                _ => return SizeClass::new(SizedType::Other, 0),
+            let kind = match cold.outline().value_type {
+                Type::String => SizedType::String,
+                Type::List => SizedType::List,
+                Type::Set => SizedType::Set,
+                Type::SortedSet => SizedType::SortedSet,
+                Type::Hash => of_hash(cold.alarm.is_some()),
+                Type::Stream | Type::Json | Type::Bloom | Type::VectorSet | Type::Suggestions => {
+                    return SizeClass::new(SizedType::Other, 0);
+                }
             };
             return SizeClass::new(kind, cold.outline().len);
         }

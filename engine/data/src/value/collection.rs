@@ -4,6 +4,7 @@ use super::{Value, ValueMut, ValueRef};
 use crate::defrag::Mover;
 use crate::table::past::PastReads;
 use crate::time::UnixMillis;
+use crate::value::Encoding;
 use std::fmt::Debug;
 
 /// Value with many elements. The entry of its key contains it if it is only a thin pointer, and
@@ -24,7 +25,7 @@ pub trait Collection: Variant + Clone + Default + Debug {
     }
 
     /// Encoding as OBJECT ENCODING reports it.
-    fn encoding(&self) -> &'static str;
+    fn encoding(&self) -> Encoding;
 
     /// Memory in bytes outside of the key's entry.
     fn allocated(&self) -> usize;

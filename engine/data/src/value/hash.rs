@@ -31,6 +31,7 @@ use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
 use crate::thin::ThinBox;
 use crate::time::UnixMillis;
+use crate::value::Encoding;
 use field::{Field, FieldRef};
 use field_table::FieldTable;
 pub use many::{Fate, Found};
@@ -387,11 +388,11 @@ impl Collection for Hash {
         }
     }
 
-    fn encoding(&self) -> &'static str {
+    fn encoding(&self) -> Encoding {
         match &self.form {
-            Form::Packed(_) => "listpack",
-            Form::Timed(_) => "listpackex",
-            Form::Table(_) => "hashtable",
+            Form::Packed(_) => Encoding::Listpack,
+            Form::Timed(_) => Encoding::ListpackEx,
+            Form::Table(_) => Encoding::Hashtable,
         }
     }
 

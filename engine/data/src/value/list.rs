@@ -20,6 +20,7 @@ use crate::packed::element::{Element, Wanted};
 use crate::packed::listpack::Listpack;
 use crate::table::past::PastReads;
 use crate::thin::ThinBox;
+use crate::value::Encoding;
 pub use excerpt::{Chain, Excerpt};
 pub use iter::Iter;
 use node::Node;
@@ -56,17 +57,17 @@ pub enum Side {
 
 /// List value.
 #[derive(Debug, Clone, Default)]
-pub struct List(Encoding);
+pub struct List(Form);
 
 #[derive(Debug, Clone)]
-enum Encoding {
+enum Form {
     Packed(Listpack),
     Quick(ThinBox<Quicklist>),
 }
 
-impl Default for Encoding {
+impl Default for Form {
     fn default() -> Self {
-        Encoding::Packed(Listpack::new())
+        Form::Packed(Listpack::new())
     }
 }
 
@@ -96,27 +97,27 @@ impl List {
     /// Chooses the encoding of a list that was built of nodes.
     pub fn finish(self, limit: NodeLimit) -> List {
         match self.0 {
-            Encoding::Quick(quick) => List::of_quick(quick.into_inner(), |pack| limit.admits(pack)),
-            Encoding::Packed(_) => self,
+            Form::Quick(quick) => List::of_quick(quick.into_inner(), |pack| limit.admits(pack)),
+            Form::Packed(_) => self,
         }
     }
 
     fn make_quick(&mut self) -> &mut Quicklist {
-        if let Encoding::Packed(pack) = &mut self.0 {
+        if let Form::Packed(pack) = &mut self.0 {
             let mut quick = Quicklist::default();
             quick.push_pack(std::mem::take(pack));
-            self.0 = Encoding::Quick(ThinBox::new(quick));
+            self.0 = Form::Quick(ThinBox::new(quick));
         }
         match &mut self.0 {
-            Encoding::Quick(quick) => quick,
-            Encoding::Packed(_) => unreachable!("it was just converted"),
+            Form::Quick(quick) => quick,
+            Form::Packed(_) => unreachable!("it was just converted"),
         }
     }
 
     fn of_quick(quick: Quicklist, is_packed: impl Fn(&Listpack) -> bool) -> List {
         match quick.into_listpack(is_packed) {
-            Ok(pack) => List(Encoding::Packed(pack)),
-            Err(quick) => List(Encoding::Quick(ThinBox::new(quick))),
+            Ok(pack) => List(Form::Packed(pack)),
+            Err(quick) => List(Form::Quick(ThinBox::new(quick))),
         }
     }
 
@@ -129,37 +130,37 @@ impl List {
     /// Returns the listpack of a list with the encoding "listpack".
     pub fn listpack(&self) -> Option<&Listpack> {
         match &self.0 {
-            Encoding::Packed(pack) => Some(pack),
-            Encoding::Quick(_) => None,
+            Form::Packed(pack) => Some(pack),
+            Form::Quick(_) => None,
         }
     }
 
     fn node_count(&self) -> usize {
         match &self.0 {
-            Encoding::Packed(_) => 1,
-            Encoding::Quick(quick) => quick.nodes.len(),
+            Form::Packed(_) => 1,
+            Form::Quick(quick) => quick.nodes.len(),
         }
     }
 
     fn node(&self, number: usize) -> Option<NodeRef<'_>> {
         match &self.0 {
-            Encoding::Packed(pack) => (number == 0).then_some(NodeRef::Packed(pack)),
-            Encoding::Quick(quick) => quick.nodes.get(number).map(Node::as_ref),
+            Form::Packed(pack) => (number == 0).then_some(NodeRef::Packed(pack)),
+            Form::Quick(quick) => quick.nodes.get(number).map(Node::as_ref),
         }
     }
 
     /// Returns the node that contains the element at `index`, and the offset within that node.
     fn locate(&self, index: usize) -> Option<(usize, usize)> {
         match &self.0 {
-            Encoding::Packed(pack) => (index < pack.len()).then_some((0, index)),
-            Encoding::Quick(quick) => quick.locate(index),
+            Form::Packed(pack) => (index < pack.len()).then_some((0, index)),
+            Form::Quick(quick) => quick.locate(index),
         }
     }
 
     /// Prepares the encoding for adding `count` elements of `bytes` bytes in total.
     #[inline]
     pub fn make_room(&mut self, bytes: usize, count: usize, limit: NodeLimit) {
-        let Encoding::Packed(pack) = &mut self.0 else {
+        let Form::Packed(pack) = &mut self.0 else {
             return;
         };
         if limit.is_exceeded(pack.bytes().len() + bytes, pack.len() + count) {
@@ -170,12 +171,12 @@ impl List {
     /// Converts a quicklist back into one listpack if it has become small enough.
     #[inline]
     pub fn settle(&mut self, limit: NodeLimit) {
-        if let Encoding::Quick(quick) = &mut self.0
+        if let Form::Quick(quick) = &mut self.0
             && quick.nodes.len() <= 1
             && quick.nodes.past_read_left().is_none()
         {
             match std::mem::take(&mut **quick).into_listpack(|pack| limit.admits_half(pack)) {
-                Ok(pack) => self.0 = Encoding::Packed(pack),
+                Ok(pack) => self.0 = Form::Packed(pack),
                 Err(same) => **quick = same,
             }
         }
@@ -185,9 +186,9 @@ impl List {
     #[inline]
     pub fn push(&mut self, end: End, element: &[u8], limit: NodeLimit) {
         match (&mut self.0, end) {
-            (Encoding::Packed(pack), End::Front) => pack.push_front(element),
-            (Encoding::Packed(pack), End::Back) => pack.push_back(element),
-            (Encoding::Quick(quick), end) => quick.push(end, element, limit),
+            (Form::Packed(pack), End::Front) => pack.push_front(element),
+            (Form::Packed(pack), End::Back) => pack.push_back(element),
+            (Form::Quick(quick), end) => quick.push(end, element, limit),
         }
     }
 
@@ -227,7 +228,7 @@ impl List {
             if distance >= most {
                 return;
             }
-            if let Encoding::Quick(quick) = &self.0
+            if let Form::Quick(quick) = &self.0
                 && quick.nodes[number].is_known_to_lack(&wanted)
             {
                 distance += quick.nodes[number].len();
@@ -266,8 +267,8 @@ impl List {
     /// Removes up to `count` elements, starting at the index `from`. [`List::settle`] must be called afterwards.
     pub fn remove_range(&mut self, from: usize, count: usize) {
         match &mut self.0 {
-            Encoding::Packed(pack) => node::remove_range(pack, from, count),
-            Encoding::Quick(quick) => quick.remove_range(from, count),
+            Form::Packed(pack) => node::remove_range(pack, from, count),
+            Form::Quick(quick) => quick.remove_range(from, count),
         }
     }
 
@@ -275,14 +276,14 @@ impl List {
     /// [`List::settle`] afterwards.
     pub fn set(&mut self, index: usize, element: &[u8], limit: NodeLimit) -> bool {
         match &mut self.0 {
-            Encoding::Packed(pack) => {
+            Form::Packed(pack) => {
                 let cursor = pack.seek(index);
                 if let Some(cursor) = cursor {
                     pack.replace(cursor, element);
                 }
                 cursor.is_some()
             }
-            Encoding::Quick(quick) => quick.set(index, element, limit),
+            Form::Quick(quick) => quick.set(index, element, limit),
         }
     }
 
@@ -290,7 +291,7 @@ impl List {
     /// [`List::make_room`] must be called before.
     pub fn insert(&mut self, side: Side, pivot: &[u8], element: &[u8], limit: NodeLimit) -> bool {
         match &mut self.0 {
-            Encoding::Packed(pack) => {
+            Form::Packed(pack) => {
                 let Some(cursor) = pack.find(pivot, 0) else {
                     return false;
                 };
@@ -302,7 +303,7 @@ impl List {
                 }
                 true
             }
-            Encoding::Quick(quick) => quick.insert(side, pivot, element, limit),
+            Form::Quick(quick) => quick.insert(side, pivot, element, limit),
         }
     }
 
@@ -311,8 +312,8 @@ impl List {
     pub fn remove_equal(&mut self, from: End, bytes: &[u8], max: usize) -> usize {
         let wanted = Wanted::new(bytes);
         match &mut self.0 {
-            Encoding::Packed(pack) => node::remove_equal(pack, from, &wanted, max),
-            Encoding::Quick(quick) => quick.remove_equal(from, &wanted, max),
+            Form::Packed(pack) => node::remove_equal(pack, from, &wanted, max),
+            Form::Quick(quick) => quick.remove_equal(from, &wanted, max),
         }
     }
 }
@@ -320,44 +321,44 @@ impl List {
 impl Collection for List {
     fn len(&self) -> usize {
         match &self.0 {
-            Encoding::Packed(pack) => pack.len(),
-            Encoding::Quick(quick) => quick.len(),
+            Form::Packed(pack) => pack.len(),
+            Form::Quick(quick) => quick.len(),
         }
     }
 
-    fn encoding(&self) -> &'static str {
+    fn encoding(&self) -> Encoding {
         match &self.0 {
-            Encoding::Packed(_) => "listpack",
-            Encoding::Quick(_) => "quicklist",
+            Form::Packed(_) => Encoding::Listpack,
+            Form::Quick(_) => Encoding::Quicklist,
         }
     }
 
     fn allocated(&self) -> usize {
         match &self.0 {
-            Encoding::Packed(pack) => pack.allocated(),
-            Encoding::Quick(quick) => quick.allocated(),
+            Form::Packed(pack) => pack.allocated(),
+            Form::Quick(quick) => quick.allocated(),
         }
     }
 
     #[inline]
     fn first_address(&self) -> *const u8 {
         match &self.0 {
-            Encoding::Packed(pack) => pack.address(),
-            Encoding::Quick(quick) => quick.pointer().cast(),
+            Form::Packed(pack) => pack.address(),
+            Form::Quick(quick) => quick.pointer().cast(),
         }
     }
 
     fn release_some(&mut self, elements: usize) -> bool {
         match &mut self.0 {
-            Encoding::Packed(_) => true,
-            Encoding::Quick(quick) => quick.release_some(elements),
+            Form::Packed(_) => true,
+            Form::Quick(quick) => quick.release_some(elements),
         }
     }
 
     fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
         match &mut self.0 {
-            Encoding::Packed(pack) => pack.defrag(mover),
-            Encoding::Quick(quick) => {
+            Form::Packed(pack) => pack.defrag(mover),
+            Form::Quick(quick) => {
                 if cursor == 0 {
                     quick.defrag_box(mover);
                 }
@@ -368,15 +369,15 @@ impl Collection for List {
 
     fn past_reads(&self) -> Option<&dyn PastReads> {
         match &self.0 {
-            Encoding::Quick(quick) => Some(&quick.nodes),
-            Encoding::Packed(_) => None,
+            Form::Quick(quick) => Some(&quick.nodes),
+            Form::Packed(_) => None,
         }
     }
 
     fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
         match &mut self.0 {
-            Encoding::Quick(quick) => Some(&mut quick.nodes),
-            Encoding::Packed(_) => None,
+            Form::Quick(quick) => Some(&mut quick.nodes),
+            Form::Packed(_) => None,
         }
     }
 }

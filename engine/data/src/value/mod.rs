@@ -2,6 +2,7 @@
 
 pub mod bloom;
 pub mod collection;
+mod encoding;
 pub mod hash;
 pub mod json;
 pub mod list;
@@ -15,8 +16,9 @@ pub mod suggestions;
 mod types;
 pub mod vector_set;
 
+pub use encoding::Encoding;
 pub(crate) use types::with_collections;
-pub use types::{TYPE_NAMES, Value, ValueMut, ValueRef};
+pub use types::{Origin, Type, Value, ValueMut, ValueRef};
 
 /// Value that is about to be stored in the keyspace. Borrowed bytes are copied once, directly into the entry.
 #[derive(Debug)]

@@ -28,6 +28,7 @@ use crate::random::Random;
 use crate::table::HashSeed;
 use crate::table::past::PastReads;
 use crate::thin::ThinBox;
+use crate::value::Encoding;
 use indexed::Indexed;
 use packed::Packed;
 use std::fmt;
@@ -250,10 +251,10 @@ impl Collection for SortedSet {
         }
     }
 
-    fn encoding(&self) -> &'static str {
+    fn encoding(&self) -> Encoding {
         match &self.0 {
-            Form::Packed(_) => "listpack",
-            Form::Indexed(_) => "skiplist",
+            Form::Packed(_) => Encoding::Listpack,
+            Form::Indexed(_) => Encoding::Skiplist,
         }
     }
 

@@ -37,6 +37,7 @@ use crate::memory::{Allocated, Summed};
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
+use crate::value::Encoding;
 use group::Group;
 use id::StreamId;
 use id_map::IdMap;
@@ -340,8 +341,8 @@ impl Collection for Stream {
         true
     }
 
-    fn encoding(&self) -> &'static str {
-        "stream"
+    fn encoding(&self) -> Encoding {
+        Encoding::Stream
     }
 
     fn allocated(&self) -> usize {

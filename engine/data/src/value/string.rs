@@ -4,6 +4,7 @@ pub mod float;
 pub mod long;
 pub mod shared;
 
+use crate::value::Encoding;
 use shared::SharedBytes;
 
 /// String that is owned by the caller.
@@ -92,11 +93,11 @@ impl<'a> StringRef<'a> {
     }
 
     /// Encoding as OBJECT ENCODING reports it.
-    pub fn encoding(&self) -> &'static str {
+    pub fn encoding(&self) -> Encoding {
         match self {
-            StringRef::Int(_) => "int",
-            StringRef::Embedded(_) => "embstr",
-            StringRef::Raw(_) => "raw",
+            StringRef::Int(_) => Encoding::Int,
+            StringRef::Embedded(_) => Encoding::Embedded,
+            StringRef::Raw(_) => Encoding::Raw,
         }
     }
 

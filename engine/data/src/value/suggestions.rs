@@ -1,5 +1,6 @@
 //! A dictionary of suggestions, which complete what a user types (FT.SUGADD).
 
+use crate::value::Encoding;
 use std::collections::BinaryHeap;
 use std::ops::Bound;
 
@@ -190,8 +191,8 @@ impl Collection for Suggestions {
         self.roster.len()
     }
 
-    fn encoding(&self) -> &'static str {
-        "raw"
+    fn encoding(&self) -> Encoding {
+        Encoding::Raw
     }
 
     fn allocated(&self) -> usize {

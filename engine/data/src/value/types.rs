@@ -7,32 +7,74 @@ use super::string::long::LongString;
 use super::string::{StringRef, StringValue};
 use crate::defrag::Mover;
 use crate::table::past::PastReads;
+use crate::value::Encoding;
 
 /// Calls a macro with the list of all collections: `value_enums` below, and `kinds` in `keyspace/entry/kind.rs`.
 ///
-/// A row has the variant with its type, the name that TYPE reports, and the form in an entry's header. Forms are consecutive,
-/// and no file contains them.
+/// A row has the variant with its type, the name that TYPE reports, the form in an entry's header, and the [`Origin`]. Forms are
+/// consecutive, and no file contains them.
 macro_rules! with_collections {
     ($define:ident) => {
         $define! {
-            List($crate::value::list::List), "list", 3;
-            Hash($crate::value::hash::Hash), "hash", 4;
-            Set($crate::value::set::Set), "set", 5;
-            SortedSet($crate::value::sorted_set::SortedSet), "zset", 6;
-            Stream($crate::value::stream::Stream), "stream", 7;
-            Json($crate::value::json::Document), "ReJSON-RL", 8;
-            Bloom($crate::value::bloom::Bloom), "MBbloom--", 9;
-            VectorSet($crate::value::vector_set::VectorSet), "vectorset", 10;
-            Suggestions($crate::value::suggestions::Suggestions), "trietype0", 11;
+            List($crate::value::list::List), "list", 3, Redis7;
+            Hash($crate::value::hash::Hash), "hash", 4, Redis7;
+            Set($crate::value::set::Set), "set", 5, Redis7;
+            SortedSet($crate::value::sorted_set::SortedSet), "zset", 6, Redis7;
+            Stream($crate::value::stream::Stream), "stream", 7, Redis7;
+            Json($crate::value::json::Document), "ReJSON-RL", 8, JsonModule;
+            Bloom($crate::value::bloom::Bloom), "MBbloom--", 9, BloomModule;
+            VectorSet($crate::value::vector_set::VectorSet), "vectorset", 10, Redis8;
+            Suggestions($crate::value::suggestions::Suggestions), "trietype0", 11, SearchModule;
         }
     };
 }
 pub(crate) use with_collections;
 
+/// The release or module that another server needs to hold a type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// Every Redis from 7.0 on, and every Valkey.
+    Redis7,
+    /// Every Redis from 8.0 on, even without modules. Valkey lacks the type.
+    Redis8,
+    /// RedisJSON or valkey-json.
+    JsonModule,
+    /// RedisBloom.
+    BloomModule,
+    /// RediSearch.
+    SearchModule,
+}
+
 macro_rules! value_enums {
-    ($($variant:ident($type:ty), $name:literal, $form:literal;)*) => {
-        /// The names of all types.
-        pub const TYPE_NAMES: &[&str] = &["string", $($name),*];
+    ($($variant:ident($type:ty), $name:literal, $form:literal, $origin:ident;)*) => {
+        /// Type of a value.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Type {
+            /// A string.
+            String,
+            $(#[doc = concat!("A ", $name, ".")] $variant,)*
+        }
+
+        impl Type {
+            /// All types, in the order of the variants.
+            pub const ALL: &[Type] = &[Type::String, $(Type::$variant),*];
+
+            /// The name that TYPE reports.
+            #[inline]
+            pub fn name(self) -> &'static str {
+                ["string", $($name),*][self as usize]
+            }
+
+            /// The type that TYPE reports by this name.
+            pub fn named(name: &str) -> Option<Type> {
+                Type::ALL.iter().copied().find(|known| known.name() == name)
+            }
+
+            /// The release or module that another server needs for this type.
+            pub fn origin(self) -> Origin {
+                [Origin::Redis7, $(Origin::$origin),*][self as usize]
+            }
+        }
 
         /// Value that is owned by the caller.
         #[derive(Debug, Clone)]
@@ -86,16 +128,17 @@ macro_rules! value_enums {
         }
 
         impl<'a> ValueRef<'a> {
-            /// Type name as TYPE reports it.
-            pub fn type_name(&self) -> &'static str {
+            /// Type of the value.
+            #[inline]
+            pub fn value_type(&self) -> Type {
                 match self {
-                    ValueRef::String(_) => "string",
-                    $(ValueRef::$variant(_) => $name,)*
+                    ValueRef::String(_) => Type::String,
+                    $(ValueRef::$variant(_) => Type::$variant,)*
                 }
             }
 
             /// Encoding as OBJECT ENCODING reports it.
-            pub fn encoding(&self) -> &'static str {
+            pub fn encoding(&self) -> Encoding {
                 match self {
                     ValueRef::String(string) => string.encoding(),
                     $(ValueRef::$variant(collection) => collection.encoding(),)*

@@ -8,6 +8,7 @@ pub mod stored;
 mod syntax;
 mod version;
 
+use data::value::Type;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use adoption::Adoption;
@@ -80,8 +81,8 @@ impl Definition {
     }
 
     /// True if a key with this name and this TYPE belongs to the index, unless its content is refused.
-    pub fn covers(&self, key: &[u8], type_name: &str) -> bool {
-        type_name == if self.is_json { "ReJSON-RL" } else { "hash" }
+    pub fn covers(&self, key: &[u8], value_type: Type) -> bool {
+        value_type == if self.is_json { Type::Json } else { Type::Hash }
             && self.prefixes.iter().any(|it| key.starts_with(it))
     }
 

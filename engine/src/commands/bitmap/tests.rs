@@ -19,6 +19,7 @@ fn encoding(shard: &Shard, key: &str) -> &'static str {
         .expect("the key is there")
         .value()
         .encoding()
+        .name()
 }
 
 #[test]

@@ -67,7 +67,7 @@ const ENCODING: Command = row(
     "Returns the internal encoding of a value",
     |context, args, reply| {
         with_entry(context, args, reply, |entry, reply| {
-            reply.bulk(entry.outline().encoding.as_bytes())
+            reply.bulk(entry.outline().encoding.name().as_bytes())
         });
         Ok(())
     },

@@ -107,7 +107,7 @@ fn type_name(
     reply.simple(
         context
             .look(args.at(1))
-            .map_or("none", |entry| entry.outline().type_name),
+            .map_or("none", |entry| entry.value_type().name()),
     );
     Ok(())
 }

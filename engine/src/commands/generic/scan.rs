@@ -104,7 +104,7 @@ impl Found {
         if entry.expiry().is_some_and(|at| at <= context.now()) {
             self.expired.push(entry.key().into());
         } else if options.matches(entry.key())
-            && (options.type_name.is_none() || options.matches_type(entry.type_name()))
+            && (options.type_name.is_none() || options.matches_type(entry.value_type().name()))
         {
             reply.bulk(entry.key());
             self.written += 1;

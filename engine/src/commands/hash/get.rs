@@ -9,6 +9,7 @@ use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::element::reply_value;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
+use crate::value::Type;
 use crate::value::hash::Hash;
 
 const FIELD: Argument = Argument::new("field", ArgumentKind::String);
@@ -111,7 +112,7 @@ fn hlen(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    reply.count(context.read_len(args.at(1), "hash")?);
+    reply.count(context.read_len(args.at(1), Type::Hash)?);
     Ok(())
 }
 

@@ -12,6 +12,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::access;
 use crate::shard::context::ShardContext;
 use crate::shard::tiering::UNREADABLE;
+use crate::value::Encoding;
 use crate::value::ValueRef;
 use crate::value::collection::Collection;
 use crate::value::list::List;
@@ -44,7 +45,7 @@ fn describe(
     let (db, now, limits) = (context.db(), context.now(), *context.limits());
     let line = context.shard().inspect(db, args.at(2), |entry, value| {
         let nodes = match value {
-            ValueRef::List(list) if list.encoding() == "quicklist" => {
+            ValueRef::List(list) if list.encoding() == Encoding::Quicklist => {
                 describe_nodes(list, &limits.values)?
             }
             _ => String::new(),
@@ -53,7 +54,7 @@ fn describe(
             "Value at:{:p} refcount:{} encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{}{nodes}{}",
             entry.key().as_ptr(),
             refcount(value, limits.shared_integers),
-            value.encoding(),
+            value.encoding().name(),
             serialized_len(value),
             entry.access(),
             access::idle_millis(entry.access(), now) / 1000,

@@ -10,6 +10,7 @@ use crate::effect::event::Event;
 use crate::resp::args::Args;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
+use crate::value::Type;
 use crate::value::collection::Collection;
 use crate::value::string::float::parse_float;
 use crate::value::suggestions::{Suggestion, Suggestions};
@@ -91,7 +92,7 @@ pub(super) const SUGLEN: Command = row(
     Flags::READONLY.union(Flags::FAST),
     |context, args, reply| {
         context
-            .read_len(args.at(1), "trietype0")
+            .read_len(args.at(1), Type::Suggestions)
             .map(|it| reply.count(it))
     },
     docs(

@@ -10,6 +10,7 @@ use crate::commands::element::reply_element;
 use crate::packed::element::Element;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
+use crate::value::Type;
 use crate::value::collection::Collection;
 use crate::value::set::Set;
 
@@ -117,7 +118,7 @@ fn count(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    reply.count(context.read_len(args.at(1), "set")?);
+    reply.count(context.read_len(args.at(1), Type::Set)?);
     Ok(())
 }
 

@@ -8,6 +8,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
+use crate::value::Type;
 
 pub(super) const ZCARD: Command = Command {
     head: Head::read("zcard", Needs::Outline, Route::ByKey),
@@ -32,6 +33,6 @@ fn zcard(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    reply.count(context.read_len(args.at(1), "zset")?);
+    reply.count(context.read_len(args.at(1), Type::SortedSet)?);
     Ok(())
 }

@@ -10,6 +10,7 @@ use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
+use crate::value::Type;
 
 pub(super) const GET: Command = Command {
     head: Head::read("get", Needs::Value, Route::ByKey),
@@ -57,7 +58,7 @@ fn strlen(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    reply.count(context.read_len(args.at(1), "string")?);
+    reply.count(context.read_len(args.at(1), Type::String)?);
     Ok(())
 }
 

@@ -15,6 +15,7 @@ fn encoding(shard: &Shard, key: &str) -> &'static str {
         .expect("the key is there")
         .value()
         .encoding()
+        .name()
 }
 
 fn expiry(shard: &Shard, key: &str) -> Option<i64> {

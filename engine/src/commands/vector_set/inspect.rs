@@ -1,5 +1,6 @@
 //! The commands that read a vector set without searching it.
 
+use crate::value::Type;
 use std::collections::HashMap;
 use std::ops::{Bound, RangeBounds};
 
@@ -19,7 +20,7 @@ pub(super) const VCARD: Command = row(
     Flags::READONLY.union(Flags::FAST),
     |context, args, reply| {
         context
-            .read_len(args.at(1), "vectorset")
+            .read_len(args.at(1), Type::VectorSet)
             .map(|it| reply.count(it))
     },
     docs(

@@ -4,6 +4,7 @@
 //! So a command can also wait for its client. Beyond a few values in flight, its reads are deferred
 //! until the client's core has room for the reply.
 
+use crate::value::Type;
 use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
@@ -142,7 +143,7 @@ fn take_keys(
             Some(cold) => {
                 cold.may_have_due_fields(now)
                     || positions.len() > 1
-                        && entry.outline().type_name != "string"
+                        && entry.value_type() != Type::String
                         && shard.tier.as_ref()?.size_of(cold.extent) >= LARGE
             }
             None => {

@@ -137,7 +137,7 @@ impl Reads<'_> {
                 1,
                 &mut |entry| {
                     budget.spend(PASS);
-                    if index.is_some_and(|it| it.definition.covers(entry.key(), entry.type_name()))
+                    if index.is_some_and(|it| it.definition.covers(entry.key(), entry.value_type()))
                     {
                         keys.push(entry.key().to_vec());
                     }

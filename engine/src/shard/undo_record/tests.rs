@@ -142,10 +142,10 @@ fn describe(value: ValueRef<'_>) -> String {
                 .map(|filter| format!("{:?}", (bloom.summary(), filter.shape(), filter.bitmap()))),
         ),
     }
-    if value.encoding() == "hashtable" {
+    if value.encoding().name() == "hashtable" {
         parts.sort();
     }
-    format!("{} {} {parts:?}", value.encoding(), value.elements())
+    format!("{} {} {parts:?}", value.encoding().name(), value.elements())
 }
 
 fn state(shard: &Shard) -> (BTreeMap<String, String>, usize) {

@@ -375,7 +375,10 @@ fn old_layouts_are_read() {
     ] {
         let value = read_body(&body).unwrap_or_else(|fault| panic!("{body:?}: {fault}"));
         assert_eq!(content(&value), content(&expected), "{body:?}");
-        assert_eq!(value.as_ref().encoding(), expected.as_ref().encoding());
+        assert_eq!(
+            value.as_ref().encoding().name(),
+            expected.as_ref().encoding().name()
+        );
     }
 }
 
@@ -473,9 +476,9 @@ proptest! {
             prop_assert_eq!(content(&again), content(&value));
         }
         // A table that lost its large fields is read as a listpack, as in Redis.
-        let may_change = matches!(&value, Value::Hash(hash) if hash.encoding() != "listpack");
+        let may_change = matches!(&value, Value::Hash(hash) if hash.encoding().name() != "listpack");
         if !may_change {
-            prop_assert_eq!(again.as_ref().encoding(), value.as_ref().encoding());
+            prop_assert_eq!(again.as_ref().encoding().name(), value.as_ref().encoding().name());
         }
     }
 

@@ -14,6 +14,7 @@
 //!
 //! Expiries are in milliseconds since 1970, unless they are relative to the earliest one.
 
+use engine::value::Encoding;
 use std::borrow::Cow;
 
 use super::{Fault, FaultKind, Listpack, Maker, Reader, ValueType, Version, Writer, listpack};
@@ -26,8 +27,10 @@ use engine::value::hash::{Hash, LATEST_EXPIRY, NewExpiry, Rules};
 /// Layout of a hash. If none of its fields expires any more, it is the layout without expiries.
 pub(super) fn layout(hash: &Hash, version: Version) -> ValueType {
     match hash.encoding() {
-        "listpack" => ValueType::HashListpack,
-        "listpackex" if hash.has_expiries() && !version.is_valkey() => ValueType::HashListpackEx,
+        Encoding::Listpack => ValueType::HashListpack,
+        Encoding::ListpackEx if hash.has_expiries() && !version.is_valkey() => {
+            ValueType::HashListpackEx
+        }
         _ => table_layout(hash.next_expiry(), version),
     }
 }

@@ -279,7 +279,7 @@ fn visit(
                 if last_step.is_none_or(|until| position_of(entry.key()) < until)
                     && entry.expiry().is_none_or(|at| at > context.now)
                     && options.matches(entry.key())
-                    && options.matches_type(entry.outline().type_name)
+                    && options.matches_type(entry.value_type().name())
                 {
                     keys.push(entry.key().into());
                 }

@@ -225,7 +225,7 @@ impl Walk {
             bytes.max(self.stride)
         };
         self.unsampled -= weight;
-        let (key, kind) = (entry.key(), entry.type_name());
+        let (key, kind) = (entry.key(), entry.value_type().name());
         if shard.hidden.hides(key) || !self.viewer.may_see(self.db, key) {
             return;
         }

@@ -10,6 +10,7 @@ use engine::command::flags::Acl;
 use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
 use engine::command::traits::{Release, Requires};
+use engine::value::Origin;
 use engine::value::json::Source;
 use persistence::rdb::format::{ValueType, Version};
 use persistence::rdb::{functions_payload, payload, values};
@@ -129,12 +130,13 @@ fn of_format(payload: &[u8], ends: Ends) -> Option<Witness> {
 
 fn of_value(payload: &[u8]) -> Option<Witness> {
     let value = payload.strip_prefix(&[ValueType::Module.code()])?;
-    Some(match &values::module_type(value)?[..] {
-        "ReJSON-RL" => "json.set",
-        "vectorset" => "vadd",
-        "trietype0" => REDIS_SEARCH,
-        _ => REDIS_BLOOM,
-    })
+    match values::module_type(value)?.origin() {
+        Origin::Redis7 => None,
+        Origin::Redis8 => Some("vadd"),
+        Origin::JsonModule => Some("json.set"),
+        Origin::BloomModule => Some(REDIS_BLOOM),
+        Origin::SearchModule => Some(REDIS_SEARCH),
+    }
 }
 
 fn of_library(source: &[u8], ends: Ends) -> Option<Witness> {

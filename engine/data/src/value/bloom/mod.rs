@@ -15,6 +15,7 @@ use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
+use crate::value::Encoding;
 use filter::Hashes;
 use past::Past;
 
@@ -212,8 +213,8 @@ impl Collection for Bloom {
             .sum()
     }
 
-    fn encoding(&self) -> &'static str {
-        "raw"
+    fn encoding(&self) -> Encoding {
+        Encoding::Raw
     }
 
     fn allocated(&self) -> usize {

@@ -298,7 +298,7 @@ mod tests {
                         fate
                     });
                 }
-                prop_assert_eq!((together.encoding(), together.listpack()), (singly.encoding(), singly.listpack()));
+                prop_assert_eq!((together.encoding().name(), together.listpack()), (singly.encoding().name(), singly.listpack()));
                 let mut lookup = together.lookup(names.len(), now);
                 for name in names {
                     prop_assert_eq!(lookup(name), singly.get_timed(name, now));

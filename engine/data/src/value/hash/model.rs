@@ -192,15 +192,15 @@ fn filled(fields: usize, limits: &Limits, expiry: impl Fn(usize) -> NewExpiry) -
 fn the_form_follows_the_limits() {
     let limits = limits(4, 8);
     let clear = |_| NewExpiry::Clear;
-    assert_eq!(filled(4, &limits, clear).encoding(), "listpack");
-    assert_eq!(filled(5, &limits, clear).encoding(), "hashtable");
+    assert_eq!(filled(4, &limits, clear).encoding().name(), "listpack");
+    assert_eq!(filled(5, &limits, clear).encoding().name(), "hashtable");
     let timed = |number| match number {
         0 => NewExpiry::At(UnixMillis(9)),
         _ => NewExpiry::Clear,
     };
-    assert_eq!(filled(4, &limits, timed).encoding(), "listpackex");
+    assert_eq!(filled(4, &limits, timed).encoding().name(), "listpackex");
     let large = filled(5, &limits, timed);
-    assert_eq!(large.encoding(), "hashtable");
+    assert_eq!(large.encoding().name(), "hashtable");
     assert_eq!(large.next_expiry(), Some(UnixMillis(9)));
     let mut hash = filled(2, &limits, clear);
     let mut random = Random::new(3);
@@ -210,9 +210,9 @@ fn the_form_follows_the_limits() {
         random: &mut random,
     };
     hash.set(b"f1", b"12345678", NewExpiry::Clear, &mut rules);
-    assert_eq!(hash.encoding(), "listpack");
+    assert_eq!(hash.encoding().name(), "listpack");
     hash.set(b"f1", b"123456789", NewExpiry::Clear, &mut rules);
-    assert_eq!(hash.encoding(), "hashtable");
+    assert_eq!(hash.encoding().name(), "hashtable");
 }
 
 #[test]

@@ -97,7 +97,7 @@ mod tests {
         };
         let mut encoding = |words: &[&str]| {
             let hash = Hash::from_listpack(pack(words), &mut rules)?;
-            Some((hash.encoding(), hash.len()))
+            Some((hash.encoding().name(), hash.len()))
         };
         assert_eq!(encoding(&["a", "1", "b", "a"]), Some(("listpack", 2)));
         assert_eq!(
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(encoding(&["a", "1", "b"]), None);
         let mut timed = |words: &[&str]| {
             let hash = Hash::from_timed_listpack(pack(words), &mut rules)?;
-            Some((hash.encoding(), hash.next_expiry()))
+            Some((hash.encoding().name(), hash.next_expiry()))
         };
         let first = Some(UnixMillis(5));
         assert_eq!(

@@ -41,6 +41,7 @@ pub use view::{Json, Kind};
 use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::table::past::PastReads;
+use crate::value::Encoding;
 use past::Past;
 
 /// Maximum number of arrays and objects around each other. Code that walks a document may recurse this deep.
@@ -85,8 +86,8 @@ impl Collection for Document {
         self.allocated().div_ceil(ELEMENT_BYTES)
     }
 
-    fn encoding(&self) -> &'static str {
-        "raw"
+    fn encoding(&self) -> Encoding {
+        Encoding::Raw
     }
 
     fn allocated(&self) -> usize {

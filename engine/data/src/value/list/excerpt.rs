@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::node::Node;
 use super::quicklist::Quicklist;
-use super::{Encoding, End, List};
+use super::{End, Form, List};
 use crate::memory::Allocated;
 use crate::packed::element::Wanted;
 
@@ -120,7 +120,7 @@ impl List {
     /// Returns the list if it has several nodes.
     pub fn chain(&self) -> Option<Chain<'_>> {
         match &self.0 {
-            Encoding::Quick(quick) if quick.nodes.len() > 1 => Some(Chain(quick)),
+            Form::Quick(quick) if quick.nodes.len() > 1 => Some(Chain(quick)),
             _ => None,
         }
     }
@@ -136,7 +136,7 @@ impl List {
     /// Returns an element to the node at an end, from which it was removed. Invariant: all later changes have been
     /// reversed, and the node had other elements.
     pub fn put_back(&mut self, end: End, element: &[u8]) {
-        let Encoding::Quick(quick) = &mut self.0 else {
+        let Form::Quick(quick) = &mut self.0 else {
             unreachable!("a list with several nodes is a quicklist")
         };
         quick.put_back(end, element);

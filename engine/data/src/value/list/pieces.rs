@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::excerpt::NEIGHBOURS;
 use super::nodes::Nodes;
-use super::{Encoding, End, List, NodeRef};
+use super::{End, Form, List, NodeRef};
 use crate::packed::element::Wanted;
 use crate::value::piece::{ColdNode, Middle, Preview, Sheddable, Shedder, Wants};
 
@@ -18,15 +18,15 @@ impl List {
     #[inline]
     fn ring(&self) -> Option<&Nodes> {
         match &self.0 {
-            Encoding::Quick(quick) => Some(&quick.nodes),
-            Encoding::Packed(_) => None,
+            Form::Quick(quick) => Some(&quick.nodes),
+            Form::Packed(_) => None,
         }
     }
 
     fn ring_mut(&mut self) -> Option<&mut Nodes> {
         match &mut self.0 {
-            Encoding::Quick(quick) => Some(&mut quick.nodes),
-            Encoding::Packed(_) => None,
+            Form::Quick(quick) => Some(&mut quick.nodes),
+            Form::Packed(_) => None,
         }
     }
 

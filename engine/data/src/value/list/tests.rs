@@ -25,14 +25,17 @@ fn the_encoding_changes_with_the_number_of_elements() {
     let (mut list, limit) = (List::default(), limit(4, 0));
     for text in [b"a", b"b", b"c", b"d"] {
         push(&mut list, End::Back, text, limit);
-        assert_eq!(list.encoding(), "listpack");
+        assert_eq!(list.encoding().name(), "listpack");
     }
     push(&mut list, End::Front, b"e", limit);
-    assert_eq!((list.encoding(), list.node_count()), ("quicklist", 2));
+    assert_eq!(
+        (list.encoding().name(), list.node_count()),
+        ("quicklist", 2)
+    );
     for (left, encoding) in [(4, "quicklist"), (3, "quicklist"), (2, "listpack")] {
         list.drop_some(End::Front, 1);
         list.settle(limit);
-        assert_eq!((list.len(), list.encoding()), (left, encoding));
+        assert_eq!((list.len(), list.encoding().name()), (left, encoding));
     }
     assert_eq!(texts(&list, End::Front), [b"c", b"d"]);
 }
@@ -43,17 +46,24 @@ fn a_negative_limit_counts_bytes() {
     for _ in 0..4 {
         push(&mut list, End::Back, &[b'x'; 1000], limit);
     }
-    assert_eq!(list.encoding(), "listpack");
+    assert_eq!(list.encoding().name(), "listpack");
     push(&mut list, End::Back, &[b'x'; 1000], limit);
-    assert_eq!((list.encoding(), list.node_count()), ("quicklist", 2));
+    assert_eq!(
+        (list.encoding().name(), list.node_count()),
+        ("quicklist", 2)
+    );
     push(&mut list, End::Back, &[b'y'; 5000], limit);
     assert!(matches!(list.node(2), Some(NodeRef::Plain(_))));
     list.drop_some(End::Back, 3);
     list.settle(limit);
-    assert_eq!(list.encoding(), "quicklist", "3 kB are more than half");
+    assert_eq!(
+        list.encoding().name(),
+        "quicklist",
+        "3 kB are more than half"
+    );
     list.drop_some(End::Back, 1);
     list.settle(limit);
-    assert_eq!(list.encoding(), "listpack");
+    assert_eq!(list.encoding().name(), "listpack");
 }
 
 #[test]
@@ -222,7 +232,7 @@ proptest! {
             let mut back = texts(&list, End::Back);
             back.reverse();
             prop_assert_eq!(back, Vec::from(model.clone()));
-            if let Encoding::Quick(quick) = &list.0 {
+            if let Form::Quick(quick) = &list.0 {
                 prop_assert!(!quick.nodes.is_empty() || model.is_empty());
                 prop_assert!(list.nodes().all(|node| node_len(&node) > 0));
             }

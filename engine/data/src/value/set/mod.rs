@@ -33,6 +33,7 @@ use crate::table::member::Member;
 use crate::table::past::PastReads;
 use crate::table::{HashSeed, Table};
 use crate::thin::ThinBox;
+use crate::value::Encoding;
 
 /// Maximum number of members of an intset, as in Redis. Its header counts them in 32 bits.
 const INTSET_MAX: u64 = 1 << 30;
@@ -305,11 +306,11 @@ impl Collection for Set {
         }
     }
 
-    fn encoding(&self) -> &'static str {
+    fn encoding(&self) -> Encoding {
         match self.form {
-            Form::Intset(_) => "intset",
-            Form::Empty | Form::Listpack(_) => "listpack",
-            Form::Table(_) => "hashtable",
+            Form::Intset(_) => Encoding::Intset,
+            Form::Empty | Form::Listpack(_) => Encoding::Listpack,
+            Form::Table(_) => Encoding::Hashtable,
         }
     }
 

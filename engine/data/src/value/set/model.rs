@@ -50,7 +50,7 @@ fn of<T: AsRef<[u8]>>(members: impl IntoIterator<Item = T>) -> Set {
 /// Asserts that the contents comply with the limits of the set's form.
 fn check_form(set: &Set, limits: &Limits) {
     let is_int = |member: Element<'_>| matches!(member, Element::Int(_));
-    match set.encoding() {
+    match set.encoding().name() {
         "intset" => {
             assert!(set.len() as u64 <= limits.set_max_intset_entries);
             assert!(set.iter().all(is_int));
@@ -130,7 +130,7 @@ proptest! {
         prop_assert_eq!(texts(&set), texts(&all));
         check_form(&set, &limits);
         if all.iter().all(|member| member.as_int().is_some()) && all.len() <= 12 {
-            prop_assert_eq!(set.encoding(), "intset");
+            prop_assert_eq!(set.encoding().name(), "intset");
         }
     }
 }

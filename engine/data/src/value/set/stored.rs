@@ -62,13 +62,16 @@ mod tests {
             ints.insert(number);
             pack.push_back(number);
         }
-        assert_eq!(of_ints(&ints).encoding(), "intset");
-        assert_eq!(of_pack(&pack).expect("all differ").encoding(), "listpack");
+        assert_eq!(of_ints(&ints).encoding().name(), "intset");
+        assert_eq!(
+            of_pack(&pack).expect("all differ").encoding().name(),
+            "listpack"
+        );
         ints.insert(3);
         pack.push_back(b"3");
-        assert_eq!(of_ints(&ints).encoding(), "hashtable");
+        assert_eq!(of_ints(&ints).encoding().name(), "hashtable");
         let large = of_pack(&pack).expect("all differ");
-        assert_eq!((large.encoding(), large.len()), ("hashtable", 3));
+        assert_eq!((large.encoding().name(), large.len()), ("hashtable", 3));
         pack.push_back(2_i64);
         assert!(of_pack(&pack).is_none());
     }

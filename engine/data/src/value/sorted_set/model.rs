@@ -306,16 +306,16 @@ fn the_open_range_contains_all_members() {
 fn the_limits_determine_the_form() {
     let mut both = Both::new();
     (0..12).for_each(|n| both.add(f64::from(n), &[b'a' + n as u8], Addition::default()));
-    assert_eq!(both.set.encoding(), "listpack");
+    assert_eq!(both.set.encoding().name(), "listpack");
     both.add(2.5, b"a", Addition::default());
-    assert_eq!(both.set.encoding(), "listpack");
+    assert_eq!(both.set.encoding().name(), "listpack");
     both.add(2.5, b"z", Addition::default());
-    assert_eq!(both.set.encoding(), "skiplist");
+    assert_eq!(both.set.encoding().name(), "skiplist");
     let mut both = Both::new();
     both.add(1.0, b"12345678", Addition::default());
-    assert_eq!(both.set.encoding(), "listpack");
+    assert_eq!(both.set.encoding().name(), "listpack");
     both.add(1.0, b"123456789", Addition::default());
-    assert_eq!(both.set.encoding(), "skiplist");
+    assert_eq!(both.set.encoding().name(), "skiplist");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod vector;
 
+use crate::value::Encoding;
 use std::collections::BinaryHeap;
 use std::ops::Bound;
 
@@ -307,8 +308,8 @@ impl Collection for VectorSet {
         self.elements.roster.len()
     }
 
-    fn encoding(&self) -> &'static str {
-        "raw"
+    fn encoding(&self) -> Encoding {
+        Encoding::Raw
     }
 
     fn allocated(&self) -> usize {

@@ -15,6 +15,7 @@ pub(super) mod suggestions;
 mod tests;
 pub(super) mod vector_set;
 
+use engine::value::Type;
 use std::borrow::Cow;
 
 use engine::value::json::rounding_warning;
@@ -35,21 +36,31 @@ pub(crate) fn name(id: u64) -> String {
     (0..9).rev().map(letter).collect()
 }
 
-/// True if the type is built in, in whichever encoding.
-pub(crate) fn is_built_in(id: u64) -> bool {
-    [json::TYPE, bloom::TYPE, vector_set::TYPE, suggestions::TYPE].contains(&(id & !ENCODING))
+/// The id of a type without an encoding, if Redis stores it as the type of a module.
+fn id_of(value_type: Type) -> Option<u64> {
+    match value_type {
+        Type::Json => Some(json::TYPE),
+        Type::Bloom => Some(bloom::TYPE),
+        Type::VectorSet => Some(vector_set::TYPE),
+        Type::Suggestions => Some(suggestions::TYPE),
+        Type::String | Type::List | Type::Hash | Type::Set | Type::SortedSet | Type::Stream => None,
+    }
+}
+
+/// The type with this id in whichever encoding, if it is built in.
+pub(crate) fn built_in(id: u64) -> Option<Type> {
+    let mut all = Type::ALL.iter().copied();
+    all.find(|value_type| id_of(*value_type) == Some(id & !ENCODING))
 }
 
 /// True if the encoded value of a module's type is a JSON document.
 pub fn is_json(value: &[u8]) -> bool {
-    Reader::new(value)
-        .number()
-        .is_ok_and(|id| id & !ENCODING == json::TYPE)
+    module_type(value) == Some(Type::Json)
 }
 
-/// The name of the type in the encoded value of a module's type.
-pub fn module_type(value: &[u8]) -> Option<String> {
-    Reader::new(value).number().ok().map(name)
+/// The type in the encoded value of a module's type, if it is built in.
+pub fn module_type(value: &[u8]) -> Option<Type> {
+    built_in(Reader::new(value).number().ok()?)
 }
 
 /// Reads the id of a value. Errors: its type or form is not supported.
@@ -70,7 +81,8 @@ pub(super) fn read(reader: &mut Reader<'_>, maker: &Maker<'_>) -> Result<Value, 
         suggestions::TYPE => {
             Value::Suggestions(Box::new(suggestions::read(id & ENCODING, reader)?))
         }
-        _ => Value::Bloom(Box::new(bloom::read(reader)?)),
+        bloom::TYPE => Value::Bloom(Box::new(bloom::read(reader)?)),
+        _ => return Err(reader.fault(FaultKind::ModuleType(id))),
     };
     expect_field(END, reader)?;
     Ok(value)
