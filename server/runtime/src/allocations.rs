@@ -48,7 +48,7 @@ impl Drop for Teller {
 }
 
 /// Publishes the memory use of the calling thread again, if it has called [`Allocations::note_thread`] before.
-pub(crate) fn publish_again() {
+pub fn publish_again() {
     TELLER.with_borrow_mut(|teller| teller.iter_mut().for_each(Teller::tell));
 }
 

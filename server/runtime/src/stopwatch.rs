@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn the_rate_is_fixed_after_a_second() {
         let mut rate = Rate::begin();
-        rate.began = rate.began - std::time::Duration::from_secs(1);
+        rate.began = rate.began - Duration::from_secs(1);
         let first = rate.nanos_per_unit();
         std::thread::yield_now();
         assert_eq!(rate.nanos_per_unit().to_bits(), first.to_bits());

@@ -25,8 +25,8 @@ use engine::shard::meter::Meter;
 use engine::shard::stats::ShardStats;
 use engine::time::{SteadyMillis, UnixMillis};
 use runtime::allocator::Retention;
-use runtime::clock::clock;
 use runtime::net::ConnId;
+use runtime::stopwatch::clock;
 use std::sync::Arc;
 
 /// State of a core that belongs to no module.

@@ -74,15 +74,6 @@ pub(crate) fn check_child(sentinel: &Settings, server: &Settings) -> Result<(), 
     }
 }
 
-/// Number of descriptors to reserve, so that probes are answered while `maxclients` clients are connected.
-pub(crate) fn open_files(settings: &Settings) -> u64 {
-    match settings.http.port {
-        0 => 0,
-        // New connections are accepted before old ones are closed for them.
-        _ => 2 * service::MOST_CONNECTIONS as u64,
-    }
-}
-
 fn open(settings: &Settings) -> Result<Vec<OwnedFd>, String> {
     let mut own = settings.clone();
     if !settings.http.bind.0.is_empty() {

@@ -5,6 +5,7 @@
 //!      └──── probes, page, refusals ───────^
 //! ```
 
+use config::topic::http::MOST_CONNECTIONS;
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -36,8 +37,6 @@ use config::Settings;
 use runtime::clock::steady_now;
 use tls::explain;
 
-/// Largest number of connections. A further one replaces the oldest, so that silent connections can't lock out a probe.
-pub(super) const MOST_CONNECTIONS: usize = 128;
 /// Longest time of a connection in each stage. Prometheus gives up after 10 s, and should get the reason before.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Shortest time between two reports. It limits the work that requests without a login can cause on the cores.

@@ -4,7 +4,6 @@ use super::families::{Family, gauge};
 use super::{Report, Text};
 use crate::launch::supervised::Supervisor;
 use config::identity;
-use runtime::clock;
 use runtime::clock::since_epoch;
 use std::sync::atomic::Ordering;
 
@@ -27,7 +26,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     );
     text.line("os", system());
     text.line("arch_bits", usize::BITS);
-    text.line("monotonic_clock", clock::name(&process.rate));
+    text.line("monotonic_clock", runtime::stopwatch::name(&process.rate));
     let cores = usize::from(process.threads.cores);
     let on_epoll = process.on_epoll.load(Ordering::Relaxed);
     let is_on_rings = on_epoll < cores;

@@ -141,8 +141,8 @@ impl Around {
     pub(super) fn wake(&mut self, node: usize, time: i64) {
         let time = time.max(self.now);
         let process = &mut self.processes[node];
-        if time < process.threads.wake {
-            process.threads.wake = time;
+        if time < process.wake {
+            process.wake = time;
             self.queue.push(time, Event::Wake(node as u8));
         }
     }

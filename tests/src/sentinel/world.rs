@@ -239,10 +239,10 @@ impl World {
     fn wake(&mut self, node: usize) {
         let around = &mut self.around;
         let process = &mut around.processes[node];
-        if process.threads.wake != around.now {
+        if process.wake != around.now {
             return;
         }
-        process.threads.wake = i64::MAX;
+        process.wake = i64::MAX;
         if !process.is_up {
             return;
         }

@@ -1,7 +1,6 @@
 //! TIME.
 
 use std::time::Duration;
-use std::time::Duration;
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
