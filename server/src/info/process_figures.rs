@@ -20,12 +20,12 @@ use reports::info::tiering::TierState;
 use crate::aof::state::Phase;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
-use crate::launch::supervised::Supervisor;
 use crate::monitoring::progress;
 use crate::pubsub::Kind;
 use crate::scripting::cache::{MAX_EVICTABLE_BYTES, loaded_budget};
 use crate::sessions::budgets::Buffer;
 use crate::snapshot::job::Purpose;
+use launch::supervised::Supervisor;
 
 /// Approximate bytes for a tracked key with one reader.
 const TRACKED_KEY: u64 = 128;

@@ -25,20 +25,9 @@ mod service;
 mod status;
 mod warnings;
 
-use config::Settings;
-
 pub use analysis::traffic::{ClientTraffic, CoreTraffic, Description};
 pub use exchange::{Answer, Answers, Exchange, Figures};
 pub use history::{CoreReading, Readings};
 pub use probes::{Turn, Vitals};
 pub use service::{Sources, spawn};
 pub use warnings::Conditions;
-
-/// Number of descriptors to reserve, so that probes are answered while `maxclients` clients are connected.
-pub fn open_files(settings: &Settings) -> u64 {
-    match settings.http.port {
-        0 => 0,
-        // New connections are accepted before old ones are closed for them.
-        _ => 2 * service::MOST_CONNECTIONS as u64,
-    }
-}

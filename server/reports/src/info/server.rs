@@ -3,7 +3,6 @@
 use super::families::{Family, gauge};
 use super::{Report, Text};
 use config::identity;
-use runtime::clock;
 use runtime::clock::since_epoch;
 use std::sync::atomic::Ordering;
 
@@ -44,7 +43,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     );
     text.line("os", system());
     text.line("arch_bits", usize::BITS);
-    text.line("monotonic_clock", clock::name(&instance.rate));
+    text.line("monotonic_clock", runtime::stopwatch::name(&instance.rate));
     let cores = usize::from(report.threads.cores);
     let on_epoll = instance.on_epoll.load(Ordering::Relaxed);
     let is_on_rings = on_epoll < cores;
