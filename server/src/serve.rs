@@ -87,7 +87,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         Some(_) => Role::Replica,
         None => Role::Primary,
     });
-    banner::cores_running(cores, process.on_epoll.load(Ordering::Relaxed));
+    banner::cores_running(cores, process.instance.on_epoll.load(Ordering::Relaxed));
     process.threads.allocations.note_thread();
     process.records.memory.thread_started();
     if let Ok(file) = CString::new(unfinished_name())

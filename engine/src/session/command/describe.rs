@@ -39,7 +39,6 @@ fn describe_subcommands(id: CommandId, reply: &mut ReplyWriter<'_>) {
 
 /// Names of a command's flags. `movablekeys` is derived from the key specifications.
 pub(super) fn flag_names(row: &Command) -> Vec<&'static str> {
-    use crate::command::flags::Flags;
     let mut flags = row.flags;
     if !row.keys.iter().all(is_range_from_index) {
         flags |= Flags::MOVABLE_KEYS;

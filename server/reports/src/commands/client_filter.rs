@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use acl::users::Users;
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
-use engine::command::flags::Flags;
 use engine::command::number::integer;
 use runtime::net::PeerAddr;
 
