@@ -122,7 +122,7 @@ pub(crate) fn give_back(lender: &mut ServerCore, borrower: ShardId) {
     publish_script_traces(lender, None);
     lender.publish_effects();
     lender.record_effects();
-    lender.context.statistics.counts.core_visits += 1;
+    lender.context.statistics.counts.core_loans += 1;
     lender.context.count_tick();
 }
 

@@ -25,10 +25,18 @@ const ADDED: &[&str] = &[
     ", idmp oneof since=8.6.0 flags=[optional] (pid string token=IDMPAUTO, idmp-block block token=IDMP (pid string, iid string))",
 ];
 /// Facts that they have changed, each with its form in 7.2.
-const CHANGED: [(&str, &str); 3] = [
+const CHANGED: [(&str, &str); 5] = [
     ("7.0.0,8.4.0", "7.0.0"),
     ("end integer flags=[optional], unit", "end integer, unit"),
     ("from oneof flags=[optional]", "from oneof"),
+    (
+        "operation oneof flags=[optional] (schedule pure-token token=SCHEDULE since=3.2.2, cancel pure-token token=CANCEL since=8.1.0)",
+        "schedule pure-token token=SCHEDULE since=3.2.2 flags=[optional]",
+    ),
+    (
+        "target oneof (node-id string, no-one block since=9.0.0 (no pure-token token=NO, one pure-token token=ONE))",
+        "node-id string",
+    ),
 ];
 
 /// Fields of a map with their values.

@@ -72,6 +72,8 @@ fn entry(id: CommandId) -> String {
         );
     }
     if let Some((_, instead)) = docs.deprecated {
+        // Redis marks a word that is no command with `!`, for the links of its web site.
+        let instead = instead.replace("`!", "`");
         line += &format!(" Deprecated in favour of {instead}.");
     }
     line + "\n"
@@ -99,7 +101,7 @@ fn the_reference_of_commands_is_current() {
                 "generic" => "Keys".to_owned(),
                 "pubsub" => "Pub/sub".to_owned(),
                 "hyperloglog" => "HyperLogLog".to_owned(),
-                group => group[..1].to_uppercase() + &group[1..].replace('-', " "),
+                group => group[..1].to_uppercase() + &group[1..].replace(['-', '_'], " "),
             };
             groups.entry(heading).or_default().push(entry(id));
         }

@@ -114,8 +114,10 @@ fn write_own(report: &Report, on_epoll: usize, text: &mut Text) {
     text.line("darter_cores", cores).gauge("darter_cores");
     text.line("darter_active_cores", server.active_cores)
         .gauge("darter_active_cores");
-    text.line("darter_local_client_cores", server.serving_cores)
+    text.line("darter_serving_cores", server.serving_cores)
         .gauge("darter_serving_cores");
+    // The former name.
+    text.line("darter_local_client_cores", server.serving_cores);
     let on_rings = cores - on_epoll;
     text.line(
         "darter_io_cores",

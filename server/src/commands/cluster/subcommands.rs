@@ -143,7 +143,10 @@ pub(super) const ROWS: &[&Command] = &[
         Head::server("replicate", Route::Cluster).known_as(Known::ClusterReplicate),
         Exactly(3),
         "Makes this node a replica of a primary",
-        &[NODE],
+        &[Argument::new(
+            "target",
+            ArgumentKind::OneOf(&[NODE, NO_ONE]),
+        )],
     )),
     &RESET,
     &super::deletion::FLUSHSLOT,
@@ -311,6 +314,11 @@ const fn deprecated(version: &'static str, replacement: &'static str, command: C
     }
 }
 
+const NO_ONE: Argument = Argument::new(
+    "no-one",
+    ArgumentKind::Block(&[Argument::word("no", "NO"), Argument::word("one", "ONE")]),
+)
+.since("9.0.0");
 const NODE: Argument = Argument::new("node-id", ArgumentKind::String);
 const SLOT: Argument = Argument::new("slot", ArgumentKind::Integer);
 const COUNT: Argument = Argument::new("count", ArgumentKind::Integer);

@@ -11,7 +11,7 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Route};
-use engine::command::spec::{Argument, Arity, Command, Docs, Run};
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
 const FLAGS: Flags = Flags::ADMIN
@@ -36,7 +36,7 @@ pub(super) const SAVE: Command = Command {
     subcommands: &[],
 };
 
-/// `BGSAVE [SCHEDULE]`
+/// `BGSAVE [SCHEDULE | CANCEL]`
 pub(super) const BGSAVE: Command = Command {
     head: Head::server("bgsave", Route::Local),
     arity: Arity::AtLeast(1),
@@ -47,9 +47,14 @@ pub(super) const BGSAVE: Command = Command {
         "O(1)",
         "Starts to write a snapshot in the background",
     )
-    .arguments(&[Argument::word("schedule", "SCHEDULE")
-        .optional()
-        .since("3.2.2")])
+    .arguments(&[Argument::new(
+        "operation",
+        ArgumentKind::OneOf(&[
+            Argument::word("schedule", "SCHEDULE").since("3.2.2"),
+            Argument::word("cancel", "CANCEL").since("8.1.0"),
+        ]),
+    )
+    .optional()])
     .history(&[("3.2.2", "Takes `SCHEDULE`.")]),
     run: Run::Session(&Handler(bgsave)),
     ..SAVE
