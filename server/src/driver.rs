@@ -386,7 +386,7 @@ impl Driver {
     /// True if another tick has to follow at once.
     fn has_work(&self) -> bool {
         let unsent = self.port.has_unsent() || self.port.has_unwoken();
-        let has_sockets = self.core.peers.has_links_to_open() || !self.arrivals.is_empty();
+        let has_sockets = self.core.peers.table.has_due() || !self.arrivals.is_empty();
         self.core.has_work() || has_sockets || unsent || self.has_mail()
     }
 

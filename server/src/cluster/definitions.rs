@@ -28,8 +28,8 @@ use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::own_units::own_command;
 use crate::core::process::Process;
-use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::scripting::pool::read_library;
+use peers::blocking::{BlockingPeer, PeerOptions};
 
 /// An operator's command may wait for a fetch, so a silent node is given up soon.
 const TIMEOUT: Duration = Duration::from_secs(2);

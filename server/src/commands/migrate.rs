@@ -8,13 +8,11 @@ use engine::command::keys::{Begin, Find, KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
+use peers::migrate::{MOVED, MigrateOptions, find_keys};
 
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::waiting::Waiting;
-use crate::migration::MigrateOptions;
 use crate::monitoring::secrets;
-
-const MOVED: KeyFlags = KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE);
 
 const PASSWORD: Argument = Argument::new("password", ArgumentKind::String);
 
@@ -121,24 +119,4 @@ fn migrate(
         .migration
         .migrate(&mut call.core.context, options, db, call.waiting);
     Ok(Answered::Later)
-}
-
-/// Finds the keys of MIGRATE: a single key as third argument, or those after KEYS if it is empty.
-fn find_keys(args: &Args<'_>) -> Option<Vec<(usize, KeyFlags)>> {
-    let single = args.get(3)?;
-    if !single.is_empty() {
-        return Some(vec![(3, MOVED)]);
-    }
-    let mut at = 6;
-    while at < args.len() {
-        if args.is(at, "keys") {
-            return Some((at + 1..args.len()).map(|key| (key, MOVED)).collect());
-        }
-        at += match () {
-            () if args.is(at, "auth") => 2,
-            () if args.is(at, "auth2") => 3,
-            () => 1,
-        };
-    }
-    Some(Vec::new())
 }

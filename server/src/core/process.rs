@@ -30,7 +30,6 @@ use runtime::threads::Threads;
 
 use crate::balance::Balance;
 use crate::info::usage::LastSample;
-use crate::migration::Links;
 use crate::monitoring::hot_keys::Searches;
 use crate::monitoring::monitor::Monitors;
 use crate::monitoring::slow_log::{LogKind, SlowLog};
@@ -44,6 +43,7 @@ use crate::snapshot::saves::Saves;
 use crate::tracking::shared::SharedTracking;
 use lua::Libraries;
 use lua::ScriptRandom;
+use peers::migrate::IdleLinks;
 
 /// State shared by all cores.
 pub struct Process {
@@ -87,7 +87,7 @@ pub struct Process {
     /// Rounds of active defragmentation.
     pub defrag: Rounds,
     /// Open connections to the target servers of MIGRATE.
-    pub(crate) links: Links,
+    pub(crate) links: IdleLinks,
     /// Certificates and handshakes.
     pub(crate) tls: SharedTls,
     /// Memory held by clients, for `maxmemory-clients`.
@@ -159,7 +159,7 @@ impl Process {
             ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
             tier: Default::default(),
             defrag: Rounds::default(),
-            links: Links::default(),
+            links: IdleLinks::default(),
             tls: SharedTls::new(cores),
             client_sizes: SharedClientSizes::new(cores),
             balance: Balance::new(cores),

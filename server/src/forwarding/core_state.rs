@@ -291,7 +291,7 @@ pub(super) fn free_descriptors(core: &mut ServerCore) {
 
 fn open_link(peers: &mut Links, context: &mut CoreContext, link: LinkId, node: &Node) -> PeerId {
     let Node::At(address) = node else {
-        return peers.connect_to_self(Owner::Forwarding(link));
+        return peers.table.add_to_self(Owner::Forwarding(link));
     };
     let source = context.settings.network.bind_source_addr.as_ref();
     let route = Route {
@@ -303,7 +303,7 @@ fn open_link(peers: &mut Links, context: &mut CoreContext, link: LinkId, node: &
     let id = peers.connect_to(context, Owner::Forwarding(link), route);
     // The address may come from the redirection of a node with other settings.
     if address.needs_tls || address.id.is_some() && context.settings.tls.cluster {
-        peers.require_tls(id);
+        peers.table.require_tls(id);
     }
     id
 }

@@ -21,16 +21,10 @@
 
 pub(crate) mod core_state;
 pub(crate) mod gates;
-mod links;
 pub(crate) mod moving;
-mod options;
-mod target;
 pub(crate) mod write_blocks;
 
 use crate::core::modules::Module;
-
-pub(crate) use crate::migration::options::MigrateOptions;
-pub(crate) use links::Links;
 
 /// Closes connections to targets that are no longer used.
 pub(crate) const MODULE: Module = Module {

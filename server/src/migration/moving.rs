@@ -1,8 +1,6 @@
 //! Steps of MIGRATE on the core of its client.
 
 use super::core_state::CoreMigration;
-use super::options::MigrateOptions;
-use super::target::{Delivery, Parcel, deliver};
 use super::write_blocks::{Mover, WriteBlock};
 use crate::cluster::open_slots::between_commands_on;
 use crate::core::ServerCore;
@@ -18,6 +16,7 @@ use engine::order::core::Watching;
 use engine::resp::elements::{bulk, integer};
 use engine::shard::DbIndex;
 use engine::time::UnixMillis;
+use peers::migrate::{Delivery, MigrateOptions, Parcel, deliver};
 use std::sync::Arc;
 
 /// Maximum number of times that the keys are sent because they change in spite of the write blocks.
@@ -216,7 +215,7 @@ fn settle_delivery(
                     .push((moving, watching, delivery)),
             }
         }
-        watching => end_moving(core, &moving, watching, result(&delivery)),
+        watching => end_moving(core, &moving, watching, delivery.reply()),
     }
 }
 
@@ -243,7 +242,7 @@ fn delete_moved(core: &mut ServerCore, mut moving: Moving, watching: Watching, d
     core.context
         .delete_moved(unit, notified, Some(watching), move |core, replies| {
             if replies.is_some() {
-                return end_moving(core, &moving, None, result(&delivery));
+                return end_moving(core, &moving, None, delivery.reply());
             }
             moving.rounds += 1;
             delivery
@@ -281,11 +280,4 @@ fn end_moving(
         reply.simple(result?);
         Ok(())
     });
-}
-
-fn result(delivery: &Delivery) -> Result<&'static str, CommandError> {
-    match &delivery.failure {
-        None => Ok("OK"),
-        Some(failure) => Err(failure.error()),
-    }
 }

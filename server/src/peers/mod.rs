@@ -1,19 +1,19 @@
-//! Every outgoing connection of the server.
-//!
-//! | User | Connection |
-//! |---|---|
-//! | the link of a replica to its primary, those of a Sentinel and of `plain-port` | `links`: driven by the core's sockets, never blocks |
-//! | MIGRATE, `darter backup`, questions to Sentinels at the start | `blocking`: for threads that may wait |
+//! The cores' side of outgoing connections. The crate `peers` has the rest.
 
-pub(crate) mod blocking;
-mod encrypted;
 pub(crate) mod links;
-pub(crate) mod resolve;
 
 use crate::core::modules::Module;
+use crate::core::output::Output;
+
+// MOVED
+pub(crate) use peers::{blocking, resolve};
 
 /// Gives up addresses that do not answer.
 pub(crate) const MODULE: Module = Module {
-    periodic: |core| core.peers.skip_slow_addresses(&mut core.context),
+    periodic: |core| {
+        let now = core.context.steady;
+        let close = |conn| core.context.act(Output::Close(conn));
+        core.peers.table.skip_slow_addresses(now, close);
+    },
     ..Module::IDLE
 };

@@ -1,451 +1,86 @@
-//! The parameter `sentinels`: at its start a server asks Sentinels for the primary of its group, and follows it. So a former
-//! primary that returns never accepts writes that would be lost, and after a restart of all servers there is one primary.
-//!
-//! ```text
-//!   before the cores run:  all Sentinels are asked ─┬─ the address is this server's ─> it starts as primary
-//!                                                   ├─ another address ──────────────> it starts as replica
-//!                                                   └─ no answer ────────────────────> it starts as configured
-//!   later, on core 0:      a first or newer answer corrects the role, see [`watch`]
-//!                          a replica whose primary has its own run ID becomes the primary
-//! ```
-//!
-//! A primary that the Sentinels consider down waits a moment: they may be promoting a replica, which would discard its writes.
-//!
-//! The check of the run ID is for addresses that lead to this server, but do not look like it, for example behind address translation.
-//! Neither it nor an address counts for the [name of another server](names_another): that may still lead to an address which has
-//! since been given to this one.
+//! Corrections of the role after the start, on core 0, by later answers of the Sentinels: see [`peers::named_primary`].
 
-pub(super) mod watch;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::process::Process;
+use crate::core::waiting::Waiting;
+use crate::replication::replica::role::change_role;
+use config::topic::replication::Primary;
+use peers::login::{Login, shown};
+use peers::named_primary::{Answer, Named, leads_here};
+use replication::restart::Standing;
 
-use std::io::{self, ErrorKind, Write};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
-use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::time::Duration;
+// MOVED
+pub(crate) use peers::named_primary::{Inquiry, Sentinels, choose_role};
 
-use data::resp::value::Value;
-use data::resp::value_reader::ValueLimits;
-use engine::resp::reply::{Protocol, ReplyWriter};
-use runtime::clock::Instant;
-
-use crate::peers::blocking::{BlockingPeer, PeerOptions};
-use crate::peers::resolve::resolve;
-use crate::tls::Certificates;
-use config::Settings;
-use config::topic::replication::{Primary, SentinelGroup};
-use config::value::Text;
-
-/// Longest wait for an answer. Sentinels may start at the same time as this server, so they are asked again until then.
-const TIMEOUT: Duration = Duration::from_secs(3);
-/// Longest wait for a connection, and for each reply.
-const REPLY: Duration = Duration::from_secs(1);
-/// Pause before the same Sentinel is asked again.
-const PAUSE: Duration = Duration::from_millis(100);
-
-/// The primary of a group, as a Sentinel names it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Named {
-    /// Epoch of the configuration. A higher one is newer.
-    epoch: u64,
-    primary: Primary,
-    /// True if a failover is running, or may begin at any moment.
-    is_failing: bool,
-    /// Number of replicas that the Sentinel considers up.
-    replicas: usize,
-    /// Addresses of all replicas that the Sentinel knows.
-    listed: Vec<Primary>,
-}
-
-/// Sentinels that a server can ask for its primary.
-#[derive(Clone, Debug)]
-pub(crate) struct Sentinels {
-    pub(crate) group: SentinelGroup,
-    pub(crate) login: Login,
-}
-
-impl Sentinels {
-    /// Addresses of all of them.
-    pub(super) fn addresses(&self) -> Vec<Primary> {
-        let all = self.group.sentinels.iter().cloned();
-        all.map(|(host, port)| Primary { host, port }).collect()
+/// Begins the corrections, after the data is loaded.
+pub(super) fn begin_corrections(context: &mut CoreContext, mut inquiry: Inquiry) {
+    if let Some(named) = inquiry.begin_watch() {
+        check_address(context, named);
     }
+    ask_again(context, inquiry);
 }
 
-/// The question to the Sentinels, and its result so far.
-#[derive(Debug)]
-pub(crate) struct Inquiry {
-    pub(super) sentinels: Sentinels,
-    /// The newest answer.
-    named: Option<Named>,
-    /// Time of the first answer, or of the end of loading if that is later.
-    answered: Instant,
-    /// The primary that this server follows as a result; None if it is the primary.
-    role: Option<Primary>,
-    /// True if a Sentinel is a child of this server, so that an answer will come.
-    has_child: bool,
-}
-
-impl Inquiry {
-    /// Name of the group.
-    pub(super) fn group(&self) -> &Text {
-        &self.sentinels.group.name
-    }
-
-    /// Number of replicas that a primary without data waits for.
-    pub(super) fn expected_replicas(&self) -> usize {
-        match &self.named {
-            Some(named) => named.replicas,
-            None if self.has_child => usize::MAX,
-            None => 0,
+fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
+    let settings = context.settings.clone();
+    let work = move |_: &Process| (inquiry.ask_again(&settings), inquiry);
+    let then = |core: &mut ServerCore, (answer, mut inquiry): (Option<Answer>, Inquiry)| {
+        let replication = &core.context.process.replication;
+        let is_overruled = replication.guard.is_ordered()
+            || replication.failover().is_under_way()
+            || core.context.settings.replication.replicaof != inquiry.role;
+        if let Some(answer) = answer.filter(|_| !is_overruled) {
+            take_answer(&mut core.context, &mut inquiry, answer);
         }
-    }
-
-    /// True if the Sentinels consider the primary down, or are replacing it.
-    pub(super) fn is_primary_failing(&self) -> bool {
-        self.named.as_ref().is_some_and(|named| named.is_failing)
-    }
-
-    /// True if this is the first answer, or a newer one with another primary.
-    fn is_news(&self, named: &Named) -> bool {
-        let known = self.named.as_ref();
-        known.is_none_or(|known| named.epoch > known.epoch && named.primary != known.primary)
-    }
-}
-
-/// Sets the role with which the server starts, as the Sentinels of the parameter `sentinels` name it, or else those `known` to
-/// the server's own Sentinel. Blocks for [`TIMEOUT`] if no Sentinel answers. Returns None for a server without Sentinels.
-pub(crate) fn choose_role(
-    settings: &mut Settings,
-    known: Option<Sentinels>,
-    certificates: &Certificates,
-) -> Option<Inquiry> {
-    let configured = settings
-        .replication
-        .sentinels
-        .clone()
-        .map(|group| Sentinels {
-            group,
-            login: Login::of(settings, certificates),
-        });
-    let Some(mut sentinels) = configured.or(known) else {
-        if settings.replication.with_sentinel.is_some() {
-            tracing::warn!(
-                "The Sentinel does not monitor exactly one group, so the role is as configured: name the group with `sentinels`"
-            );
-        }
-        return None;
-    };
-    sentinels.login.certificates = certificates.clone();
-    let name = &sentinels.group.name;
-    let named = settled_primary(&sentinels, settings);
-    match &named {
-        Ok(named) if is_named(named, settings) => {
-            tracing::info!("Sentinel names this server as the primary of {name}");
-            settings.replication.replicaof = None;
-        }
-        Ok(Named { primary, .. }) => {
-            tracing::info!("Sentinel names {} as the primary of {name}", shown(primary));
-            settings.replication.replicaof = Some(primary.clone());
-        }
-        Err(why) => {
-            tracing::warn!(
-                "No Sentinel names the primary of {name}, so the role is as configured until one does: {why}"
-            );
-        }
-    }
-    Some(Inquiry {
-        sentinels,
-        named: named.ok(),
-        answered: Instant::now(),
-        role: settings.replication.replicaof.clone(),
-        has_child: settings.replication.with_sentinel.is_some(),
-    })
-}
-
-/// Asks for the primary. If that is this server and it is being replaced, asks again for at most [`TIMEOUT`].
-fn settled_primary(sentinels: &Sentinels, settings: &Settings) -> Result<Named, String> {
-    let mut named = ask_all(sentinels)?;
-    let end = Instant::now() + TIMEOUT;
-    while named.is_failing && is_named(&named, settings) && Instant::now() < end {
-        runtime::thread::sleep(PAUSE);
-        named = ask_all(sentinels).unwrap_or(named);
-    }
-    Ok(named)
-}
-
-pub(super) fn shown(primary: &Primary) -> String {
-    let host = String::from_utf8_lossy(primary.host.as_bytes());
-    format!("{host}:{}", primary.port)
-}
-
-/// Asks all Sentinels at the same time, until more than half have answered or the time is over. Returns the newest answer.
-///
-/// # Errors
-/// No Sentinel has answered; the reason is that of the last one.
-fn ask_all(Sentinels { group, login }: &Sentinels) -> Result<Named, String> {
-    let (sender, answers) = channel();
-    let end = Instant::now() + TIMEOUT;
-    for sentinel in &group.sentinels {
-        let (host, port) = sentinel.clone();
-        let (sentinel, name) = (Primary { host, port }, group.name.clone());
-        let (login, sender) = (login.clone(), sender.clone());
-        let ask = move || {
-            let answer = ask_until(end, &sentinel, &name, &login);
-            // After the majority has answered, nothing receives further answers.
-            let _ = sender.send(answer.map_err(|why| format!("{}: {why}", shown(&sentinel))));
+        let replication = &core.context.process.replication;
+        let is_undecided = match replication.following.is_replica() {
+            true => inquiry.is_primary_failing(),
+            false => matches!(
+                replication.guard.standing(),
+                Standing::Waiting | Standing::Outdated
+            ),
         };
-        let thread = std::thread::Builder::new().name("darter-sentinels".into());
-        if let Err(error) = thread.spawn(ask) {
-            return Err(format!("can't start a thread: {error}"));
+        match !is_overruled && (inquiry.is_early() || is_undecided) {
+            true => ask_again(&mut core.context, inquiry),
+            false => replication.guard.record_answer(0, false),
         }
-    }
-    drop(sender);
-    let (mut named, mut why) = (Vec::new(), "no answer in time".to_owned());
-    while named.len() * 2 <= group.sentinels.len() {
-        match runtime::thread::receive_within(
-            &answers,
-            end.saturating_duration_since(Instant::now()),
-        ) {
-            Ok(Ok(answer)) => named.push(answer),
-            Ok(Err(reason)) => why = reason,
-            Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
-        }
-    }
-    let newest = named
-        .into_iter()
-        .max_by_key(|named: &Named| (named.epoch, named.is_failing, named.replicas));
-    newest.ok_or(why)
-}
-
-/// Asks a Sentinel, again after each error, until it answers or the time is over.
-fn ask_until(
-    end: Instant,
-    sentinel: &Primary,
-    group: &Text,
-    login: &Login,
-) -> Result<Named, String> {
-    loop {
-        let answer = Peer::connect(sentinel, login)
-            .map_err(|error| error.to_string())
-            .and_then(|mut peer| ask(&mut peer, group.as_bytes()));
-        if answer.is_ok() || Instant::now() + PAUSE >= end {
-            return answer;
-        }
-        runtime::thread::sleep(PAUSE);
+    };
+    if let Err(error) = context.on_thread(work, then) {
+        tracing::warn!("Can't ask the Sentinels again: {error}");
     }
 }
 
-fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
-    let mut ask = |words: &[&[u8]]| peer.demand(words);
-    let described = ask(&[b"SENTINEL", b"MASTER", group])?;
-    // During a failover this is the new primary already, unlike the address in the description.
-    let address = ask(&[b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", group])?;
-    // A user that may not list the replicas still gets its role.
-    let replicas = match ask(&[b"SENTINEL", b"REPLICAS", group]) {
-        Ok(Value::Array(all)) => all,
-        _ => Vec::new(),
-    };
-    let epoch = field(&described, b"config-epoch").and_then(number);
-    let named = match &address {
-        Value::Array(words) => match words.as_slice() {
-            [host, port] => host.text().zip(number(port)),
-            _ => None,
-        },
-        _ => None,
-    };
-    let (Some(epoch), Some((host, port))) = (epoch, named) else {
-        return Err("unexpected reply".to_owned());
-    };
-    let port = port.try_into().map_err(|_| "unexpected reply".to_owned())?;
-    let host = Text::from(host);
-    Ok(Named {
-        epoch,
-        is_failing: has_flag(&described, b"s_down")
-            || has_flag(&described, b"failover_in_progress"),
-        primary: Primary { host, port },
-        replicas: replicas
-            .iter()
-            .filter(|one| !has_flag(one, b"s_down"))
-            .count(),
-        listed: replicas.iter().filter_map(address_of).collect(),
-    })
-}
-
-fn address_of(described: &Value) -> Option<Primary> {
-    Some(Primary {
-        host: field(described, b"ip")?.text()?.into(),
-        port: number(field(described, b"port")?)?.try_into().ok()?,
-    })
-}
-
-pub(super) fn has_flag(described: &Value, flag: &[u8]) -> bool {
-    let flags = field(described, b"flags").and_then(Value::text);
-    let mut flags = flags.unwrap_or_default().split(|byte| *byte == b',');
-    flags.any(|one| one == flag)
-}
-
-fn number(value: &Value) -> Option<u64> {
-    std::str::from_utf8(value.text()?).ok()?.parse().ok()
-}
-
-/// A value by its name, in a flat array.
-pub(super) fn field<'v>(described: &'v Value, name: &[u8]) -> Option<&'v Value> {
-    let Value::Array(words) = described else {
-        return None;
-    };
-    let mut pairs = words.chunks_exact(2);
-    let pair = pairs.find(|pair| pair[0].text() == Some(name))?;
-    Some(&pair[1])
-}
-
-/// True if the named primary is this server.
-fn is_named(named: &Named, settings: &Settings) -> bool {
-    is_here(&named.primary, settings) && !names_another(named, settings)
-}
-
-/// True if the primary has another host name than this server announces, unless that seems to be an alias: the group does not
-/// use both names side by side, and they have a common address.
-fn names_another(
-    Named {
-        primary, listed, ..
-    }: &Named,
-    settings: &Settings,
-) -> bool {
-    let is_name = |host: &Text| host.to_string().parse::<IpAddr>().is_err();
-    let is_equal = |one: &Text, other: &Text| one.as_bytes().eq_ignore_ascii_case(other.as_bytes());
-    let Some(own) = &settings.replication.announce_ip else {
-        return false;
-    };
-    if !is_name(own) || !is_name(&primary.host) || is_equal(own, &primary.host) {
-        return false;
-    }
-    let has_sentinel = |host| {
-        let mut all = settings
-            .replication
-            .sentinels
-            .iter()
-            .flat_map(|it| &it.sentinels);
-        all.any(|(one, _)| is_equal(one, host))
-    };
-    let is_replica = listed
-        .iter()
-        .any(|it| is_equal(&it.host, own) && it.port == primary.port);
-    if is_replica || has_sentinel(own) && has_sentinel(&primary.host) {
-        return true;
-    }
-    let (host, port) = (own.clone(), primary.port);
-    let own = addresses(&Primary { host, port }).unwrap_or_default();
-    // `localhost` never belongs to another machine.
-    let is_own = |it: &SocketAddr| own.contains(it) || it.ip() == Ipv4Addr::LOCALHOST;
-    !addresses(primary).is_ok_and(|found| found.iter().any(is_own))
-}
-
-/// True if the address is one that this server announces, or one of this machine with the server's port.
-fn is_here(primary: &Primary, settings: &Settings) -> bool {
-    let own = &settings.replication;
-    let port = match own.announce_port {
-        0 => settings.replication_port(),
-        port => port,
-    };
-    if primary.port != port && !settings.listens_on(primary.port) {
-        return false;
-    }
-    let is_announced = own.announce_ip.as_ref() == Some(&primary.host) && primary.port == port;
-    is_announced || addresses(primary).is_ok_and(|found| found.iter().any(|it| is_local(it.ip())))
-}
-
-fn addresses(primary: &Primary) -> io::Result<Vec<SocketAddr>> {
-    let host = std::str::from_utf8(primary.host.as_bytes());
-    let host = host.map_err(|_| io::Error::from(ErrorKind::InvalidInput))?;
-    resolve(host, primary.port)
-}
-
-/// True if this machine has the address. A packet to an own address has this address as its source, too. None is sent.
-fn is_local(ip: IpAddr) -> bool {
-    let any = match ip {
-        IpAddr::V4(_) => "0.0.0.0:0",
-        IpAddr::V6(_) => "[::]:0",
-    };
-    let source = UdpSocket::bind(any).and_then(|socket| {
-        socket.connect((ip, 9))?;
-        socket.local_addr()
-    });
-    source.is_ok_and(|source| source.ip() == ip)
-}
-
-/// User, password and certificates for other servers of the group.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Login {
-    pub(crate) user: Option<Vec<u8>>,
-    pub(crate) password: Option<Vec<u8>>,
-    pub(crate) certificates: Certificates,
-}
-
-impl Login {
-    pub(super) fn of(settings: &Settings, certificates: &Certificates) -> Login {
-        let bytes = |text: &Text| text.as_bytes().to_vec();
-        Login {
-            user: settings.replication.masteruser.as_ref().map(bytes),
-            password: settings.replication.masterauth.as_ref().map(bytes),
-            certificates: certificates.clone(),
+fn take_answer(context: &mut CoreContext, inquiry: &mut Inquiry, answer: Answer) {
+    let guard = &context.process.replication.guard;
+    guard.record_answer(answer.named.replicas, answer.named.is_failing);
+    // A replica that has had a link is promoted by the Sentinels, or not at all.
+    let may_lead = guard.standing() != Standing::Trusted;
+    if inquiry.take_answer(&answer, may_lead) {
+        follow_named(context, inquiry.role.clone());
+        if !answer.is_own {
+            check_address(context, answer.named);
         }
     }
 }
 
-/// A connection to a Sentinel or a server, which logs in if that is required.
-pub(super) struct Peer {
-    pub(super) link: BlockingPeer,
-    login: Login,
+fn follow_named(context: &mut CoreContext, primary: Option<Primary>) {
+    change_role(context, primary, "sentinels".to_owned(), Waiting::NoReply);
 }
 
-impl Peer {
-    pub(super) fn connect(address: &Primary, login: &Login) -> io::Result<Peer> {
-        let peer_options = PeerOptions {
-            timeout: REPLY,
-            buffer: 16 << 10,
-            limits: ValueLimits::default(),
-        };
-        let (tls, host) = (&login.certificates, address.host.to_string());
-        let session = tls.session_if(tls.encrypts_replication(), &host)?;
-        Ok(Peer {
-            link: BlockingPeer::connect(&addresses(address)?, session, peer_options)?,
-            login: login.clone(),
-        })
-    }
-
-    /// Sends a command and returns the reply. If the server requires a password, logs in first.
-    pub(super) fn ask(&mut self, words: &[&[u8]]) -> io::Result<Value> {
-        let reply = self.exchange(words)?;
-        let is_refused = matches!(&reply, Value::Error(line) if line.starts_with(b"NOAUTH"));
-        let Some(password) = self.login.password.take().filter(|_| is_refused) else {
-            return Ok(reply);
-        };
-        let login = match self.login.user.take() {
-            Some(user) => self.exchange(&[b"AUTH", &user, &password])?,
-            None => self.exchange(&[b"AUTH", &password])?,
-        };
-        match login {
-            Value::Error(_) => Ok(login),
-            _ => self.exchange(words),
+/// Makes this server a primary if the address of its primary turns out to be its own.
+fn check_address(context: &mut CoreContext, named: Named) {
+    let login = Login::of(&context.settings, &context.process.tls.certificates);
+    let (settings, primary) = (context.settings.clone(), named.primary.clone());
+    let work = move |process: &Process| leads_here(&named, &login, &process.run_id, &settings);
+    let then = move |core: &mut ServerCore, is_own: bool| {
+        let follows = core.context.settings.replication.replicaof.as_ref() == Some(&primary);
+        if is_own && follows {
+            let primary = shown(&primary);
+            tracing::info!(peer = %primary, "{primary} is this server, so it becomes the primary");
+            follow_named(&mut core.context, None);
         }
-    }
-
-    /// Like [`Peer::ask`], but an error reply is an error, too.
-    pub(super) fn demand(&mut self, words: &[&[u8]]) -> Result<Value, String> {
-        match self.ask(words) {
-            Ok(Value::Error(line)) => Err(String::from_utf8_lossy(&line).into_owned()),
-            other => other.map_err(|error| error.to_string()),
-        }
-    }
-
-    fn exchange(&mut self, words: &[&[u8]]) -> io::Result<Value> {
-        let mut request = Vec::new();
-        let mut writer = ReplyWriter::new(&mut request, Protocol::Resp2);
-        writer.array(words.len());
-        words.iter().for_each(|word| writer.bulk(word));
-        self.link.write_all(&request)?;
-        self.link.reply()
+    };
+    if let Err(error) = context.on_thread(work, then) {
+        tracing::warn!("Can't check the address of the primary: {error}");
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -9,7 +9,7 @@
 
 pub(crate) mod gates;
 
-use super::named_primary::{Inquiry, watch};
+use super::named_primary::{Inquiry, begin_corrections};
 use super::replica::link::dismiss_replicas;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -268,7 +268,7 @@ pub(super) fn run_tasks(context: &mut CoreContext) {
     }
     let inquiry = guard.lock().inquiry.take();
     if let Some(inquiry) = inquiry {
-        watch::begin(context, inquiry);
+        begin_corrections(context, inquiry);
     }
     match following.report().map(|report| report.state) {
         None => run_on_primary(context),

@@ -1,163 +1,45 @@
-//! Requests a planned failover for a primary that is about to end. Runs on a thread of its own, while the server keeps serving.
-//!
-//! The server sends what an operator would: `SENTINEL FAILOVER` to a Sentinel, or `CLUSTER FAILOVER` to a replica. Both pause writes
-//! until the replica has all of them, so there is no further protocol, and a cluster's replica may be a redis-server.
+//! Tells the search for a successor, [`peers::successor`], the role of this server.
 
-use runtime::thread::sleep;
 use std::cmp::Reverse;
-use std::time::Duration;
 
-use data::resp::value::Value;
-
-use super::named_primary::{Login, Peer, Sentinels, field, has_flag, shown};
-use crate::core::process::Process;
 use config::Settings;
 use config::topic::replication::Primary as Address;
-use runtime::clock::Instant;
+use peers::login::Login;
+use peers::successor::{Role, Search};
 
-/// Pause between two checks of the progress.
-const POLL: Duration = Duration::from_millis(20);
-/// Pause before all peers are asked again.
-const RETRY: Duration = Duration::from_millis(200);
-/// Longest wait for the reply to `SENTINEL FAILOVER`, which a Sentinel delays by up to 2.5 s.
-const SWITCH_REPLY: Duration = Duration::from_secs(3);
-/// Time after which a replica has given up its `CLUSTER FAILOVER`.
-const ELECTION: Duration = Duration::from_millis(5500);
-/// Longest wait for a new role without any replica. An elected replica ends its link before this node learns the result.
-const CLAIM: Duration = Duration::from_secs(1);
-/// Time for which a former primary redirects its clients, and in which its Sentinel's announcement reaches the others.
-const LINGER: Duration = Duration::from_millis(500);
+use crate::core::process::Process;
 
-const NO_REPLICA: &str = "no replica is online";
-
-/// The search for a replica that takes over.
-pub(crate) struct Search<'a> {
-    pub(crate) process: &'a Process,
-    pub(crate) settings: &'a Settings,
-    /// False once the shutdown has continued without the result, or was cancelled.
-    pub(crate) is_awaited: &'a dyn Fn() -> bool,
+/// Runs the search: see [`Search::run`].
+pub(crate) fn find_successor(
+    process: &Process,
+    settings: &Settings,
+    is_awaited: &dyn Fn() -> bool,
+) -> Result<(), &'static str> {
+    let search = Search {
+        run_id: &process.run_id,
+        settings,
+        login: Login::of(settings, &process.tls.certificates),
+        sentinels: process.replication.sentinels.get(),
+        role: &|| Role {
+            replicas: online_replicas(process),
+            is_following: process.replication.following.is_replica(),
+            is_replica: is_replica(process),
+        },
+        is_awaited,
+    };
+    search.run()
 }
 
-impl Search<'_> {
-    /// Blocks until this server is a replica, or until the result is no longer awaited.
-    ///
-    /// # Errors
-    /// The reason why no replica can take over.
-    pub(crate) fn run(&self) -> Result<(), &'static str> {
-        let sentinels = self.process.replication.sentinels.get();
-        if sentinels.is_none() && !self.settings.cluster.enabled {
-            return Err("it needs `with-sentinel`, `sentinels` or a cluster");
-        }
-        let mut logged = Vec::new();
-        while self.is_open() {
-            if self.is_alone() {
-                return Err(NO_REPLICA);
-            }
-            let peers = sentinels.map_or_else(|| self.replicas(), Sentinels::addresses);
-            for peer in (peers.iter()).take_while(|_| self.is_open() && !self.is_alone()) {
-                let result = match sentinels {
-                    Some(sentinels) => self.ask_sentinel(peer, sentinels),
-                    None => self.ask_replica(peer),
-                };
-                if let Err(line) = result.map_err(|why| format!("{}: {why}", shown(peer)))
-                    && !logged.contains(&line)
-                {
-                    tracing::warn!("Failover request to {line}");
-                    logged.push(line);
-                }
-            }
-            sleep(RETRY);
-        }
-        sleep(LINGER);
-        Ok(())
-    }
-
-    fn is_open(&self) -> bool {
-        (self.is_awaited)() && !is_replica(self.process)
-    }
-
-    /// True for a primary without an online replica.
-    fn is_alone(&self) -> bool {
-        self.replicas().is_empty() && !self.process.replication.following.is_replica()
-    }
-
-    /// Addresses of the online replicas, the one with most data first.
-    fn replicas(&self) -> Vec<Address> {
-        let primary = self.process.replication.primary();
-        let mut online: Vec<_> = primary.replicas().iter().collect();
-        online.retain(|replica| replica.is_online() && replica.introduction.port != 0);
-        online.sort_by_key(|replica| Reverse(replica.acknowledged));
-        let addresses = online.iter().map(|replica| Address {
-            host: replica.introduction.ip.as_bytes().into(),
-            port: replica.introduction.port,
-        });
-        addresses.collect()
-    }
-
-    fn login(&self) -> Login {
-        Login::of(self.settings, &self.process.tls.certificates)
-    }
-
-    /// Requests a switch, and waits for its end: the Sentinel may end with this server, and must first redirect the other replicas.
-    fn ask_sentinel(&self, address: &Address, sentinels: &Sentinels) -> Result<(), String> {
-        let login = match self.settings.replication.sentinels {
-            Some(_) => self.login(),
-            None => sentinels.login.clone(),
-        };
-        let mut peer = Peer::connect(address, &login).map_err(|error| error.to_string())?;
-        let info = peer.demand(&[b"INFO", b"server"])?;
-        if !String::from_utf8_lossy(info.text().unwrap_or_default()).contains("\ndarter_version:") {
-            return Err("it is no Darter, so its failover would lose writes".into());
-        }
-        let group = sentinels.group.name.as_bytes();
-        let describe: [&[u8]; 3] = [b"SENTINEL", b"MASTER", group];
-        let described = peer.demand(&describe)?;
-        // Otherwise the request would replace another server.
-        if field(&described, b"runid").and_then(Value::text) != Some(self.process.run_id.as_bytes())
-        {
-            return Err("it does not know this server as the primary".into());
-        }
-        if !has_flag(&described, b"failover_in_progress") {
-            let extended = peer.link.set_timeout(SWITCH_REPLY, SWITCH_REPLY);
-            extended.map_err(|error| error.to_string())?;
-            peer.demand(&[b"SENTINEL", b"FAILOVER", group])?;
-        }
-        while (self.is_awaited)() && has_flag(&peer.demand(&describe)?, b"failover_in_progress") {
-            if self.is_alone() {
-                return Err(NO_REPLICA.into());
-            }
-            sleep(POLL);
-        }
-        match self.is_open() {
-            true => Err("it has given up, see its log".into()),
-            false => Ok(()),
-        }
-    }
-
-    /// Requests an election, and waits for its end.
-    fn ask_replica(&self, address: &Address) -> Result<(), String> {
-        let mut peer = Peer::connect(address, &self.login()).map_err(|error| error.to_string())?;
-        // CLUSTER FAILOVER overrides this parameter. A replica that refuses CONFIG counts as a candidate.
-        let name = b"cluster-replica-no-failover";
-        let setting = peer
-            .ask(&[b"CONFIG", b"GET", name])
-            .map_err(|error| error.to_string())?;
-        if field(&setting, name).and_then(Value::text) == Some(&b"yes"[..]) {
-            return Err("it has cluster-replica-no-failover".into());
-        }
-        peer.demand(&[b"CLUSTER", b"FAILOVER"])?;
-        let mut end = Instant::now() + ELECTION;
-        while self.is_open() {
-            if self.is_alone() {
-                end = end.min(Instant::now() + CLAIM);
-            }
-            if Instant::now() >= end {
-                return Err("it was not elected".into());
-            }
-            sleep(POLL);
-        }
-        Ok(())
-    }
+fn online_replicas(process: &Process) -> Vec<Address> {
+    let primary = process.replication.primary();
+    let mut online: Vec<_> = primary.replicas().iter().collect();
+    online.retain(|replica| replica.is_online() && replica.introduction.port != 0);
+    online.sort_by_key(|replica| Reverse(replica.acknowledged));
+    let addresses = online.iter().map(|replica| Address {
+        host: replica.introduction.ip.as_bytes().into(),
+        port: replica.introduction.port,
+    });
+    addresses.collect()
 }
 
 /// True if this server is a replica, and no FAILOVER is running that could still return its role.

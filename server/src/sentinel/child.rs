@@ -18,7 +18,6 @@ use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 use super::orphans;
 use super::start::prepare;
 use crate::listeners;
-use crate::replication::named_primary::{Login, Sentinels};
 use crate::tls::Certificates;
 use acl::start::password;
 use config::Settings;
@@ -27,6 +26,8 @@ use config::directive::Directive;
 use config::load::load;
 use config::topic::replication::SentinelGroup;
 use config::value::Text;
+use peers::login::Login;
+use peers::named_primary::Sentinels;
 
 /// Environment variable by which a Sentinel learns the process ID of its server.
 const PARENT: &str = "DARTER_PARENT";

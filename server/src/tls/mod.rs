@@ -11,12 +11,15 @@
 pub(crate) mod arrivals;
 pub(crate) mod failures;
 pub(crate) mod handshakes;
-pub(crate) mod renewal;
+// MOVED
+pub(crate) use tls as renewal;
 
 use crate::core::modules::Module;
+use engine::order::ShardId;
 use std::sync::atomic::Ordering;
 
-pub(crate) use renewal::Certificates;
+// MOVED
+pub(crate) use tls::Certificates;
 
 /// State that all threads share.
 pub(crate) struct SharedTls {
@@ -66,6 +69,12 @@ impl SharedTls {
 
 /// Renews the certificates when their files change.
 pub(crate) const MODULE: Module = Module {
-    periodic: |core| renewal::check_if_due(&core.context),
+    periodic: |core| {
+        let context = &core.context;
+        if context.me() == ShardId(0) {
+            let certificates = &context.process.tls.certificates;
+            certificates.check_if_due(&context.settings, &context.process.threads);
+        }
+    },
     ..Module::IDLE
 };

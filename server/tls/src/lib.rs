@@ -4,6 +4,7 @@
 //! A server loads [`Contexts`], and a tool a [`Connector`]. This crate knows no cores, threads or
 //! sockets. The server runs the handshakes and decides when to renew; the runtime encrypts records.
 
+mod certificates;
 mod ciphers;
 mod contexts;
 mod explanation;
@@ -18,6 +19,7 @@ mod x509;
 
 use engine::time::{SteadyMillis, UnixMillis};
 
+pub use certificates::{Certificates, WARNING_DAYS};
 pub use contexts::{Connector, Contexts};
 pub use explanation::{explain, io_error};
 pub use user_names::user_names;

@@ -10,8 +10,8 @@ use cluster::nodes::{Address, Endpoint};
 use super::{Bus, Orderer};
 use crate::cluster::exchange::{Duty, ToBus, ToCore};
 use crate::cluster::settings::BusSettings;
-use crate::peers::resolve::resolve;
 use config::topic::replication::Primary;
+use peers::resolve::resolve;
 
 /// The value of `replicaof` for a node. While its address is unknown the host is empty, and connecting fails.
 pub(in crate::cluster) fn primary_at(endpoint: &Endpoint, settings: &BusSettings) -> Primary {

@@ -17,8 +17,8 @@ use runtime::clock::Instant;
 use crate::cluster::peer::connect_and_log_in;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
-use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use config::Settings;
+use peers::blocking::{BlockingPeer, PeerOptions};
 
 /// Bytes in one request. The target's other clients wait while it runs.
 const REQUEST: usize = 32 << 10;

@@ -21,7 +21,7 @@ use crate::launch::shutdown_signals;
 use crate::log::shipping::complete_log;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::link::{pause_stream, resume_stream};
-use crate::replication::successor::{Search, is_replica};
+use crate::replication::successor::{find_successor, is_replica};
 use crate::sessions::pause::Reason;
 use crate::snapshot::job::{Job, Purpose};
 use crate::snapshot::save::begin_save;
@@ -58,12 +58,8 @@ fn fail_over(core: &mut ServerCore, attempt: Attempt) {
     tracing::info!("Requesting a failover before shutting down.");
     let settings = context.settings.clone();
     let work = move |process: &Process| {
-        let search = Search {
-            process,
-            settings: &settings,
-            is_awaited: &|| process.shutdown.state() == state,
-        };
-        search.run().map(|()| await_end_of_links(process))
+        let is_awaited = || process.shutdown.state() == state;
+        find_successor(process, &settings, &is_awaited).map(|()| await_end_of_links(process))
     };
     let then = move |core: &mut ServerCore, result: Result<(), &'static str>| {
         let why = result.err().unwrap_or("this server was promoted again");

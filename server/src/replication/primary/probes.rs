@@ -89,7 +89,7 @@ impl Probes {
         let peer = peers.connect_to(context, Owner::Probe, route);
         // A replica that connects with TLS announces its TLS port.
         if connection.socket.is_tls {
-            peers.require_tls(peer);
+            peers.table.require_tls(peer);
         }
         self.0.push(Probe {
             peer,

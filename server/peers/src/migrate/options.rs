@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::keys::KeyFlags;
 use engine::command::number::integer;
 
 /// Timeout that is used if the client's timeout is 0 or negative.
@@ -12,6 +13,9 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const KEY_AND_KEYS: CommandError = CommandError::new(
     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string",
 );
+
+/// Flags of the keys.
+pub const MOVED: KeyFlags = KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE);
 
 /// Host and port of the target server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,28 +26,29 @@ pub(super) struct Address {
 
 /// Parsed arguments of MIGRATE.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct MigrateOptions {
+pub struct MigrateOptions {
     pub(super) address: Address,
     /// Database on the target server.
     pub(super) db: i64,
     /// Timeout for connecting, and for each read and write.
     pub(super) timeout: Duration,
     /// True if the keys also stay here (COPY).
-    pub(super) copies: bool,
+    pub copies: bool,
     /// True if the keys replace existing keys of the target (REPLACE).
-    pub(super) replaces: bool,
+    pub replaces: bool,
     /// True if the target gets RESTORE-ASKING, which it accepts for a slot that it is still importing.
-    pub(crate) is_asking: bool,
+    pub is_asking: bool,
     /// True if the connection uses TLS.
-    pub(crate) is_encrypted: bool,
+    pub is_encrypted: bool,
     /// Credentials for the target: none, a password, or a user name and a password.
     pub(super) login: Vec<Box<[u8]>>,
-    pub(super) keys: Vec<Box<[u8]>>,
+    /// The keys to move.
+    pub keys: Vec<Box<[u8]>>,
 }
 
 impl MigrateOptions {
     /// Errors: unknown or incomplete options, a key argument together with KEYS, invalid numbers.
-    pub(crate) fn parse(args: &Args<'_>) -> Result<MigrateOptions, CommandError> {
+    pub fn parse(args: &Args<'_>) -> Result<MigrateOptions, CommandError> {
         let owned = |first: usize, end: usize| -> Vec<Box<[u8]>> {
             (first..end).map(|at| args.at(at).into()).collect()
         };
@@ -93,6 +98,26 @@ impl MigrateOptions {
         options.db = integer(args.at(4))?;
         Ok(options)
     }
+}
+
+/// Finds the keys of MIGRATE: a single key as third argument, or those after KEYS if it is empty.
+pub fn find_keys(args: &Args<'_>) -> Option<Vec<(usize, KeyFlags)>> {
+    let single = args.get(3)?;
+    if !single.is_empty() {
+        return Some(vec![(3, MOVED)]);
+    }
+    let mut at = 6;
+    while at < args.len() {
+        if args.is(at, "keys") {
+            return Some((at + 1..args.len()).map(|key| (key, MOVED)).collect());
+        }
+        at += match () {
+            () if args.is(at, "auth") => 2,
+            () if args.is(at, "auth2") => 3,
+            () => 1,
+        };
+    }
+    Some(Vec::new())
 }
 
 #[cfg(test)]

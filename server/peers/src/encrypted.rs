@@ -12,8 +12,8 @@ const PIECE: usize = 64 << 10;
 
 /// An established connection. Errors of TLS itself have the kind `Other`.
 #[derive(Debug)]
-pub(super) struct Encrypted {
-    pub(super) socket: TcpStream,
+pub(crate) struct Encrypted {
+    pub(crate) socket: TcpStream,
     session: Box<Session>,
     /// Decrypted bytes.
     unread: Cursor<Vec<u8>>,
@@ -21,7 +21,7 @@ pub(super) struct Encrypted {
 
 impl Encrypted {
     /// Runs the handshake.
-    pub(super) fn new(socket: TcpStream, session: Box<Session>) -> io::Result<Self> {
+    pub(crate) fn new(socket: TcpStream, session: Box<Session>) -> io::Result<Self> {
         let mut new = Encrypted {
             socket,
             session,

@@ -6,13 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
-use engine::order::ShardId;
 use parking_lot::Mutex;
 use runtime::clock::Instant;
+use runtime::threads::Threads;
 use runtime::tls::Session;
-use tls::{Clocks, Contexts};
 
-use crate::core::context::CoreContext;
+use crate::{Clocks, Contexts};
 use config::Settings;
 use runtime::clock::{steady_now, unix_now};
 
@@ -22,11 +21,11 @@ const CLOCKS: Clocks = Clocks {
 };
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Number of days before the end of a certificate from which the log warns, once a day.
-pub(crate) const WARNING_DAYS: i64 = 14;
+pub const WARNING_DAYS: i64 = 14;
 
 /// Access to the current certificates, from any thread. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Certificates(Arc<Mutex<Option<Current>>>);
+pub struct Certificates(Arc<Mutex<Option<Current>>>);
 
 struct Current {
     contexts: Arc<Contexts>,
@@ -54,7 +53,7 @@ impl Certificates {
     ///
     /// # Errors
     /// The final message for the operator.
-    pub(crate) fn load(settings: &Settings) -> Result<Self, String> {
+    pub fn load(settings: &Settings) -> Result<Self, String> {
         let contexts = Contexts::load(&settings.tls, settings.cluster.enabled, CLOCKS)
             .map_err(|why| format!("Failed to configure TLS. {why}"))?;
         Ok(Certificates(Arc::new(Mutex::new(
@@ -66,7 +65,7 @@ impl Certificates {
     ///
     /// # Errors
     /// The message for the operator.
-    pub(crate) fn prepare(&self, settings: &Settings) -> Result<Option<Contexts>, String> {
+    pub fn prepare(&self, settings: &Settings) -> Result<Option<Contexts>, String> {
         let next = Contexts::load(&settings.tls, settings.cluster.enabled, CLOCKS)?;
         if let (Ok(current), Some(next)) = (self.contexts(), &next) {
             current.check_successor(next)?;
@@ -75,11 +74,15 @@ impl Certificates {
     }
 
     /// Sets the contexts of all new connections.
-    pub(crate) fn replace(&self, contexts: Option<Contexts>) {
+    pub fn replace(&self, contexts: Option<Contexts>) {
         *self.0.lock() = contexts.map(Current::new);
     }
 
-    pub(crate) fn contexts(&self) -> io::Result<Arc<Contexts>> {
+    /// The contexts of new connections.
+    ///
+    /// # Errors
+    /// TLS is off.
+    pub fn contexts(&self) -> io::Result<Arc<Contexts>> {
         let contexts = self.0.lock().as_ref().map(|it| it.contexts.clone());
         contexts.ok_or_else(|| io::Error::other("TLS is not configured"))
     }
@@ -88,34 +91,47 @@ impl Certificates {
     ///
     /// # Errors
     /// TLS was turned off meanwhile.
-    pub(crate) fn session_if(
-        &self,
-        is_encrypted: bool,
-        host: &str,
-    ) -> io::Result<Option<Box<Session>>> {
+    pub fn session_if(&self, is_encrypted: bool, host: &str) -> io::Result<Option<Box<Session>>> {
         is_encrypted
             .then(|| self.contexts()?.connector.session(host))
             .transpose()
     }
 
     /// The current `tls-replication`, for threads that have no settings.
-    pub(crate) fn encrypts_replication(&self) -> bool {
+    pub fn encrypts_replication(&self) -> bool {
         self.contexts().is_ok_and(|it| it.settings.replication)
     }
 
     /// Each certificate by its name, with the number of seconds until it expires.
-    pub(crate) fn remaining(&self) -> Vec<(&'static str, i64)> {
+    pub fn remaining(&self) -> Vec<(&'static str, i64)> {
         let (contexts, now) = (self.contexts(), unix_now().seconds());
         let expiries = contexts.iter().flat_map(|it| &it.expiries);
         expiries.map(|(name, end)| (*name, end - now)).collect()
     }
 
     /// True if the files have changed, but can't be used.
-    pub(crate) fn has_renewal_failed(&self) -> bool {
+    pub fn has_renewal_failed(&self) -> bool {
         self.0
             .lock()
             .as_ref()
             .is_some_and(|it| it.failure.is_some())
+    }
+
+    /// Checks the expiry once a day, and the files every `tls-auto-reload-interval` seconds, on a thread.
+    pub fn check_if_due(&self, settings: &Settings, threads: &Arc<Threads>) {
+        self.warn_of_expiry();
+        let interval = Duration::from_secs(settings.tls.auto_reload_interval.into());
+        let Some(contexts) = self.begin_check(interval) else {
+            return;
+        };
+        let (certificates, shared, checked) = (self.clone(), threads.clone(), contexts.clone());
+        let started = threads.workers.run(move || {
+            shared.allocations.note_thread();
+            certificates.end_check(&checked, checked.renewed());
+        });
+        if let Err(error) = started {
+            self.end_check(&contexts, Err(format!("Can't start a thread: {error}")));
+        }
     }
 
     fn warn_of_expiry(&self) {
@@ -176,29 +192,5 @@ impl Certificates {
 impl fmt::Debug for Certificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Certificates").finish_non_exhaustive()
-    }
-}
-
-/// Checks the expiry once a day, and the files every `tls-auto-reload-interval` seconds, on a thread.
-pub(super) fn check_if_due(context: &CoreContext) {
-    if context.me() != ShardId(0) {
-        return;
-    }
-    let certificates = &context.process.tls.certificates;
-    certificates.warn_of_expiry();
-    let interval = Duration::from_secs(context.settings.tls.auto_reload_interval.into());
-    let Some(contexts) = certificates.begin_check(interval) else {
-        return;
-    };
-    let (process, checked) = (context.process.clone(), contexts.clone());
-    let started = context.process.threads.workers.run(move || {
-        process.threads.allocations.note_thread();
-        process
-            .tls
-            .certificates
-            .end_check(&checked, checked.renewed());
-    });
-    if let Err(error) = started {
-        certificates.end_check(&contexts, Err(format!("Can't start a thread: {error}")));
     }
 }

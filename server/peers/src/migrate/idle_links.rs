@@ -4,8 +4,8 @@ use parking_lot::Mutex;
 use runtime::clock::Instant;
 use std::time::Duration;
 
+use super::options::MigrateOptions;
 use super::target::Link;
-use crate::migration::options::{Address, MigrateOptions};
 
 /// Time after which an unused connection is closed.
 const KEPT: Duration = Duration::from_secs(10);
@@ -15,7 +15,6 @@ const MOST: usize = 64;
 /// An idle connection.
 #[derive(Debug)]
 struct Idle {
-    address: Address,
     /// Credentials with which the connection was used. Only a MIGRATE with the same credentials may reuse it, as it is logged
     /// in.
     login: Vec<Box<[u8]>>,
@@ -26,20 +25,20 @@ struct Idle {
 
 /// Pool of idle connections, shared by all cores.
 #[derive(Debug, Default)]
-pub(crate) struct Links {
+pub struct IdleLinks {
     idle: Mutex<Vec<Idle>>,
 }
 
-impl Links {
+impl IdleLinks {
     /// Number of idle connections.
-    pub(crate) fn len(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.idle.lock().len()
     }
 
     pub(super) fn take(&self, options: &MigrateOptions) -> Option<Link> {
         let mut idle = self.idle.lock();
         let suits = |idle: &Idle| {
-            idle.address == options.address
+            idle.link.address == options.address
                 && idle.login == options.login
                 && idle.is_encrypted == options.is_encrypted
         };
@@ -53,7 +52,6 @@ impl Links {
             idle.remove(0);
         }
         idle.push(Idle {
-            address: options.address.clone(),
             login: options.login.clone(),
             is_encrypted: options.is_encrypted,
             link,
@@ -62,7 +60,7 @@ impl Links {
     }
 
     /// Closes connections that have been idle for too long.
-    pub(crate) fn close_unused(&self) {
+    pub fn close_unused(&self) {
         self.idle.lock().retain(|idle| idle.since.elapsed() < KEPT);
     }
 }

@@ -11,12 +11,12 @@ use engine::time::UnixMillis;
 use persistence::rdb::format::Version;
 use persistence::rdb::payload;
 
-use super::links::Links;
-use crate::migration::options::MigrateOptions;
-use crate::peers::blocking::{BlockingPeer, PeerOptions};
-use crate::peers::resolve::resolve;
-use crate::tls::Certificates;
+use super::idle_links::IdleLinks;
+use super::options::{Address, MigrateOptions};
+use crate::blocking::{BlockingPeer, PeerOptions};
+use crate::resolve::resolve;
 use runtime::clock::unix_now;
+use tls::Certificates;
 
 /// Limits of a reply. Every valid one is a single line.
 const LIMITS: ValueLimits = ValueLimits {
@@ -27,20 +27,22 @@ const LIMITS: ValueLimits = ValueLimits {
 
 /// A key to send.
 #[derive(Debug)]
-pub(super) struct Parcel {
+pub struct Parcel {
     /// Index of the key among the keys of the MIGRATE.
-    pub(super) number: usize,
-    pub(super) key: Box<[u8]>,
+    pub number: usize,
+    /// Name of the key.
+    pub key: Box<[u8]>,
     /// Reply of DUMP: a bulk string, which is inserted into the RESTORE request unchanged.
-    pub(super) dumped: Vec<u8>,
-    pub(super) expiry: Option<UnixMillis>,
+    pub dumped: Vec<u8>,
+    /// Time at which the key expires.
+    pub expiry: Option<UnixMillis>,
     /// True if the key replaces an existing key of the target.
-    pub(super) replaces: bool,
+    pub replaces: bool,
 }
 
 /// Reason why a key was not moved.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+enum Failure {
     /// The connection was closed, failed or timed out. The error message names the operation.
     Lost(Act, ErrorKind),
     /// The target replied with this error.
@@ -48,14 +50,14 @@ pub(super) enum Failure {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Act {
+enum Act {
     Connecting,
     Writing,
     Reading,
 }
 
 impl Failure {
-    pub(super) fn error(&self) -> CommandError {
+    fn error(&self) -> CommandError {
         let (doing, whom) = match self {
             Failure::Refused(why) => {
                 let line = format!("ERR Target instance replied with error: {why}");
@@ -71,22 +73,33 @@ impl Failure {
 
 /// Result of sending keys.
 #[derive(Debug, Default)]
-pub(super) struct Delivery {
+pub struct Delivery {
     /// Indexes of the keys that the target has stored.
-    pub(super) taken: Vec<usize>,
+    pub taken: Vec<usize>,
     /// The first error.
-    pub(super) failure: Option<Failure>,
+    failure: Option<Failure>,
 }
 
 impl Delivery {
+    /// The reply of MIGRATE.
+    ///
+    /// # Errors
+    /// The first failure.
+    pub fn reply(&self) -> Result<&'static str, CommandError> {
+        match &self.failure {
+            None => Ok("OK"),
+            Some(failure) => Err(failure.error()),
+        }
+    }
+
     fn fail(&mut self, failure: Failure) {
         self.failure.get_or_insert(failure);
     }
 }
 
 /// Sends keys to the target, over an idle connection if there is one.
-pub(super) fn deliver(
-    links: &Links,
+pub fn deliver(
+    links: &IdleLinks,
     certificates: &Certificates,
     options: &MigrateOptions,
     parcels: &[Parcel],
@@ -112,7 +125,7 @@ pub(super) fn deliver(
 
 fn deliver_by(
     mut link: Link,
-    links: &Links,
+    links: &IdleLinks,
     options: &MigrateOptions,
     parcels: &[Parcel],
 ) -> Delivery {
@@ -134,11 +147,11 @@ fn is_timeout(why: ErrorKind) -> bool {
     matches!(why, ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
 
-fn lost(act: Act) -> impl Fn(io::Error) -> Failure {
+fn lost(act: Act, target: &Address) -> impl Fn(io::Error) -> Failure {
     move |error| {
         // The reply has Redis's text, which has no room for a reason of TLS.
         if error.kind() == ErrorKind::Other {
-            tracing::warn!("MIGRATE has failed: {error}");
+            tracing::warn!(peer = %format_args!("{}:{}", target.host, target.port), "MIGRATE has failed: {error}");
         }
         Failure::Lost(act, error.kind())
     }
@@ -148,6 +161,7 @@ fn lost(act: Act) -> impl Fn(io::Error) -> Failure {
 #[derive(Debug)]
 pub(super) struct Link {
     peer: BlockingPeer,
+    pub(super) address: Address,
     /// Database that is selected on the connection, if known.
     db: Option<i64>,
 }
@@ -160,7 +174,7 @@ impl Link {
             limits: LIMITS,
         };
         let addresses = resolve(&options.address.host, options.address.port);
-        let addresses = addresses.map_err(lost(Act::Connecting))?;
+        let addresses = addresses.map_err(lost(Act::Connecting, &options.address))?;
         let session = certificates.session_if(options.is_encrypted, &options.address.host);
         let peer =
             session.and_then(|session| BlockingPeer::connect(&addresses, session, peer_options));
@@ -170,15 +184,19 @@ impl Link {
                 true => Act::Connecting,
                 false => Act::Writing,
             };
-            lost(act)(error)
+            lost(act, &options.address)(error)
         })?;
-        Ok(Link { peer, db: None })
+        Ok(Link {
+            peer,
+            address: options.address.clone(),
+            db: None,
+        })
     }
 
     /// Sends AUTH if there are credentials, and SELECT if the connection has another database selected.
     fn greet(&mut self, options: &MigrateOptions) -> Result<(), Failure> {
         let prepared = self.peer.set_timeout(options.timeout, options.timeout);
-        prepared.map_err(lost(Act::Writing))?;
+        prepared.map_err(lost(Act::Writing, &self.address))?;
         let (mut bytes, mut replies) = (Vec::new(), 0);
         let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
         if !options.login.is_empty() {
@@ -193,7 +211,9 @@ impl Link {
             writer.bulk(options.db.to_string().as_bytes());
             replies += 1;
         }
-        self.peer.write_all(&bytes).map_err(lost(Act::Writing))?;
+        self.peer
+            .write_all(&bytes)
+            .map_err(lost(Act::Writing, &self.address))?;
         let answers = (0..replies).map(|_| self.reply());
         let answers: Vec<_> = answers.collect::<Result<_, Failure>>()?;
         answers.into_iter().collect::<Result<(), _>>()?;
@@ -203,7 +223,7 @@ impl Link {
 
     fn hand_over(&mut self, parcels: &[Parcel], is_asking: bool, delivery: &mut Delivery) {
         if let Err(error) = self.send(parcels, is_asking) {
-            return delivery.fail(lost(Act::Writing)(error));
+            return delivery.fail(lost(Act::Writing, &self.address)(error));
         }
         let mut converted = Vec::new();
         for parcel in parcels {
@@ -231,7 +251,11 @@ impl Link {
 
     /// Reads a reply. The outer error is a lost connection, the inner one an error reply.
     fn reply(&mut self) -> Result<Result<(), Failure>, Failure> {
-        match self.peer.reply().map_err(lost(Act::Reading))? {
+        match self
+            .peer
+            .reply()
+            .map_err(lost(Act::Reading, &self.address))?
+        {
             Value::Simple(_) => Ok(Ok(())),
             Value::Error(why) => {
                 let why = String::from_utf8_lossy(&why).into_owned();
@@ -325,7 +349,7 @@ mod tests {
     #[test]
     fn stored_and_refused_keys_are_reported_singly() {
         let (port, server) = server(vec![(41, "+OK\r\n+OK\r\n+OK\r\n-BUSYKEY no\r\n+OK\r\n")]);
-        let links = Links::default();
+        let links = IdleLinks::default();
         let delivery = deliver(
             &links,
             &Certificates::default(),
@@ -336,7 +360,7 @@ mod tests {
         let failure = delivery.failure.expect("one key is refused");
         let line = "ERR Target instance replied with error: BUSYKEY no";
         assert_eq!(failure.error().line(), line);
-        assert_eq!(links.len(), 1);
+        assert_eq!(links.count(), 1);
         let received = server.join().expect("it ends").remove(0);
         let greeting =
             "*2 $4 AUTH $1 p *2 $6 SELECT $1 3 *4 $7 RESTORE $1 a $1 0 $1 x *5 $7 RESTORE";
@@ -347,7 +371,7 @@ mod tests {
     fn a_connection_that_was_closed_meanwhile_is_replaced() {
         let answers = "+OK\r\n+OK\r\n";
         let (port, server) = server(vec![(14, answers), (14, answers)]);
-        let (links, options) = (Links::default(), options(port, ""));
+        let (links, options) = (IdleLinks::default(), options(port, ""));
         for _ in 0..2 {
             let delivery = deliver(&links, &Certificates::default(), &options, &parcels(1));
             assert_eq!((delivery.taken, delivery.failure), (vec![0], None));
@@ -360,7 +384,7 @@ mod tests {
         let (port, server) = server(vec![(6, "")]);
         let failure = |port| {
             let delivery = deliver(
-                &Links::default(),
+                &IdleLinks::default(),
                 &Certificates::default(),
                 &options(port, ""),
                 &parcels(1),

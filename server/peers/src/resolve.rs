@@ -4,7 +4,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
 /// Returns the address if `host` is one, so that no name has to be resolved.
-pub(crate) fn literal(host: &str, port: u16) -> Option<SocketAddr> {
+pub fn literal(host: &str, port: u16) -> Option<SocketAddr> {
     let ip: IpAddr = host.parse().ok()?;
     Some(SocketAddr::new(ip, port))
 }
@@ -13,6 +13,6 @@ pub(crate) fn literal(host: &str, port: u16) -> Option<SocketAddr> {
 ///
 /// # Errors
 /// The name is unknown, or no name server answers.
-pub(crate) fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     Ok((host, port).to_socket_addrs()?.collect())
 }

@@ -6,7 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use super::encrypted::Encrypted;
+use crate::encrypted::Encrypted;
 use data::resp::value::Value;
 use data::resp::value_reader::{ValueLimits, ValueReader};
 use runtime::tls::Session;
@@ -16,18 +16,18 @@ const LONGEST_LINE: u64 = 64 << 10;
 
 /// Options of a connection.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PeerOptions {
+pub struct PeerOptions {
     /// Longest wait for the connection, for each read and for each write.
-    pub(crate) timeout: Duration,
+    pub timeout: Duration,
     /// Size of the receive buffer in bytes.
-    pub(crate) buffer: usize,
+    pub buffer: usize,
     /// Limits of a reply.
-    pub(crate) limits: ValueLimits,
+    pub limits: ValueLimits,
 }
 
 /// A connection whose reads and writes block the thread.
 #[derive(Debug)]
-pub(crate) struct BlockingPeer {
+pub struct BlockingPeer {
     socket: BufReader<Socket>,
     replies: ValueReader,
 }
@@ -44,7 +44,7 @@ impl BlockingPeer {
     ///
     /// # Errors
     /// The reason why the last address failed.
-    pub(crate) fn connect(
+    pub fn connect(
         addresses: &[SocketAddr],
         session: Option<Box<Session>>,
         peer_options: PeerOptions,
@@ -72,7 +72,7 @@ impl BlockingPeer {
     ///
     /// # Errors
     /// There is no server at `path`.
-    pub(crate) fn connect_unix(path: &Path, peer_options: PeerOptions) -> io::Result<Self> {
+    pub fn connect_unix(path: &Path, peer_options: PeerOptions) -> io::Result<Self> {
         Self::new(Socket::Unix(UnixStream::connect(path)?), peer_options)
     }
 
@@ -88,7 +88,7 @@ impl BlockingPeer {
     ///
     /// # Errors
     /// A time is zero.
-    pub(crate) fn set_timeout(&self, reads: Duration, writes: Duration) -> io::Result<()> {
+    pub fn set_timeout(&self, reads: Duration, writes: Duration) -> io::Result<()> {
         self.socket.get_ref().set_timeout(reads, writes)
     }
 
@@ -97,7 +97,7 @@ impl BlockingPeer {
     /// # Errors
     /// The connection is lost or silent. `InvalidData`: the server does not speak Redis's protocol, or a reply exceeds its
     /// limits.
-    pub(crate) fn reply(&mut self) -> io::Result<Value> {
+    pub fn reply(&mut self) -> io::Result<Value> {
         loop {
             let bytes = match self.socket.fill_buf() {
                 Ok([]) => return Err(ErrorKind::UnexpectedEof.into()),
@@ -121,7 +121,7 @@ impl BlockingPeer {
     ///
     /// # Errors
     /// The connection is lost or silent, or the line is too long.
-    pub(crate) fn line(&mut self) -> io::Result<String> {
+    pub fn line(&mut self) -> io::Result<String> {
         let mut line = Vec::new();
         (&mut self.socket)
             .take(LONGEST_LINE)
@@ -133,7 +133,7 @@ impl BlockingPeer {
     }
 
     /// Bytes that follow the last reply or line.
-    pub(crate) fn stream(&mut self) -> &mut impl BufRead {
+    pub fn stream(&mut self) -> &mut impl BufRead {
         &mut self.socket
     }
 }
