@@ -21,7 +21,7 @@ use crate::core::borrowing;
 use crate::core::mail::{Answer, Mail, Request};
 use crate::core::output::Output;
 use crate::listeners::sockets::Opened;
-use crate::listeners::{Accept, LISTENERS};
+use crate::listeners::{Accept, LISTENERS, accept_for};
 use crate::log::shipping::waits_for_disk;
 use crate::peers::links::{link_closed, link_connected, open_links};
 use crate::sessions::input::Awaited;
@@ -284,7 +284,7 @@ impl Driver {
         let mut listening = self.listening.iter();
         let found = listening.find(|(id, _)| *id == socket);
         found
-            .and_then(|(_, listener)| LISTENERS[*listener].accept)
+            .and_then(|(_, listener)| LISTENERS[*listener].clients.map(accept_for))
             .expect("connections come from current listeners")
     }
 

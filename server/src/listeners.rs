@@ -1,180 +1,21 @@
-//! The listeners of the server: each has an address from the configuration, and a function that takes over new connections.
+//! The functions by which core 0 takes over the connections of [`launch::listeners`].
 
-pub mod sockets;
-
-use std::path::Path;
-use std::sync::Arc;
-
-use runtime::net::{ConnId, ListenerKind, PeerAddr};
+use launch::listeners::Clients;
+use runtime::net::{ConnId, PeerAddr};
 
 use crate::core::ServerCore;
-use config::Settings;
-use sockets::{Address, CannotListen, Opened, Port};
+
+// MOVED
+pub use launch::listeners::{LISTENERS, describe, moves_listener, open, reopen, sockets};
 
 /// Takes over a new connection: its ID, the addresses of the client and of this side, and the file descriptor.
-pub type Accept = fn(&mut ServerCore, ConnId, PeerAddr, PeerAddr, Option<i32>);
+pub(crate) type Accept = fn(&mut ServerCore, ConnId, PeerAddr, PeerAddr, Option<i32>);
 
-/// A listener.
-pub struct Listener {
-    /// Name in INFO and in the log.
-    pub name: &'static str,
-    /// Parameter with the port or path.
-    pub parameter: &'static str,
-    /// The current address; None if the listener is off.
-    pub address: fn(&Settings) -> Option<Address>,
-    /// Called on core 0, which accepts all connections. None for TLS, whose connections first go to a handshake thread.
-    pub accept: Option<Accept>,
-}
-
-/// All listeners.
-pub const LISTENERS: &[Listener] = &[
-    Listener {
-        name: "tcp",
-        parameter: "port",
-        address: |settings| Address::of_port(settings.network.port),
-        accept: Some(ServerCore::accept),
-    },
-    Listener {
-        name: "unix",
-        parameter: "unixsocket",
-        address: |settings| {
-            let path = settings.network.unixsocket.as_ref();
-            let path = path.filter(|path| !path.is_empty());
-            path.map(|path| Address::Path(Arc::<Path>::from(path.as_path())))
-        },
-        accept: Some(ServerCore::accept),
-    },
-    Listener {
-        name: "tls",
-        parameter: "tls-port",
-        address: |settings| Address::of_port(settings.tls.port),
-        accept: None,
-    },
-    Listener {
-        name: "memcached",
-        parameter: "memcached-port",
-        address: |settings| Address::of_port(settings.network.memcached_port),
-        accept: Some(crate::memcached::accept),
-    },
-    Listener {
-        name: "plain",
-        parameter: "plain-port",
-        address: |settings| Address::of_port(settings.plain.port),
-        accept: Some(crate::forwarding::accept),
-    },
-    Listener {
-        name: "plain-tls",
-        parameter: "plain-tls-port",
-        address: |settings| Address::of_port(settings.tls.plain_port),
-        accept: None,
-    },
-    Listener {
-        name: "memcached-tls",
-        parameter: "memcached-tls-port",
-        address: |settings| Address::of_port(settings.tls.memcached_port),
-        accept: None,
-    },
-];
-
-/// Opens the sockets of all listeners.
-///
-/// # Errors
-/// A port is in use, this machine does not have an address, or the unix socket's path can't be created.
-pub fn open(settings: &Settings) -> Result<Vec<Opened>, CannotListen> {
-    if settings.tls.port != 0 && settings.tls.port == settings.network.port {
-        return Err(CannotListen(format!(
-            "port and tls-port are both {}: set port to 0 to accept only TLS, or to another number.",
-            settings.tls.port
-        )));
+/// The function for a kind of clients.
+pub(crate) fn accept_for(clients: Clients) -> Accept {
+    match clients {
+        Clients::Redis => ServerCore::accept,
+        Clients::Memcached => crate::memcached::accept,
+        Clients::Plain => crate::forwarding::accept,
     }
-    let all = open_some(settings, |_| Some(Port::Awaited))?;
-    if all.iter().all(|opened| opened.sockets.is_empty()) {
-        return Err(CannotListen(
-            "Configured to not listen anywhere, exiting: set port, tls-port or unixsocket."
-                .to_owned(),
-        ));
-    }
-    Ok(all)
-}
-
-/// True if a change of the parameter `name` moves a listener.
-pub fn moves_listener(name: &str) -> bool {
-    name == "bind" || LISTENERS.iter().any(|listener| listener.parameter == name)
-}
-
-/// Opens new sockets for the listeners whose address has changed from `old` to `new`, while the old sockets are still open.
-/// `is_bound_anew` is true if `bind` has changed, which concerns all ports.
-///
-/// # Errors
-/// As [`open`]; then none of the new sockets stays open.
-pub fn reopen(
-    old: &Settings,
-    new: &Settings,
-    is_bound_anew: bool,
-) -> Result<Vec<Opened>, CannotListen> {
-    open_some(new, |listener| {
-        let (old, new) = ((listener.address)(old), (listener.address)(new));
-        match old == new {
-            false => Some(Port::New),
-            true if is_bound_anew && matches!(new, Some(Address::Port(_))) => Some(Port::Own),
-            true => None,
-        }
-    })
-}
-
-/// Opens the sockets of those listeners for which `state` returns the expected state of their port.
-fn open_some(
-    settings: &Settings,
-    state: impl Fn(&Listener) -> Option<Port>,
-) -> Result<Vec<Opened>, CannotListen> {
-    if settings.listens_on(settings.network.memcached_port) {
-        return Err(CannotListen(
-            "memcached-port must differ from port and tls-port.".to_owned(),
-        ));
-    }
-    for port in [
-        settings.plain.port,
-        settings.tls.plain_port,
-        settings.tls.memcached_port,
-    ] {
-        let is_there = |it: &&Listener| (it.address)(settings) == Some(Address::Port(port));
-        if let [one, other, ..] = LISTENERS.iter().filter(is_there).collect::<Vec<_>>()[..] {
-            let (one, other) = (one.parameter, other.parameter);
-            return Err(CannotListen(format!("{other} must differ from {one}.")));
-        }
-    }
-    let mut all = Vec::new();
-    for (row, listener) in LISTENERS.iter().enumerate() {
-        let Some(state) = state(listener) else {
-            continue;
-        };
-        let address = (listener.address)(settings);
-        let mut sockets = sockets::open(address.as_ref(), settings, state)?;
-        if listener.accept.is_none() {
-            sockets
-                .iter_mut()
-                .for_each(|(_, kind)| *kind = ListenerKind::Offering);
-        }
-        all.push(Opened {
-            listener: row,
-            sockets,
-        });
-    }
-    Ok(all)
-}
-
-/// Describes the active listeners for INFO: `name=tcp,bind=127.0.0.1,port=6379`.
-pub fn describe(settings: &Settings) -> Vec<String> {
-    let describe = |listener: &Listener| {
-        let place = match (listener.address)(settings)? {
-            Address::Port(port) => {
-                let hosts = settings.network.bind.0.iter();
-                let hosts: Vec<String> = hosts.map(|host| format!("bind={host}")).collect();
-                format!("{},port={port}", hosts.join(","))
-            }
-            Address::Path(path) => format!("bind={}", path.display()),
-        };
-        Some(format!("name={},{place}", listener.name))
-    };
-    LISTENERS.iter().filter_map(describe).collect()
 }

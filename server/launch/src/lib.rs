@@ -1,7 +1,7 @@
 //! The start of Darter's process, and what it sets up for the process as a whole.
 //!
 //! ```text
-//! background -> log -> crash reports -> supervisor -> signals -> PID file -> title -> banner -> limit of open files
+//! background -> log -> crash reports -> supervisor -> signals -> PID file -> title -> banner -> limit of open files -> listeners
 //! ```
 //! This crate knows the configuration, but no cores, clients or commands. Its only lasting thread waits for signals.
 
@@ -9,6 +9,7 @@ pub mod banner;
 pub mod crash;
 pub mod daemonize;
 pub mod huge_pages;
+pub mod listeners;
 mod log_line;
 pub mod logging;
 pub mod oom_score;

@@ -19,10 +19,10 @@ use crate::cluster::settings::tls_between_servers;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
-use crate::launch::open_files::room_for_links;
 use crate::peers::links::{Links, Owner, PeerEvent, PeerId, Route};
 use crate::sessions::Hold;
 use crate::tracking::delivery::pass_on_invalidation;
+use launch::open_files::room_for_links;
 use std::cell::LazyCell;
 use std::sync::atomic::Ordering::Relaxed;
 

@@ -286,7 +286,7 @@ impl CoreSentinel {
         };
         let words = [&b"loglevel"[..], level.as_bytes()];
         if let Ok(changed) = change::set(&self.written, &words, access) {
-            crate::launch::logging::set_level(changed.settings.general.loglevel);
+            launch::logging::set_level(changed.settings.general.loglevel);
             self.written = changed.settings;
         }
     }

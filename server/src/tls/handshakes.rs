@@ -28,7 +28,7 @@ use runtime::tls::Session;
 
 use crate::cluster::exchange::ToBus;
 use crate::core::process::Process;
-use crate::launch::open_files::room_for_handshakes;
+use launch::open_files::room_for_handshakes;
 use tls::explain;
 
 /// Longest duration of a handshake.

@@ -78,11 +78,8 @@ pub(super) fn open(
 /// Opens the sockets of a port for a thread that is no core, one on each address of `bind`.
 ///
 /// # Errors
-/// As [`open_port`].
-pub(crate) fn open_for_thread(
-    port: u16,
-    settings: &Settings,
-) -> Result<Vec<OwnedFd>, CannotListen> {
+/// The port is in use, or this machine does not have an address.
+pub fn open_for_thread(port: u16, settings: &Settings) -> Result<Vec<OwnedFd>, CannotListen> {
     let sockets = open_port(port, settings, Port::Awaited)?;
     Ok(sockets.into_iter().map(|(socket, _)| socket).collect())
 }
