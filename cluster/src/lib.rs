@@ -1,6 +1,8 @@
 //! State shared by the nodes of a cluster. See README.md.
 
 pub mod bus;
+pub mod client_modes;
+pub mod commands;
 pub mod definitions;
 pub mod describe;
 pub mod file;
@@ -8,6 +10,8 @@ pub mod forwarding;
 pub mod machine;
 pub mod nodes;
 pub mod redirect;
+pub mod routing;
+pub mod script_slots;
 pub mod sentinel;
 pub mod slots;
 pub mod view;

@@ -116,6 +116,28 @@ impl View {
         }
     }
 
+    /// Decides about keys of several slots, with `cluster-cross-slot`. `first` is the decision about the first slot, which holds for
+    /// all if they have one owner and none of them is being moved.
+    #[inline]
+    pub fn route_across_slots<'v>(&'v self, keys: &[Box<[u8]>], first: Route<'v>) -> Route<'v> {
+        let slots: Vec<Slot> = keys.iter().map(|key| Slot::of(key)).collect();
+        let owner = |slot: &Slot| self.owner(*slot).map(|owner| owner.id);
+        let is_open =
+            |slot: &Slot| self.migrating.contains_key(slot) || self.importing.contains_key(slot);
+        if slots.iter().any(|slot| self.claiming.contains(*slot)) {
+            Route::Later
+        } else if slots
+            .windows(2)
+            .any(|pair| owner(&pair[0]) != owner(&pair[1]))
+        {
+            Route::Refused(Refusal::CrossNode)
+        } else if slots.iter().any(is_open) {
+            Route::Refused(Refusal::TryAgain)
+        } else {
+            first
+        }
+    }
+
     /// Redirection for keys of `slot` that have left this node. None if they can't be elsewhere.
     pub fn other_place(&self, slot: Slot) -> Option<Refusal<'_>> {
         if self.mine.contains(slot) {

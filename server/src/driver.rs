@@ -28,7 +28,7 @@ use crate::sessions::input::Awaited;
 use crate::sessions::users::log_in_by_certificate;
 use crate::tier::Storage;
 use crate::tier::io::TierIo;
-use crate::tls::handshakes::{self, Arrival, Destination};
+use crate::tls::begin_handshake;
 use bursts::Bursts;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
@@ -42,6 +42,7 @@ use runtime::threads::WakeCore;
 use std::os::fd::AsRawFd;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tls::Arrival;
 use tls::explain;
 
 /// A core's port to the mesh.
@@ -452,10 +453,7 @@ impl CoreTask for Driver {
                 let accept = self.accept_of(listener);
                 accept(&mut self.core, conn, peer, local, descriptor);
             }
-            NetEvent::Offered { socket } => {
-                let context = &self.core.context;
-                handshakes::begin(&context.process, socket, Destination::Core(context.me()));
-            }
+            NetEvent::Offered { socket } => begin_handshake(&self.core.context, socket),
             NetEvent::Connected { conn } => link_connected(&mut self.core, conn),
             NetEvent::Received { conn, bytes } => {
                 self.busy = true;

@@ -3,9 +3,6 @@
 mod cores;
 
 use crate::aof;
-use crate::cluster::exchange::Exchange;
-use crate::cluster::start as node;
-use crate::cluster::start::Node;
 use crate::core::process::Process;
 use crate::listeners::sockets;
 use crate::listeners::{self, LISTENERS};
@@ -13,8 +10,9 @@ use crate::replication::named_primary;
 use crate::sentinel::{self, ChildSentinel};
 use crate::snapshot::job::unfinished_name;
 use crate::start::Launched;
-use crate::tls::Certificates;
 use acl::start;
+use bus::Node;
+use bus::exchange::Exchange;
 use config::Settings;
 use config::resources::automatic_shards;
 use engine::id::Id;
@@ -28,6 +26,7 @@ use std::ffi::CString;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use tls::{Certificates, SharedTls};
 
 pub use cores::{Parts, RunningCores, StoredData};
 
@@ -100,7 +99,13 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         tracing::warn!("{}", signal.message(signalled.loading.is_under_way()));
         signalled.receive_signal(signal);
     })?;
-    node.map_or(Ok(()), |node| node.start(&process))?;
+    if let Some(node) = node {
+        node.start(
+            process.clone(),
+            process.threads.clone(),
+            process.tls.clone(),
+        )?;
+    }
     stored.load(&process, &settings)?;
     if !process.threads.are_ending() {
         announce(launched);
@@ -110,7 +115,9 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     allocator::flush_cache();
     code::release();
     let ended = running.join(&process);
-    node::stop(&process);
+    if let Some(bus) = &process.cluster {
+        bus.stop();
+    }
     config::rewrite::end_replacements();
     sockets::close_unix(&settings);
     if !is_sentinel {
@@ -121,7 +128,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
 
 fn new_process(
     cores: u16,
-    exchange: Option<Exchange>,
+    exchange: Option<Arc<Exchange>>,
     certificates: Certificates,
     launched: &Launched,
 ) -> Result<Arc<Process>, String> {
@@ -129,7 +136,7 @@ fn new_process(
     let run_id = Id::from_bits(random_bytes()?).as_str().to_owned();
     let mut process = Process::new(cores, HashSeed(random_u64()?), run_id, source);
     process.cluster = exchange;
-    process.tls.certificates = certificates;
+    process.tls = Arc::new(SharedTls::new(cores, certificates));
     Ok(Arc::new(process))
 }
 

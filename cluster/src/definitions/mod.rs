@@ -29,7 +29,8 @@ use std::fmt;
 pub use change::{Answer, Change, Extent, Progress, Request};
 pub use engine::search::schema::Version;
 
-use crate::view::Target;
+use crate::slots::SlotSet;
+use crate::view::{Target, View};
 
 /// The state of a node's search indexes and function libraries, as sent in its heartbeats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,6 +75,28 @@ pub struct Fetch {
 }
 
 impl Fetch {
+    /// The fetch that a primary needs before it gets these slots, if they are its first ones.
+    pub fn for_first_slots(view: &View, slots: &SlotSet) -> Option<Fetch> {
+        if view.replica_of.is_some() || !view.mine.is_empty() || !view.importing.is_empty() {
+            return None;
+        }
+        let is_up = |owner: &&_| view.members.iter().any(|(member, _)| member == *owner);
+        // Slots without an owner are served like those of any other primary.
+        let all = SlotSet::all();
+        let owners = slots
+            .iter()
+            .chain(all.iter())
+            .filter_map(|slot| view.owner(slot));
+        let from = owners
+            .filter(|owner| Some(owner.id) != view.me)
+            .find(is_up)?;
+        Some(Fetch {
+            from: from.clone(),
+            is_owner: false,
+            wants_libraries: true,
+        })
+    }
+
     /// True if the search indexes that the owner turns out to have replace those of this node (invariant 4).
     pub fn replaces(&self, own: Version, found: Version) -> bool {
         if self.is_owner {

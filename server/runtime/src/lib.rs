@@ -4,6 +4,7 @@
 //! - [`net`]: the sockets of a core.
 //! - [`tls`]: the TLS session of a connection.
 //! - [`mesh`]: ordered messages between cores.
+//! - [`waiting`]: names the receiver of a reply that other cores or threads make.
 //! - [`lending`]: a core runs the messages for a sleeping core instead of waking it.
 //! - [`park`]: sleeping and waking.
 //! - [`probe`]: checks before the start whether this machine allows io_uring.
@@ -50,4 +51,5 @@ pub mod stopwatch;
 pub mod thread;
 pub mod threads;
 pub mod tls;
+pub mod waiting;
 pub mod workers;

@@ -6,9 +6,9 @@ use cluster::slots::Slot;
 use engine::command::error::CommandError;
 
 use super::core_state::CoreCluster;
-use super::routing::Spread;
-use super::settings::endpoint_kind;
 use crate::sessions::Connection;
+use bus::settings::endpoint_kind;
+use cluster::routing::Spread;
 use config::Settings;
 
 impl CoreCluster {

@@ -1,11 +1,8 @@
 //! State of cluster mode on one core.
 
 use super::definitions::{self, CoreDefinitions};
-use super::exchange::{Asker, Duty, ToBus, ToCore};
 use super::lost_slots::delete_lost_keys;
 use super::open_slots::{OpenSlots, use_turns};
-use super::routing::{LocalView, each_key};
-use super::settings::{BusSettings, endpoint_kind};
 use super::slot_keys::count_in_slot;
 use super::transfer::{Export, Import, begin_task, continue_transfer};
 use crate::core::ServerCore;
@@ -16,8 +13,12 @@ use crate::pubsub::delivery::Message;
 use crate::pubsub::{Kind, Scope};
 use crate::replication::replica::link::{kill_link, take_verdict};
 use crate::sessions::Hold;
+use bus::exchange::{Asker, Duty, ToBus, ToCore};
+use bus::settings::endpoint_kind;
+use cluster::definitions::Fetch;
 use cluster::machine::{Facts, Needs, Order, SlotChange};
 use cluster::redirect::{Access, Route, Service};
+use cluster::routing::{LocalView, each_key};
 use cluster::slots::{Slot, SlotSet};
 use cluster::view::View;
 use engine::command::error::CommandError;
@@ -150,8 +151,7 @@ pub(crate) fn tell_bus(context: &CoreContext, message: ToBus) {
 /// Passes the current configuration to the bus thread, if there is one.
 pub(crate) fn configure_bus(context: &CoreContext) {
     if let Some(exchange) = &context.process.cluster {
-        let settings = BusSettings::of(&context.settings, exchange.port());
-        exchange.tell_bus(ToBus::Configure(Box::new(settings)));
+        exchange.configure(&context.settings);
     }
 }
 
@@ -169,7 +169,7 @@ pub(crate) fn order_cluster(core: &mut ServerCore, order: Order, waiting: Waitin
             }
             _ => return None,
         };
-        definitions::for_first_slots(view, &slots)
+        Fetch::for_first_slots(view, &slots)
     });
     match first {
         Some(request) => {
@@ -276,7 +276,7 @@ fn take_bus_messages(core: &mut ServerCore) {
             ToCore::Describe(asker, question, description) => {
                 core.context.tell_one(asker.core, move |core| {
                     core.reply_to(asker.waiting, |core, reply| {
-                        question.answer(*description, &core.context.settings, reply)
+                        question.answer(*description, endpoint_kind(&core.context.settings), reply)
                     });
                 })
             }

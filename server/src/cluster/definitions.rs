@@ -1,44 +1,27 @@
 //! Copies the search indexes and function libraries of another primary.
 //! [`cluster::definitions`] says when.
 
-use std::io::{self, Write};
+use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
+use bus::definitions::read_definitions;
 use cluster::definitions::{Fetch, Summary, Version};
-use cluster::slots::SlotSet;
-use cluster::view::View;
 use config::Settings;
-use data::resp::value::Value;
-use data::resp::value_reader::ValueLimits;
 use engine::command::args::OwnedArgs;
 use engine::order::ShardId;
 use engine::resp::elements::integer;
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use lua::Library;
-use persistence::rdb::functions_payload;
-use persistence::snapshot::commands::encode;
 
 use super::core_state::{node, tell_bus};
-use super::exchange::ToBus;
-use super::peer::connect_and_log_in;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::own_units::own_command;
 use crate::core::process::Process;
 use crate::scripting::pool::read_library;
-use peers::blocking::{BlockingPeer, PeerOptions};
-
-/// An operator's command may wait for a fetch, so a silent node is given up soon.
-const TIMEOUT: Duration = Duration::from_secs(2);
-/// Enough for the largest catalog: 10,000 indexes with many fields or synonyms.
-const LIMITS: ValueLimits = ValueLimits {
-    depth: 1,
-    elements: 1 << 26,
-    bytes: 1 << 30,
-};
+use bus::exchange::ToBus;
 
 /// State of a core. Only core 0 reports and catches up.
 #[derive(Default)]
@@ -98,28 +81,6 @@ pub(super) fn catch_up(core: &mut ServerCore, request: Fetch) {
     }
 }
 
-/// The fetch that a primary needs before it gets these slots, if they are its first ones.
-pub(super) fn for_first_slots(view: &View, slots: &SlotSet) -> Option<Fetch> {
-    if view.replica_of.is_some() || !view.mine.is_empty() || !view.importing.is_empty() {
-        return None;
-    }
-    let is_up = |owner: &&_| view.members.iter().any(|(member, _)| member == *owner);
-    // Slots without an owner are served like those of any other primary.
-    let all = SlotSet::all();
-    let owners = slots
-        .iter()
-        .chain(all.iter())
-        .filter_map(|slot| view.owner(slot));
-    let from = owners
-        .filter(|owner| Some(owner.id) != view.me)
-        .find(is_up)?;
-    Some(Fetch {
-        from: from.clone(),
-        is_owner: false,
-        wants_libraries: true,
-    })
-}
-
 /// Copies the definitions of another node, and then calls `then`. A failure is logged.
 pub(super) fn fetch(
     core: &mut ServerCore,
@@ -141,7 +102,7 @@ pub(super) fn fetch(
                     "Can't copy the search indexes and functions of node {source}: {error}"
                 );
                 if state.failure.replace(line.clone()).as_ref() != Some(&line) {
-                    tracing::warn!("{line}");
+                    tracing::warn!(node = %source, "{line}");
                 }
                 Fetched::default()
             }
@@ -153,73 +114,24 @@ pub(super) fn fetch(
     core.context.on_thread_or_fail(work, take);
 }
 
-/// Asks the other node. This blocks.
+/// Asks the other node, and compiles the libraries that this one lacks or has in another version. This blocks.
 fn read(
     process: &Process,
     settings: &Settings,
     request: &Fetch,
     own: Version,
 ) -> io::Result<Fetched> {
-    let options = PeerOptions {
-        timeout: TIMEOUT,
-        buffer: 64 << 10,
-        limits: LIMITS,
-    };
-    let peer = &mut connect_and_log_in(process, settings, &request.from.endpoint, options)?;
-    if ask(peer, &[b"CLUSTER", b"MYID"])?.text() != Some(request.from.id.as_bytes()) {
-        return Err(io::Error::other("another server has its address"));
-    }
-    let mut fetched = Fetched::default();
-    if request.wants_libraries {
-        fetched.libraries = read_libraries(peer, process)?;
-    }
-    let is_wanted = |words: &[Vec<u8>]| {
-        let found = words.first().and_then(|word| Version::parse(word));
-        found.is_some_and(|found| request.replaces(own, found))
-    };
-    match ask(peer, &[b"_FT.DEFINITIONS"]).map(words_of) {
-        Ok(words) if is_wanted(&words) => {
-            let dump = words_of(ask(peer, &[b"_FT.DEFINITIONS", b"DUMP"])?);
-            fetched.indexes = Some(dump).filter(|dump| is_wanted(dump));
-        }
-        // Redis has no versions, and earlier releases send their indexes with the slots.
-        Err(error) if !error.to_string().contains("unknown command") => return Err(error),
-        Ok(_) | Err(_) => {}
-    }
-    Ok(fetched)
-}
-
-/// Compiles the libraries of the other node that this one lacks, or has in another version.
-fn read_libraries(peer: &mut BlockingPeer, process: &Process) -> io::Result<Vec<Arc<Library>>> {
-    let payload = ask(peer, &[b"FUNCTION", b"DUMP"])?;
-    let sources = functions_payload::read(payload.text().unwrap_or_default());
-    let sources = sources.ok().flatten();
-    let sources = sources.ok_or_else(|| io::Error::other("its FUNCTION DUMP can't be read"))?;
-    let own = process.libraries.sources();
-    let missing = sources.iter().filter(|source| !own.contains(source));
-    missing
-        .map(|source| {
-            read_library(source).map_err(|error| io::Error::other(error.line().to_owned()))
-        })
-        .collect()
-}
-
-fn ask(peer: &mut BlockingPeer, words: &[&[u8]]) -> io::Result<Value> {
-    let mut request = Vec::new();
-    encode(words, &mut request);
-    peer.write_all(&request)?;
-    match peer.reply()? {
-        Value::Error(why) => Err(io::Error::other(String::from_utf8_lossy(&why))),
-        reply => Ok(reply),
-    }
-}
-
-fn words_of(reply: Value) -> Vec<Vec<u8>> {
-    let Value::Array(words) = reply else {
-        return Vec::new();
-    };
-    let text = |word: &Value| word.text().unwrap_or_default().to_vec();
-    words.iter().map(text).collect()
+    let found = read_definitions(&process.tls.certificates, settings, request, own)?;
+    let known = process.libraries.sources();
+    let missing = found
+        .libraries
+        .iter()
+        .filter(|source| !known.contains(source));
+    let libraries: Result<_, _> = missing.map(|source| read_library(source)).collect();
+    Ok(Fetched {
+        libraries: libraries.map_err(|error| io::Error::other(error.line().to_owned()))?,
+        indexes: found.indexes,
+    })
 }
 
 /// Replaces the search indexes, unless they have changed since they had the version `own`.

@@ -1,7 +1,6 @@
 //! Duties of core 0: changes of role, pauses and replies, one after the other.
 
 use super::core_state::{CoreCluster, node, tell_bus};
-use super::exchange::{Asker, Duty, ToBus};
 use super::slot_keys::find_used_slots;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -11,6 +10,7 @@ use crate::replication::members::on_primary::leave_members;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::role::change_role_then;
 use crate::sessions::pause::Reason;
+use bus::exchange::{Asker, Duty, ToBus};
 use cluster::machine::Stored;
 use config::topic::replication::Primary;
 use engine::command::error::CommandError;

@@ -2,14 +2,15 @@
 
 use super::core_state::node;
 use super::open_slots::find_presence;
-use super::routing::{Kind, Spread, each_key, service};
-use super::settings::endpoint_kind;
 use crate::core::ServerCore;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::{Connection, Hold};
+use bus::settings::{endpoint_kind, service};
 use cluster::redirect::{Access, Refusal, Route};
+use cluster::routing::{Kind, Spread, each_key};
 use cluster::slots::Slot;
 use cluster::view::View;
+use config::identity::reports_redis_8;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -82,7 +83,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
             route(candidate, &view, is_ok, command)?;
         }
     }
-    Ok(kind.check(candidate.args)?)
+    Ok(kind.check(candidate.args, reports_redis_8)?)
 }
 
 /// True if this node owns a slot and has all its keys.
@@ -134,7 +135,7 @@ fn route(
         _ if !settings.cluster.cross_slot && !candidate.connection.forwarding.takes_part() => {
             Route::Refused(Refusal::CrossSlot)
         }
-        route => across_slots(view, &keys, route),
+        route => view.route_across_slots(&keys, route),
     };
     match route {
         Route::Here => Ok(()),
@@ -149,26 +150,5 @@ fn route(
             let line = refusal.line(endpoint_kind(settings), socket.is_tls, socket.is_ipv6());
             Err(Stop::Redirect(CommandError::with(line)))
         }
-    }
-}
-
-/// Decides about keys of several slots, with `cluster-cross-slot`. `first` is the decision about the first slot, which holds for
-/// all if they have one owner and none of them is being moved.
-fn across_slots<'v>(view: &'v View, keys: &[Box<[u8]>], first: Route<'v>) -> Route<'v> {
-    let slots: Vec<Slot> = keys.iter().map(|key| Slot::of(key)).collect();
-    let owner = |slot: &Slot| view.owner(*slot).map(|owner| owner.id);
-    let is_open =
-        |slot: &Slot| view.migrating.contains_key(slot) || view.importing.contains_key(slot);
-    if slots.iter().any(|slot| view.claiming.contains(*slot)) {
-        Route::Later
-    } else if slots
-        .windows(2)
-        .any(|pair| owner(&pair[0]) != owner(&pair[1]))
-    {
-        Route::Refused(Refusal::CrossNode)
-    } else if slots.iter().any(is_open) {
-        Route::Refused(Refusal::TryAgain)
-    } else {
-        first
     }
 }

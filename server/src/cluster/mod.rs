@@ -1,4 +1,4 @@
-//! Cluster mode: runs the state machine of the crate `cluster`, and redirects clients.
+//! Cluster mode: the work of the cores for the thread of the crate `bus`, and the redirection of clients.
 //!
 //! ```text
 //!   other nodes <──> bus thread <──> Exchange <──> core 0 ── views, messages, replies ──> all cores ──> gate
@@ -13,26 +13,21 @@
 //! - Duties run one after the other, in the order of the state machine's actions.
 
 mod blocked_readers;
-mod bus;
-pub(crate) mod client_state;
 pub(crate) mod core_state;
 mod definitions;
 mod duties;
-pub(crate) mod emulated;
-pub(crate) mod exchange;
 pub(crate) mod gates;
+mod local_server;
 mod lost_slots;
-mod nodes_file;
 pub(crate) mod open_slots;
-mod peer;
-pub(crate) mod question;
-pub(crate) mod routing;
-pub(crate) mod script_slots;
-pub(crate) mod settings;
 pub(crate) mod slot_keys;
 pub(crate) mod source;
-pub(crate) mod start;
 pub(crate) mod transfer;
+
+// MOVED
+pub(crate) use bus::{emulated, exchange};
+// MOVED
+pub(crate) use cluster::{client_modes as client_state, routing, script_slots};
 
 use crate::core::modules::Module;
 

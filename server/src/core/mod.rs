@@ -30,7 +30,7 @@ pub(crate) mod tasks;
 pub(crate) mod testing;
 pub(crate) mod tick_time;
 
-pub mod waiting;
+pub use runtime::waiting; // MOVED
 
 use crate::balance::CoreBalance;
 use crate::cluster::core_state::CoreCluster;

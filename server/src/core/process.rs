@@ -14,19 +14,19 @@ use persistence::disk::{Disk, RealDisk};
 
 use super::defrag::Rounds;
 use crate::aof::state::AppendOnlyState;
-use crate::cluster::exchange::Exchange;
 use crate::core::hanging::Turns;
 use crate::core::shutdown::{self, Shutdown};
-use crate::tls::SharedTls;
 use acl::log::AclLog;
 use acl::published::Published;
 use acl::users::Users;
+use bus::exchange::Exchange;
 use config::Settings;
 use config::load::Source;
 use engine::shard::eviction::Ledger;
 use launch::shutdown_signals::Signal;
 use runtime::stopwatch::Rate;
 use runtime::threads::Threads;
+use tls::{Certificates, SharedTls};
 
 use crate::balance::Balance;
 use crate::info::usage::LastSample;
@@ -71,7 +71,7 @@ pub struct Process {
     /// State of replication.
     pub replication: ReplicationState,
     /// Connection between the cores and the bus thread, on a node of a cluster.
-    pub(crate) cluster: Option<Exchange>,
+    pub(crate) cluster: Option<Arc<Exchange>>,
     /// Connection between core 0 and the HTTP thread, if `http-port` is set.
     pub(crate) http: OnceLock<Arc<crate::http::Exchange>>,
     /// Number of subscribers of each channel and pattern, by core.
@@ -89,7 +89,7 @@ pub struct Process {
     /// Open connections to the target servers of MIGRATE.
     pub(crate) links: IdleLinks,
     /// Certificates and handshakes.
-    pub(crate) tls: SharedTls,
+    pub(crate) tls: Arc<SharedTls>,
     /// Memory held by clients, for `maxmemory-clients`.
     pub client_sizes: SharedClientSizes,
     /// The cores that the load needs.
@@ -160,7 +160,7 @@ impl Process {
             tier: Default::default(),
             defrag: Rounds::default(),
             links: IdleLinks::default(),
-            tls: SharedTls::new(cores),
+            tls: Arc::new(SharedTls::new(cores, Certificates::default())),
             client_sizes: SharedClientSizes::new(cores),
             balance: Balance::new(cores),
             monitors: Monitors::new(cores),

@@ -15,13 +15,13 @@ use runtime::net::ConnId;
 
 use super::client_state::{client_id, conn_of};
 use super::subscribers;
-use crate::cluster::settings::tls_between_servers;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::peers::links::{Links, Owner, PeerEvent, PeerId, Route};
 use crate::sessions::Hold;
 use crate::tracking::delivery::pass_on_invalidation;
+use bus::settings::tls_between_servers;
 use launch::open_files::room_for_links;
 use std::cell::LazyCell;
 use std::sync::atomic::Ordering::Relaxed;

@@ -4,6 +4,7 @@ use cluster::forwarding::owner::is_transient;
 use cluster::forwarding::wire::{long_cursor, write_args, write_control, write_words};
 use cluster::forwarding::{Command, Decision, Event, Goal, JobKind, LocalRead, Sender};
 use cluster::slots::Slot;
+use config::identity::reports_redis_8;
 use engine::command::args::Args;
 use engine::command::cursor;
 use engine::command::error::CommandError;
@@ -19,7 +20,7 @@ use super::class::Class;
 use super::client_state::{client_id, sender};
 use super::core_state::current;
 use super::{owner, parts, subscribers, transaction};
-use crate::cluster::routing::{Kind, each_key};
+use cluster::routing::{Kind, each_key};
 
 use crate::core::ServerCore;
 use crate::replication::replica::following::ReplicationRole;
@@ -46,7 +47,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         candidate.core.cluster.is_some(),
     );
     if is_cluster {
-        Kind::of(candidate.command).check(candidate.args)?;
+        Kind::of(candidate.command).check(candidate.args, reports_redis_8)?;
     }
     let (state, context) = current(candidate.core);
     state.catch_up(context, candidate.connection);

@@ -22,8 +22,6 @@ use super::class::Class;
 use super::core_state::address_of_primary;
 use super::login::{Grant, may_run};
 use super::subscribers;
-use crate::cluster::routing::each_key;
-use crate::cluster::settings::tls_between_servers;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::cluster::scan::{scan_by_slots, slot_of_cursor};
 use crate::core::ServerCore;
@@ -36,6 +34,8 @@ use crate::sessions::database_number::database_number;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::transaction::watch::end_watch;
 use crate::sessions::users::{admit_command, note_wrong_password};
+use bus::settings::tls_between_servers;
+use cluster::routing::each_key;
 use engine::command::listing::{is_script, listed};
 use lua::Sha;
 

@@ -13,10 +13,10 @@ use super::class::Merge;
 use super::core_state::current;
 use super::gates::preface;
 use super::gates::{job_for, keep_script, route, submit};
-use crate::cluster::routing::Spread;
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Candidate, Stop};
 use cluster::forwarding::{Division, Reach};
+use cluster::routing::Spread;
 use cluster::slots::Slot;
 use engine::command::args::Args;
 

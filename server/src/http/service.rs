@@ -333,7 +333,10 @@ impl Service {
             }
             Answer::Report(report) => match &self.process.cluster {
                 Some(bus) => {
-                    bus.tell_bus(ToBus::Inspect(self.exchange.answers.clone()));
+                    let answers = self.exchange.answers.clone();
+                    bus.tell_bus(ToBus::Inspect(Box::new(move |overview| {
+                        answers.send_cluster(overview)
+                    })));
                     self.incomplete = Some(report);
                 }
                 None => self.send_documents(ops, &report, emulated_cluster(&report).as_ref()),
@@ -382,6 +385,12 @@ impl Service {
 
 fn emulated_cluster(report: &Report) -> Option<Overview> {
     let local = PeerAddr::Inet(([127, 0, 0, 1], 0).into());
-    let describe = || emulated::describe(&report.process, &report.settings, &local).overview;
+    let describe = || {
+        let (run_id, offset) = (
+            &report.process.run_id,
+            report.process.replication.history().offset(),
+        );
+        emulated::describe(run_id, offset.0, &report.settings, &local).overview
+    };
     report.settings.cluster.answers_as_cluster().then(describe)
 }

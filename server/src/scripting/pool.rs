@@ -150,7 +150,7 @@ impl Pool {
         let slots = |view| {
             ScriptSlots::new(
                 view,
-                &self.settings,
+                bus::settings::script_rules(&self.settings),
                 start.caller,
                 start.command,
                 &start.args,

@@ -18,7 +18,6 @@ use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 use super::orphans;
 use super::start::prepare;
 use crate::listeners;
-use crate::tls::Certificates;
 use acl::start::password;
 use config::Settings;
 use config::command_line::Sources;
@@ -28,6 +27,7 @@ use config::topic::replication::SentinelGroup;
 use config::value::Text;
 use peers::login::Login;
 use peers::named_primary::Sentinels;
+use tls::Certificates;
 
 /// Environment variable by which a Sentinel learns the process ID of its server.
 const PARENT: &str = "DARTER_PARENT";

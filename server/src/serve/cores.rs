@@ -1,6 +1,5 @@
 //! Starts the cores and loads their data. Real and simulated servers both begin here.
 
-use crate::cluster::start::check_loaded_keys;
 use crate::core::ServerCore;
 use crate::core::process::Process;
 use crate::driver::{Driver, ServerPort};
@@ -136,7 +135,9 @@ impl StoredData {
         let is_from_log = matches!(self.recovery, Recovery::Log(_));
         self.recovery.run(process, settings, self.member)?;
         process.replication.following.set_starting(false);
-        check_loaded_keys(process, is_from_log);
+        if let Some(bus) = &process.cluster {
+            bus.check_loaded_keys(&process.threads, is_from_log);
+        }
         Ok(())
     }
 }

@@ -4,20 +4,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bus::transfer::{Link, Tail};
 use cluster::machine::Progress;
 use cluster::nodes::Endpoint;
 use cluster::slots::{JobName, SlotSet};
 use engine::order::ShardId;
-use engine::resp::elements::{bulk, integer};
 use engine::shard::{DbIndex, Shard};
 use parking_lot::Mutex;
 use persistence::log::Batch;
 use persistence::snapshot::chunk::Chunk;
-use persistence::snapshot::commands::{CommandMaker, encode};
+use persistence::snapshot::commands::CommandMaker;
 use runtime::clock::Instant;
 
-use super::link::Link;
-use super::tail::Tail;
 use super::{after_running_commands, fail, report};
 use crate::cluster::core_state::{end_script_grace, node};
 use crate::core::ServerCore;
@@ -81,7 +79,14 @@ fn export(core: &mut ServerCore, name: JobName) -> Option<&mut Export> {
 }
 
 pub(super) fn begin(core: &mut ServerCore, name: JobName, slots: SlotSet, endpoint: &Endpoint) {
-    let link = Link::new(&core.context, name, slots.clone(), endpoint);
+    let certificates = core.context.process.tls.certificates.clone();
+    let link = Link::new(
+        certificates,
+        core.context.settings.clone(),
+        name,
+        slots.clone(),
+        endpoint,
+    );
     let mark = core.context.process.append_only.next_mark();
     node(&mut core.cluster).export = Some(Export {
         name,
@@ -273,30 +278,9 @@ fn close_tail(core: &mut ServerCore, name: JobName) {
             let Some(running) = export(core, name) else {
                 return;
             };
-            let commands = &mut running.tail.commands;
             for (key, [dump, expiry]) in keys.iter().zip(replies.as_chunks().0) {
-                match (bulk(dump), integer(expiry)) {
-                    (_, Some(-2)) => encode(&[b"UNLINK", key], commands),
-                    (Some(payload), Some(at)) => {
-                        encode(
-                            &[
-                                b"RESTORE",
-                                key,
-                                at.max(0).to_string().as_bytes(),
-                                payload,
-                                b"ABSTTL",
-                                b"REPLACE",
-                            ],
-                            commands,
-                        );
-                    }
-                    _ => {
-                        return fail(
-                            core,
-                            name,
-                            format!("The key {} can't be read", key.escape_ascii()),
-                        );
-                    }
+                if let Err(why) = running.tail.add_copy(key, dump, expiry) {
+                    return fail(core, name, why);
                 }
             }
             running.stage = Stage::Closed;

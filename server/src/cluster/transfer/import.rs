@@ -4,6 +4,7 @@
 
 use std::sync::atomic::Ordering;
 
+use cluster::definitions::Fetch;
 use cluster::machine::Progress;
 use cluster::slots::{JobName, Slot, SlotSet};
 use engine::command::args::OwnedArgs;
@@ -21,10 +22,10 @@ use super::{after_running_commands, fail, report};
 use crate::aof::state::Phase;
 use crate::cluster::core_state::node;
 use crate::cluster::definitions;
-use crate::cluster::exchange::Asker;
 use crate::core::ServerCore;
 use crate::log::recorded::{Admitted, admit};
 use crate::log::replay::queued;
+use bus::exchange::Asker;
 use config::topic::append_only::AppendFsync;
 use engine::command::key_arguments::found_at_all;
 
@@ -222,7 +223,7 @@ fn report_offset(core: &mut ServerCore, name: JobName) {
         .import
         .as_ref()
         .filter(|running| running.name == name);
-    match running.and_then(|running| definitions::for_first_slots(&cluster.view, &running.slots)) {
+    match running.and_then(|running| Fetch::for_first_slots(&cluster.view, &running.slots)) {
         Some(request) => {
             definitions::fetch(core, request, move |core| report_end_of_log(core, name))
         }

@@ -7,8 +7,6 @@
 
 mod export;
 pub(crate) mod import;
-mod link;
-mod tail;
 
 use cluster::machine::{Progress, Task};
 use cluster::slots::JobName;
@@ -17,11 +15,11 @@ use engine::shard::Shard;
 use engine::shard::context::Caller;
 
 use super::core_state::{node, tell_bus};
-use super::exchange::ToBus;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::log::shipping::complete_log;
+use bus::exchange::ToBus;
 
 pub(super) use export::Export;
 pub(crate) use export::tap_log;

@@ -17,9 +17,9 @@ use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
-use crate::cluster::client_state::ClientCluster;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
+use cluster::client_modes::ClientCluster;
 
 /// Commands of this module.
 pub const FAMILY: &[&Command] = &[

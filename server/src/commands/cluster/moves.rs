@@ -12,10 +12,10 @@ use engine::resp::reply::ReplyWriter;
 
 use super::deletion::RANGE;
 use super::{Done, HANDLER, require_cluster};
-use crate::cluster::exchange::Asker;
 use crate::cluster::transfer::import::receive;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::row;
+use bus::exchange::Asker;
 
 const FLAGS: Flags = Flags::ADMIN
     .union(Flags::STALE)

@@ -2,12 +2,13 @@
 
 use super::{Done, help, require_cluster};
 use crate::cluster::core_state::{order_cluster, tell_bus};
-use crate::cluster::emulated;
-use crate::cluster::exchange::{Asker, ToBus};
-use crate::cluster::question::Question;
 use crate::cluster::slot_keys::{count_in_slot, list_slot};
 use crate::commands::call::{Answered, Call};
 use crate::core::waiting::Waiting;
+use bus::emulated;
+use bus::exchange::{Asker, ToBus};
+use bus::settings::endpoint_kind;
+use cluster::commands::question::Question;
 use cluster::machine::Order;
 use cluster::slots::Slot;
 use engine::command::args::Args;
@@ -21,7 +22,8 @@ const ALONE: CommandError = CommandError::new(
 
 pub(super) fn run(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     require_cluster(call)?;
-    if let Some(question) = Question::parse(args, &call.connection.socket) {
+    let socket = &call.connection.socket;
+    if let Some(question) = Question::parse(args, socket.is_tls, socket.is_ipv6()) {
         return describe(call, question, reply);
     }
     match &args.at(1).to_ascii_lowercase()[..] {
@@ -38,8 +40,10 @@ fn describe(call: &mut Call<'_>, question: Question, reply: &mut ReplyWriter<'_>
     let core = &*call.core;
     if core.context.settings.cluster.emulated {
         let local = &call.connection.socket.local;
-        let description = emulated::describe(&core.context.process, &core.context.settings, local);
-        question.answer(description, &core.context.settings, reply)?;
+        let (process, settings) = (&core.context.process, &core.context.settings);
+        let offset = process.replication.history().offset().0;
+        let description = emulated::describe(&process.run_id, offset, settings, local);
+        question.answer(description, endpoint_kind(settings), reply)?;
         return Ok(Answered::Now);
     }
     let asker = Asker {

@@ -2,8 +2,8 @@
 
 use std::cell::Cell;
 
-use cluster::redirect::{Access, Presence, Refusal, Route, Service};
-use cluster::slots::Slot;
+use crate::redirect::{Access, Presence, Refusal, Route, Service};
+use crate::slots::Slot;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -13,8 +13,7 @@ use engine::order::script::ScriptShard;
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 
-use super::routing::{Kind, LocalView, Spread, each_key, service};
-use config::Settings;
+use crate::routing::{Kind, LocalView, Spread, each_key};
 
 const NOT_LOCAL: CommandError =
     CommandError::new("ERR Script attempted to access a non local key in a cluster node");
@@ -26,11 +25,23 @@ const ONLY_READS: CommandError = CommandError::new(
     "ERR Script attempted to execute a write command while the cluster is down and readonly",
 );
 
+/// The configuration of a node, as far as it concerns scripts.
+#[derive(Clone, Copy, Debug)]
+pub struct Rules {
+    /// The service while the cluster is down.
+    pub when_down: Service,
+    /// `cluster-cross-slot`.
+    pub cross_slot: bool,
+    /// Returns true if errors are those of Redis 8.
+    pub is_redis_8: fn() -> bool,
+}
+
 /// State of the cluster when a script began.
 #[derive(Clone, Debug)]
-pub(crate) struct ScriptSlots {
+pub struct ScriptSlots {
     view: LocalView,
     service: Service,
+    is_redis_8: fn() -> bool,
     /// Slot of the declared keys.
     declared: Option<Slot>,
     /// The declared keys, if their slot is open. The gate has found them here.
@@ -45,9 +56,10 @@ pub(crate) struct ScriptSlots {
 
 impl ScriptSlots {
     /// Describes the script that `command` runs. With `is_free` it is not bound to one slot.
-    pub(crate) fn new(
+    #[inline]
+    pub fn new(
         view: LocalView,
-        settings: &Settings,
+        rules: Rules,
         caller: Caller,
         command: CommandId,
         args: &Args<'_>,
@@ -60,9 +72,14 @@ impl ScriptSlots {
             each_key(command, args, |key| present.push(key.into()));
         }
         // The gate has admitted the script by the same rule. A stricter one would stop it halfway.
-        let mixes = settings.cluster.cross_slot || caller.is_of_plain_port();
+        let mixes = rules.cross_slot || caller.is_of_plain_port();
         ScriptSlots {
-            service: service(view.is_ok, settings),
+            service: if view.is_ok {
+                Service::Up
+            } else {
+                rules.when_down
+            },
+            is_redis_8: rules.is_redis_8,
             view,
             declared,
             present,
@@ -76,7 +93,8 @@ impl ScriptSlots {
     ///
     /// # Errors
     /// The reply to the command.
-    pub(crate) fn admit(
+    #[inline]
+    pub fn admit(
         &self,
         command: CommandId,
         args: &Args<'_>,
@@ -86,7 +104,7 @@ impl ScriptSlots {
         let spread = Spread::of(command, args);
         if spread.is_mixed && !self.mixes {
             let name = table().full_name(command);
-            return Err(match config::identity::reports_redis_8() {
+            return Err(match (self.is_redis_8)() {
                 true => CommandError::with(format!(
                     "ERR Command '{name}' in script attempted to access keys that don't hash to the same slot"
                 )),
@@ -107,9 +125,10 @@ impl ScriptSlots {
                 result = self.admit_key(key, slot.unwrap_or_else(|| Slot::of(key)), access, shard);
             }
         });
-        result.and_then(|()| kind.check(args))
+        result.and_then(|()| kind.check(args, self.is_redis_8))
     }
 
+    #[inline]
     fn admit_key(
         &self,
         key: &[u8],

@@ -8,17 +8,16 @@ use cluster::slots::SlotSet;
 use engine::time::UnixMillis;
 use runtime::net::PeerAddr;
 
-use super::question::Description;
-use super::settings::BusSettings;
-use crate::core::process::Process;
+use crate::settings::BusSettings;
+use cluster::commands::question::Description;
 use config::Settings;
 
 /// Describes this server to a client that is connected to its address `local`. That address is known to work for the client, so
-/// it is used unless another one is announced.
-pub(crate) fn describe(process: &Process, settings: &Settings, local: &PeerAddr) -> Description {
+/// it is used unless another one is announced. `offset` is that of the replication.
+pub fn describe(run_id: &str, offset: u64, settings: &Settings, local: &PeerAddr) -> Description {
     let announced = BusSettings::of(settings, 0).machine;
     let reached = local.ip().map(Address::from);
-    let me = NodeId::parse(process.run_id.as_bytes()).map(|id| NodeInfo {
+    let me = NodeId::parse(run_id.as_bytes()).map(|id| NodeInfo {
         id,
         group: Some(id),
         endpoint: Endpoint {
@@ -39,7 +38,7 @@ pub(crate) fn describe(process: &Process, settings: &Settings, local: &PeerAddr)
         slots: SlotSet::all(),
         migrating: Vec::new(),
         importing: Vec::new(),
-        offset: process.replication.history().offset().0,
+        offset,
         failure_reports: 0,
     });
     let overview = Overview {

@@ -8,20 +8,20 @@ use cluster::machine::{Action, ClientId, Level, SaveId};
 use cluster::nodes::{Address, Endpoint};
 
 use super::{Bus, Orderer};
-use crate::cluster::exchange::{Duty, ToBus, ToCore};
-use crate::cluster::settings::BusSettings;
+use crate::exchange::{Duty, ToBus, ToCore};
+use crate::settings::BusSettings;
 use config::topic::replication::Primary;
 use peers::resolve::resolve;
 
 /// The value of `replicaof` for a node. While its address is unknown the host is empty, and connecting fails.
-pub(in crate::cluster) fn primary_at(endpoint: &Endpoint, settings: &BusSettings) -> Primary {
+pub(crate) fn primary_at(endpoint: &Endpoint, settings: &BusSettings) -> Primary {
     Primary {
         host: endpoint.address_text().as_bytes().into(),
         port: endpoint.port_for(settings.machine.replicates_with_tls),
     }
 }
 
-impl Bus<'_> {
+impl Bus {
     pub(super) fn carry_out(&mut self, mut actions: Vec<Action>) {
         // A replaced primary ends its pause only as a replica. FLUSHALL or expiry would change its data in between.
         for at in 1..actions.len() {
@@ -142,12 +142,10 @@ impl Bus<'_> {
 
     /// Runs blocking work on another thread. Its result is a message for this one.
     fn on_thread(&self, work: impl FnOnce() -> ToBus + Send + 'static) -> io::Result<()> {
-        let process = self.process.clone();
-        self.process.threads.workers.run(move || {
-            process.threads.allocations.note_thread();
-            if let Some(exchange) = &process.cluster {
-                exchange.tell_bus(work());
-            }
+        let (threads, exchange) = (self.threads.clone(), self.exchange.clone());
+        self.threads.workers.run(move || {
+            threads.allocations.note_thread();
+            exchange.tell_bus(work());
         })
     }
 }

@@ -22,16 +22,17 @@ use cluster::view::View;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 
-use super::exchange::{Asker, Exchange, ToBus, ToCore};
-use super::nodes_file::NodesFile;
-use super::question::Description;
-use super::settings::BusSettings;
-use crate::core::process::Process;
-use crate::tls::handshakes::{self, Destination};
+use crate::LocalServer;
+use crate::exchange::{Asker, Exchange, ToBus, ToCore};
+use crate::nodes_file::NodesFile;
+use crate::settings::BusSettings;
+use cluster::commands::question::Description;
 use role::Role;
 use runtime::clock::{steady_now, unix_now};
 use runtime::net::Stream;
+use runtime::threads::Threads;
 use sockets::{News, Sockets};
+use tls::{Destination, SharedTls, begin_handshake};
 
 pub(super) use actions::primary_at;
 
@@ -55,6 +56,7 @@ enum Orderer {
 
 /// The parts of a node that exist before the cores run.
 pub(super) struct Parts {
+    pub(super) exchange: Arc<Exchange>,
     pub(super) machine: Machine,
     /// First actions of the state machine.
     pub(super) actions: Vec<Action>,
@@ -64,9 +66,11 @@ pub(super) struct Parts {
 }
 
 /// State of the bus thread.
-struct Bus<'p> {
-    process: &'p Arc<Process>,
-    exchange: &'p Exchange,
+struct Bus {
+    server: Arc<dyn LocalServer>,
+    threads: Arc<Threads>,
+    tls: Arc<SharedTls>,
+    exchange: Arc<Exchange>,
     machine: Machine,
     settings: BusSettings,
     sockets: Sockets,
@@ -91,18 +95,21 @@ struct Bus<'p> {
 /// Runs the bus until the process ends. `started` gets an error if it can't, and is dropped otherwise.
 pub(super) fn run(
     parts: Parts,
-    process: &Arc<Process>,
-    exchange: &Exchange,
+    server: Arc<dyn LocalServer>,
+    threads: Arc<Threads>,
+    tls: Arc<SharedTls>,
     started: Sender<io::Result<()>>,
 ) {
-    let sockets = match Sockets::new(parts.listeners, exchange.waker()) {
+    let sockets = match Sockets::new(parts.listeners, parts.exchange.waker()) {
         Ok(sockets) => sockets,
         Err(error) => return drop(started.send(Err(error))),
     };
     drop(started);
     let mut bus = Bus {
-        process,
-        exchange,
+        server,
+        threads,
+        tls,
+        exchange: parts.exchange,
         machine: parts.machine,
         settings: parts.settings,
         sockets,
@@ -133,7 +140,7 @@ pub(super) fn now() -> Now {
     }
 }
 
-impl Bus<'_> {
+impl Bus {
     fn turn(&mut self) {
         let before = steady_now();
         let mut timeout = self.next_tick.0 - before.0;
@@ -154,7 +161,7 @@ impl Bus<'_> {
             self.take(message);
         }
         if self.exchange.take_held_publishers() {
-            self.process.threads.wake_all();
+            self.threads.wake_all();
         }
         self.flush();
     }
@@ -162,9 +169,9 @@ impl Bus<'_> {
     /// True if the node has to look dead, because it can't serve clients either.
     fn is_silent(&self) -> bool {
         let limit = (self.settings.machine.node_timeout / 2).max(LEAST_HANG);
-        let hangs = steady_now().0 - self.process.turns.latest().0 > limit;
+        let hangs = steady_now().0 - self.server.last_turn().0 > limit;
         let is_stuck = hangs || self.exchange.is_silenced() || self.exchange.is_core_behind();
-        is_stuck && !self.process.threads.are_ending()
+        is_stuck && !self.threads.are_ending()
     }
 
     /// Passes an event to the state machine, and carries out its actions.
@@ -175,12 +182,12 @@ impl Bus<'_> {
     }
 
     fn report_replication(&mut self) {
-        let member = role::member(self.process);
+        let member = self.server.member();
         if member.is_some() || self.machine.is_member() {
             self.on(Event::Member(member));
-            role::advise(self.process, &self.machine);
+            self.server.advise(&self.machine);
         }
-        self.on(Event::Replication(self.role.replication(self.process)));
+        self.on(Event::Replication(self.role.replication(&*self.server)));
     }
 
     fn tick(&mut self) {
@@ -188,7 +195,7 @@ impl Bus<'_> {
         self.sockets.release_unused();
         self.close_lagging_links();
         self.on(Event::Tick);
-        self.process.threads.allocations.note_thread();
+        self.threads.allocations.note_thread();
     }
 
     fn close_lagging_links(&mut self) {
@@ -208,7 +215,9 @@ impl Bus<'_> {
     fn serve(&mut self, news: News) {
         match news {
             News::Offered(socket) if self.settings.machine.uses_tls => {
-                handshakes::begin(self.process, socket, Destination::Bus)
+                let exchange = self.exchange.clone();
+                let deliver = Box::new(move |arrival| exchange.tell_bus(ToBus::Arrived(arrival)));
+                begin_handshake(&self.tls, &self.threads, socket, Destination::Bus(deliver))
             }
             News::Offered(socket) => self.accept(socket.into(), Vec::new()),
             // The state machine has closed it in this turn.
@@ -218,8 +227,7 @@ impl Bus<'_> {
             News::Received(link, ref bytes) => self.on(Event::Received { link, bytes }),
             News::Closed(link) => self.close(link),
             News::TlsFailed(peer, why) => {
-                self.process
-                    .tls
+                self.tls
                     .failures
                     .report("on the cluster bus with", peer, &why)
             }
@@ -269,7 +277,7 @@ impl Bus<'_> {
                 self.for_core
                     .push(ToCore::Describe(asker, question, description));
             }
-            ToBus::Inspect(answers) => answers.send_cluster(self.describe().overview),
+            ToBus::Inspect(answer) => answer(self.describe().overview),
             ToBus::Publish(publication, is_sharded) => self.on(Event::Published {
                 publication,
                 is_sharded,
@@ -354,7 +362,7 @@ impl Bus<'_> {
                 Some(_) if view.importing.contains_key(&slot) => {}
                 Some(owner) => {
                     let (number, id) = (slot.index(), owner.id);
-                    tracing::warn!(
+                    tracing::warn!(node = %id,
                         "Slot {number} has keys here but belongs to {id}: it is marked as importing"
                     );
                     let order = Order::SetSlot(slot, SlotChange::Importing(id));
@@ -373,7 +381,7 @@ impl Bus<'_> {
 
     fn connect_to(&mut self, link: LinkId, name: &Address, address: Option<SocketAddr>) {
         let connect = |address| {
-            let certificates = &self.process.tls.certificates;
+            let certificates = &self.tls.certificates;
             let session = certificates.session_if(self.settings.machine.uses_tls, name.as_str())?;
             self.sockets
                 .connect(link, address, self.settings.source, session)
@@ -387,7 +395,7 @@ impl Bus<'_> {
     fn flush(&mut self) {
         loop {
             if self.exchange.tell_core(std::mem::take(&mut self.for_core)) {
-                self.process.threads.wake(ShardId(0));
+                self.threads.wake(ShardId(0));
             }
             let closed = std::mem::take(&mut self.failed);
             if closed.is_empty() {

@@ -2,27 +2,24 @@
 
 use std::collections::HashMap;
 
-use cluster::bus::LinkId;
-use cluster::describe::{self, Overview, Traffic};
-use cluster::slots::JobReport;
+use crate::bus::LinkId;
+use crate::describe::{self, EndpointKind, Overview, Traffic};
+use crate::slots::JobReport;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::resp::reply::ReplyWriter;
 
-use super::settings::endpoint_kind;
-use crate::sessions::socket::ClientSocket;
-use config::Settings;
-
 /// State of the cluster and of the bus at one moment.
 #[derive(Debug)]
-pub(crate) struct Description {
-    pub(crate) overview: Overview,
+pub struct Description {
+    /// The nodes and their slots.
+    pub overview: Overview,
     /// Unsent bytes of the links.
-    pub(super) traffic: HashMap<LinkId, Traffic>,
+    pub traffic: HashMap<LinkId, Traffic>,
     /// Number of links that were closed because of `cluster-link-sendbuf-limit`.
-    pub(super) overflows: u64,
+    pub overflows: u64,
     /// The atomic moves, if the question is about them.
-    pub(super) jobs: Vec<JobReport>,
+    pub jobs: Vec<JobReport>,
 }
 
 /// A subcommand that only reads the state.
@@ -44,7 +41,7 @@ enum Subject {
 
 /// A subject, and the properties of the client's connection that decide which addresses and ports it gets.
 #[derive(Debug)]
-pub(crate) struct Question {
+pub struct Question {
     subject: Subject,
     with_tls: bool,
     is_ipv6: bool,
@@ -52,7 +49,7 @@ pub(crate) struct Question {
 
 impl Question {
     /// Parses a command with the right number of arguments. None for other subcommands.
-    pub(crate) fn parse(args: &Args<'_>, socket: &ClientSocket) -> Option<Question> {
+    pub fn parse(args: &Args<'_>, with_tls: bool, is_ipv6: bool) -> Option<Question> {
         let subject = match &args.get(1)?.to_ascii_lowercase()[..] {
             b"info" => Subject::Info,
             b"nodes" => Subject::Nodes,
@@ -68,12 +65,13 @@ impl Question {
         };
         Some(Question {
             subject,
-            with_tls: socket.is_tls,
-            is_ipv6: socket.is_ipv6(),
+            with_tls,
+            is_ipv6,
         })
     }
 
-    pub(super) fn is_about_jobs(&self) -> bool {
+    /// True if the answer needs [`Description::jobs`].
+    pub fn is_about_jobs(&self) -> bool {
         matches!(self.subject, Subject::Jobs)
     }
 
@@ -81,14 +79,14 @@ impl Question {
     ///
     /// # Errors
     /// The command names a node that is unknown, or that has the wrong role.
-    pub(crate) fn answer(
+    pub fn answer(
         &self,
         mut description: Description,
-        settings: &Settings,
+        kind: EndpointKind,
         reply: &mut ReplyWriter<'_>,
     ) -> Result<(), CommandError> {
         description.overview.use_client_endpoints(self.is_ipv6);
-        let (overview, kind) = (&description.overview, endpoint_kind(settings));
+        let overview = &description.overview;
         match &self.subject {
             Subject::Info => {
                 let text = describe::info(overview, description.overflows);

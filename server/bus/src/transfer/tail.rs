@@ -11,6 +11,7 @@ use engine::command::keys::KeyFlags;
 use engine::command::spec::Run;
 use engine::command::table::table;
 use engine::command::traits::Traits;
+use engine::resp::elements::{bulk, integer};
 use persistence::aof::commands::{CommandReader, Next};
 use persistence::snapshot::commands::encode;
 
@@ -19,11 +20,12 @@ use engine::command::key_arguments::found_at_all;
 /// Approximate memory for a stale key besides its name, in bytes.
 const STALE_KEY: usize = 48;
 
+/// The writes to the moving slots that the target still lacks.
 #[derive(Default)]
-pub(super) struct Tail {
+pub struct Tail {
     slots: SlotSet,
     /// Commands that are not sent yet.
-    pub(super) commands: Vec<u8>,
+    pub commands: Vec<u8>,
     stale: HashSet<Box<[u8]>>,
     stale_bytes: usize,
     /// True once only expiry and eviction can change the slots.
@@ -31,7 +33,8 @@ pub(super) struct Tail {
 }
 
 impl Tail {
-    pub(super) fn new(slots: SlotSet) -> Self {
+    /// Creates an empty tail.
+    pub fn new(slots: SlotSet) -> Self {
         Tail {
             slots,
             ..Tail::default()
@@ -39,21 +42,46 @@ impl Tail {
     }
 
     /// Memory in bytes.
-    pub(super) fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         self.commands.len() + self.stale_bytes
     }
 
     /// Ends the tail. Returns the stale keys.
-    pub(super) fn close(&mut self) -> Vec<Box<[u8]>> {
+    pub fn close(&mut self) -> Vec<Box<[u8]>> {
         self.is_closed = true;
         self.stale.drain().collect()
+    }
+
+    /// Adds a new copy of a stale key, from the replies of DUMP and PEXPIRETIME.
+    ///
+    /// # Errors
+    /// The replies are errors.
+    pub fn add_copy(&mut self, key: &[u8], dump: &[u8], expiry: &[u8]) -> Result<(), String> {
+        match (bulk(dump), integer(expiry)) {
+            (_, Some(-2)) => encode(&[b"UNLINK", key], &mut self.commands),
+            (Some(payload), Some(at)) => {
+                let at = at.max(0).to_string();
+                let words = [
+                    b"RESTORE",
+                    key,
+                    at.as_bytes(),
+                    payload,
+                    b"ABSTTL",
+                    b"REPLACE",
+                ];
+                encode(&words, &mut self.commands);
+            }
+            _ => return Err(format!("The key {} can't be read", key.escape_ascii())),
+        }
+        Ok(())
     }
 
     /// Adds whole commands of the log.
     ///
     /// # Errors
     /// The reason why the copy can't follow.
-    pub(super) fn add(&mut self, mut log: &[u8]) -> Result<(), String> {
+    #[inline]
+    pub fn add(&mut self, mut log: &[u8]) -> Result<(), String> {
         let (mut reader, mut spans) = (CommandReader::default(), Vec::new());
         while !log.is_empty() {
             let Ok(Next::Command { consumed }) = reader.next(log, &mut spans) else {
@@ -65,6 +93,7 @@ impl Tail {
         Ok(())
     }
 
+    #[inline]
     fn add_command(&mut self, args: &Args<'_>, encoded: &[u8]) -> Result<(), String> {
         let id = table()
             .resolve(args)

@@ -24,12 +24,10 @@ use runtime::net::{
     ConnId, Detachment, EventFd, Net, NetConfig, NetDriver, NetEvent, NetOps, Stream, Wait,
 };
 use runtime::processors;
+use runtime::threads::Threads;
 use runtime::tls::Session;
 
-use crate::cluster::exchange::ToBus;
-use crate::core::process::Process;
-use launch::open_files::room_for_handshakes;
-use tls::explain;
+use crate::{SharedTls, explain};
 
 /// Longest duration of a handshake.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -41,34 +39,38 @@ const BATCH: u16 = 8;
 const NICENESS: i32 = 5;
 
 /// The thread that takes a connection after its handshake.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Destination {
+pub enum Destination {
+    /// A core, which finds it among its arrivals.
     Core(ShardId),
-    Bus,
+    /// The thread of the cluster bus, to which this function passes it.
+    Bus(Box<dyn FnOnce(Arrival) + Send>),
 }
 
 impl Destination {
-    fn activity(self) -> &'static str {
+    fn activity(&self) -> &'static str {
         match self {
             Destination::Core(_) => "accepting a client connection from",
-            Destination::Bus => "accepting a cluster node connection from",
+            Destination::Bus(_) => "accepting a cluster node connection from",
         }
     }
 }
 
 /// An accepted connection whose handshake is over.
 #[derive(Debug)]
-pub(crate) struct Arrival {
-    pub(crate) stream: Stream,
-    pub(crate) peer: SocketAddr,
-    pub(crate) local: SocketAddr,
+pub struct Arrival {
+    /// The socket and its session.
+    pub stream: Stream,
+    /// Address of the other side.
+    pub peer: SocketAddr,
+    /// Address of this side.
+    pub local: SocketAddr,
     /// Plain bytes that have arrived together with the end of the handshake.
-    pub(crate) input: Vec<u8>,
+    pub input: Vec<u8>,
 }
 
 impl Arrival {
     /// True if nothing follows the input. No event reports that again.
-    pub(crate) fn has_ended(&self) -> bool {
+    pub fn has_ended(&self) -> bool {
         self.stream
             .session
             .as_ref()
@@ -80,18 +82,21 @@ impl Arrival {
 pub(crate) struct Handshakes {
     threads: Box<[Mutex<Option<Inbox>>]>,
     turn: AtomicUsize,
+    /// Number of handshakes that may wait.
+    pub(crate) room: AtomicUsize,
     pub(crate) waiting: AtomicU64,
     pub(crate) completed: AtomicU64,
     pub(crate) failed: AtomicU64,
 }
 
 impl Handshakes {
-    pub(super) fn new(cores: u16) -> Self {
+    pub(crate) fn new(cores: u16) -> Self {
         Handshakes {
             threads: (0..cores.div_ceil(CORES_PER_THREAD))
                 .map(|_| Mutex::default())
                 .collect(),
             turn: AtomicUsize::new(0),
+            room: AtomicUsize::new(usize::MAX),
             waiting: AtomicU64::new(0),
             completed: AtomicU64::new(0),
             failed: AtomicU64::new(0),
@@ -100,13 +105,22 @@ impl Handshakes {
 }
 
 /// Passes an accepted socket to a thread. Unless the handshake fails, `destination` gets an [`Arrival`].
-pub(crate) fn begin(process: &Arc<Process>, socket: OwnedFd, destination: Destination) {
-    let Handshakes { threads, turn, .. } = &process.tls.handshakes;
-    let mut thread = threads[turn.fetch_add(1, Relaxed) % threads.len()].lock();
+pub fn begin_handshake(
+    tls: &Arc<SharedTls>,
+    threads: &Arc<Threads>,
+    socket: OwnedFd,
+    destination: Destination,
+) {
+    let Handshakes {
+        threads: inboxes,
+        turn,
+        ..
+    } = &tls.handshakes;
+    let mut thread = inboxes[turn.fetch_add(1, Relaxed) % inboxes.len()].lock();
     // An inbox that fails is dropped, so the next connection starts a new thread.
     let inbox = thread
         .take()
-        .map_or_else(|| Inbox::start(process.clone()), Ok);
+        .map_or_else(|| Inbox::start(tls.clone(), threads.clone()), Ok);
     match inbox.and_then(|inbox| inbox.put(socket, destination).map(|()| inbox)) {
         Ok(inbox) => *thread = Some(inbox),
         Err(error) => tracing::warn!("Can't begin a TLS handshake: {error}"),
@@ -120,13 +134,14 @@ struct Inbox {
 }
 
 impl Inbox {
-    fn start(process: Arc<Process>) -> io::Result<Inbox> {
+    fn start(tls: Arc<SharedTls>, threads: Arc<Threads>) -> io::Result<Inbox> {
         let waker = EventFd::new()?;
         let ((sockets, accepted), watched) = (channel(), waker.clone());
         let run = move || {
             processors::yield_to_others(NICENESS);
             let mut thread = Thread {
-                process,
+                tls,
+                threads,
                 all: HashMap::new(),
                 deadlines: BTreeSet::new(),
                 established: Vec::new(),
@@ -144,7 +159,7 @@ impl Inbox {
     fn put(&self, socket: OwnedFd, destination: Destination) -> io::Result<()> {
         self.sockets
             .send((socket, destination))
-            .map_err(io::Error::other)?;
+            .map_err(|error| io::Error::other(error.to_string()))?;
         self.waker.wake();
         Ok(())
     }
@@ -161,7 +176,8 @@ struct Handshake {
 
 /// State of a thread.
 struct Thread {
-    process: Arc<Process>,
+    tls: Arc<SharedTls>,
+    threads: Arc<Threads>,
     all: HashMap<ConnId, Handshake>,
     /// The deadline and the ID of each.
     deadlines: BTreeSet<(Instant, u64)>,
@@ -191,7 +207,7 @@ impl Thread {
             }
             self.pass_on(net.ops());
             self.end_oldest(net.ops());
-            self.process.threads.allocations.note_thread();
+            self.threads.allocations.note_thread();
             let deadline = self.deadlines.first().map(|(at, _)| *at);
             net.turn(Wait::Until(deadline), &mut |ops, event| {
                 self.on_event(ops, event)
@@ -207,10 +223,10 @@ impl Thread {
     ) -> io::Result<()> {
         let socket = TcpStream::from(socket);
         let (peer, local) = (socket.peer_addr()?, socket.local_addr()?);
-        let contexts = self.process.tls.certificates.contexts()?;
+        let contexts = self.tls.certificates.contexts()?;
         let config = match destination {
             Destination::Core(_) => contexts.for_client(),
-            Destination::Bus => contexts.for_bus.clone(),
+            Destination::Bus(_) => contexts.for_bus.clone(),
         };
         let session = Some(Session::server(config).map_err(io::Error::other)?);
         let conn = ops.adopt(Stream {
@@ -229,14 +245,14 @@ impl Thread {
                 input: None,
             },
         );
-        self.process.tls.handshakes.waiting.fetch_add(1, Relaxed);
+        self.tls.handshakes.waiting.fetch_add(1, Relaxed);
         Ok(())
     }
 
     fn remove(&mut self, conn: ConnId) -> Option<Handshake> {
         let handshake = self.all.remove(&conn)?;
         self.deadlines.remove(&(handshake.deadline, conn.bits()));
-        self.process.tls.handshakes.waiting.fetch_sub(1, Relaxed);
+        self.tls.handshakes.waiting.fetch_sub(1, Relaxed);
         Some(handshake)
     }
 
@@ -274,11 +290,10 @@ impl Thread {
             destination, peer, ..
         }) = self.remove(conn)
         {
-            self.process
-                .tls
+            self.tls
                 .failures
                 .report(destination.activity(), peer.ip(), why);
-            self.process.tls.handshakes.failed.fetch_add(1, Relaxed);
+            self.tls.handshakes.failed.fetch_add(1, Relaxed);
         }
     }
 
@@ -305,29 +320,27 @@ impl Thread {
         else {
             return;
         };
-        let (process, input) = (&self.process, input.unwrap_or_default());
+        let input = input.unwrap_or_default();
         let arrival = Arrival {
             stream,
             peer,
             local,
             input,
         };
-        process.tls.handshakes.completed.fetch_add(1, Relaxed);
-        match (destination, &process.cluster) {
-            (Destination::Core(core), _) => {
-                process.tls.arrivals.put(core, arrival);
-                process.threads.wake(core);
+        self.tls.handshakes.completed.fetch_add(1, Relaxed);
+        match destination {
+            Destination::Core(core) => {
+                self.tls.arrivals.put(core, arrival);
+                self.threads.wake(core);
             }
-            (Destination::Bus, Some(bus)) => bus.tell_bus(ToBus::Arrived(arrival)),
-            (Destination::Bus, None) => {}
+            Destination::Bus(deliver) => deliver(arrival),
         }
     }
 
     /// Ends the handshakes that are overdue, or for which there is no room.
     fn end_oldest(&mut self, ops: &mut NetOps) {
-        let threads = self.process.tls.handshakes.threads.len();
-        let room = room_for_handshakes(self.process.clients(), self.process.threads.cores)
-            .div_ceil(threads);
+        let Handshakes { threads, room, .. } = &self.tls.handshakes;
+        let room = room.load(Relaxed).div_ceil(threads.len());
         while let Some(&(deadline, conn)) = self.deadlines.first() {
             let why = match () {
                 () if deadline <= Instant::now() => {

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
 
 use cluster::bus::{LinkId, Publication};
+use cluster::describe::Overview;
 use cluster::machine::{Facts, Order, Progress, SaveId, Source, Stored, Task};
 use cluster::slots::{JobName, SlotSet};
 use cluster::view::View;
@@ -15,11 +16,12 @@ use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::net::EventFd;
 
-use super::question::{Description, Question};
-use super::settings::BusSettings;
-use crate::core::waiting::Waiting;
-use crate::tls::handshakes::Arrival;
+use crate::settings::BusSettings;
+use cluster::commands::question::{Description, Question};
+use config::Settings;
 use config::topic::replication::Primary;
+use runtime::waiting::Waiting;
+use tls::Arrival;
 
 /// Bytes of published messages in a queue from which on their source has to wait.
 const MOST_PUBLISHED: usize = 8 << 20;
@@ -28,16 +30,15 @@ const HEADER: usize = 2264;
 
 /// Receiver of the reply to a command.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asker {
+pub struct Asker {
     /// Core of the client.
-    pub(crate) core: ShardId,
+    pub core: ShardId,
     /// The command.
-    pub(crate) waiting: Waiting,
+    pub waiting: Waiting,
 }
 
 /// Message for the bus thread.
-#[derive(Debug)]
-pub(crate) enum ToBus {
+pub enum ToBus {
     /// A connection of another node, after its TLS handshake.
     Arrived(Arrival),
     /// A command that changes the cluster.
@@ -45,7 +46,7 @@ pub(crate) enum ToBus {
     /// A command that describes it.
     Question(Asker, Question),
     /// The HTTP thread needs a description.
-    Inspect(crate::http::Answers),
+    Inspect(Box<dyn FnOnce(Overview) + Send>),
     /// A message of a client; true for a sharded channel.
     Publish(Publication, bool),
     /// The configuration has changed.
@@ -53,9 +54,15 @@ pub(crate) enum ToBus {
     /// [`Duty::Follow`] is done.
     Followed,
     /// [`Duty::Promote`] is done.
-    Promoted { epoch: u64 },
-    /// [`Duty::PauseWrites`] is done, and the replication stream ends at this offset.
-    WritesPaused { offset: u64 },
+    Promoted {
+        /// The epoch of the duty.
+        epoch: u64,
+    },
+    /// [`Duty::PauseWrites`] is done.
+    WritesPaused {
+        /// The end of the replication stream.
+        offset: u64,
+    },
     /// [`Duty::CheckKeys`] has found this data.
     Loaded(Box<Stored>),
     /// The search indexes or function libraries have changed.
@@ -76,7 +83,7 @@ pub(crate) enum ToBus {
 
 /// Message for core 0.
 #[derive(Debug)]
-pub(crate) enum ToCore {
+pub enum ToCore {
     /// Copy the definitions of another primary.
     Fetch(cluster::definitions::Fetch),
     /// A new view for all cores.
@@ -99,11 +106,14 @@ pub(crate) enum ToCore {
 
 /// Work of core 0 that must keep its order.
 #[derive(Debug)]
-pub(crate) enum Duty {
+pub enum Duty {
     /// Become a replica of this server.
     Follow(Primary),
     /// Become a primary.
-    Promote { epoch: u64 },
+    Promote {
+        /// The epoch in which this node was elected.
+        epoch: u64,
+    },
     /// Pause writes for a manual failover.
     PauseWrites,
     /// End that pause.
@@ -113,13 +123,15 @@ pub(crate) enum Duty {
     /// Forget the group of `replicas-before-reply`.
     LeaveMembers,
     /// Report the slots in which the data loaded at the start has keys.
-    CheckKeys { is_from_log: bool },
+    CheckKeys {
+        /// True if the data comes from the append-only file that the node keeps.
+        is_from_log: bool,
+    },
     /// Reply to [`ToBus::Order`] with a status or an error.
     Reply(Asker, Result<String, String>),
 }
 
 /// Messages for one thread.
-#[derive(Debug)]
 struct Queue<T> {
     messages: Mutex<Vec<T>>,
     /// True if there are messages. It spares the receiver the lock.
@@ -145,6 +157,7 @@ impl<T> Queue<T> {
         !self.has_any.swap(true, Ordering::AcqRel)
     }
 
+    #[inline]
     fn take(&self) -> Vec<T> {
         if !self.has_any.load(Ordering::Acquire) {
             return Vec::new();
@@ -155,6 +168,7 @@ impl<T> Queue<T> {
         std::mem::take(&mut messages)
     }
 
+    #[inline]
     fn is_full(&self) -> bool {
         self.published.load(Ordering::Relaxed) >= MOST_PUBLISHED
     }
@@ -166,8 +180,7 @@ impl<T> Queue<T> {
 struct Lease(AtomicI64);
 
 /// Messages and shared state between the cores and the bus thread.
-#[derive(Debug)]
-pub(crate) struct Exchange {
+pub struct Exchange {
     to_bus: Queue<ToBus>,
     to_core: Queue<ToCore>,
     /// Wakes the bus thread.
@@ -186,7 +199,7 @@ pub(crate) struct Exchange {
 }
 
 /// Keeps the bus silent until it is dropped.
-pub(crate) struct Silence<'e>(&'e Exchange);
+pub struct Silence<'e>(&'e Exchange);
 
 impl Drop for Silence<'_> {
     fn drop(&mut self) {
@@ -199,7 +212,7 @@ impl Exchange {
     ///
     /// # Errors
     /// The process has too many open files.
-    pub(super) fn new(port: u16) -> io::Result<Self> {
+    pub(crate) fn new(port: u16) -> io::Result<Self> {
         Ok(Exchange {
             to_bus: Queue::new(),
             to_core: Queue::new(),
@@ -215,18 +228,18 @@ impl Exchange {
     }
 
     /// True if the cluster has worked since this node has started or was reset.
-    pub(crate) fn has_served(&self) -> bool {
+    pub fn has_served(&self) -> bool {
         self.has_served.load(Ordering::Relaxed)
     }
 
-    pub(super) fn note_view(&self, view: &View) {
+    pub(crate) fn note_view(&self, view: &View) {
         if view.is_ok || SlotSet::all().iter().all(|slot| view.owner(slot).is_none()) {
             self.has_served.store(view.is_ok, Ordering::Relaxed);
         }
     }
 
     /// Sends a message to the bus thread.
-    pub(crate) fn tell_bus(&self, message: ToBus) {
+    pub fn tell_bus(&self, message: ToBus) {
         let published = match &message {
             ToBus::Publish(publication, _) => size_on_bus(publication),
             _ => 0,
@@ -237,18 +250,19 @@ impl Exchange {
     }
 
     /// Sends a client's message to the other nodes.
-    pub(crate) fn publish(&self, channel: &[u8], message: &[u8], is_sharded: bool) {
+    #[inline]
+    pub fn publish(&self, channel: &[u8], message: &[u8], is_sharded: bool) {
         let (channel, message) = (channel.to_vec(), message.to_vec());
         self.tell_bus(ToBus::Publish(Publication { channel, message }, is_sharded));
     }
 
     /// Takes the messages for the bus thread.
-    pub(super) fn take_for_bus(&self) -> Vec<ToBus> {
+    pub(crate) fn take_for_bus(&self) -> Vec<ToBus> {
         self.to_bus.take()
     }
 
     /// Sends messages to core 0. Returns true if the caller has to wake it.
-    pub(super) fn tell_core(&self, messages: Vec<ToCore>) -> bool {
+    pub(crate) fn tell_core(&self, messages: Vec<ToCore>) -> bool {
         let sizes = messages.iter().map(|message| match message {
             ToCore::Deliver(publication, _) => size_on_bus(publication),
             _ => 0,
@@ -258,12 +272,14 @@ impl Exchange {
     }
 
     /// Takes the messages for core 0.
-    pub(super) fn take_for_core(&self) -> Vec<ToCore> {
+    #[inline]
+    pub fn take_for_core(&self) -> Vec<ToCore> {
         self.to_core.take()
     }
 
     /// True if publishers have to wait for the bus thread. It wakes all cores when it has taken their messages.
-    pub(super) fn holds_publishers(&self) -> bool {
+    #[inline]
+    pub fn holds_publishers(&self) -> bool {
         let is_full = self.to_bus.is_full();
         if is_full {
             self.has_held_publishers.store(true, Ordering::Relaxed);
@@ -272,56 +288,59 @@ impl Exchange {
     }
 
     /// True if publishers were held since the last call.
-    pub(super) fn take_held_publishers(&self) -> bool {
+    pub(crate) fn take_held_publishers(&self) -> bool {
         self.has_held_publishers.swap(false, Ordering::Relaxed)
     }
 
     /// True if the bus thread has to wait for core 0 before it reads more messages.
-    pub(super) fn is_core_behind(&self) -> bool {
+    pub(crate) fn is_core_behind(&self) -> bool {
         self.to_core.is_full()
     }
 
-    pub(super) fn waker(&self) -> EventFd {
+    pub(crate) fn waker(&self) -> EventFd {
         self.waker.clone()
     }
 
-    pub(super) fn port(&self) -> u16 {
-        self.port
+    /// Passes the current configuration to the bus thread.
+    pub fn configure(&self, settings: &Settings) {
+        self.tell_bus(ToBus::Configure(Box::new(BusSettings::of(
+            settings, self.port,
+        ))));
     }
 
-    pub(super) fn serve_until(&self, until: SteadyMillis) {
+    pub(crate) fn serve_until(&self, until: SteadyMillis) {
         self.lease.0.store(until.0, Ordering::Relaxed);
     }
 
     /// False if a majority may have replaced this node, for example while the process was frozen.
     #[inline]
-    pub(super) fn may_serve(&self, now: SteadyMillis) -> bool {
+    pub fn may_serve(&self, now: SteadyMillis) -> bool {
         now.0 <= self.lease.0.load(Ordering::Relaxed)
     }
 
     /// Makes the node look dead to the others.
-    pub(crate) fn silence(&self) -> Silence<'_> {
+    pub fn silence(&self) -> Silence<'_> {
         self.sleepers.fetch_add(1, Ordering::Relaxed);
         Silence(self)
     }
 
-    pub(super) fn is_silenced(&self) -> bool {
+    pub(crate) fn is_silenced(&self) -> bool {
         self.sleepers.load(Ordering::Relaxed) > 0
     }
 
     /// Publishes the figures for INFO.
-    pub(super) fn set_figures(&self, links: usize, unsent: usize) {
+    pub(crate) fn set_figures(&self, links: usize, unsent: usize) {
         self.links.store(links, Ordering::Relaxed);
         self.unsent.store(unsent, Ordering::Relaxed);
     }
 
     /// Number of the bus's connections.
-    pub(crate) fn links(&self) -> usize {
+    pub fn links(&self) -> usize {
         self.links.load(Ordering::Relaxed)
     }
 
     /// Bytes that wait to be sent on them.
-    pub(crate) fn unsent(&self) -> usize {
+    pub fn unsent(&self) -> usize {
         self.unsent.load(Ordering::Relaxed)
     }
 }

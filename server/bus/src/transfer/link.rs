@@ -14,11 +14,10 @@ use data::resp::value_reader::ValueLimits;
 use persistence::snapshot::commands::{Commands, encode};
 use runtime::clock::Instant;
 
-use crate::cluster::peer::connect_and_log_in;
-use crate::core::context::CoreContext;
-use crate::core::process::Process;
+use crate::peer::connect_and_log_in;
 use config::Settings;
 use peers::blocking::{BlockingPeer, PeerOptions};
+use tls::Certificates;
 
 /// Bytes in one request. The target's other clients wait while it runs.
 const REQUEST: usize = 32 << 10;
@@ -34,25 +33,28 @@ const WINDOW: usize = 16;
 const GLANCE: Duration = Duration::from_millis(100);
 
 /// Sender of a move's commands. It connects at the first one.
-pub(super) struct Link {
+pub struct Link {
     name: JobName,
     slots: SlotSet,
     endpoint: Endpoint,
-    process: Arc<Process>,
+    certificates: Certificates,
     settings: Arc<Settings>,
-    pub(super) is_stopped: Arc<AtomicBool>,
+    /// Set when the move has ended. It ends the wait for a reply.
+    pub is_stopped: Arc<AtomicBool>,
     peer: Option<BlockingPeer>,
     unsent: Vec<u8>,
     sent: u64,
     unanswered: usize,
     next_offer: Instant,
     /// The first error. Nothing is sent after it.
-    pub(super) fault: Option<String>,
+    pub fault: Option<String>,
 }
 
 impl Link {
-    pub(super) fn new(
-        context: &CoreContext,
+    /// Creates the link of the move `name` to the node at `endpoint`.
+    pub fn new(
+        certificates: Certificates,
+        settings: Arc<Settings>,
         name: JobName,
         slots: SlotSet,
         endpoint: &Endpoint,
@@ -61,8 +63,8 @@ impl Link {
             name,
             slots,
             endpoint: endpoint.clone(),
-            process: context.process.clone(),
-            settings: context.settings.clone(),
+            certificates,
+            settings,
             is_stopped: Arc::default(),
             peer: None,
             unsent: Vec::new(),
@@ -74,7 +76,10 @@ impl Link {
     }
 
     /// Sends encoded commands, and waits until the target has applied everything. Returns the number of all bytes so far.
-    pub(super) fn complete(&mut self, commands: &[u8]) -> Result<u64, String> {
+    ///
+    /// # Errors
+    /// The first fault of the link.
+    pub fn complete(&mut self, commands: &[u8]) -> Result<u64, String> {
         let unsent = std::mem::take(&mut self.unsent);
         self.send(&unsent, WINDOW);
         self.send(commands, 0);
@@ -129,7 +134,7 @@ impl Link {
                 bytes: 64 << 10,
             },
         };
-        let peer = connect_and_log_in(&self.process, &self.settings, &self.endpoint, options)?;
+        let peer = connect_and_log_in(&self.certificates, &self.settings, &self.endpoint, options)?;
         self.peer.insert(peer).set_timeout(GLANCE, timeout)
     }
 

@@ -7,19 +7,21 @@ use cluster::machine::{Action, ClientId, Event, Facts, Machine, Order, Start};
 use cluster::nodes::Endpoint;
 use engine::order::ShardId;
 
-use super::bus::{self, Parts};
-use super::exchange::{Duty, Exchange, ToBus, ToCore};
-use super::nodes_file::NodesFile;
-use super::settings::BusSettings;
-use crate::core::process::Process;
-use crate::listeners::sockets::open_for_thread;
+use crate::LocalServer;
+use crate::exchange::{Duty, Exchange, ToBus, ToCore};
+use crate::nodes_file::NodesFile;
+use crate::settings::BusSettings;
+use crate::thread::{self, Parts};
 use config::Settings;
+use launch::listeners::sockets::open_for_thread;
+use runtime::threads::Threads;
+use tls::SharedTls;
 
 /// Longest wait for the last save of nodes.conf. Everything that other nodes rely on is durable without it.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node whose bus thread does not run yet.
-pub(crate) struct Node(Parts);
+pub struct Node(Parts);
 
 impl Node {
     /// Reads nodes.conf and opens the bus port; None without cluster mode. Sets `replicaof` if the node is a replica, so that its
@@ -27,10 +29,10 @@ impl Node {
     ///
     /// # Errors
     /// The reason why the node can't start, for the operator.
-    pub(crate) fn prepare(
+    pub fn prepare(
         settings: &mut Settings,
         seed: u64,
-    ) -> Result<Option<(Node, Exchange)>, String> {
+    ) -> Result<Option<(Node, Arc<Exchange>)>, String> {
         if !settings.cluster.enabled {
             return Ok(None);
         }
@@ -44,16 +46,23 @@ impl Node {
             )
         })?;
         let failed = |error| format!("Can't prepare the cluster bus: {error}");
-        let exchange = Exchange::new(port).map_err(failed)?;
+        let exchange = Arc::new(Exchange::new(port).map_err(failed)?);
 
         let (own, is_new) = (BusSettings::of(settings, port), matches!(start, Start::New));
         let mut actions = Vec::new();
-        let machine = Machine::new(start, own.machine.clone(), seed, bus::now(), &mut actions);
+        let machine = Machine::new(
+            start,
+            own.machine.clone(),
+            seed,
+            thread::now(),
+            &mut actions,
+        );
         settings.replication.replicaof = actions.iter().find_map(|action| match action {
-            Action::Follow { endpoint, .. } => Some(bus::primary_at(endpoint, &own)),
+            Action::Follow { endpoint, .. } => Some(thread::primary_at(endpoint, &own)),
             _ => None,
         });
         let mut parts = Parts {
+            exchange: exchange.clone(),
             machine,
             actions,
             settings: own,
@@ -70,14 +79,14 @@ impl Node {
     ///
     /// # Errors
     /// The system can't create another thread, or the process has too many open files.
-    pub(crate) fn start(self, process: &Arc<Process>) -> Result<(), String> {
-        let process = process.clone();
+    pub fn start(
+        self,
+        server: Arc<dyn LocalServer>,
+        threads: Arc<Threads>,
+        tls: Arc<SharedTls>,
+    ) -> Result<(), String> {
         let (report, started) = mpsc::channel();
-        let run = move || {
-            if let Some(exchange) = &process.cluster {
-                bus::run(self.0, &process, exchange, report);
-            }
-        };
+        let run = move || thread::run(self.0, server, threads, tls, report);
         let thread = std::thread::Builder::new().name("darter-bus".into());
         let started = thread
             .spawn(run)
@@ -118,7 +127,7 @@ fn save_identity(parts: &mut Parts) -> Result<(), String> {
         order: Order::SaveConfig,
         facts: Facts::default(),
     };
-    parts.machine.on(order, bus::now(), &mut parts.actions);
+    parts.machine.on(order, thread::now(), &mut parts.actions);
     let is_save = |action: &mut Action| matches!(action, Action::Save { .. });
     let first = parts.actions.extract_if(.., is_save).next();
     if let Some(Action::Save { save, text }) = first {
@@ -126,25 +135,23 @@ fn save_identity(parts: &mut Parts) -> Result<(), String> {
         saved.map_err(|error| format!("Can't write the cluster configuration file: {error}"))?;
         parts
             .machine
-            .on(Event::Saved(save), bus::now(), &mut parts.actions);
+            .on(Event::Saved(save), thread::now(), &mut parts.actions);
     }
     Ok(())
 }
 
-/// Has the node compare the loaded keys with its slots, and with the data of its replicas. `is_from_log` is true if they come from
-/// the append-only file that the node keeps.
-pub(crate) fn check_loaded_keys(process: &Process, is_from_log: bool) {
-    if let Some(exchange) = &process.cluster {
-        exchange.tell_core(vec![ToCore::Duty(Duty::CheckKeys { is_from_log })]);
-        process.threads.wake(ShardId(0));
+impl Exchange {
+    /// Has the node compare the loaded keys with its slots, and with the data of its replicas. `is_from_log` is true if they come
+    /// from the append-only file that the node keeps.
+    pub fn check_loaded_keys(&self, threads: &Threads, is_from_log: bool) {
+        self.tell_core(vec![ToCore::Duty(Duty::CheckKeys { is_from_log })]);
+        threads.wake(ShardId(0));
     }
-}
 
-/// Saves the latest changes of the cluster before the process ends.
-pub(crate) fn stop(process: &Process) {
-    if let Some(exchange) = &process.cluster {
+    /// Saves the latest changes of the cluster before the process ends.
+    pub fn stop(&self) {
         let (sender, done) = mpsc::channel();
-        exchange.tell_bus(ToBus::Stop(sender));
+        self.tell_bus(ToBus::Stop(sender));
         // The wait ends when the sender is dropped.
         let _ = runtime::thread::receive_within(&done, TIMEOUT);
     }

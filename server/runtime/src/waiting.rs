@@ -4,7 +4,7 @@ use engine::effect::readers::Readers;
 use engine::order::Exclusive;
 use engine::order::block::Client;
 
-use runtime::net::ConnId;
+use crate::net::ConnId;
 
 /// Receiver of a reply that is made of other cores' answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

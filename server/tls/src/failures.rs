@@ -13,15 +13,15 @@ const MOST: usize = 64;
 
 /// The recent warnings.
 #[derive(Default)]
-pub(crate) struct FailureLog(Mutex<Vec<(String, Instant)>>);
+pub struct FailureLog(Mutex<Vec<(String, Instant)>>);
 
 impl FailureLog {
     /// Logs a failure as a warning, and its repetitions at the level `verbose`. `doing` ends before the peer's address.
-    pub(crate) fn report(&self, doing: &str, peer: impl Display, why: &str) {
+    pub fn report(&self, doing: &str, peer: impl Display, why: &str) {
         let line = format!("Error {doing} {peer}: {why}");
         match self.is_news(&line) {
-            true => tracing::warn!("{line}"),
-            false => tracing::debug!("{line}"),
+            true => tracing::warn!(peer = %peer, "{line}"),
+            false => tracing::debug!(peer = %peer, "{line}"),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The parameters that the bus thread uses.
+//! Translates parameters for the bus thread, and for the crate `cluster`.
 
 use std::net::IpAddr;
 
@@ -6,6 +6,8 @@ use cluster::describe::EndpointKind;
 use cluster::forwarding::Tls;
 use cluster::machine;
 use cluster::nodes::{Address, ClientEndpoint, Endpoint, HostName, NodeName};
+use cluster::redirect::Service;
+use cluster::script_slots::Rules;
 
 use config::Settings;
 use config::topic::cluster::EndpointType;
@@ -18,18 +20,18 @@ const FRAMING: u64 = 1 << 16;
 
 /// Parameters of the bus thread.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BusSettings {
+pub struct BusSettings {
     /// Parameters of the state machine.
-    pub(super) machine: machine::Settings,
+    pub(crate) machine: machine::Settings,
     /// Largest number of unsent bytes on a link; 0 for no limit.
-    pub(super) most_unsent: u64,
+    pub(crate) most_unsent: u64,
     /// Local address of the links that this node opens.
-    pub(super) source: Option<IpAddr>,
+    pub(crate) source: Option<IpAddr>,
 }
 
 impl BusSettings {
     /// Extracts the parameters. `bus_port` is the port on which the bus listens.
-    pub(super) fn of(settings: &Settings, bus_port: u16) -> Self {
+    pub(crate) fn of(settings: &Settings, bus_port: u16) -> Self {
         let own = &settings.cluster;
         let announced = |wanted: u16, actual: u16| if wanted == 0 { actual } else { wanted };
         let longest = settings.memory.proto_max_bulk_len.saturating_mul(2);
@@ -77,7 +79,7 @@ fn parsed<T>(text: &Option<Text>, parse: fn(&[u8]) -> Option<T>) -> Option<T> {
 }
 
 /// Form of addresses in replies to clients.
-pub(super) fn endpoint_kind(settings: &Settings) -> EndpointKind {
+pub fn endpoint_kind(settings: &Settings) -> EndpointKind {
     match settings.cluster.preferred_endpoint_type {
         EndpointType::Ip => EndpointKind::Address,
         EndpointType::Hostname => EndpointKind::HostName,
@@ -85,15 +87,33 @@ pub(super) fn endpoint_kind(settings: &Settings) -> EndpointKind {
     }
 }
 
-/// True if moved slots and forwarded commands travel to the node at `endpoint` with TLS.
-pub(crate) fn sends_data_with_tls(settings: &Settings, endpoint: &Endpoint) -> bool {
-    tls_between_servers(settings).is_used_for(endpoint)
-}
-
 /// The use of TLS for data between servers.
-pub(crate) fn tls_between_servers(settings: &Settings) -> Tls {
+#[inline]
+pub fn tls_between_servers(settings: &Settings) -> Tls {
     Tls {
         replication: settings.tls.replication,
         cluster: settings.tls.cluster,
+    }
+}
+
+/// State of the service, with the exceptions that the configuration makes if the cluster is not ok.
+#[inline]
+pub fn service(is_ok: bool, settings: &Settings) -> Service {
+    match is_ok {
+        true => Service::Up,
+        false => Service::Down {
+            allows_reads: settings.cluster.allow_reads_when_down,
+            allows_channels: settings.cluster.allow_pubsubshard_when_down,
+        },
+    }
+}
+
+/// The parameters that decide which slots a script may access.
+#[inline]
+pub fn script_rules(settings: &Settings) -> Rules {
+    Rules {
+        when_down: service(false, settings),
+        cross_slot: settings.cluster.cross_slot,
+        is_redis_8: config::identity::reports_redis_8,
     }
 }

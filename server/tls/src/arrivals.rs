@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use engine::order::ShardId;
 use parking_lot::Mutex;
 
-use super::handshakes::Arrival;
+use crate::handshakes::Arrival;
 
 /// A list for each core.
-pub(crate) struct Arrivals(Box<[List]>);
+pub struct Arrivals(Box<[List]>);
 
 #[derive(Default)]
 struct List {
@@ -18,12 +18,12 @@ struct List {
 }
 
 impl Arrivals {
-    pub(super) fn new(cores: u16) -> Self {
+    pub(crate) fn new(cores: u16) -> Self {
         Arrivals((0..cores).map(|_| List::default()).collect())
     }
 
     /// Adds a client. The caller wakes the core.
-    pub(super) fn put(&self, core: ShardId, client: Arrival) {
+    pub(crate) fn put(&self, core: ShardId, client: Arrival) {
         let list = &self.0[core.index()];
         list.clients.lock().push(client);
         list.has_any.store(true, Ordering::Release);
@@ -31,12 +31,12 @@ impl Arrivals {
 
     /// True if clients may wait for `core`.
     #[inline]
-    pub(crate) fn has_any(&self, core: ShardId) -> bool {
+    pub fn has_any(&self, core: ShardId) -> bool {
         self.0[core.index()].has_any.load(Ordering::Relaxed)
     }
 
     /// Takes the clients of `core`.
-    pub(crate) fn take(&self, core: ShardId) -> Vec<Arrival> {
+    pub fn take(&self, core: ShardId) -> Vec<Arrival> {
         let list = &self.0[core.index()];
         list.has_any.store(false, Ordering::Relaxed);
         std::mem::take(&mut list.clients.lock())

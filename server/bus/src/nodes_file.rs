@@ -14,7 +14,7 @@ use cluster::machine::Start;
 
 /// The locked file.
 #[derive(Debug)]
-pub(super) struct NodesFile {
+pub(crate) struct NodesFile {
     /// Absolute, so that CONFIG SET dir does not separate the node from its file.
     path: PathBuf,
     lock: File,
@@ -27,7 +27,7 @@ impl NodesFile {
     ///
     /// # Errors
     /// The reason why the node can't start, for the operator.
-    pub(super) fn open(path: &Path, uses_tls: bool) -> Result<(NodesFile, Start), String> {
+    pub(crate) fn open(path: &Path, uses_tls: bool) -> Result<(NodesFile, Start), String> {
         let shown = path.display();
         let failed = |error| format!("Can't use the cluster configuration file {shown}: {error}");
         let path = std::path::absolute(path).map_err(failed)?;
@@ -51,10 +51,11 @@ impl NodesFile {
             Found::Before { file, fault } => {
                 let kept = keep_damaged(&path, &text).map_err(failed)?;
                 tracing::warn!(
-                    "The cluster configuration file {shown} is damaged ({fault}). It is kept as {}, and the node starts from {}",
-                    kept.display(),
-                    copy.display()
-                );
+                file = %shown,
+                                    "The cluster configuration file {shown} is damaged ({fault}). It is kept as {}, and the node starts from {}",
+                                    kept.display(),
+                                    copy.display()
+                                );
                 (Start::Before(file), false)
             }
             Found::Damaged(fault) => {
@@ -75,7 +76,7 @@ impl NodesFile {
     ///
     /// # Errors
     /// The file has its old or its new content, but the new one may not be durable.
-    pub(super) fn save(&mut self, text: &str) -> io::Result<()> {
+    pub(crate) fn save(&mut self, text: &str) -> io::Result<()> {
         let temporary = beside(&self.path, ".new");
         let written = self.replace(&temporary, text);
         if written.is_err() {

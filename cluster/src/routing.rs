@@ -3,9 +3,8 @@
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
 
-use cluster::redirect::Service;
-use cluster::slots::Slot;
-use cluster::view::View;
+use crate::slots::Slot;
+use crate::view::View;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -16,32 +15,40 @@ use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
 use engine::command::traits::{Channels, Traits};
 
-use config::Settings;
 use engine::command::key_arguments::found_at_all;
 use engine::key::slot::hash_tag;
 
 /// A view within one core. Each script takes a reference, which must not touch a counter that all cores share.
-pub(crate) type LocalView = Rc<Arc<View>>;
+pub type LocalView = Rc<Arc<View>>;
 
 /// Kind of a command, as far as a cluster treats it specially.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
+    /// Any other command.
     Ordinary,
     /// An ordinary command with one key, which is the argument with this index.
     OneKey(u8),
+    /// MULTI.
     Multi,
     /// A command that ends a transaction.
     EndOfMulti,
+    /// MIGRATE.
     Migrate,
+    /// PUBLISH.
     Publish,
+    /// SPUBLISH.
     ShardPublish,
     /// SSUBSCRIBE and SUNSUBSCRIBE.
     ShardSubscription,
     /// A subcommand of DEBUG. It is never redirected, even if another node owns the key's slot.
     Debug,
+    /// SELECT.
     Select,
+    /// MOVE.
     Move,
+    /// SWAPDB.
     SwapDb,
+    /// SORT and SORT_RO.
     Sort,
     /// CLUSTERSCAN.
     Scan,
@@ -78,43 +85,48 @@ fn only_key(row: &Command) -> Option<u8> {
 }
 
 impl Kind {
+    /// The kind of a command.
     #[inline]
-    pub(crate) fn of(command: CommandId) -> Kind {
+    pub fn of(command: CommandId) -> Kind {
         KINDS[command.index()]
     }
 
     /// True if the command names sharded channels or a cursor instead of keys.
-    pub(super) fn is_channel(self) -> bool {
+    #[inline]
+    pub fn is_channel(self) -> bool {
         matches!(
             self,
             Kind::ShardPublish | Kind::ShardSubscription | Kind::Scan
         )
     }
 
-    /// Refuses commands that need another database, or keys that they don't name.
+    /// Refuses commands that need another database, or keys that they don't name. `is_redis_8` chooses the rules of SORT.
+    ///
+    /// # Errors
+    /// The reply to the command.
     #[inline]
-    pub(crate) fn check(self, args: &Args<'_>) -> Result<(), CommandError> {
+    pub fn check(self, args: &Args<'_>, is_redis_8: fn() -> bool) -> Result<(), CommandError> {
         let line = match self {
             Kind::Select if integer(args.at(1)).is_ok_and(|db| db != 0) => {
                 "ERR SELECT is not allowed in cluster mode"
             }
             Kind::Move => "ERR MOVE is not allowed in cluster mode",
             Kind::SwapDb => "ERR SWAPDB is not allowed in cluster mode",
-            Kind::Sort => return check_sort(args),
+            Kind::Sort => return check_sort(args, is_redis_8()),
             _ => return Ok(()),
         };
         Err(CommandError::new(line))
     }
 }
 
-fn check_sort(args: &Args<'_>) -> Result<(), CommandError> {
+fn check_sort(args: &Args<'_>, is_redis_8: bool) -> Result<(), CommandError> {
     let mut at = 2;
     while let Some(value) = args.get(at + 1) {
         let option = match () {
             () if args.is(at, "get") => Some("GET"),
             () => Some("BY").filter(|_| args.is(at, "by") && value.contains(&b'*')),
         };
-        match (option, config::identity::reports_redis_8()) {
+        match (option, is_redis_8) {
             (Some(option), false) => {
                 return Err(CommandError::with(format!(
                     "ERR {option} option of SORT denied in Cluster mode."
@@ -146,7 +158,7 @@ fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
 
 /// Calls `visit` for each key and each sharded channel of a command.
 #[inline]
-pub(crate) fn each_key(command: CommandId, args: &Args<'_>, mut visit: impl FnMut(&[u8])) {
+pub fn each_key(command: CommandId, args: &Args<'_>, mut visit: impl FnMut(&[u8])) {
     let row = table().row(command);
     match Kind::of(command) {
         Kind::Debug => {}
@@ -164,36 +176,28 @@ pub(crate) fn each_key(command: CommandId, args: &Args<'_>, mut visit: impl FnMu
 
 /// The slots of some keys.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Spread {
+pub struct Spread {
     /// Slot of the first key.
-    pub(crate) first: Option<Slot>,
+    pub first: Option<Slot>,
     /// True if another key has another slot.
-    pub(crate) is_mixed: bool,
+    pub is_mixed: bool,
 }
 
 impl Spread {
+    /// Adds the keys of a command.
     #[inline]
-    pub(super) fn add(&mut self, command: CommandId, args: &Args<'_>) {
+    pub fn add(&mut self, command: CommandId, args: &Args<'_>) {
         each_key(command, args, |key| {
             let slot = Slot::of(key);
             self.is_mixed |= *self.first.get_or_insert(slot) != slot;
         });
     }
 
-    pub(crate) fn of(command: CommandId, args: &Args<'_>) -> Spread {
+    /// The slots of a command.
+    #[inline]
+    pub fn of(command: CommandId, args: &Args<'_>) -> Spread {
         let mut spread = Spread::default();
         spread.add(command, args);
         spread
-    }
-}
-
-/// State of the service, with the exceptions that the configuration makes if the cluster is not ok.
-pub(super) fn service(is_ok: bool, settings: &Settings) -> Service {
-    match is_ok {
-        true => Service::Up,
-        false => Service::Down {
-            allows_reads: settings.cluster.allow_reads_when_down,
-            allows_channels: settings.cluster.allow_pubsubshard_when_down,
-        },
     }
 }
