@@ -80,6 +80,12 @@ impl View {
         }
     }
 
+    /// True if this node is not the only primary, or not the owner of all served slots.
+    pub fn has_other_primaries(&self) -> bool {
+        let primaries = self.members.iter().filter(|(_, is_primary)| *is_primary);
+        primaries.count() > 1 || self.mine.len() < self.owned()
+    }
+
     /// True if a node with slots has failed.
     pub fn has_failed_owner(&self) -> bool {
         self.targets

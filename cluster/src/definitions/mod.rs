@@ -23,6 +23,7 @@
 //! restart that has left it without any.
 
 mod change;
+pub mod wire;
 
 use std::fmt;
 

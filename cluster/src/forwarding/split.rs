@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 
 use engine::command::args::Args;
 use engine::command::route::Merge;
+use engine::command::spec::{Join, Run};
+use engine::command::table::{CommandId, table};
 use engine::resp::elements::array_elements;
 
 use super::parts::{Scope, array_of, failure_of, merged};
 use super::wire::{write_control, write_words};
 use super::{Command, Forwarder, Goal, JobKind, Sender};
+use crate::routing::Spread;
 use crate::slots::Slot;
 
 /// A command or a transaction whose keys have several owners.
@@ -34,6 +37,30 @@ pub enum Division {
     Whole(Slot),
     /// It treats each key alone, and has this number of arguments for each, with the key.
     ByKey(usize, Merge),
+}
+
+impl Division {
+    /// The way to run a command in parts, if there is one. One without keys runs on any node.
+    pub fn of(command: CommandId, args: &Args<'_>) -> Option<Division> {
+        if let Run::PerKey {
+            validate,
+            width,
+            join,
+            ..
+        } = table().row(command).run
+        {
+            match join {
+                // Any owner reports the error.
+                _ if validate(args).is_err() => return Some(Division::Whole(Slot::of(args.at(1)))),
+                Join::Sum => return Some(Division::ByKey(width, Merge::Sum)),
+                Join::First => return Some(Division::ByKey(width, Merge::First)),
+                Join::ByKey => return Some(Division::ByKey(width, Merge::ByKey)),
+                Join::Concat | Join::With(_) => {}
+            }
+        }
+        let spread = Spread::of(command, args);
+        (!spread.is_mixed).then_some(Division::Whole(spread.first.unwrap_or(Slot::of(b""))))
+    }
 }
 
 /// The way to put the replies of the parts together.

@@ -3,6 +3,7 @@
 //! | Module | Holds | Runs on |
 //! |---|---|---|
 //! | [`links`] | the stages of the links of a replica, a Sentinel and `plain-port` | a core, and never blocks |
+//! | [`link_login`] | the credentials of a link of `plain-port`, and their check at the other end | a core |
 //! | [`blocking`], [`login`], [`resolve`] | a blocking connection, its login, and the addresses of a name | threads that may wait |
 //! | [`migrate`] | the client for the target of MIGRATE | a worker |
 //! | [`named_primary`] | questions to Sentinels about the role | the main thread or a worker, and a thread for each Sentinel |
@@ -12,6 +13,7 @@
 
 pub mod blocking;
 mod encrypted;
+pub mod link_login;
 pub mod links;
 pub mod login;
 pub mod migrate;

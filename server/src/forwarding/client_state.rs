@@ -9,10 +9,10 @@ use engine::time::SteadyMillis;
 use runtime::net::ConnId;
 
 use super::core_state::{CoreForwarding, current};
-use super::login::Grant;
 use crate::core::context::CoreContext;
 use crate::sessions::{Connection, Hold};
 use cluster::forwarding::Tracking;
+use peers::link_login::Grant;
 
 /// The part that a connection has in forwarding; none for a client of the main port.
 #[derive(Debug, Default)]

@@ -7,9 +7,9 @@ use cluster::forwarding::{Facts, Identity};
 use engine::resp::elements::{array_elements, bulk, element_len};
 use replication::{ReplicationId, ReplicationOffset};
 
-use super::login::credentials;
 use crate::core::context::CoreContext;
 use lua::Sha;
+use peers::link_login::credentials;
 
 impl Facts for CoreContext {
     fn account(&self) -> Option<(&[u8], &[u8])> {
@@ -21,7 +21,8 @@ impl Facts for CoreContext {
 
     fn credentials(&self, identity: &Identity) -> Vec<Vec<u8>> {
         let user = self.users.users.find(&identity.user);
-        user.map_or_else(Vec::new, |it| credentials(it, identity.password.as_ref()))
+        let password = identity.password.as_ref().map(|password| &*password.0);
+        user.map_or_else(Vec::new, |user| credentials(user, password))
     }
 
     fn is_foreign(&self, history: ReplicationId) -> bool {

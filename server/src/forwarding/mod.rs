@@ -8,7 +8,6 @@ pub(crate) mod client_state;
 pub(crate) mod core_state;
 mod facts;
 pub(crate) mod gates;
-mod login;
 pub(crate) mod own_jobs;
 pub(crate) mod owner;
 mod parts;

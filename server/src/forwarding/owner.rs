@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use cluster::commands::scan::slot_of_cursor;
 use cluster::forwarding::owner::{Owner, Request, Role, Verdict};
 use cluster::forwarding::wire::{RESUMED, Refusal, welcome};
 use cluster::slots::Slot;
@@ -20,10 +21,9 @@ use runtime::net::{ConnId, PeerAddr};
 
 use super::class::Class;
 use super::core_state::address_of_primary;
-use super::login::{Grant, may_run};
 use super::subscribers;
 use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::cluster::scan::{scan_by_slots, slot_of_cursor};
+use crate::commands::cluster::scan::scan_by_slots;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
@@ -38,6 +38,7 @@ use bus::settings::tls_between_servers;
 use cluster::routing::each_key;
 use engine::command::listing::{is_script, listed};
 use lua::Sha;
+use peers::link_login::{Grant, may_run};
 
 /// FORWARD request [argument ..]; see [`cluster::forwarding::wire`].
 pub(crate) const FORWARD: Command = Command {
@@ -156,7 +157,7 @@ fn forward(
     }
 }
 
-/// FORWARD OPEN; see [`super::login`].
+/// FORWARD OPEN; see [`peers::link_login`].
 fn open(
     call: &mut Call<'_>,
     args: &Args<'_>,

@@ -5,7 +5,7 @@ use cluster::forwarding::{Command, Event, Goal, JobKind, SEVERAL_NODES, Split};
 use engine::command::error::CommandError;
 use engine::command::id::Known;
 use engine::command::number;
-use engine::command::spec::{Join, Run};
+use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::command::timeout::Timeout;
 
@@ -16,9 +16,6 @@ use super::gates::{job_for, keep_script, route, submit};
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Candidate, Stop};
 use cluster::forwarding::{Division, Reach};
-use cluster::routing::Spread;
-use cluster::slots::Slot;
-use engine::command::args::Args;
 
 const NOT_SPLIT: CommandError = CommandError::new(
     "CROSSSLOT Keys in request are on several nodes, so it can't be atomic. With plain-split it runs in parts",
@@ -34,28 +31,6 @@ fn whole(candidate: &Candidate<'_>, kind: JobKind) -> Command {
     }
 }
 
-/// The way to run a command in parts, if there is one. One without keys runs on any node.
-fn division(command: CommandId, args: &Args<'_>) -> Option<Division> {
-    if let Run::PerKey {
-        validate,
-        width,
-        join,
-        ..
-    } = table().row(command).run
-    {
-        match join {
-            // Any owner reports the error.
-            _ if validate(args).is_err() => return Some(Division::Whole(Slot::of(args.at(1)))),
-            Join::Sum => return Some(Division::ByKey(width, Merge::Sum)),
-            Join::First => return Some(Division::ByKey(width, Merge::First)),
-            Join::ByKey => return Some(Division::ByKey(width, Merge::ByKey)),
-            Join::Concat | Join::With(_) => {}
-        }
-    }
-    let spread = Spread::of(command, args);
-    (!spread.is_mixed).then_some(Division::Whole(spread.first.unwrap_or(Slot::of(b""))))
-}
-
 /// Decides about a command or a transaction whose keys are on several nodes.
 pub(super) fn split(candidate: &mut Candidate<'_>) -> Stop {
     if let Run::PerKey { validate, .. } = candidate.row().run
@@ -64,7 +39,7 @@ pub(super) fn split(candidate: &mut Candidate<'_>) -> Stop {
         return error.into();
     }
     let mut divisions = Vec::new();
-    candidate.for_each(|command, args| divisions.push(division(command, args)));
+    candidate.for_each(|command, args| divisions.push(Division::of(command, args)));
     let Some(divisions) = Option::<Vec<_>>::from_iter(divisions) else {
         return Stop::Redirect(SEVERAL_NODES);
     };

@@ -8,11 +8,11 @@ use engine::order::block::Client;
 
 use super::client_state::client_id;
 use super::core_state::current;
-use super::login::may_run;
 use super::owner::{NO_REPLY, forget_link, refuse, state_of};
 use crate::core::ServerCore;
 use crate::sessions::gates::{Candidate, Stop};
 use crate::sessions::{Connection, Hold};
+use peers::link_login::may_run;
 use runtime::net::ConnId;
 
 /// Lets the reply to an admitted command wait until the other servers know of its effect. An empty

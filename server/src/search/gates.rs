@@ -2,7 +2,6 @@
 //! on the shards can't make: they delete documents in batches, or concern other nodes of a cluster.
 
 use cluster::definitions::{Change, Extent};
-use cluster::view::View;
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -31,7 +30,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         .cluster
         .as_ref()
         .map(|cluster| &**cluster.view);
-    let shared = view.filter(|view| !is_repeated && has_other_primaries(view));
+    let shared = view.filter(|view| !is_repeated && view.has_other_primaries());
     let extent = match shared {
         Some(_) if candidate.is_queued() => return Err(NOT_QUEUED.into()),
         // The change would wait for it in vain.
@@ -70,11 +69,6 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         .changes
         .begin(command, change, context.steady);
     Err(Stop::Forwarded)
-}
-
-fn has_other_primaries(view: &View) -> bool {
-    let primaries = view.members.iter().filter(|(_, is_primary)| *is_primary);
-    primaries.count() > 1 || view.mine.len() < view.owned()
 }
 
 /// The change under its public name, which `rename-command` may have replaced.

@@ -1,18 +1,16 @@
 //! CLUSTER, ASKING, READONLY and READWRITE. A server that is neither a node of a cluster nor emulates one refuses all of them.
 
 pub(crate) mod deletion;
-mod help;
 mod moves;
 mod run;
 pub(crate) mod scan;
 mod slot_stats;
 mod subcommands;
 
-use cluster::slots::{Slot, SlotSet};
+use cluster::slots::SlotSet;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Route};
-use engine::command::number::integer;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -20,6 +18,9 @@ use super::row::{container, row};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
 use cluster::client_modes::ClientCluster;
+
+// MOVED
+pub(super) use cluster::commands::read_slot;
 
 /// Commands of this module.
 pub const FAMILY: &[&Command] = &[
@@ -115,22 +116,4 @@ pub(super) fn served_slots(core: &ServerCore) -> SlotSet {
             .union(&cluster.view.copied)
             .union(&cluster.view.paused)
     })
-}
-
-pub(super) fn read_slot(word: &[u8]) -> Result<Slot, CommandError> {
-    integer(word)
-        .ok()
-        .and_then(run::slot_of)
-        .ok_or(CommandError::new("ERR Invalid or out of range slot"))
-}
-
-fn read_range(first: &[u8], last: &[u8]) -> Result<SlotSet, CommandError> {
-    let (first, last) = (read_slot(first)?, read_slot(last)?);
-    let (start, end) = (first.index(), last.index());
-    match start <= end {
-        true => Ok(SlotSet::range(first, last)),
-        false => Err(CommandError::with(format!(
-            "ERR Start slot number {start} is greater than end slot number {end}"
-        ))),
-    }
 }

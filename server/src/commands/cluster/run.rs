@@ -1,6 +1,6 @@
 //! Runs the subcommands of CLUSTER: here, on the core of a slot, or on the bus thread.
 
-use super::{Done, help, require_cluster};
+use super::{Done, require_cluster};
 use crate::cluster::core_state::{order_cluster, tell_bus};
 use crate::cluster::slot_keys::{count_in_slot, list_slot};
 use crate::commands::call::{Answered, Call};
@@ -9,6 +9,7 @@ use bus::emulated;
 use bus::exchange::{Asker, ToBus};
 use bus::settings::endpoint_kind;
 use cluster::commands::question::Question;
+use cluster::commands::{help, slot_of};
 use cluster::machine::Order;
 use cluster::slots::Slot;
 use engine::command::args::Args;
@@ -52,10 +53,6 @@ fn describe(call: &mut Call<'_>, question: Question, reply: &mut ReplyWriter<'_>
     };
     tell_bus(&core.context, ToBus::Question(asker, question));
     Ok(Answered::Later)
-}
-
-pub(super) fn slot_of(number: i64) -> Option<Slot> {
-    u16::try_from(number).ok().and_then(Slot::new)
 }
 
 fn count_keys(call: &mut Call<'_>, args: &Args<'_>) -> Done {

@@ -1,4 +1,4 @@
-//! The login of a link. A link needs two secrets, and ACL LIST shows neither.
+//! The login of a link of `plain-port`. A link needs two secrets, and ACL LIST shows neither.
 //!
 //! - The sender proves that it is a member of the group: it logs in with `masterauth`, to an
 //!   account that may run FORWARD.
@@ -10,7 +10,6 @@
 
 use std::sync::Arc;
 
-use cluster::forwarding::Password;
 use engine::command::args::{Args, OwnedArgs};
 use engine::shard::DbIndex;
 
@@ -24,22 +23,22 @@ use engine::command::listing::listed;
 ///
 /// The hashes name the passwords for which the sender vouches. That is the client's own, or all
 /// current ones if the passwords have changed since the client logged in.
-pub(super) fn credentials(user: &User, password: Option<&Password>) -> Vec<Vec<u8>> {
-    let own = password.map(|password| PasswordHash::of(&password.0));
+pub fn credentials(user: &User, password: Option<&[u8]>) -> Vec<Vec<u8>> {
+    let own = password.map(PasswordHash::of);
     let hashes = match &own {
         Some(own) if user.passwords().admit_hash(*own) => std::slice::from_ref(own),
         _ => user.passwords().hashes(),
     };
     let mut words: Vec<_> = hashes.iter().map(|hash| hash.to_string().into()).collect();
     if let Some(password) = password {
-        words.extend([b"PASSWORD".to_vec(), password.0.to_vec()]);
+        words.extend([b"PASSWORD".to_vec(), password.to_vec()]);
     }
     words
 }
 
 /// The grounds on which the owner has accepted a link of another server.
 #[derive(Clone, Debug)]
-pub(super) struct Grant {
+pub struct Grant {
     /// The account of the sending server.
     account: Arc<User>,
     /// The client's password; None if the link's user needed none.
@@ -50,7 +49,7 @@ pub(super) struct Grant {
 
 impl Grant {
     /// Checks the [`credentials`] with which a connection of `account` asks to become `user`.
-    pub(super) fn new(
+    pub fn new(
         account: &Arc<User>,
         user: &User,
         credentials: &Args<'_>,
@@ -75,7 +74,7 @@ impl Grant {
 
     /// True if the link may still run commands as `user`.
     #[inline]
-    pub(super) fn is_valid(&mut self, user: &User, users: &Version) -> bool {
+    pub fn is_valid(&mut self, user: &User, users: &Version) -> bool {
         if self.revision != users.revision && self.admits(user) && self.is_of_member(users) {
             self.revision = users.revision;
         }
@@ -97,7 +96,7 @@ impl Grant {
 }
 
 /// True if `user` has the permission for a command.
-pub(super) fn may_run(user: &User, db: DbIndex, words: &[&[u8]]) -> bool {
+pub fn may_run(user: &User, db: DbIndex, words: &[&[u8]]) -> bool {
     let args: OwnedArgs = words.iter().copied().collect();
     listed(words[0])
         .is_some_and(|command| admit(user, db, command, &args.as_args(), Occasion::Called).is_ok())

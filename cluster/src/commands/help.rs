@@ -68,6 +68,7 @@ const LINES: &[&str] = &[
     "    Lists ranges of slots with the nodes that serve them.",
 ];
 
-pub(super) fn write(reply: &mut ReplyWriter<'_>) {
+/// Writes the reply.
+pub fn write(reply: &mut ReplyWriter<'_>) {
     help("CLUSTER", LINES, reply);
 }
