@@ -76,7 +76,9 @@ pub fn launch(
         false => None,
     };
     let child = loaded.settings.replication.with_sentinel.as_ref();
-    let child = child.map(|file| sentinel::ChildSentinel::check(file.as_path(), &loaded.settings));
+    let child = child.map(|file| {
+        sentinel::ChildSentinel::check(file.as_path(), &loaded.settings, crate::http::check_child)
+    });
     let child = child.transpose().map_err(Ended::Failed)?;
     // SAFETY: there is one thread, as the module requires.
     let prepared = unsafe { launch::prepare(&loaded.settings, Mapping::survive_fault) }?;

@@ -12,28 +12,23 @@
 //!
 //! Invariant: a Sentinel never reads, writes or removes snapshots and append-only files. It may share its folder with a server.
 
-mod child;
 pub(crate) mod core_state;
-mod mailbox;
-mod orphans;
-mod overlay;
-mod scripts;
-mod start;
-mod state_file;
-mod state_place;
 
 use crate::core::modules::Module;
 
-pub use child::ChildSentinel;
-pub(crate) use child::end_with_parent;
-pub(crate) use orphans::reap_orphans;
-pub use start::Prepared;
-pub(crate) use start::{core_settings, prepare};
+// MOVED
+pub(crate) use sentinel::{
+    ChildSentinel, Prepared, core_settings, end_with_parent, prepare, reap_orphans,
+};
 
 /// Runs the state machine, in Sentinel mode.
 pub(crate) const MODULE: Module = Module {
     before_clients: core_state::run_sentinel,
-    has_work: |core| core.sentinel.as_ref().is_some_and(|it| it.has_work()),
-    deadline: |core| core.sentinel.as_ref().map(|it| it.next_wake()),
+    has_work: |core| {
+        core.sentinel
+            .as_ref()
+            .is_some_and(|it| it.runner.has_work())
+    },
+    deadline: |core| core.sentinel.as_ref().map(|it| it.runner.next_wake()),
     ..Module::IDLE
 };

@@ -5,8 +5,8 @@ use std::path::Path;
 use cluster::sentinel::{Sentinel, Setup};
 use rustix::fs::{Access, access};
 
-use super::overlay;
-use super::state_file::StateFile;
+use crate::overlay;
+use crate::state_file::StateFile;
 use acl::start::password;
 use config::Settings;
 use config::directive::Directive;
@@ -18,12 +18,12 @@ use runtime::random::random_bytes;
 /// A Sentinel that is ready to run.
 #[derive(Debug)]
 pub struct Prepared {
-    pub(super) machine: Sentinel,
-    pub(super) file: StateFile,
+    pub(crate) machine: Sentinel,
+    pub(crate) file: StateFile,
     /// The `sentinel` lines of all sources.
-    pub(super) lines: Vec<Directive>,
+    pub(crate) lines: Vec<Directive>,
     /// Parameters as the configuration file has them.
-    pub(super) written: Settings,
+    pub(crate) written: Settings,
 }
 
 /// Reads the `sentinel` lines of the configuration, and checks that the state can be saved. Relative paths refer to the working
@@ -31,7 +31,7 @@ pub struct Prepared {
 ///
 /// # Errors
 /// The final message for the operator.
-pub(crate) fn prepare(loaded: &Loaded) -> Result<Prepared, String> {
+pub fn prepare(loaded: &Loaded) -> Result<Prepared, String> {
     let path = match &loaded.source {
         Source::Redis(path) => path,
         Source::Nowhere => {
@@ -94,7 +94,7 @@ fn check_ports(settings: &Settings) -> Result<(), String> {
 }
 
 /// Parameters of a Sentinel's core: it has no data, so it saves, loads, replicates and evicts nothing.
-pub(crate) fn core_settings(written: &Settings) -> Settings {
+pub fn core_settings(written: &Settings) -> Settings {
     let mut settings = written.clone();
     settings.threads.cores = 1;
     settings.snapshot.save.0.clear();

@@ -15,9 +15,8 @@ use std::time::Duration;
 use runtime::clock::Instant;
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
-use super::orphans;
-use super::start::prepare;
-use crate::listeners;
+use crate::orphans;
+use crate::start::prepare;
 use acl::start::password;
 use config::Settings;
 use config::command_line::Sources;
@@ -25,6 +24,7 @@ use config::directive::Directive;
 use config::load::load;
 use config::topic::replication::SentinelGroup;
 use config::value::Text;
+use launch::listeners;
 use peers::login::Login;
 use peers::named_primary::Sentinels;
 use tls::Certificates;
@@ -49,10 +49,15 @@ pub struct ChildSentinel {
 
 impl ChildSentinel {
     /// Checks that a Sentinel can start from `file`. The working directory must be that of `server`, and is the same afterwards.
+    /// `check_http` checks the Sentinel's `http-port`; it gets the parameters of the Sentinel and of the server.
     ///
     /// # Errors
     /// The final message for the operator.
-    pub(crate) fn check(file: &Path, server: &Settings) -> Result<ChildSentinel, String> {
+    pub fn check(
+        file: &Path,
+        server: &Settings,
+        check_http: fn(&Settings, &Settings) -> Result<(), String>,
+    ) -> Result<ChildSentinel, String> {
         let sources = Sources {
             file: Some(file.to_owned()),
             is_sentinel: true,
@@ -71,7 +76,7 @@ impl ChildSentinel {
         Certificates::load(&loaded.settings).map_err(about)?;
         let lines = prepare(&loaded)?.lines;
         listeners::open(&loaded.settings).map_err(|why| about(why.0))?;
-        crate::http::check_child(&loaded.settings, server).map_err(about)?;
+        check_http(&loaded.settings, server).map_err(about)?;
         server.general.dir.enter()?;
         let program = std::env::current_exe();
         Ok(ChildSentinel {
@@ -86,7 +91,7 @@ impl ChildSentinel {
     ///
     /// # Errors
     /// The thread that supervises it can't be started.
-    pub(crate) fn start(mut self) -> Result<Option<Sentinels>, String> {
+    pub fn start(mut self) -> Result<Option<Sentinels>, String> {
         let sentinels = self.sentinels.take();
         let thread = std::thread::Builder::new().name("darter-child".into());
         let thread = thread.spawn(move || self.supervise());
@@ -128,7 +133,7 @@ impl ChildSentinel {
 ///
 /// # Safety
 /// The process has a single thread.
-pub(crate) unsafe fn end_with_parent() -> Result<(), String> {
+pub unsafe fn end_with_parent() -> Result<(), String> {
     let Ok(parent) = std::env::var(PARENT) else {
         return Ok(());
     };

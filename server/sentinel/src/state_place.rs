@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::overlay;
+use crate::overlay;
 use config::directive::{Directive, Origin};
 use config::redis_file;
 
@@ -17,8 +17,8 @@ const MOST: usize = 64;
 
 /// A state file that no other Sentinel uses.
 #[derive(Debug)]
-pub(super) struct ClaimedFile {
-    pub(super) path: PathBuf,
+pub(crate) struct ClaimedFile {
+    pub(crate) path: PathBuf,
     /// None if the folder can't be written, or if its file system has no locks.
     _lock: Option<File>,
 }
@@ -48,7 +48,7 @@ impl ClaimedFile {
     ///
     /// # Errors
     /// A state can't be read.
-    pub(super) fn existing(
+    pub(crate) fn existing(
         first: &Path,
         port: u16,
     ) -> Result<Option<(ClaimedFile, Vec<Directive>)>, String> {
@@ -69,7 +69,7 @@ impl ClaimedFile {
     ///
     /// # Errors
     /// All names are in use.
-    pub(super) fn unused(first: &Path) -> io::Result<ClaimedFile> {
+    pub(crate) fn unused(first: &Path) -> io::Result<ClaimedFile> {
         let places = paths(first).filter(|path| !path.exists());
         let mut places = places.filter_map(|path| ClaimedFile::take(path, true));
         let place = places.find(|place| !place.path.exists());
@@ -80,7 +80,7 @@ impl ClaimedFile {
     ///
     /// # Errors
     /// It still exists.
-    pub(super) fn remove(&self) -> io::Result<()> {
+    pub(crate) fn remove(&self) -> io::Result<()> {
         match std::fs::remove_file(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),

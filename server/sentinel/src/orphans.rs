@@ -20,7 +20,7 @@ fn own() -> MutexGuard<'static, Vec<Pid>> {
 }
 
 /// Marks a process as no orphan until it is dropped.
-pub(super) struct Awaited(Pid);
+pub(crate) struct Awaited(Pid);
 
 impl Drop for Awaited {
     fn drop(&mut self) {
@@ -35,7 +35,7 @@ impl Drop for Awaited {
 ///
 /// # Errors
 /// As [`Command::spawn`].
-pub(super) fn spawn(command: &mut Command) -> io::Result<(Child, Awaited)> {
+pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, Awaited)> {
     let mut own = own();
     let child = command.spawn()?;
     let pid = Pid::from_child(&child);
@@ -47,7 +47,7 @@ pub(super) fn spawn(command: &mut Command) -> io::Result<(Child, Awaited)> {
 ///
 /// # Errors
 /// The thread can't be started.
-pub(crate) fn reap_orphans() -> Result<(), String> {
+pub fn reap_orphans() -> Result<(), String> {
     if !getpid().is_init() {
         return Ok(());
     }

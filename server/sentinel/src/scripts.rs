@@ -16,7 +16,7 @@ use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
-use super::orphans::{self, Awaited};
+use crate::orphans::{self, Awaited};
 
 /// Number of bytes of standard error that are kept.
 const KEPT_ERRORS: u64 = 64 << 10;
@@ -25,7 +25,7 @@ const LONGEST_LINE: usize = 200;
 
 /// Process of a script while it runs. The number must not be used afterwards, as another process may have it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Running(Arc<Mutex<State>>);
+pub(crate) struct Running(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 enum State {
@@ -39,7 +39,7 @@ enum State {
 
 impl Running {
     /// Sends SIGKILL to the script.
-    pub(super) fn kill(&self) {
+    pub(crate) fn kill(&self) {
         let mut state = self.0.lock();
         match *state {
             State::Starting => *state = State::Doomed,
@@ -65,7 +65,7 @@ impl Running {
 }
 
 /// Runs a script to its end. `started` receives the number of its process.
-pub(super) fn run(
+pub(crate) fn run(
     path: &str,
     arguments: &[String],
     running: &Running,

@@ -9,15 +9,15 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
 
-use super::overlay;
-use super::state_place::ClaimedFile;
+use crate::overlay;
+use crate::state_place::ClaimedFile;
 use config::Settings;
 use config::directive::Directive;
 use config::rewrite::{replace, replace_private, sentinel_text};
 
 /// The files in which a Sentinel saves its state.
 #[derive(Debug)]
-pub(super) struct StateFile {
+pub(crate) struct StateFile {
     /// The configuration file.
     file: PathBuf,
     /// Its name in the folder `dir`, from which those of separate files are derived.
@@ -40,7 +40,7 @@ impl StateFile {
     ///
     /// # Errors
     /// The reason why the state can't be read, or can't be saved anywhere, for the operator.
-    pub(super) fn open(
+    pub(crate) fn open(
         file: &Path,
         settings: &Settings,
         written: &[Directive],
@@ -77,7 +77,7 @@ impl StateFile {
     }
 
     /// True if a part of the state is in a separate file.
-    pub(super) fn has_separate_state(&self) -> bool {
+    pub(crate) fn has_separate_state(&self) -> bool {
         let saved = self.saved.lock();
         saved.place.is_some()
     }
@@ -87,7 +87,7 @@ impl StateFile {
     ///
     /// # Errors
     /// The old state is unchanged.
-    pub(super) fn save(
+    pub(crate) fn save(
         &self,
         settings: &Settings,
         users: Vec<Vec<u8>>,
@@ -113,7 +113,7 @@ impl StateFile {
             none => {
                 let place = none.insert(ClaimedFile::unused(&self.base)?);
                 let (file, apart) = (self.file.display(), place.path.display());
-                tracing::warn!("{file} can't be replaced: the state is saved in {apart}");
+                tracing::warn!(file = %file, "{file} can't be replaced: the state is saved in {apart}");
                 place
             }
         };

@@ -6,15 +6,15 @@ use cluster::sentinel::Event;
 
 /// Events of finished work, in the order in which they were reported.
 #[derive(Debug, Default)]
-pub(super) struct Mailbox(Mutex<Vec<Event>>);
+pub(crate) struct Mailbox(Mutex<Vec<Event>>);
 
 impl Mailbox {
-    pub(super) fn put(&self, event: Event) {
+    pub(crate) fn put(&self, event: Event) {
         let mut events = self.0.lock();
         events.push(event);
     }
 
-    pub(super) fn take(&self) -> Vec<Event> {
+    pub(crate) fn take(&self) -> Vec<Event> {
         let mut events = self.0.lock();
         std::mem::take(&mut events)
     }

@@ -84,14 +84,14 @@ fn digest(value: Option<&Words>) -> Vec<u8> {
 }
 
 /// Splits the lines of a state into words.
-pub(super) fn split(lines: &[String]) -> Vec<Words> {
+pub(crate) fn split(lines: &[String]) -> Vec<Words> {
     // The state machine quotes its words as this parser expects.
     let split = |line: &String| words::split(line.as_bytes()).unwrap_or_default();
     lines.iter().map(split).collect()
 }
 
 /// Text of the state file. `written` are the operator's lines, and `lines` the whole state.
-pub(super) fn text(port: u16, written: &[Words], lines: &[String]) -> Vec<u8> {
+pub(crate) fn text(port: u16, written: &[Words], lines: &[String]) -> Vec<u8> {
     let current = split(lines);
     let (old, new) = (options(written), options(&current));
     let mut text = format!(
@@ -123,7 +123,7 @@ pub(super) fn text(port: u16, written: &[Words], lines: &[String]) -> Vec<u8> {
 }
 
 /// Port of the Sentinel that wrote this state. None for a file of an older version.
-pub(super) fn port(state: &[Directive]) -> Option<u16> {
+pub(crate) fn port(state: &[Directive]) -> Option<u16> {
     let line = state.iter().find(|line| line.name == b"port")?;
     std::str::from_utf8(line.words.first()?).ok()?.parse().ok()
 }
@@ -141,7 +141,7 @@ fn replaced(old: &Options, saved: &Options, state: &[Directive]) -> BTreeSet<Wor
 }
 
 /// The lines with which a Sentinel starts: those of the operator, with the changes that still count.
-pub(super) fn apply(written: &[Directive], state: &[Directive]) -> Vec<Directive> {
+pub(crate) fn apply(written: &[Directive], state: &[Directive]) -> Vec<Directive> {
     let lines: Vec<&Directive> = state.iter().filter(|it| it.name == b"sentinel").collect();
     let old = options(written.iter().map(|line| &line.words));
     let saved = options(lines.iter().map(|line| &line.words));
@@ -191,7 +191,7 @@ pub(super) fn apply(written: &[Directive], state: &[Directive]) -> Vec<Directive
 
 /// Joins a flag `--sentinel monitor` with the line that an earlier run has saved for it. The saved primary stays if the flag names a
 /// server of the group, which a failover may have made a replica.
-pub(super) fn join_flags(lines: &[Directive]) -> Vec<Directive> {
+pub(crate) fn join_flags(lines: &[Directive]) -> Vec<Directive> {
     let (flags, mut file): (Vec<_>, Vec<_>) =
         (lines.iter().cloned()).partition(|line| line.place.origin == Origin::Flags);
     let mut joined = Vec::new();
