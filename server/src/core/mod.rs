@@ -82,6 +82,8 @@ pub struct ServerCore {
     /// Pauses of queries, and the ends of search indexes.
     pub(crate) search: crate::search::CoreSearch,
     pub(crate) peers: Links,
+    /// On core 0: time of memcached's delayed `flush_all`.
+    pub(crate) delayed_flush: Option<UnixMillis>,
     /// Set in Sentinel mode.
     pub(crate) sentinel: Option<Box<CoreSentinel>>,
     /// Set in cluster mode.
@@ -116,6 +118,7 @@ impl ServerCore {
             search: Default::default(),
             migration: CoreMigration::default(),
             peers: Links::default(),
+            delayed_flush: None,
             sentinel: None,
             cluster: None,
             forwarding: None,

@@ -33,6 +33,7 @@ use crate::info::usage::LastSample;
 use crate::monitoring::hot_keys::Searches;
 use crate::monitoring::monitor::Monitors;
 use crate::monitoring::slow_log::{LogKind, SlowLog};
+use crate::peers::SharedLinks;
 use crate::pubsub::directory::Directory;
 use crate::replication::state::ReplicationState;
 use crate::scripting::busy::Busy;
@@ -43,7 +44,6 @@ use crate::snapshot::saves::Saves;
 use crate::tracking::shared::SharedTracking;
 use lua::Libraries;
 use lua::ScriptRandom;
-use peers::migrate::IdleLinks;
 
 /// State shared by all cores.
 pub struct Process {
@@ -76,8 +76,6 @@ pub struct Process {
     pub(crate) http: OnceLock<Arc<crate::http::Exchange>>,
     /// Number of subscribers of each channel and pattern, by core.
     pub directory: Directory,
-    /// The same for clients of `plain-port` on other servers, by the core of their feed.
-    pub(crate) remote_directory: Directory,
     /// Shared state of client tracking (CLIENT TRACKING).
     pub tracking: SharedTracking,
     /// The memory that counts towards `maxmemory`.
@@ -86,8 +84,8 @@ pub struct Process {
     pub(crate) tier: crate::tier::shared::SharedTier,
     /// Rounds of active defragmentation.
     pub defrag: Rounds,
-    /// Open connections to the target servers of MIGRATE.
-    pub(crate) links: IdleLinks,
+    /// Links of MIGRATE and `plain-port`.
+    pub(crate) links: SharedLinks,
     /// Certificates and handshakes.
     pub(crate) tls: Arc<SharedTls>,
     /// Memory held by clients, for `maxmemory-clients`.
@@ -120,12 +118,6 @@ pub struct Process {
     pub busy: Busy,
     command_logs: [Mutex<SlowLog>; 3],
     pub(crate) hot_keys: Mutex<Searches>,
-    /// Time of memcached's delayed `flush_all`.
-    pub(crate) delayed_flush: Mutex<Option<UnixMillis>>,
-    /// Number of links by which other servers forward commands to this one.
-    pub(crate) incoming_links: AtomicUsize,
-    /// Number of links by which this server forwards commands.
-    pub(crate) outgoing_links: AtomicUsize,
     next_client: AtomicU64,
     clients: AtomicUsize,
     /// The state of the shutdown.
@@ -154,12 +146,11 @@ impl Process {
             cluster: None,
             http: OnceLock::new(),
             directory: Directory::default(),
-            remote_directory: Directory::default(),
             tracking: SharedTracking::new(cores),
             ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
             tier: Default::default(),
             defrag: Rounds::default(),
-            links: IdleLinks::default(),
+            links: SharedLinks::default(),
             tls: Arc::new(SharedTls::new(cores, Certificates::default())),
             client_sizes: SharedClientSizes::new(cores),
             balance: Balance::new(cores),
@@ -178,9 +169,6 @@ impl Process {
             busy: Busy::new(cores),
             command_logs: Default::default(),
             hot_keys: Mutex::default(),
-            delayed_flush: Mutex::default(),
-            incoming_links: AtomicUsize::new(0),
-            outgoing_links: AtomicUsize::new(0),
             next_client: AtomicU64::new(1),
             clients: AtomicUsize::new(0),
             shutdown: Shutdown::default(),

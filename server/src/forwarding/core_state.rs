@@ -94,7 +94,8 @@ impl CoreForwarding {
         let take = |used| (used < room).then_some(used + 1);
         match context
             .process
-            .outgoing_links
+            .links
+            .outgoing
             .fetch_update(Relaxed, Relaxed, take)
         {
             Ok(_) => {
@@ -221,7 +222,7 @@ fn perform(core: &mut ServerCore, received: &[u8]) {
             Action::Close(link) => {
                 if let Some((peer, _)) = state.links.remove(&link) {
                     core.peers.hang_up(context, peer);
-                    context.process.outgoing_links.fetch_sub(1, Relaxed);
+                    context.process.links.outgoing.fetch_sub(1, Relaxed);
                 }
             }
             Action::Message(clients, frame) => {
@@ -281,7 +282,7 @@ fn dismiss(context: &mut CoreContext, client: ClientId, error: &str) {
 pub(super) fn free_descriptors(core: &mut ServerCore) {
     let (context, used) = (
         &core.context,
-        core.context.process.outgoing_links.load(Relaxed),
+        core.context.process.links.outgoing.load(Relaxed),
     );
     if used > 0 && used >= room_for_links(&context.settings, context.process.threads.cores) / 8 * 7
     {

@@ -101,7 +101,8 @@ pub(super) fn forget_link(context: &CoreContext, client: &Connection) {
     if is_from_other_server(client) {
         context
             .process
-            .incoming_links
+            .links
+            .incoming
             .fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -110,7 +111,7 @@ pub(super) fn forget_link(context: &CoreContext, client: &Connection) {
 /// process ended before, they could not know that it has refused their last writes.
 pub(crate) fn await_end_of_links(process: &Process) {
     let end = Instant::now() + Duration::from_secs(3);
-    while process.incoming_links.load(Ordering::Relaxed) > 0 && Instant::now() < end {
+    while process.links.incoming.load(Ordering::Relaxed) > 0 && Instant::now() < end {
         runtime::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -188,7 +189,8 @@ fn open(
     if is_from_other_server(client) {
         context
             .process
-            .incoming_links
+            .links
+            .incoming
             .fetch_add(1, Ordering::Relaxed);
     }
     client.set_user(user, true);

@@ -83,7 +83,7 @@ stats! {
     "latest_fork_usec" = 0 => gauge "redis_latest_fork_seconds",
     /// Snapshots for which Redis would have forked.
     forks: "total_forks",
-    "migrate_cached_sockets" = report.process.links.count() => gauge "redis_migrate_cached_sockets_total",
+    "migrate_cached_sockets" = report.process.links.idle.count() => gauge "redis_migrate_cached_sockets_total",
     "slave_expires_tracked_keys" = 0 => gauge "redis_slave_expires_tracked_keys",
     /// Allocations that defragmentation has moved.
     defrag_hits: "active_defrag_hits" => gauge "redis_defrag_hits",

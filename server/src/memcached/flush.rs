@@ -62,7 +62,7 @@ fn flush(
     }) {
         return Err(CommandError::new("CLIENT_ERROR flush_all not allowed"));
     }
-    *context.process.delayed_flush.lock() = at;
+    context.tell_one(ShardId(0), move |core| core.delayed_flush = at);
     if at.is_some() {
         reply.ok();
         return Ok(Answered::Now);
@@ -76,11 +76,7 @@ pub(super) fn flush_if_due(core: &mut ServerCore) {
     if context.me() != ShardId(0) || core.sessions.pause.what(context.steady).is_some() {
         return;
     }
-    let due = context
-        .process
-        .delayed_flush
-        .lock()
-        .take_if(|at| *at <= context.now);
+    let due = core.delayed_flush.take_if(|at| *at <= context.now);
     match (due, context.process.replication.following.is_replica()) {
         (None, _) => {}
         (Some(_), true) => {

@@ -1,7 +1,7 @@
 //! A core's state of MIGRATE.
 
 use super::moving::Moves;
-use super::write_blocks::WriteBlocks;
+use peers::migrate::write_blocks::WriteBlocks;
 
 /// State of MIGRATE on one core.
 #[derive(Default)]

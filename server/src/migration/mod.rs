@@ -8,7 +8,7 @@
 //!
 //! Deliberately, MIGRATE holds no key locks while it waits for the target. Commands that lock everything (FLUSHALL, KEYS, the
 //! cut of a snapshot) would wait for those locks, and all later commands would wait for them. Instead, commands that may change
-//! one of the keys are held back before they run, see [`write_blocks`]. Expiry, FLUSHALL and scripts that do not declare their
+//! one of the keys are held back before they run, see [`peers::migrate::write_blocks`]. Expiry, FLUSHALL and scripts that do not declare their
 //! keys can still change the keys. The watch detects this, as WATCH does for clients; all writing scripts are held from then on.
 //!
 //! Invariants:
@@ -22,13 +22,12 @@
 pub(crate) mod core_state;
 pub(crate) mod gates;
 pub(crate) mod moving;
-pub(crate) mod write_blocks;
 
 use crate::core::modules::Module;
 
 /// Closes connections to targets that are no longer used.
 pub(crate) const MODULE: Module = Module {
-    periodic: |core| core.context.process.links.close_unused(),
+    periodic: |core| core.context.process.links.idle.close_unused(),
     is_needed: |core| core.migration.moves.is_any_waiting(),
     activate: |core, first| core.migration.blocks = first.migration.blocks.clone(),
     ..Module::IDLE

@@ -1,21 +1,20 @@
 //! Steps of MIGRATE on the core of its client.
 
 use super::core_state::CoreMigration;
-use super::write_blocks::{Mover, WriteBlock};
 use crate::cluster::open_slots::between_commands_on;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
 use crate::core::process::Process;
 use crate::core::waiting::Waiting;
+use crate::sessions::Hold;
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::effect::notice::Notified;
 use engine::key::slot::Slot;
 use engine::order::core::Watching;
-use engine::resp::elements::{bulk, integer};
 use engine::shard::DbIndex;
-use engine::time::UnixMillis;
+use peers::migrate::write_blocks::{Mover, WriteBlock};
 use peers::migrate::{Delivery, MigrateOptions, Parcel, deliver};
 use std::sync::Arc;
 
@@ -58,30 +57,6 @@ impl Moves {
     }
 }
 
-impl Moving {
-    /// Returns the existing keys with their values and expiry times. `replies` has two replies for each key: of DUMP and of
-    /// PEXPIRETIME.
-    fn parcels(&self, replies: Vec<Vec<u8>>) -> Vec<Parcel> {
-        let mut replies = replies.into_iter();
-        let mut parcels = Vec::new();
-        for (number, key) in self.options.keys.iter().enumerate() {
-            let (Some(dumped), Some(expiry)) = (replies.next(), replies.next()) else {
-                break;
-            };
-            if bulk(&dumped).is_some() {
-                parcels.push(Parcel {
-                    number,
-                    key: key.clone(),
-                    dumped,
-                    expiry: integer(&expiry).filter(|at| *at >= 0).map(UnixMillis),
-                    replaces: self.options.replaces || self.is_there[number],
-                });
-            }
-        }
-        parcels
-    }
-}
-
 impl CoreMigration {
     /// Runs MIGRATE for keys of `db`, and replies to its client, `waiting`.
     pub(crate) fn migrate(
@@ -108,7 +83,7 @@ impl CoreMigration {
             mover: moving.mover,
             keys: moving.options.keys.as_slice().into(),
         };
-        let close = move |core: &mut ServerCore| core.migration.add_write_block(block.clone());
+        let close = move |core: &mut ServerCore| core.migration.blocks.add(block.clone());
         context.ask_each(close, |core, _| {
             match core.migration.blocks.is_first(moving.mover) {
                 true => dump_keys(&mut core.context, moving),
@@ -118,7 +93,7 @@ impl CoreMigration {
     }
 
     /// Starts the MIGRATEs that waited for a write block which was removed.
-    pub(super) fn resume_moves(&mut self, context: &mut CoreContext) {
+    fn resume_moves(&mut self, context: &mut CoreContext) {
         let blocks = &self.blocks;
         let mut at_blocks = std::mem::take(&mut self.moves.at_blocks);
         let first = at_blocks.extract_if(.., |moving| blocks.is_first(moving.mover));
@@ -154,7 +129,7 @@ fn send_dumps(
     watching: Option<Watching>,
     replies: Vec<Vec<u8>>,
 ) {
-    let parcels = moving.parcels(replies);
+    let parcels = Parcel::all(&moving.options, &moving.is_there, replies);
     if parcels.is_empty() {
         let was_there = moving.is_there.contains(&true);
         return end_moving(
@@ -167,7 +142,7 @@ fn send_dumps(
     let (options, sender) = (moving.options.clone(), (moving.clone(), watching.clone()));
     let work = move |process: &Process| {
         let delivery = deliver(
-            &process.links,
+            &process.links.idle,
             &process.tls.certificates,
             &options,
             &parcels,
@@ -272,7 +247,9 @@ fn end_moving(
     if !moving.options.copies {
         let mover = moving.mover;
         let open = move |core: &mut ServerCore| {
-            core.migration.remove_write_block(&mut core.context, mover)
+            core.migration.blocks.remove(mover);
+            core.context.release_all(Hold::WriteBlock);
+            core.migration.resume_moves(&mut core.context);
         };
         core.context.tell_all(open);
     }

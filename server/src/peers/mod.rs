@@ -4,9 +4,25 @@ pub(crate) mod links;
 
 use crate::core::modules::Module;
 use crate::core::output::Output;
+use crate::pubsub::directory::Directory;
+use peers::migrate::IdleLinks;
+use std::sync::atomic::AtomicUsize;
 
 // MOVED
 pub(crate) use peers::{blocking, resolve};
+
+/// The state of links to and from other servers that all cores share.
+#[derive(Default)]
+pub(crate) struct SharedLinks {
+    /// Open connections to the target servers of MIGRATE.
+    pub(crate) idle: IdleLinks,
+    /// Number of links by which other servers forward commands to this one.
+    pub(crate) incoming: AtomicUsize,
+    /// Number of links by which this server forwards commands.
+    pub(crate) outgoing: AtomicUsize,
+    /// Number of subscribers of `plain-port` on other servers, by the core of their feed.
+    pub(crate) subscribers: Directory,
+}
 
 /// Gives up addresses that do not answer.
 pub(crate) const MODULE: Module = Module {

@@ -92,7 +92,8 @@ impl CorePubsub {
         let counts_remote = served.as_ref().is_some_and(|it| it.forwarding.takes_part());
         if counts_remote || message.ports == Ports::WithFeeds {
             let remote = process
-                .remote_directory
+                .links
+                .subscribers
                 .audience(message.scope, &message.channel);
             count += usize::from(counts_remote) * remote.count;
             if message.ports == Ports::WithFeeds {

@@ -41,7 +41,7 @@ impl CorePubsub {
     ) {
         let process = &context.process;
         if !process.directory.is_any(Scope::Global)
-            && !process.remote_directory.is_any(Scope::Global)
+            && !process.links.subscribers.is_any(Scope::Global)
         {
             return;
         }

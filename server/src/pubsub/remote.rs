@@ -33,7 +33,8 @@ impl RemoteSubscribers {
         let change = count as isize - before.unwrap_or(0) as isize;
         context
             .process
-            .remote_directory
+            .links
+            .subscribers
             .change(context.me(), *kind, name, change);
     }
 

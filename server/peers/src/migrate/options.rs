@@ -35,7 +35,7 @@ pub struct MigrateOptions {
     /// True if the keys also stay here (COPY).
     pub copies: bool,
     /// True if the keys replace existing keys of the target (REPLACE).
-    pub replaces: bool,
+    pub(super) replaces: bool,
     /// True if the target gets RESTORE-ASKING, which it accepts for a slot that it is still importing.
     pub is_asking: bool,
     /// True if the connection uses TLS.

@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, ErrorKind, Write};
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use engine::command::error::CommandError;
-use engine::resp::elements::bulk;
+use engine::resp::elements::{bulk, integer};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::time::UnixMillis;
 use persistence::rdb::format::Version;
@@ -29,15 +29,13 @@ const LIMITS: ValueLimits = ValueLimits {
 #[derive(Debug)]
 pub struct Parcel {
     /// Index of the key among the keys of the MIGRATE.
-    pub number: usize,
-    /// Name of the key.
-    pub key: Box<[u8]>,
+    number: usize,
+    key: Box<[u8]>,
     /// Reply of DUMP: a bulk string, which is inserted into the RESTORE request unchanged.
-    pub dumped: Vec<u8>,
-    /// Time at which the key expires.
-    pub expiry: Option<UnixMillis>,
+    dumped: Vec<u8>,
+    expiry: Option<UnixMillis>,
     /// True if the key replaces an existing key of the target.
-    pub replaces: bool,
+    replaces: bool,
 }
 
 /// Reason why a key was not moved.
@@ -267,6 +265,28 @@ impl Link {
 }
 
 impl Parcel {
+    /// Returns the existing keys with their values and expiry times. `replies` has two replies for each key: of DUMP and of
+    /// PEXPIRETIME. `is_there` marks the keys that the target has stored before.
+    pub fn all(options: &MigrateOptions, is_there: &[bool], replies: Vec<Vec<u8>>) -> Vec<Parcel> {
+        let mut replies = replies.into_iter();
+        let mut parcels = Vec::new();
+        for (number, key) in options.keys.iter().enumerate() {
+            let (Some(dumped), Some(expiry)) = (replies.next(), replies.next()) else {
+                break;
+            };
+            if bulk(&dumped).is_some() {
+                parcels.push(Parcel {
+                    number,
+                    key: key.clone(),
+                    dumped,
+                    expiry: integer(&expiry).filter(|at| *at >= 0).map(UnixMillis),
+                    replaces: options.replaces || is_there[number],
+                });
+            }
+        }
+        parcels
+    }
+
     /// The same hash with expiring fields in Valkey's layout, if the target has refused that of Redis.
     fn for_valkey(&self, refusal: &Failure) -> Option<Parcel> {
         let is_foreign =

@@ -187,7 +187,7 @@ fn directories<'a>(call: &'a Call<'_>) -> impl Iterator<Item = &'a Directory> {
         .connection
         .forwarding
         .takes_part()
-        .then_some(&process.remote_directory);
+        .then_some(&process.links.subscribers);
     remote.into_iter().chain([&process.directory])
 }
 

@@ -2,54 +2,66 @@
 //!
 //! Every core has the same blocks in the same order, as they are added and removed in the global order of requests.
 
-use super::core_state::CoreMigration;
-use crate::core::context::CoreContext;
-use crate::sessions::Hold;
 use engine::order::ShardId;
 use std::sync::Arc;
 
 /// Identifies a MIGRATE by its core and its number there.
-pub(super) type Mover = (ShardId, u64);
+pub type Mover = (ShardId, u64);
 
 /// Write block for the keys of one MIGRATE.
 #[derive(Clone, Debug)]
-pub(super) struct WriteBlock {
-    pub(super) mover: Mover,
-    pub(super) keys: Arc<[Box<[u8]>]>,
+pub struct WriteBlock {
+    /// The MIGRATE.
+    pub mover: Mover,
+    /// Its keys.
+    pub keys: Arc<[Box<[u8]>]>,
     /// True once a key has changed in spite of the block. Any script may have done that, without declaring the key.
-    pub(super) stops_scripts: bool,
+    pub stops_scripts: bool,
 }
 
 /// All write blocks, oldest first. As with locks, a block applies to the key's name in all databases.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct WriteBlocks {
+pub struct WriteBlocks {
     all: Vec<WriteBlock>,
 }
 
 impl WriteBlocks {
+    /// Adds the newest block.
+    pub fn add(&mut self, block: WriteBlock) {
+        self.all.push(block);
+    }
+
+    /// Removes the block of `mover`.
+    pub fn remove(&mut self, mover: Mover) {
+        self.all.retain(|block| block.mover != mover);
+    }
+
     /// True if no key is blocked.
-    pub(super) fn is_empty(&self) -> bool {
+    #[inline]
+    pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
     /// True if `key` is blocked.
-    pub(super) fn stop(&self, key: &[u8]) -> bool {
+    #[inline]
+    pub fn stop(&self, key: &[u8]) -> bool {
         self.all.iter().any(|block| block.is_before(key))
     }
 
     /// True if all scripts that may write are blocked.
-    pub(super) fn stop_scripts(&self) -> bool {
+    #[inline]
+    pub fn stop_scripts(&self) -> bool {
         self.all.iter().any(|block| block.stops_scripts)
     }
 
     /// Extends the block of `mover` to all scripts that may write.
-    pub(super) fn extend_to_scripts(&mut self, mover: Mover) {
+    pub fn extend_to_scripts(&mut self, mover: Mover) {
         let own = self.all.iter_mut().filter(|block| block.mover == mover);
         own.for_each(|block| block.stops_scripts = true);
     }
 
     /// True if no earlier MIGRATE blocks a key of `mover`.
-    pub(super) fn is_first(&self, mover: Mover) -> bool {
+    pub fn is_first(&self, mover: Mover) -> bool {
         let own = self.all.iter().position(|block| block.mover == mover);
         let (earlier, rest) = self.all.split_at(own.unwrap_or(0));
         let mut keys = rest.first().into_iter().flat_map(|block| block.keys.iter());
@@ -58,20 +70,9 @@ impl WriteBlocks {
 }
 
 impl WriteBlock {
+    #[inline]
     fn is_before(&self, key: &[u8]) -> bool {
         self.keys.iter().any(|other| **other == *key)
-    }
-}
-
-impl CoreMigration {
-    pub(super) fn add_write_block(&mut self, block: WriteBlock) {
-        self.blocks.all.push(block);
-    }
-
-    pub(super) fn remove_write_block(&mut self, context: &mut CoreContext, mover: Mover) {
-        self.blocks.all.retain(|block| block.mover != mover);
-        context.release_all(Hold::WriteBlock);
-        self.resume_moves(context);
     }
 }
 
