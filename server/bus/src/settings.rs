@@ -63,7 +63,14 @@ impl BusSettings {
                 port: own.announce_client_port,
                 tls_port: own.announce_client_tls_port,
             },
-            seeds: own.seeds.clone(),
+            seeds: own
+                .seeds
+                .iter()
+                .map(|seed| machine::Seed {
+                    host: seed.host.clone(),
+                    port: seed.port,
+                })
+                .collect(),
             longest_message: u32::try_from(longest.saturating_add(FRAMING)).unwrap_or(u32::MAX),
         };
         BusSettings {
@@ -115,5 +122,36 @@ pub fn script_rules(settings: &Settings) -> Rules {
         when_down: service(false, settings),
         cross_slot: settings.cluster.cross_slot,
         is_redis_8: config::identity::reports_redis_8,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The crate `config` has its own copy of these rules, so that it can be built without `cluster`.
+    #[test]
+    fn parameters_accept_exactly_the_texts_that_a_node_can_announce() {
+        let accepts = |name: &[u8], text: &[u8]| {
+            let row = config::catalogue::find(name).expect("the parameter exists");
+            row.assign(&mut Settings::default(), &[text]).is_ok()
+        };
+        let bytes = (1..=u8::MAX).map(|byte| vec![byte]);
+        let letters = ('\u{80}'..='\u{ff}').map(|letter| letter.to_string().into_bytes());
+        let lengths = [45, 46, 255, 256].map(|len| vec![b'a'; len]);
+        for text in bytes.chain(letters).chain(lengths) {
+            let is_address = Address::parse(&text).is_some();
+            assert_eq!(
+                accepts(b"cluster-announce-ip", &text),
+                is_address,
+                "{text:?}"
+            );
+            let is_name = NodeName::parse(&text).is_some();
+            assert_eq!(
+                accepts(b"cluster-announce-human-nodename", &text),
+                is_name,
+                "{text:?}"
+            );
+        }
     }
 }

@@ -1,7 +1,5 @@
 //! Redis Cluster.
 
-use ::cluster::machine::Seed;
-use ::cluster::nodes::{Address, NodeName};
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::replication::host_and_port;
@@ -11,6 +9,19 @@ use crate::value::{Kind, Reason, Text, Value, ValueLine, choice};
 
 /// Length limit of host names: the cluster bus reserves 256 bytes including the final zero.
 const HOSTNAME_ROOM: usize = 256;
+/// Longest announced address in bytes, for which messages of the bus have room.
+const LONGEST_ADDRESS: usize = 45;
+/// Longest node name in bytes.
+const LONGEST_NODENAME: usize = 255;
+
+/// A word of `cluster-seeds`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seed {
+    /// IP address, or a name with any number of addresses.
+    pub host: String,
+    /// Port for clients.
+    pub port: u16,
+}
 
 choice! {
     /// Form of a node's address in redirections.
@@ -161,9 +172,10 @@ impl Value for Vec<Seed> {
     }
 }
 
-/// Checks an announced address. Messages of the bus have room for 45 characters.
+/// Checks an announced address.
 fn address(text: &[u8]) -> Result<(), Reason> {
-    match text.is_empty() || Address::parse(text).is_some() {
+    let is_valid = |byte: &u8| byte.is_ascii_alphanumeric() || b".:-_%".contains(byte);
+    match text.len() <= LONGEST_ADDRESS && text.iter().all(is_valid) {
         true => Ok(()),
         false => Err("must be an IP address or a host name of at most 45 characters".into()),
     }
@@ -184,7 +196,14 @@ fn hostname(name: &[u8]) -> Result<(), Reason> {
 
 /// Checks a node name. It is stored in nodes.conf, so it must not contain the characters that separate its fields.
 fn nodename(name: &[u8]) -> Result<(), Reason> {
-    if !name.is_empty() && NodeName::parse(name).is_none() {
+    let is_refused = |letter: char| {
+        letter.is_control()
+            || letter.is_whitespace()
+            || "!#$%&()*+:;<>?@[]^{|}~,=\"'\\".contains(letter)
+    };
+    if name.len() > LONGEST_NODENAME
+        || !str::from_utf8(name).is_ok_and(|name| !name.contains(is_refused))
+    {
         return Err("Announced human node name contained invalid character".into());
     }
     Ok(())
