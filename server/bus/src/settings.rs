@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use cluster::describe::EndpointKind;
 use cluster::forwarding::Tls;
 use cluster::machine;
-use cluster::nodes::{Address, ClientEndpoint, Endpoint, HostName, NodeName};
+use cluster::nodes::{Address, ClientEndpoint, HostName, NodeName};
 use cluster::redirect::Service;
 use cluster::script_slots::Rules;
 

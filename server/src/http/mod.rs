@@ -34,7 +34,7 @@ use crate::listeners::sockets::open_for_thread;
 use analysis::walk;
 use config::Settings;
 
-pub(crate) use exchange::{Answers, Exchange, configure};
+pub(crate) use exchange::{Exchange, configure};
 
 /// Collects figures for the HTTP thread.
 pub(crate) const MODULE: Module = Module {

@@ -35,7 +35,10 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
         sum,
         usage,
 
-        sentinel: core.sentinel.as_ref().map(|sentinel| sentinel.info()),
+        sentinel: core
+            .sentinel
+            .as_ref()
+            .map(|sentinel| sentinel.runner.info()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::Handshakes;
+use crate::handshakes::Handshakes;
 use crate::{Arrivals, Certificates, FailureLog};
 
 /// State that all threads share.

@@ -38,7 +38,7 @@ fn role(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
     if let Some(sentinel) = &call.core.sentinel {
-        let groups = sentinel.groups();
+        let groups = sentinel.runner.groups();
         reply.array(2);
         reply.bulk(b"sentinel");
         reply.array(groups.len());
