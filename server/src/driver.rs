@@ -21,14 +21,14 @@ use crate::core::borrowing;
 use crate::core::mail::{Answer, Mail, Request};
 use crate::core::output::Output;
 use crate::listeners::sockets::Opened;
-use crate::listeners::{Accept, LISTENERS};
+use crate::listeners::{Accept, LISTENERS, accept_for};
 use crate::log::shipping::waits_for_disk;
 use crate::peers::links::{link_closed, link_connected, open_links};
 use crate::sessions::input::Awaited;
 use crate::sessions::users::log_in_by_certificate;
 use crate::tier::Storage;
 use crate::tier::io::TierIo;
-use crate::tls::handshakes::{self, Arrival, Destination};
+use crate::tls::begin_handshake;
 use bursts::Bursts;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
@@ -42,6 +42,7 @@ use runtime::threads::WakeCore;
 use std::os::fd::AsRawFd;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tls::Arrival;
 use tls::explain;
 
 /// A core's port to the mesh.
@@ -284,7 +285,7 @@ impl Driver {
         let mut listening = self.listening.iter();
         let found = listening.find(|(id, _)| *id == socket);
         found
-            .and_then(|(_, listener)| LISTENERS[*listener].accept)
+            .and_then(|(_, listener)| LISTENERS[*listener].clients.map(accept_for))
             .expect("connections come from current listeners")
     }
 
@@ -386,7 +387,7 @@ impl Driver {
     /// True if another tick has to follow at once.
     fn has_work(&self) -> bool {
         let unsent = self.port.has_unsent() || self.port.has_unwoken();
-        let has_sockets = self.core.peers.has_links_to_open() || !self.arrivals.is_empty();
+        let has_sockets = self.core.peers.table.has_due() || !self.arrivals.is_empty();
         self.core.has_work() || has_sockets || unsent || self.has_mail()
     }
 
@@ -452,10 +453,7 @@ impl CoreTask for Driver {
                 let accept = self.accept_of(listener);
                 accept(&mut self.core, conn, peer, local, descriptor);
             }
-            NetEvent::Offered { socket } => {
-                let context = &self.core.context;
-                handshakes::begin(&context.process, socket, Destination::Core(context.me()));
-            }
+            NetEvent::Offered { socket } => begin_handshake(&self.core.context, socket),
             NetEvent::Connected { conn } => link_connected(&mut self.core, conn),
             NetEvent::Received { conn, bytes } => {
                 self.busy = true;

@@ -59,7 +59,7 @@ use data::time::SteadyMillis;
 pub use action::{Action, Level};
 pub use event::{ClientId, Event, LinkId, SaveId, ScriptEnd, ScriptId};
 pub use setup::{ConfigFault, NumberedLine, Setup};
-pub use summary::GroupSummary;
+pub use summary::{GroupSummary, SentinelInfo};
 
 use address::Address;
 use context::Context;

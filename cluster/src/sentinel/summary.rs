@@ -24,6 +24,16 @@ pub struct GroupSummary {
     pub quorum: Result<String, String>,
 }
 
+/// Contribution of a Sentinel to INFO.
+pub struct SentinelInfo {
+    /// Lines of the section `Sentinel`.
+    pub section: String,
+    /// True if the last save of the state has failed.
+    pub is_save_failing: bool,
+    /// The monitored groups.
+    pub groups: Vec<GroupSummary>,
+}
+
 impl Sentinel {
     /// The health of all groups, in the order of their names.
     pub fn summaries(&self) -> Vec<GroupSummary> {

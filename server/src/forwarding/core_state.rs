@@ -15,14 +15,14 @@ use runtime::net::ConnId;
 
 use super::client_state::{client_id, conn_of};
 use super::subscribers;
-use crate::cluster::settings::tls_between_servers;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
-use crate::launch::open_files::room_for_links;
 use crate::peers::links::{Links, Owner, PeerEvent, PeerId, Route};
 use crate::sessions::Hold;
 use crate::tracking::delivery::pass_on_invalidation;
+use bus::settings::tls_between_servers;
+use launch::open_files::room_for_links;
 use std::cell::LazyCell;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -94,7 +94,8 @@ impl CoreForwarding {
         let take = |used| (used < room).then_some(used + 1);
         match context
             .process
-            .outgoing_links
+            .links
+            .outgoing
             .fetch_update(Relaxed, Relaxed, take)
         {
             Ok(_) => {
@@ -221,7 +222,7 @@ fn perform(core: &mut ServerCore, received: &[u8]) {
             Action::Close(link) => {
                 if let Some((peer, _)) = state.links.remove(&link) {
                     core.peers.hang_up(context, peer);
-                    context.process.outgoing_links.fetch_sub(1, Relaxed);
+                    context.process.links.outgoing.fetch_sub(1, Relaxed);
                 }
             }
             Action::Message(clients, frame) => {
@@ -281,7 +282,7 @@ fn dismiss(context: &mut CoreContext, client: ClientId, error: &str) {
 pub(super) fn free_descriptors(core: &mut ServerCore) {
     let (context, used) = (
         &core.context,
-        core.context.process.outgoing_links.load(Relaxed),
+        core.context.process.links.outgoing.load(Relaxed),
     );
     if used > 0 && used >= room_for_links(&context.settings, context.process.threads.cores) / 8 * 7
     {
@@ -291,7 +292,7 @@ pub(super) fn free_descriptors(core: &mut ServerCore) {
 
 fn open_link(peers: &mut Links, context: &mut CoreContext, link: LinkId, node: &Node) -> PeerId {
     let Node::At(address) = node else {
-        return peers.connect_to_self(Owner::Forwarding(link));
+        return peers.table.add_to_self(Owner::Forwarding(link));
     };
     let source = context.settings.network.bind_source_addr.as_ref();
     let route = Route {
@@ -303,7 +304,7 @@ fn open_link(peers: &mut Links, context: &mut CoreContext, link: LinkId, node: &
     let id = peers.connect_to(context, Owner::Forwarding(link), route);
     // The address may come from the redirection of a node with other settings.
     if address.needs_tls || address.id.is_some() && context.settings.tls.cluster {
-        peers.require_tls(id);
+        peers.table.require_tls(id);
     }
     id
 }

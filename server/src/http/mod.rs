@@ -15,7 +15,6 @@ use reports::http::{Sources, spawn};
 use runtime::tls::Session;
 use std::io;
 
-pub(crate) use reports::http::Answers; // MOVED
 pub(crate) use requests::configure;
 
 /// Collects figures for the HTTP thread.

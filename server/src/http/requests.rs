@@ -11,13 +11,13 @@ use reports::info::metrics::Metrics;
 use runtime::net::PeerAddr;
 
 use super::conditions::conditions;
-use crate::cluster::emulated;
-use crate::cluster::exchange::ToBus;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::info::Moment;
 use crate::info::collect::{core_metrics, info_report};
 use crate::monitoring::set_slow_threshold;
+use bus::emulated;
+use bus::exchange::ToBus;
 
 /// Clients that have been idle for this time are not described: they have no part in the result.
 const IDLE: Duration = Duration::from_secs(3);
@@ -49,7 +49,7 @@ fn collect(exchange: &Exchange, context: &mut CoreContext) {
         let answers = exchange.answers.clone();
         context.ask_each(
             |core| core_metrics(core, true),
-            move |core, cores| send_report(core, cores, &answers),
+            move |core, cores| send_report(core, cores, answers),
         );
     }
     let is_end = is_requested(Figures::TrafficEnd);
@@ -81,7 +81,7 @@ fn collect(exchange: &Exchange, context: &mut CoreContext) {
     }
 }
 
-fn send_report(core: &ServerCore, cores: Vec<Metrics>, answers: &Answers) {
+fn send_report(core: &ServerCore, cores: Vec<Metrics>, answers: Answers) {
     let CoreContext {
         process, settings, ..
     } = &core.context;
@@ -89,10 +89,13 @@ fn send_report(core: &ServerCore, cores: Vec<Metrics>, answers: &Answers) {
     let conditions = Moment::of(&core.context).on_demand(conditions);
     answers.send(Answer::Report(report, conditions));
     if let Some(bus) = &process.cluster {
-        bus.tell_bus(ToBus::Inspect(answers.clone()));
+        let send = move |overview| answers.send_cluster(overview);
+        bus.tell_bus(ToBus::Inspect(Box::new(send)));
     } else if settings.cluster.answers_as_cluster() {
         let local = PeerAddr::Inet(([127, 0, 0, 1], 0).into());
-        answers.send_cluster(emulated::describe(process, settings, &local).overview);
+        let offset = process.replication.history().offset();
+        let description = emulated::describe(&process.instance.run_id, offset.0, settings, &local);
+        answers.send_cluster(description.overview);
     }
 }
 

@@ -49,7 +49,10 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
         stats: moment.on_demand(Moment::stats),
         replication: moment.on_demand(Moment::replication),
         search_cursors: moment.on_demand(Moment::search_cursors),
-        sentinel: core.sentinel.as_ref().map(|sentinel| sentinel.info()),
+        sentinel: core
+            .sentinel
+            .as_ref()
+            .map(|sentinel| sentinel.runner.info()),
     }
 }
 

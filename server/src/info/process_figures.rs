@@ -209,7 +209,7 @@ impl Moment {
             channels: process.directory.len(Kind::Channel),
             patterns: process.directory.len(Kind::Pattern),
             shard_channels: process.directory.len(Kind::ShardChannel),
-            migrate_sockets: process.links.len(),
+            migrate_sockets: process.links.idle.count(),
             defrag_total_millis: process.defrag.total_time(self.steady),
             defrag_current_millis: process.defrag.current_time(self.steady),
         }

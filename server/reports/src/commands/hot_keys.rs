@@ -2,6 +2,7 @@
 
 use crate::instance::Instance;
 use crate::records::hot_keys::{Clocks, Search, SearchOptions};
+use cluster::commands::read_slot;
 use cluster::slots::{Slot, SlotSet};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -147,13 +148,6 @@ fn read_slots<'a>(
         .collect::<Result<SlotSet, _>>()?
         .iter()
         .collect())
-}
-
-fn read_slot(word: &[u8]) -> Result<Slot, CommandError> {
-    let slot = integer(word)
-        .ok()
-        .and_then(|number| Slot::new(number.try_into().ok()?));
-    slot.ok_or(CommandError::new("ERR Invalid or out of range slot"))
 }
 
 /// Parses a number from 1 to `most`.

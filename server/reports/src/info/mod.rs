@@ -21,7 +21,7 @@ pub(crate) mod ratio;
 pub mod replication;
 mod search;
 pub mod section;
-pub mod sentinel;
+mod sentinel;
 pub mod server;
 pub mod statistics;
 pub mod stats;
@@ -35,6 +35,7 @@ use std::sync::Arc;
 use crate::instance::Instance;
 use crate::records::Records;
 use cluster::describe::Overview;
+use cluster::sentinel::SentinelInfo;
 use config::Settings;
 use engine::command::table::CommandId;
 use engine::time::{SteadyMillis, UnixMillis};
@@ -69,7 +70,7 @@ pub struct Report {
     /// Memory use of the process.
     pub usage: Usage,
     /// Set in Sentinel mode.
-    pub sentinel: Option<sentinel::SentinelInfo>,
+    pub sentinel: Option<SentinelInfo>,
     /// For the section Server.
     pub server: OnDemand<server::ServerFigures>,
     /// For the section Clients.

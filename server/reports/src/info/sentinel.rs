@@ -25,16 +25,6 @@ const GAUGES: [&str; 5] = [
     "sentinel_simulate_failure_flags",
 ];
 
-/// Contribution of a Sentinel to INFO.
-pub struct SentinelInfo {
-    /// Lines of the section `Sentinel`.
-    pub section: String,
-    /// True if its state can't be saved.
-    pub is_save_failing: bool,
-    /// The groups that it monitors.
-    pub groups: Vec<cluster::sentinel::GroupSummary>,
-}
-
 pub(super) fn write(report: &Report, text: &mut Text) {
     let Some(sentinel) = &report.sentinel else {
         return;

@@ -32,7 +32,7 @@ pub(super) const ROLE: Command = Command {
 
 fn role(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     if let Some(sentinel) = &call.core.sentinel {
-        let groups = sentinel.groups();
+        let groups = sentinel.runner.groups();
         reply.array(2);
         reply.bulk(b"sentinel");
         reply.array(groups.len());
