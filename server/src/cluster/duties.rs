@@ -5,7 +5,6 @@ use super::slot_keys::find_used_slots;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
-use crate::core::waiting::Waiting;
 use crate::replication::members::on_primary::leave_members;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::role::change_role_then;
@@ -15,6 +14,7 @@ use cluster::machine::Stored;
 use config::topic::replication::Primary;
 use engine::command::error::CommandError;
 use engine::shard::DbIndex;
+use runtime::waiting::Waiting;
 
 impl CoreCluster {
     /// Begins the next duties, until one has to wait for other cores.

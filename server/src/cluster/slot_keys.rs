@@ -3,10 +3,10 @@
 use super::open_slots::between_commands_on;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use cluster::slots::{Slot, SlotSet};
 use engine::keyspace::database::Database;
 use engine::shard::DbIndex;
+use runtime::waiting::Waiting;
 
 /// Returns up to `most` keys of a slot, including expired ones that are not deleted yet. The work depends on `most`, not on the
 /// size of the slot.

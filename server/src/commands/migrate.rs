@@ -11,8 +11,8 @@ use engine::resp::reply::ReplyWriter;
 use peers::migrate::{MOVED, MigrateOptions, find_keys};
 
 use crate::commands::call::{Answered, Call, Handler};
-use crate::core::waiting::Waiting;
 use crate::monitoring::secrets;
+use runtime::waiting::Waiting;
 
 const PASSWORD: Argument = Argument::new("password", ArgumentKind::String);
 

@@ -18,11 +18,12 @@ use super::subscribers;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
-use crate::peers::links::{Links, Owner, PeerEvent, PeerId, Route};
+use crate::peers::links::{Links, Owner};
 use crate::sessions::Hold;
 use crate::tracking::delivery::pass_on_invalidation;
 use bus::settings::tls_between_servers;
 use launch::open_files::room_for_links;
+use peers::links::{PeerEvent, PeerId, Route};
 use std::cell::LazyCell;
 use std::sync::atomic::Ordering::Relaxed;
 

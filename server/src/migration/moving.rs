@@ -6,7 +6,6 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
 use crate::core::process::Process;
-use crate::core::waiting::Waiting;
 use crate::sessions::Hold;
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
@@ -16,6 +15,7 @@ use engine::order::core::Watching;
 use engine::shard::DbIndex;
 use peers::migrate::write_blocks::{Mover, WriteBlock};
 use peers::migrate::{Delivery, MigrateOptions, Parcel, deliver};
+use runtime::waiting::Waiting;
 use std::sync::Arc;
 
 /// Maximum number of times that the keys are sent because they change in spite of the write blocks.

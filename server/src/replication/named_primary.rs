@@ -3,12 +3,12 @@
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
-use crate::core::waiting::Waiting;
 use crate::replication::replica::role::change_role;
 use config::topic::replication::Primary;
 use peers::login::{Login, shown};
 use peers::named_primary::{Answer, Named, leads_here};
 use replication::restart::Standing;
+use runtime::waiting::Waiting;
 
 // MOVED
 pub(crate) use peers::named_primary::{Inquiry, Sentinels, choose_role};

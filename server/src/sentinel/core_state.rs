@@ -5,15 +5,16 @@
 use crate::commands::config::rewrite::declared_users;
 use crate::core::ServerCore;
 use crate::core::output::Output;
-use crate::core::waiting::Waiting;
-use crate::peers::links::{Owner, PeerEvent, PeerId, Route};
+use crate::peers::links::Owner;
 use crate::pubsub::Ports;
 use crate::pubsub::Scope;
 use crate::pubsub::delivery::Message;
 use cluster::sentinel::{Action, ClientId, Event, LinkId};
 use data::resp::value_reader::{ReadFault, ValueLimits, ValueReader};
 use engine::command::args::Args;
+use peers::links::{PeerEvent, PeerId, Route};
 use runtime::net::ConnId;
+use runtime::waiting::Waiting;
 use sentinel::{Prepared, Runner};
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};

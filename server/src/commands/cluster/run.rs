@@ -4,7 +4,6 @@ use super::{Done, require_cluster};
 use crate::cluster::core_state::{order_cluster, tell_bus};
 use crate::cluster::slot_keys::{count_in_slot, list_slot};
 use crate::commands::call::{Answered, Call};
-use crate::core::waiting::Waiting;
 use bus::emulated;
 use bus::exchange::{Asker, ToBus};
 use bus::settings::endpoint_kind;
@@ -16,6 +15,7 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::number::integer;
 use engine::resp::reply::ReplyWriter;
+use runtime::waiting::Waiting;
 
 const ALONE: CommandError = CommandError::new(
     "ERR This is a cluster of one node. Start it with cluster-enabled yes to add others",

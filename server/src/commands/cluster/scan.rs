@@ -19,8 +19,8 @@ use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::row;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use engine::table::hash::hash;
+use runtime::waiting::Waiting;
 
 pub(super) const CLUSTERSCAN: Command = Command {
     acl: Acl::KEYSPACE,
