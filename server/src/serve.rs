@@ -16,7 +16,7 @@ use crate::start::Launched;
 use crate::tls::Certificates;
 use acl::start;
 use config::Settings;
-use config::resources::automatic_shards;
+use config::resources::automatic_cores;
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
 use launch::logging::{self, Role};
@@ -55,8 +55,8 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     };
     let users = start::users(&settings, &launched.loaded.deferred.users)?;
     let cores = match settings.threads.cores {
-        0 => automatic_shards(available_cores()),
-        shards => shards,
+        0 => automatic_cores(available_cores()),
+        cores => cores,
     };
     crate::info::budgets::warn_of_low_limit(&settings, cores);
     let certificates = Certificates::load(&settings)?;

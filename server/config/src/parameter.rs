@@ -116,6 +116,13 @@ impl Parameter {
         (self.same)(one, other)
     }
 
+    /// The name that a rewrite adds to a file. For a parameter that Darter has renamed this is the former name, so that the release
+    /// before can still read the file.
+    pub(crate) fn first_released_name(&self) -> &'static str {
+        let former = self.alias.filter(|_| self.marks.has(Marks::DARTER));
+        former.unwrap_or(self.name)
+    }
+
     /// Name and alias.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         std::iter::once(self.name).chain(self.alias)

@@ -1,4 +1,4 @@
-//! The memory and threads that the process may use. `shards 0` and a percentage for `maxmemory`
+//! The memory and threads that the process may use. `cores 0` and a percentage for `maxmemory`
 //! depend on them.
 //!
 //! A container without a CPU limit sees all processors of its machine, however little memory it has.
@@ -6,27 +6,27 @@
 use std::fs;
 use std::path::Path;
 
-/// Largest number of shards.
+/// Largest number of cores.
 const MOST: u64 = 1024;
 
-/// Bytes of the memory limit for each shard. An idle shard takes about 1 MiB, and a busy one some more for its buffers.
+/// Bytes of the memory limit for each core. An idle core takes about 1 MiB, and a busy one some more for its buffers.
 const MEMORY_PER_SHARD: u64 = 32 << 20;
 
-/// Threads of the limit for each shard. A shard has up to two, the tier takes one, and one is left for files and probes.
+/// Threads of the limit for each core. A core has up to two, the tier takes one, and one is left for files and probes.
 const THREADS_PER_SHARD: u64 = 4;
 
-/// The number of shards if `shards` is 0: one for each processor, unless the control group can't
+/// The number of cores if `cores` is 0: one for each processor, unless the control group can't
 /// afford that many. Logs the limit that lowers the number.
-pub fn automatic_shards(processors: usize) -> u16 {
+pub fn automatic_cores(processors: usize) -> u16 {
     let limits = Limits::of_process();
     let processors = (processors as u64).min(MOST);
-    let (shards, reason) = limits.shards(processors);
+    let (cores, reason) = limits.cores(processors);
     if let Some(reason) = reason {
         tracing::info!(
-            "Using {shards} shards on {processors} processors, because of the control group's {reason} limit. `shards` sets another number"
+            "Using {cores} cores on {processors} processors, because of the control group's {reason} limit. `cores` sets another number"
         );
     }
-    shards as u16
+    cores as u16
 }
 
 /// Bytes that the process may use: the limit of its control group, or the machine's memory if that is less.
@@ -77,13 +77,13 @@ impl Limits {
         }
     }
 
-    /// The number of shards on this many processors, and the limit that lowers it.
-    fn shards(&self, processors: u64) -> (u64, Option<&'static str>) {
+    /// The number of cores on this many processors, and the limit that lowers it.
+    fn cores(&self, processors: u64) -> (u64, Option<&'static str>) {
         let memory = self.memory.map(|it| (it / MEMORY_PER_SHARD, "memory"));
         let threads = self.threads.map(|it| (it / THREADS_PER_SHARD, "process"));
         let lowest = memory.into_iter().chain(threads).min();
-        match lowest.map(|(shards, reason)| (shards.max(1), reason)) {
-            Some((shards, reason)) if shards < processors => (shards, Some(reason)),
+        match lowest.map(|(cores, reason)| (cores.max(1), reason)) {
+            Some((cores, reason)) if cores < processors => (cores, Some(reason)),
             _ => (processors, None),
         }
     }
@@ -93,7 +93,7 @@ impl Limits {
 mod tests {
     use super::*;
 
-    fn shards(name: &str, groups: &str, files: &[(&str, &str)]) -> (u64, Option<&'static str>) {
+    fn cores(name: &str, groups: &str, files: &[(&str, &str)]) -> (u64, Option<&'static str>) {
         let root = std::env::temp_dir().join(format!("darter-{name}-{}", std::process::id()));
         for (path, text) in files {
             let path = root.join(path);
@@ -102,7 +102,7 @@ mod tests {
         }
         let limits = Limits::read(&root, groups);
         fs::remove_dir_all(root).unwrap();
-        limits.shards(64)
+        limits.cores(64)
     }
 
     #[test]
@@ -112,11 +112,11 @@ mod tests {
             ("pod/darter/memory.max", "max"),
             ("pod/darter/pids.max", "100"),
         ];
-        let found = shards("parents", "0::/pod/darter\n", &files);
+        let found = cores("parents", "0::/pod/darter\n", &files);
         assert_eq!(found, (4, Some("memory")));
-        let found = shards("threads", "0::/pod/darter\n", &files[1..]);
+        let found = cores("threads", "0::/pod/darter\n", &files[1..]);
         assert_eq!(found, (25, Some("process")));
-        let found = shards("unlimited", "0::/pod/darter\n", &files[1..2]);
+        let found = cores("unlimited", "0::/pod/darter\n", &files[1..2]);
         assert_eq!(found, (64, None));
     }
 
@@ -124,6 +124,6 @@ mod tests {
     fn a_container_of_version_1_sees_its_group_as_the_root() {
         let groups = "8:pids:/docker/1\n4:memory:/docker/1\n0::/\n";
         let files = [("memory/memory.limit_in_bytes", "16777216")];
-        assert_eq!(shards("version-1", groups, &files), (1, Some("memory")));
+        assert_eq!(cores("version-1", groups, &files), (1, Some("memory")));
     }
 }

@@ -196,7 +196,11 @@ fn put_parameters(
         for line in &mut lines {
             line.needed |= extras.everything && !row.marks.has(Marks::OWN);
         }
-        page.put(row.name, lines);
+        let written = match page.has_line_of(row.name) {
+            true => row.name,
+            false => row.first_released_name(),
+        };
+        page.put(row.name, written, lines);
     }
     if let Some(users) = &extras.users {
         let users = if settings.security.aclfile.is_empty() {
@@ -208,7 +212,7 @@ fn put_parameters(
             text: rule.clone(),
             needed: true,
         };
-        page.put("user", users.iter().map(line).collect());
+        page.put("user", "user", users.iter().map(line).collect());
     }
 }
 
@@ -249,11 +253,22 @@ impl Page {
         self.lines.push(kept);
     }
 
-    /// Replaces all lines of a name.
-    fn put(&mut self, name: &str, lines: Vec<ValueLine>) {
+    /// True if a line has the parameter under this very name, and not under its alias.
+    fn has_line_of(&self, name: &str) -> bool {
+        let mut numbers = self.uses.get(name.as_bytes()).into_iter().flatten();
+        numbers.any(|number| {
+            let mut words = self.lines[*number].split(u8::is_ascii_whitespace);
+            words
+                .next()
+                .is_some_and(|first| first.eq_ignore_ascii_case(name.as_bytes()))
+        })
+    }
+
+    /// Replaces all lines of a name. The new lines begin with `written`.
+    fn put(&mut self, name: &str, written: &str, lines: Vec<ValueLine>) {
         let mut old = self.uses.remove(name.as_bytes()).unwrap_or_default();
         for line in lines {
-            let text = [name.as_bytes(), b" ", &line.text].concat();
+            let text = [written.as_bytes(), b" ", &line.text].concat();
             match old.pop_front() {
                 Some(number) => self.lines[number] = text,
                 None if line.needed => self.append(text),
@@ -383,6 +398,21 @@ mod tests {
         );
         assert_eq!(rewritten(&new, &settings), new);
         assert_eq!(read(new.as_bytes()), settings);
+    }
+
+    #[test]
+    fn a_new_name_of_darter_is_written_only_where_the_file_has_it() {
+        let settings = read(b"cores 4\nserving-cores 2\n");
+        for (old, expected) in [
+            ("shards 3\n", ["shards 4", "local-client-shards 2"]),
+            ("Cores 3\nserving-cores 1\n", ["cores 4", "serving-cores 2"]),
+        ] {
+            let new = rewritten(old, &settings);
+            let lines = new
+                .lines()
+                .filter(|line| line.contains("shards ") || line.contains("cores "));
+            assert_eq!(Vec::from_iter(lines), expected);
+        }
     }
 
     #[test]

@@ -69,7 +69,7 @@ impl std::fmt::Display for StartError {
                 write!(
                     f,
                     ", {} KiB are needed: raise it (`ulimit -l`, LimitMEMLOCK= of systemd, --ulimit memlock= of Docker) or \
-                     use fewer shards",
+                     use fewer cores",
                     needed / 1024
                 )
             }

@@ -54,7 +54,7 @@ topic! {
             ignored "all expired keys are deleted in time, in short steps between commands";
         /// Lets the memory allocator return memory in a background thread.
         jemalloc_bg_thread: bool = true, "jemalloc-bg-thread", Kind::Switch,
-            ignored "each shard returns its unused memory itself";
+            ignored "each core returns its unused memory itself";
     }
 }
 

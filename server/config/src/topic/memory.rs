@@ -69,8 +69,8 @@ choice! {
 topic! {
     /// Limits of memory and clients' buffers, and eviction.
     pub struct Memory in memory {
-        /// Largest amount of memory to use, in bytes or as a percentage of the container's limit (without one, of the machine's
-        /// memory); 0 disables the limit.
+        /// Largest amount of memory for keys, values, their tables and search indexes, in bytes or as a percentage of the
+        /// container's limit (without one, of the machine's memory); 0 disables the limit.
         maxmemory: MemoryLimit = MemoryLimit::default(), "maxmemory", Kind::MemoryOrPercent;
         /// Choice of the keys that are evicted when memory is full.
         maxmemory_policy: EvictionPolicy = EvictionPolicy::Noeviction, "maxmemory-policy",

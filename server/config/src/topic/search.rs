@@ -14,7 +14,7 @@ choice! {
     }
 }
 
-const NO_THREADS: &str = "queries run on the shards";
+const NO_THREADS: &str = "queries run on the cores";
 const NO_GARBAGE: &str = "indexes have no garbage to collect";
 const SCORER: Kind = Kind::Checked(|name| {
     Scorer::named(name)

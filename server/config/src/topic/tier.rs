@@ -9,7 +9,7 @@ use crate::value::{Kind, Reason, Text, Value, single};
 topic! {
     /// Values on a disk.
     pub struct Tier in tier {
-        /// Folder on an SSD to which rarely used values move when `maxmemory` is nearly reached.
+        /// Directory on an SSD to which rarely used values move when `maxmemory` is nearly reached.
         dir: Option<Text> = None, "tier-dir", Kind::Text, [IMMUTABLE | DARTER];
         /// Limit of the files in `tier-dir`, in bytes or as a percentage of `maxmemory`.
         max_size: TierSize = TierSize::Percent(1500), "tier-max-size", Kind::MemoryOrPercent, [DARTER];
