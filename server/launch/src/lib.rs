@@ -109,13 +109,14 @@ pub unsafe fn prepare(
     if general.disable_thp {
         huge_pages::turn_off();
     }
-    let pidfile = PidFile::of(general, background).and_then(|path| match PidFile::write(path) {
-        Ok(pidfile) => Some(pidfile),
-        Err(error) => {
-            tracing::warn!("Failed to write PID file: {error}");
-            None
-        }
-    });
+    let pidfile =
+        PidFile::of(general, background).and_then(|path| match PidFile::write(path.clone()) {
+            Ok(pidfile) => Some(pidfile),
+            Err(error) => {
+                tracing::warn!(file = %path.display(), "Failed to write PID file: {error}");
+                None
+            }
+        });
     Ok(Prepared {
         supervisor,
         signals,

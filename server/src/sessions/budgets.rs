@@ -150,7 +150,7 @@ impl Connection {
             && (unread > budget || unread > LARGE as u64 && self.idle(now) >= STUCK_AFTER);
         if hoards {
             tracing::warn!(
-                "Client id={} addr={} closed, as the unread output of subscribers and monitors exceeds maxmemory",
+                client = self.id, peer = %self.socket.peer, "Client id={} addr={} closed, as the unread output of subscribers and monitors exceeds maxmemory",
                 self.id,
                 self.socket.peer
             );

@@ -196,7 +196,7 @@ impl ServerCore {
     fn evict_client(&mut self, conn: ConnId) {
         if let Some(connection) = self.context.connections.get(conn) {
             tracing::info!(
-                "Evicting client: id={} addr={} name={} tot-mem={}",
+                client = connection.id, peer = %connection.socket.peer, "Evicting client: id={} addr={} name={} tot-mem={}",
                 connection.id,
                 connection.socket.peer,
                 String::from_utf8_lossy(connection.options.name()),

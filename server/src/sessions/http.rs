@@ -31,7 +31,7 @@ pub(super) fn refuse_http(context: &mut CoreContext, connection: &mut Connection
     let mut reported = REPORTED.lock();
     if may_report(&mut reported, Instant::now()) {
         tracing::warn!(
-            "Possible SECURITY ATTACK detected: {} sent a POST or Host: line, as a browser does when a web page makes it \
+            client = connection.id, peer = %connection.socket.peer, "Possible SECURITY ATTACK detected: {} sent a POST or Host: line, as a browser does when a web page makes it \
              send commands to this server (cross-protocol scripting). The connection is closed.",
             connection.socket.peer
         );

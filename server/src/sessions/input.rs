@@ -745,7 +745,7 @@ fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
     if waiting.saturating_sub(of_others) as u64 > context.settings.memory.client_query_buffer_limit
     {
         tracing::warn!(
-            "Closing client that reached max query buffer length: id={} qbuf={waiting}",
+            client = connection.id, peer = %connection.socket.peer, "Closing client that reached max query buffer length: id={} qbuf={waiting}",
             connection.id
         );
         context.statistics.counts.query_buffer_limit_disconnections += 1;

@@ -142,7 +142,7 @@ impl Connection {
         let too_much = self.exceeds(limit, owed, now);
         if too_much {
             tracing::warn!(
-                "Client id={} addr={} closed for overcoming of output buffer limits.",
+                client = self.id, peer = %self.socket.peer, "Client id={} addr={} closed for overcoming of output buffer limits.",
                 self.id,
                 self.socket.peer
             );

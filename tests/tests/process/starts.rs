@@ -328,3 +328,96 @@ fn a_lost_manifest_is_logged_even_without_appendonly() {
     std::fs::remove_file(scene.path("appendonlydir/appendonly.aof.manifest")).expect("it exists");
     assert!(start("no"));
 }
+
+/// The events in a log of `log-format json`. A line that is still being written is left out.
+fn events(scene: &Scene, name: &str) -> Vec<serde_json::Value> {
+    let log = read(scene, name);
+    let lines = log
+        .split_inclusive('\n')
+        .filter(|line| line.ends_with('\n'));
+    let parse = |line| serde_json::from_str(line).unwrap_or_else(|why| panic!("{why}: {line}"));
+    lines.map(parse).collect()
+}
+
+/// Waits for an event whose message begins with this text.
+fn event(scene: &Scene, name: &str, beginning: &str) -> serde_json::Value {
+    let is_wanted = |event: &serde_json::Value| {
+        event["message"]
+            .as_str()
+            .is_some_and(|message| message.starts_with(beginning))
+    };
+    let find = || events(scene, name).into_iter().find(is_wanted);
+    until(beginning, || find().is_some());
+    find().expect("the log only grows")
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_json_log_has_only_objects_and_names_peers_clients_and_files() {
+    let scene = Scene::new("json-log");
+    let start = |name: &str| {
+        let log = scene.path(name);
+        let options = [
+            "--logfile",
+            &log,
+            "--log-format",
+            "json",
+            "--always-show-logo",
+            "yes",
+            "--appendonly",
+            "yes",
+            "--io-backend",
+            "epoll",
+        ];
+        Server::with_options(3, &options)
+    };
+    let (primary, mut replica) = (start("primary"), start("replica"));
+    let started = event(&scene, "primary", "Cores: ");
+    assert!(
+        started["cores"].as_u64() >= Some(3) && started["network"] == "epoll",
+        "{started}"
+    );
+    assert!(event(&scene, "primary", "Creating AOF incr file")["file"].is_string());
+
+    follow(&mut connect(replica.address()), primary.address());
+    let connecting = event(&scene, "replica", "Connecting to MASTER");
+    assert_eq!(connecting["peer"], primary.address().to_string());
+    assert_eq!(connecting["role"], "replica");
+    let synced = event(&scene, "primary", "Synchronization with replica");
+    assert_eq!(synced["peer"], replica.address().to_string());
+
+    let mut client = connect(primary.address());
+    ask(
+        &mut client,
+        r#"EVAL redis.log(3,'a'..string.char(10,34,92)) 0"#,
+    );
+    assert_eq!(event(&scene, "primary", "a\n")["message"], "a\n\"\\");
+    let id = ask(&mut client, "CLIENT ID").number();
+    assert!(client.ask("POST / HTTP/1.1").is_err());
+    let attack = event(&scene, "primary", "Possible SECURITY ATTACK");
+    assert_eq!(
+        (attack["client"].as_i64(), &attack["level"]),
+        (id, &"warning".into())
+    );
+
+    let pid = connecting["pid"].to_string();
+    assert_eq!(run_words(Command::new("kill"), &["-ABRT", &pid]).0, 0);
+    until("the crash", || !replica.is_alive());
+    event(&scene, "replica", "launch::crash::on_fault");
+    event(&scene, "replica", "=== DARTER BUG REPORT END");
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn the_format_of_the_log_changes_at_run_time() {
+    let scene = Scene::new("logfmt");
+    let server = Server::with_options(1, &["--logfile", &scene.path("log")]);
+    let mut client = connect(server.address());
+    let set = "CONFIG SET log-format logfmt log-timestamp-format milliseconds";
+    assert!(ask(&mut client, set).is_ok());
+    ask(&mut client, "EVAL redis.log(2,'text') 0");
+    let line = r#"(?m)^pid=\d+ role=primary timestamp="\d{13}" level=notice message="text"$"#;
+    let log = read(&scene, "log");
+    assert!(regex::Regex::new(line).unwrap().is_match(&log), "{log}");
+    assert!(!ask(&mut client, "CONFIG SET log-format xml").is_ok());
+}

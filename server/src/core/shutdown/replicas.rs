@@ -39,7 +39,7 @@ fn log_lagging_replicas(primary: &Primary, all: ReplicationOffset, now: SteadyMi
     lagging
         .map(|replica| {
             tracing::info!(
-                "Lagging replica {} reported offset {} behind master, lag={}, state={}.",
+                peer = %replica.introduction.name(), "Lagging replica {} reported offset {} behind master, lag={}, state={}.",
                 replica.introduction.name(),
                 all - replica.reported(),
                 replica.lag(now),
