@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Provides the programs that tests/run needs. `tests/run check` needs none of them.
 #
 # Servers and container tools are unpacked below the target folder. Compilers, interpreters and basic tools work only in their
@@ -9,9 +10,9 @@ source tests/runner/apt.sh
 export UNPACKED=$tools/debian PATH=$tools/bin:$PATH:/usr/sbin:/sbin
 
 installed=(dpkg-dev openssl iproute2 python3 tcl tcl-tls nodejs npm)
-unpacked=(memcached libmemcached-tools python3-pylibmc python3-pymemcache python3-pip-whl nftables procps
+unpacked=(memcached libmemcached-tools python3-pylibmc python3-pymemcache python3-pip-whl nftables procps shellcheck
     podman runc conmon netavark golang-github-containers-common)
-programs=(memcached memccapable nft ps pgrep kill sysctl podman runc conmon)
+programs=(memcached memccapable nft ps pgrep kill sysctl podman runc conmon shellcheck)
 
 add_long_packages() {
     installed+=(ruby-sidekiq ruby-redis-namespace ruby-dalli libsasl2-modules valgrind pkg-config mmdebstrap debian-archive-keyring qemu-user binutils-aarch64-linux-gnu python3-venv)

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The steps of tests/run that call scripts and the test suites of Redis.
 
 # with_options OPTIONS COMMAND..: each Darter of the command gets these options, too.
@@ -12,7 +13,7 @@ on_epoll() {
 
 # spread COMMAND..: all cores of its servers hold keys and serve, as under a high load. A test's own load needs only one.
 spread() {
-    with_options "--local-client-shards 64" "$@"
+    with_options "--serving-cores 64" "$@"
 }
 
 # shuffled COMMAND..: the keys and clients of its servers move between the cores all the time.
@@ -81,4 +82,27 @@ suite() {
     done
     [ ${#units[@]} = 0 ] || options+=(--units "${units[*]}")
     timeout 3600 python3 tests/suite/run.py --suite "$tree" --server "$DARTER" "${options[@]}"
+}
+
+# Lints all scripts of the repository.
+script_lint_steps() {
+    task "shellcheck" lint_shell_scripts
+    task "ruff" lint_python_scripts
+}
+
+# scripts_of INTERPRETER SUFFIX: prints the files that have this suffix, or whose first line matches this regular expression.
+scripts_of() {
+    { git ls-files "*.$2" && git grep -nIE "^#!.*\b$1" | sed -n 's/:1:#!.*//p'; } | sort -u
+}
+
+lint_shell_scripts() {
+    git rev-parse --git-dir >/dev/null 2>&1 || skip "no git repository"
+    scripts_of '(ba)?sh\b' sh | xargs shellcheck --external-sources --severity warning
+}
+
+lint_python_scripts() {
+    local program
+    git rev-parse --git-dir >/dev/null 2>&1 || skip "no git repository"
+    program=$(command -v ruff || from_conda ruff 0.16) || skip "no ruff, and none from micromamba"
+    scripts_of python py | xargs "$program" check --no-cache
 }

@@ -1,3 +1,5 @@
+# shellcheck shell=bash
+# shellcheck disable=SC2154 # steps.sh and tests/run set the variables
 # The steps of tests/run that call cargo. They select the whole workspace: with a single package the features of dependencies
 # would differ, and cargo would build those again.
 
@@ -102,6 +104,7 @@ process_tests() {
 }
 
 # modules_except [MODULE]..: prints all other modules of the process tests.
+# shellcheck disable=SC2120 # tests/run passes modules
 modules_except() {
     process_tests | cut -d: -f1 | uniq | grep -vxFf <(printf '%s\n' "$@")
 }

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Runs the steps of tests/run, counts their tests, and prints the summary. Each step is a background job with a log of its own.
 
 # The status of a step that lacks a tool. Its last line of output says which.
