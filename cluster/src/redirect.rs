@@ -122,8 +122,6 @@ impl View {
     pub fn route_across_slots<'v>(&'v self, keys: &[Box<[u8]>], first: Route<'v>) -> Route<'v> {
         let slots: Vec<Slot> = keys.iter().map(|key| Slot::of(key)).collect();
         let owner = |slot: &Slot| self.owner(*slot).map(|owner| owner.id);
-        let is_open =
-            |slot: &Slot| self.migrating.contains_key(slot) || self.importing.contains_key(slot);
         if slots.iter().any(|slot| self.claiming.contains(*slot)) {
             Route::Later
         } else if slots
@@ -131,7 +129,7 @@ impl View {
             .any(|pair| owner(&pair[0]) != owner(&pair[1]))
         {
             Route::Refused(Refusal::CrossNode)
-        } else if slots.iter().any(is_open) {
+        } else if slots.iter().any(|slot| self.is_open(*slot)) {
             Route::Refused(Refusal::TryAgain)
         } else {
             first

@@ -66,9 +66,7 @@ impl ScriptSlots {
         is_free: bool,
     ) -> Self {
         let (declared, mut present) = (Spread::of(command, args).first, Vec::new());
-        let is_open =
-            |slot| view.migrating.contains_key(&slot) || view.importing.contains_key(&slot);
-        if declared.is_some_and(is_open) {
+        if declared.is_some_and(|slot| view.is_open(slot)) {
             each_key(command, args, |key| present.push(key.into()));
         }
         // The gate has admitted the script by the same rule. A stricter one would stop it halfway.

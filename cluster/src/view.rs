@@ -112,6 +112,12 @@ impl View {
         }
     }
 
+    /// True if the slot is being moved by hand, from or to this node.
+    #[inline]
+    pub fn is_open(&self, slot: Slot) -> bool {
+        self.migrating.contains_key(&slot) || self.importing.contains_key(&slot)
+    }
+
     /// True if subscribers of a slot's channels may stay on this node.
     pub fn is_served(&self, slot: Slot) -> bool {
         self.mine.contains(slot) || self.copied.contains(slot) || self.claiming.contains(slot)

@@ -1,6 +1,6 @@
 //! Reads the search indexes and function libraries of another primary. [`cluster::definitions`] says when.
 
-use std::io::{self, Write};
+use std::io;
 use std::time::Duration;
 
 use cluster::definitions::{Fetch, Version};
@@ -9,7 +9,6 @@ use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use peers::blocking::{BlockingPeer, PeerOptions};
 use persistence::rdb::functions_payload;
-use persistence::snapshot::commands::encode;
 use tls::Certificates;
 
 use crate::peer::connect_and_log_in;
@@ -79,9 +78,7 @@ fn read_libraries(peer: &mut BlockingPeer) -> io::Result<Vec<Vec<u8>>> {
 }
 
 fn ask(peer: &mut BlockingPeer, words: &[&[u8]]) -> io::Result<Value> {
-    let mut request = Vec::new();
-    encode(words, &mut request);
-    peer.write_all(&request)?;
+    peer.send(words)?;
     match peer.reply()? {
         Value::Error(why) => Err(io::Error::other(String::from_utf8_lossy(&why))),
         reply => Ok(reply),

@@ -87,9 +87,7 @@ impl Node {
     ) -> Result<(), String> {
         let (report, started) = mpsc::channel();
         let run = move || thread::run(self.0, server, threads, tls, report);
-        let thread = std::thread::Builder::new().name("darter-bus".into());
-        let started = thread
-            .spawn(run)
+        let started = runtime::thread::spawn("darter-bus", run)
             .and_then(|_| runtime::thread::receive(&started).unwrap_or(Ok(())));
         started.map_err(|error| format!("Can't start the cluster bus: {error}"))
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use crate::encrypted::Encrypted;
 use data::resp::value::Value;
 use data::resp::value_reader::{ValueLimits, ValueReader};
+use persistence::snapshot::commands::encode;
 use runtime::tls::Session;
 
 /// Longest line accepted by [`BlockingPeer::line`], in bytes.
@@ -90,6 +91,16 @@ impl BlockingPeer {
     /// A time is zero.
     pub fn set_timeout(&self, reads: Duration, writes: Duration) -> io::Result<()> {
         self.socket.get_ref().set_timeout(reads, writes)
+    }
+
+    /// Sends a command.
+    ///
+    /// # Errors
+    /// The connection is lost or full.
+    pub fn send(&mut self, words: &[&[u8]]) -> io::Result<()> {
+        let mut request = Vec::new();
+        encode(words, &mut request);
+        self.write_all(&request)
     }
 
     /// Reads the next reply, and no byte beyond it.

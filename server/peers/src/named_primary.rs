@@ -188,8 +188,7 @@ fn ask_all(Sentinels { group, login }: &Sentinels) -> Result<Named, String> {
             // After the majority has answered, nothing receives further answers.
             let _ = sender.send(answer.map_err(|why| format!("{}: {why}", shown(&sentinel))));
         };
-        let thread = std::thread::Builder::new().name("darter-sentinels".into());
-        if let Err(error) = thread.spawn(ask) {
+        if let Err(error) = runtime::thread::spawn("darter-sentinels", ask) {
             return Err(format!("can't start a thread: {error}"));
         }
     }

@@ -93,8 +93,7 @@ impl ChildSentinel {
     /// The thread that supervises it can't be started.
     pub fn start(mut self) -> Result<Option<Sentinels>, String> {
         let sentinels = self.sentinels.take();
-        let thread = std::thread::Builder::new().name("darter-child".into());
-        let thread = thread.spawn(move || self.supervise());
+        let thread = runtime::thread::spawn("darter-child", move || self.supervise());
         thread.map_err(|error| format!("Can't start a thread: {error}"))?;
         Ok(sentinels)
     }

@@ -6,7 +6,6 @@
 //! This crate knows no links, clients or channels: the core carries out the actions about them.
 
 mod child;
-mod mailbox;
 mod orphans;
 mod overlay;
 mod runner;

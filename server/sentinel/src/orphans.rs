@@ -57,8 +57,7 @@ pub fn reap_orphans() -> Result<(), String> {
             runtime::thread::sleep(PAUSE);
         }
     };
-    let thread = std::thread::Builder::new().name("darter-orphans".into());
-    let thread = thread.spawn(reap).map(drop);
+    let thread = runtime::thread::spawn("darter-orphans", reap).map(drop);
     thread.map_err(|error| format!("Can't start a thread: {error}"))
 }
 

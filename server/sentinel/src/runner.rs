@@ -11,10 +11,10 @@ use config::Settings;
 use config::change::{self, Access};
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
+use parking_lot::Mutex;
 use peers::resolve::resolve;
 use runtime::threads::Threads;
 
-use crate::mailbox::Mailbox;
 use crate::scripts::{self, Running};
 use crate::start::Prepared;
 use crate::state_file::StateFile;
@@ -25,7 +25,8 @@ pub struct Runner {
     /// Events that the state machine has not received yet.
     events: VecDeque<Event>,
     threads: Arc<Threads>,
-    mailbox: Arc<Mailbox>,
+    /// Events of finished work, in the order in which the workers have reported them.
+    mailbox: Arc<Mutex<Vec<Event>>>,
     scripts: HashMap<ScriptId, Running>,
     file: Arc<StateFile>,
     /// Parameters as the configuration file has them.
@@ -91,7 +92,7 @@ impl Runner {
 
     /// Adds the events of finished work, and a tick if it is due.
     pub fn collect_events(&mut self, now: SteadyMillis) {
-        self.events.extend(self.mailbox.take());
+        self.events.extend(self.mailbox.lock().drain(..));
         if now >= self.machine.next_wake() {
             self.events.push_back(Event::Tick);
         }
@@ -122,11 +123,11 @@ impl Runner {
                     name: failed,
                     result: Err(why),
                 };
-                self.on_worker(failed, move |mailbox| {
+                self.on_worker(failed, move |report| {
                     let result = resolve(&name, 0).map_err(|error| error.to_string());
                     let ips = |found: Vec<SocketAddr>| found.iter().map(SocketAddr::ip).collect();
                     let result = result.map(ips);
-                    mailbox.put(Event::Resolved { name, result });
+                    report(Event::Resolved { name, result });
                 });
             }
             Action::Save { save, lines } => self.next_save = Some((save, lines)),
@@ -141,10 +142,10 @@ impl Runner {
                     script,
                     end: ScriptEnd::NotStarted { why },
                 };
-                self.on_worker(failed, move |mailbox| {
-                    let started = |pid| mailbox.put(Event::ScriptStarted { script, pid });
+                self.on_worker(failed, move |report| {
+                    let started = |pid| report(Event::ScriptStarted { script, pid });
                     let end = scripts::run(&path, &arguments, &running, started);
-                    mailbox.put(Event::ScriptEnded { script, end });
+                    report(Event::ScriptEnded { script, end });
                 });
             }
             Action::KillScript { script } => {
@@ -175,8 +176,8 @@ impl Runner {
         let (file, settings) = (self.file.clone(), self.written.clone());
         let users = users();
         let failed = |why| Event::NotSaved { save, why };
-        self.on_worker(failed, move |mailbox| {
-            mailbox.put(match file.save(&settings, users, &lines) {
+        self.on_worker(failed, move |report| {
+            report(match file.save(&settings, users, &lines) {
                 Ok(()) => Event::Saved { save },
                 Err(error) => Event::NotSaved {
                     save,
@@ -190,11 +191,11 @@ impl Runner {
     fn on_worker(
         &mut self,
         failed: impl FnOnce(String) -> Event,
-        work: impl FnOnce(&Mailbox) + Send + 'static,
+        work: impl FnOnce(&dyn Fn(Event)) + Send + 'static,
     ) {
         let (threads, mailbox) = (self.threads.clone(), self.mailbox.clone());
         let job = move || {
-            work(&mailbox);
+            work(&|event| mailbox.lock().push(event));
             threads.wake(ShardId(0));
         };
         if let Err(error) = self.threads.workers.run(job) {

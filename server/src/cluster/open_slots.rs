@@ -147,11 +147,7 @@ pub(crate) fn between_commands_on(
     work: impl FnOnce(&mut ServerCore) + Send + 'static,
 ) {
     let view = core.cluster.as_ref().map(|cluster| &cluster.view);
-    let is_open = |slot: &Slot| {
-        view.is_some_and(|view| {
-            view.migrating.contains_key(slot) || view.importing.contains_key(slot)
-        })
-    };
+    let is_open = |slot: &Slot| view.is_some_and(|view| view.is_open(*slot));
     match slot.filter(is_open) {
         Some(slot) => request_turn(
             &mut core.context,

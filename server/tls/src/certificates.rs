@@ -11,14 +11,10 @@ use runtime::clock::Instant;
 use runtime::threads::Threads;
 use runtime::tls::Session;
 
-use crate::{Clocks, Contexts};
+use crate::Contexts;
 use config::Settings;
-use runtime::clock::{steady_now, unix_now};
+use runtime::clock::unix_now;
 
-const CLOCKS: Clocks = Clocks {
-    unix: unix_now,
-    steady: steady_now,
-};
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Number of days before the end of a certificate from which the log warns, once a day.
 pub const WARNING_DAYS: i64 = 14;
@@ -54,7 +50,7 @@ impl Certificates {
     /// # Errors
     /// The final message for the operator.
     pub fn load(settings: &Settings) -> Result<Self, String> {
-        let contexts = Contexts::load(&settings.tls, settings.cluster.enabled, CLOCKS)
+        let contexts = Contexts::load(&settings.tls, settings.cluster.enabled)
             .map_err(|why| format!("Failed to configure TLS. {why}"))?;
         Ok(Certificates(Arc::new(Mutex::new(
             contexts.map(Current::new),
@@ -66,7 +62,7 @@ impl Certificates {
     /// # Errors
     /// The message for the operator.
     pub fn prepare(&self, settings: &Settings) -> Result<Option<Contexts>, String> {
-        let next = Contexts::load(&settings.tls, settings.cluster.enabled, CLOCKS)?;
+        let next = Contexts::load(&settings.tls, settings.cluster.enabled)?;
         if let (Ok(current), Some(next)) = (self.contexts(), &next) {
             current.check_successor(next)?;
         }

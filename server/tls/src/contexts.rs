@@ -18,7 +18,9 @@ use super::resumption::{Resumable, Sessions};
 use super::trust::Trust;
 use super::verifiers::{ClientVerifier, ServerVerifier};
 use super::x509::Role;
-use super::{Clocks, ciphers, resumption};
+use runtime::clock::{steady_now, unix_now};
+
+use super::{ciphers, resumption};
 use config::topic::tls::{AuthClients, Tls};
 use config::value::Text;
 
@@ -50,7 +52,6 @@ pub struct Contexts {
     files: Files,
     /// False if a certificate of this server is expired or too new.
     is_valid: bool,
-    clocks: Clocks,
 }
 
 impl Contexts {
@@ -58,10 +59,10 @@ impl Contexts {
     ///
     /// # Errors
     /// The message for the operator.
-    pub fn load(settings: &Tls, is_node: bool, clocks: Clocks) -> Result<Option<Contexts>, String> {
+    pub fn load(settings: &Tls, is_node: bool) -> Result<Option<Contexts>, String> {
         settings
             .is_used()
-            .then(|| Contexts::new(settings, is_node, Files::read(settings)?, clocks))
+            .then(|| Contexts::new(settings, is_node, Files::read(settings)?))
             .transpose()
     }
 
@@ -75,7 +76,7 @@ impl Contexts {
         if files == self.files {
             return Ok(None);
         }
-        let next = Contexts::new(&self.settings, self.is_node, files, self.clocks)?;
+        let next = Contexts::new(&self.settings, self.is_node, files)?;
         self.check_successor(&next).map(|()| Some(next))
     }
 
@@ -96,19 +97,14 @@ impl Contexts {
         }
     }
 
-    fn new(
-        settings: &Tls,
-        is_node: bool,
-        files: Files,
-        clocks: Clocks,
-    ) -> Result<Contexts, String> {
+    fn new(settings: &Tls, is_node: bool, files: Files) -> Result<Contexts, String> {
         let own = files
             .server
             .as_ref()
             .ok_or("No tls-cert-file configured!")?;
         let needs_trust =
             settings.auth_clients != AuthClients::No || settings.replication || settings.cluster;
-        let common = Common::new(settings, &files.authorities, needs_trust, (clocks.unix)())?;
+        let common = Common::new(settings, &files.authorities, needs_trust, unix_now())?;
         let server = common.identity(own, &settings.key_file_pass, Role::Server)?;
         let client = common.client_identity(&files)?.unwrap_or(server.clone());
         if (settings.port != 0 || settings.http) && !server.may_be_server {
@@ -123,7 +119,7 @@ impl Contexts {
         let acceptor = common.acceptor(&server)?;
         let sessions = settings
             .session_caching
-            .then(|| Sessions::new(settings, clocks.steady).map(Arc::new));
+            .then(|| Sessions::new(settings, steady_now).map(Arc::new));
         let mut expiries = vec![("server", server.expiry)];
         expiries.extend(files.client.as_ref().map(|_| ("client", client.expiry)));
         let ca_expiry = server.ca_expiry.or_else(|| common.trust.last_expiry());
@@ -141,7 +137,6 @@ impl Contexts {
             expiries,
             settings: settings.clone(),
             files,
-            clocks,
         })
     }
 }

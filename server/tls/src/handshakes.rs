@@ -150,9 +150,7 @@ impl Inbox {
                 tracing::warn!("A thread for TLS handshakes has failed: {error}");
             }
         };
-        std::thread::Builder::new()
-            .name("darter-tls".into())
-            .spawn(run)?;
+        runtime::thread::spawn("darter-tls", run)?;
         Ok(Inbox { sockets, waker })
     }
 

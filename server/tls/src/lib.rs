@@ -28,8 +28,6 @@ mod user_names;
 mod verifiers;
 mod x509;
 
-use engine::time::{SteadyMillis, UnixMillis};
-
 pub use arrivals::Arrivals;
 pub use certificates::{Certificates, WARNING_DAYS};
 pub use contexts::{Connector, Contexts};
@@ -38,12 +36,3 @@ pub use failures::FailureLog;
 pub use handshakes::{Arrival, Destination, begin_handshake};
 pub use shared::SharedTls;
 pub use user_names::user_names;
-
-/// The caller's clocks. They are functions, because rustls resumes sessions in callbacks.
-#[derive(Clone, Copy, Debug)]
-pub struct Clocks {
-    /// Decides if our own certificates are valid. rustls supplies the time for those of peers.
-    pub unix: fn() -> UnixMillis,
-    /// Decides if a session may still be resumed.
-    pub steady: fn() -> SteadyMillis,
-}

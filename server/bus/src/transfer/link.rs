@@ -2,7 +2,7 @@
 //!
 //! The commands form one stream of bytes, which is cut anywhere. So no limit of a request applies to a value.
 
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -113,13 +113,10 @@ impl Link {
         }
         let (name, offset) = (self.name, self.sent.to_string());
         self.sent += part.len() as u64;
-        self.request(&[
-            b"CLUSTER",
-            b"IMPORTSLOTS",
-            name.as_bytes(),
-            offset.as_bytes(),
-            part,
-        ])?;
+        self.unanswered += 1;
+        let peer = self.peer.as_mut().ok_or(ErrorKind::NotConnected)?;
+        let (name, offset) = (name.as_bytes(), offset.as_bytes());
+        peer.send(&[b"CLUSTER", b"IMPORTSLOTS", name, offset, part])?;
         self.await_replies(WINDOW)
     }
 
@@ -136,16 +133,6 @@ impl Link {
         };
         let peer = connect_and_log_in(&self.certificates, &self.settings, &self.endpoint, options)?;
         self.peer.insert(peer).set_timeout(GLANCE, timeout)
-    }
-
-    fn request(&mut self, words: &[&[u8]]) -> io::Result<()> {
-        let mut bytes = Vec::new();
-        encode(words, &mut bytes);
-        self.unanswered += 1;
-        self.peer
-            .as_mut()
-            .ok_or(ErrorKind::NotConnected)?
-            .write_all(&bytes)
     }
 
     fn await_replies(&mut self, window: usize) -> io::Result<()> {

@@ -10,6 +10,7 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::time::UnixMillis;
 use persistence::rdb::format::Version;
 use persistence::rdb::payload;
+use persistence::snapshot::commands::encode;
 
 use super::idle_links::IdleLinks;
 use super::options::{Address, MigrateOptions};
@@ -196,17 +197,14 @@ impl Link {
         let prepared = self.peer.set_timeout(options.timeout, options.timeout);
         prepared.map_err(lost(Act::Writing, &self.address))?;
         let (mut bytes, mut replies) = (Vec::new(), 0);
-        let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
         if !options.login.is_empty() {
-            writer.array(1 + options.login.len());
-            writer.bulk(b"AUTH");
-            options.login.iter().for_each(|word| writer.bulk(word));
+            let mut words: Vec<&[u8]> = vec![b"AUTH"];
+            words.extend(options.login.iter().map(|word| &**word));
+            encode(&words, &mut bytes);
             replies += 1;
         }
         if self.db != Some(options.db) {
-            writer.array(2);
-            writer.bulk(b"SELECT");
-            writer.bulk(options.db.to_string().as_bytes());
+            encode(&[b"SELECT", options.db.to_string().as_bytes()], &mut bytes);
             replies += 1;
         }
         self.peer
