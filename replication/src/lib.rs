@@ -1,11 +1,13 @@
 //! Primary and replica as state machines. See README.md.
 
 pub mod backlog;
+pub mod excerpt;
 pub mod failover;
 pub mod history;
 pub mod id;
 pub mod members;
 pub mod offset;
+pub mod position;
 pub mod primary;
 pub mod replica;
 pub mod restart;

@@ -76,7 +76,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     let process = new_process(cores, exchange, certificates, launched)?;
     process.begin_with(users);
     if let Some(inquiry) = inquiry {
-        process.replication.join_group(inquiry);
+        process.join_group(inquiry);
     }
     let mut parts = Parts::new(lists, tier_files);
     parts.sentinel = sentinel;

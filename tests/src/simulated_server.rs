@@ -93,7 +93,8 @@ impl SimulatedServer {
         let report = started.clone();
         machine.spawn("main", move || {
             let mut process = Process::new(shards, HashSeed(17), "0".repeat(40), Source::Nowhere);
-            process.disk = Arc::new(setup.disk);
+            let storage = Arc::get_mut(&mut process.storage).expect("no thread shares it yet");
+            storage.disk = Arc::new(setup.disk);
             process.balance.is_fixed = setup.is_fixed;
             let process = Arc::new(process);
             let (cores, stored) =

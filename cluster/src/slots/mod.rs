@@ -1,5 +1,6 @@
 //! Hash slots: sets of them, their owners, and those that an operator is moving by hand.
 
+pub mod arguments;
 mod job;
 mod open;
 mod owners;

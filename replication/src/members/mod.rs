@@ -34,6 +34,7 @@
 mod advice;
 mod choice;
 mod leading;
+pub mod reign;
 mod roster;
 mod shortage;
 pub mod stored;

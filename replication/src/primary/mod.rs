@@ -6,7 +6,10 @@
 //!   limit.
 //! - Bytes stay in the backlog until they are written to the append-only file, so the two overlap.
 
+pub mod needs;
+pub mod probe;
 mod replica;
+pub mod screen;
 
 use std::path::Path;
 use std::sync::Arc;

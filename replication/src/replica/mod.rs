@@ -10,6 +10,7 @@ mod greeting;
 mod inquiry;
 mod link;
 mod snapshot;
+pub mod under_way;
 mod units;
 
 pub use greeting::{Introduction, VALKEY_VERSION};

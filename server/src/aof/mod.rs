@@ -8,17 +8,11 @@
 //! While the file is off, the shards record no writes for it.
 
 pub(crate) mod gates;
-pub(crate) mod journal;
-pub mod load;
-pub mod orders;
 pub(crate) mod rebase;
 pub(crate) mod reload;
-pub(crate) mod repair;
 pub mod rewrite;
-pub mod start;
-pub mod state;
-mod timed_disk;
-mod writer;
+
+pub(crate) use storage::aof::{start, state}; // MOVED
 
 use crate::core::modules::Module;
 

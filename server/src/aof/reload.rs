@@ -4,8 +4,6 @@
 //!   wait for rewrites ─> take all locks ─> write the whole log ─> stop recording, delete all data ─> replay ─> record again
 //! ```
 
-use super::load;
-use super::orders::Order;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
@@ -19,12 +17,14 @@ use engine::shard::Shard;
 use engine::shard::context::Caller;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
+use storage::aof::load;
+use storage::aof::orders::Order;
 
 /// Reloads all data, then replies to `waiting`. Waits for a first base that is being written: before it is complete, the
 /// folder does not contain the data that is about to be deleted. If the folder cannot be loaded, the process exits, as it
 /// does at a start.
 pub(crate) fn reload_log(core: &mut ServerCore, waiting: Waiting) {
-    let wait = |process: &Process| process.append_only.wait_for_first_base();
+    let wait = |process: &Process| process.storage.append_only.wait_for_first_base();
     on_thread_for(core, waiting, wait, move |core| {
         reload_without_rewrites(&mut core.context, waiting)
     });
@@ -33,9 +33,9 @@ pub(crate) fn reload_log(core: &mut ServerCore, waiting: Waiting) {
 /// Prevents further rewrites: during a reload they would contain no data, but replace the files that are being read. Core 0
 /// sets the flag itself, as it is the core that begins rewrites.
 fn reload_without_rewrites(context: &mut CoreContext, waiting: Waiting) {
-    let announce = |core: &mut ServerCore| core.context.process.loading.announce();
+    let announce = |core: &mut ServerCore| core.context.process.storage.loading.announce();
     context.ask_one(ShardId(0), announce, move |core, _| {
-        let wait = |process: &Process| process.append_only.wait_for_rewrite();
+        let wait = |process: &Process| process.storage.append_only.wait_for_rewrite();
         on_thread_for(core, waiting, wait, move |core| {
             reload_whole_log(&mut core.context, waiting)
         });
@@ -50,7 +50,7 @@ fn on_thread_for(
 ) {
     if let Err(error) = core.context.on_thread(wait, |core, ()| then(core)) {
         tracing::warn!("Can't start a thread: {error}");
-        core.context.process.loading.end();
+        core.context.process.storage.loading.end();
         core.reply_to(waiting, |_, _| Err(CommandError::new("ERR")));
     }
 }
@@ -59,12 +59,16 @@ fn reload_whole_log(context: &mut CoreContext, waiting: Waiting) {
     let settings = Arc::clone(&context.settings);
     let work = move |process: &Process| {
         let (done, is_done) = channel();
-        process.append_only.order(Order::Sync { done });
+        process.storage.append_only.order(Order::Sync { done });
         // Returns at once if there is no writer thread.
         let _ = runtime::thread::receive(&is_done);
-        process.append_only.order(Order::CountAnew);
-        let manifest = load::manifest(process, &settings)?.unwrap_or_default();
-        load::load_files(process, &settings, &manifest, &mut load::LogEnd::default())
+        process.storage.append_only.order(Order::CountAnew);
+        let manifest = load::manifest(&process.storage, &settings)?.unwrap_or_default();
+        load::load_files(
+            &process.loader(&settings),
+            &manifest,
+            &mut load::LogEnd::default(),
+        )
     };
     context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
         complete_log(&mut core.context, move |core| {
@@ -105,7 +109,7 @@ fn record_again(context: &mut CoreContext, waiting: Waiting) {
     context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
         let record = |_| Some(ShardTask::new(|shard: &mut Shard, _| shard.log.resume()));
         core.context.unlock_everything(locks, record, move |core| {
-            core.context.process.loading.end();
+            core.context.process.storage.loading.end();
             tracing::info!("Append Only File loaded by DEBUG LOADAOF");
             answer_loaded(&mut core.context, waiting, Ok(()));
         });

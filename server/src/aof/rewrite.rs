@@ -4,24 +4,30 @@
 //! at that mark the writer thread begins a new increment. So the increment continues the base exactly, whatever is written
 //! meanwhile.
 
-use super::load;
-use super::orders::{Increment, Order, WholeBase};
-use super::start::{self, begin_log};
-use super::state::{Phase, Report};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
 use crate::log::shipping::merge_log;
-use crate::snapshot::job::{AtCut, Destination, Job, Outcome, Purpose, record_from};
 use crate::snapshot::save::begin_save;
 use engine::effect::readers::Reader;
 use engine::order::ShardId;
+use engine::order::ShardTask;
+use engine::shard::Shard;
+use engine::shard::context::Caller;
 use persistence::aof::translation::translate;
 use replication::primary::SnapshotForm;
 use runtime::clock::Instant;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
+use storage::aof::load;
+use storage::aof::orders::Order;
+use storage::aof::orders::{Increment, WholeBase};
+use storage::aof::start;
+use storage::aof::state::Phase;
+use storage::aof::state::Report;
+use storage::snapshot::job::{AtCut, Destination, Job, Outcome, Purpose, record_from};
 
 /// Result of a request for a rewrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +56,7 @@ pub(super) fn run_log_tasks(context: &mut CoreContext) {
     if context.me() != ShardId(0) {
         return;
     }
-    if context.process.append_only.take_start() {
+    if context.process.storage.append_only.take_start() {
         begin_log(context);
     }
 }
@@ -63,7 +69,7 @@ pub(super) fn begin_due_rewrite(context: &mut CoreContext) {
     let is_due = |report: &mut Report| {
         report.is_scheduled && report.rewriting.is_none() && report.may_retry()
     };
-    if is_due(&mut context.process.append_only.report()) && may_snapshot(context) {
+    if is_due(&mut context.process.storage.append_only.report()) && may_snapshot(context) {
         begin_scheduled(context);
     }
 }
@@ -71,7 +77,7 @@ pub(super) fn begin_due_rewrite(context: &mut CoreContext) {
 /// Begins a rewrite, now or as soon as possible.
 pub(crate) fn rewrite_log(context: &mut CoreContext) -> Rewrite {
     let (may_begin, waits_for_save) = (may_snapshot(context), is_saving_in_foreground(context));
-    let mut report = context.process.append_only.report();
+    let mut report = context.process.storage.append_only.report();
     if report.rewriting.is_some() {
         return Rewrite::UnderWay;
     }
@@ -94,7 +100,7 @@ pub(crate) fn rewrite_log(context: &mut CoreContext) -> Rewrite {
 
 /// Schedules a rewrite for one of the next ticks.
 pub(crate) fn schedule_log_rewrite(context: &mut CoreContext) -> Rewrite {
-    let mut report = context.process.append_only.report();
+    let mut report = context.process.storage.append_only.report();
     if report.rewriting.is_some() {
         return Rewrite::UnderWay;
     }
@@ -104,16 +110,17 @@ pub(crate) fn schedule_log_rewrite(context: &mut CoreContext) -> Rewrite {
 
 /// True if a snapshot may begin: no other one is under way, and all data is loaded.
 pub(crate) fn may_snapshot(context: &CoreContext) -> bool {
-    context.process.saves.running().is_none() && !context.process.loading.is_under_way()
+    context.process.storage.saves.running().is_none()
+        && !context.process.storage.loading.is_under_way()
 }
 
 fn is_saving_in_foreground(context: &CoreContext) -> bool {
-    let running = context.process.saves.running();
+    let running = context.process.storage.saves.running();
     running.is_some_and(|running| running.purpose == Purpose::Foreground)
 }
 
 fn begin_scheduled(context: &mut CoreContext) {
-    match context.process.append_only.has_writer() {
+    match context.process.storage.append_only.has_writer() {
         true => begin_base(context),
         false => open_and_begin(context),
     }
@@ -122,18 +129,21 @@ fn begin_scheduled(context: &mut CoreContext) {
 /// Opens the folder first, on another thread, as a slow disk may take long to create it.
 fn open_and_begin(context: &mut CoreContext) {
     let phase = {
-        let mut report = context.process.append_only.report();
+        let mut report = context.process.storage.append_only.report();
         report.is_scheduled = false;
         report.rewriting = Some(Instant::now());
         report.phase
     };
-    let (process, settings) = (context.process.clone(), context.settings.clone());
-    let open = move |_: &Process| {
-        let manifest = load::manifest(&process, &settings)?;
-        start::open_writer(&process, manifest.unwrap_or_default())
+    let settings = context.settings.clone();
+    let open = move |process: &Process| {
+        let manifest = load::manifest(&process.storage, &settings)?;
+        start::open_writer(&process.storage, manifest.unwrap_or_default())
     };
     let then = move |core: &mut ServerCore, opened: Result<(), String>| match opened {
-        Ok(()) if phase != Phase::Off && core.context.process.append_only.phase() == Phase::Off => {
+        Ok(())
+            if phase != Phase::Off
+                && core.context.process.storage.append_only.phase() == Phase::Off =>
+        {
             end_rewrite(&mut core.context, End::Unwanted);
         }
         Ok(()) if may_snapshot(&core.context) => begin_base(&mut core.context),
@@ -154,19 +164,19 @@ fn record_while_on(process: &Arc<Process>, mark: u64) -> AtCut {
     let (process, record) = (process.clone(), record_from(mark, Reader::AppendOnlyFile));
     Arc::new(move |shard, me| {
         record(shard, me);
-        if process.append_only.phase() == Phase::Off {
+        if process.storage.append_only.phase() == Phase::Off {
             shard.log.set_reader(Reader::AppendOnlyFile, false);
         }
     })
 }
 
 fn begin_base(context: &mut CoreContext) {
-    let increment = match context.process.append_only.phase() {
+    let increment = match context.process.storage.append_only.phase() {
         Phase::Off => None,
         Phase::Beginning => Some(Increment::Apart),
         Phase::On => Some(Increment::Listed),
     };
-    let state = &context.process.append_only;
+    let state = &context.process.storage.append_only;
     let mark = state.next_mark();
     if let Some(increment) = increment {
         state.order(Order::At { mark, increment });
@@ -209,7 +219,7 @@ fn begin_base(context: &mut CoreContext) {
 
 /// Schedules the rewrite again, as another snapshot began before it.
 fn schedule_rewrite(context: &CoreContext) {
-    let mut report = context.process.append_only.report();
+    let mut report = context.process.storage.append_only.report();
     report.rewriting = None;
     report.is_scheduled = true;
 }
@@ -230,9 +240,9 @@ fn translate_and_adopt(context: &mut CoreContext, snapshot: PathBuf, mark: Optio
         .then(|| context.now.seconds() as u64);
     let (path, has_tier) = (commands.clone(), context.settings.tier.dir.is_some());
     let work = move |process: &Process| {
-        let result = translate(&*process.disk, &snapshot, &path, second, has_tier);
+        let result = translate(&*process.storage.disk, &snapshot, &path, second, has_tier);
         // A file that cannot be deleted is overwritten by the next rewrite.
-        let _ = process.disk.remove(&snapshot);
+        let _ = process.storage.disk.remove(&snapshot);
         result
     };
     let then = move |core: &mut ServerCore, result| match result {
@@ -262,7 +272,7 @@ fn list_and_end(context: &mut CoreContext, mark: Option<u64>, written: Result<Wh
         Err(end) => (None, end),
     };
     let end = Order::EndRewrite { mark, base, done };
-    context.process.append_only.order(end);
+    context.process.storage.append_only.order(end);
     let wait = move |_: &Process| match runtime::thread::receive(&is_done) {
         Ok(true) => End::Good,
         Ok(false) => otherwise,
@@ -284,14 +294,14 @@ fn end_rewrite(context: &mut CoreContext, end: End) {
         End::Unwanted => tracing::info!("Background AOF rewrite was given up"),
     }
     let is_begun_again = end == End::Unwanted
-        && context.process.append_only.phase() == Phase::Beginning
+        && context.process.storage.append_only.phase() == Phase::Beginning
         && may_snapshot(context);
     if is_begun_again {
         // The file was turned on again meanwhile. Begins the next rewrite at once: INFO shows one under way all the time.
-        context.process.append_only.order(Order::Abandon);
+        context.process.storage.append_only.order(Order::Abandon);
         return begin_scheduled(context);
     }
-    let mut report = context.process.append_only.report();
+    let mut report = context.process.storage.append_only.report();
     let took = report.rewriting.take().map(|since| since.elapsed());
     report.last_rewrite = took;
     if end != End::Unwanted {
@@ -302,14 +312,14 @@ fn end_rewrite(context: &mut CoreContext, end: End) {
     }
     if report.phase == Phase::Beginning {
         // A rewrite that began while the file was off has no increment that continues its base.
-        if end == End::Good && context.process.append_only.takes_log() {
+        if end == End::Good && context.process.storage.append_only.takes_log() {
             report.phase = Phase::On;
             return;
         }
         // The file stays turned on, so another rewrite follows until one succeeds.
         report.is_scheduled = true;
         drop(report);
-        context.process.append_only.order(Order::Abandon);
+        context.process.storage.append_only.order(Order::Abandon);
     }
 }
 
@@ -322,7 +332,7 @@ pub(crate) fn switch_log(context: &mut CoreContext, on: bool) {
 }
 
 fn switch_log_on(context: &mut CoreContext) {
-    context.process.append_only.report().phase = Phase::Beginning;
+    context.process.storage.append_only.report().phase = Phase::Beginning;
     match rewrite_log(context) {
         Rewrite::Begun => {}
         Rewrite::Scheduled => tracing::info!(
@@ -333,16 +343,25 @@ fn switch_log_on(context: &mut CoreContext) {
             tracing::info!(
                 "AOF was enabled but there is already an AOF rewriting in background. Stopping it."
             );
-            context.process.saves.give_up(|it| it == Purpose::Rewrite);
+            context
+                .process
+                .storage
+                .saves
+                .give_up(|it| it == Purpose::Rewrite);
         }
     }
 }
 
 fn switch_log_off(context: &mut CoreContext) {
-    if context.process.saves.give_up(|it| it == Purpose::Rewrite) {
+    if context
+        .process
+        .storage
+        .saves
+        .give_up(|it| it == Purpose::Rewrite)
+    {
         tracing::info!("Killing running AOF rewrite child: {}", std::process::id());
     }
-    let mut report = context.process.append_only.report();
+    let mut report = context.process.storage.append_only.report();
     report.phase = Phase::Off;
     report.is_scheduled = false;
     drop(report);
@@ -356,7 +375,7 @@ fn switch_log_off(context: &mut CoreContext) {
         if !core.context.engine.shard_ref().log.is_read {
             core.log.forget_log(&mut core.context);
         }
-        core.context.process.append_only.order(Order::Close);
+        core.context.process.storage.append_only.order(Order::Close);
     });
 }
 
@@ -370,15 +389,34 @@ pub(super) fn rewrite_grown_log(context: &mut CoreContext) {
     if percent == 0 || context.me() != ShardId(0) || !may_snapshot(context) {
         return;
     }
-    let report = context.process.append_only.report().clone();
+    let report = context.process.storage.append_only.report().clone();
     let is_possible = report.phase == Phase::On && report.rewriting.is_none();
     if !is_possible || report.size <= least {
         return;
     }
     let base = report.base_size.max(1);
     let growth = (report.size * 100 / base).saturating_sub(100);
-    if growth >= percent && context.process.append_only.report().may_retry() {
+    if growth >= percent && context.process.storage.append_only.report().may_retry() {
         tracing::info!("Starting automatic rewriting of AOF on {growth}% growth");
         rewrite_log(context);
     }
+}
+
+/// Begins to record changes on all shards, after everything is loaded.
+fn begin_log(context: &mut CoreContext) {
+    context.lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
+        // A member continues the stream that its AOF has noted.
+        let state = &core.context.process.replication;
+        let has_stream = !state.following.is_replica() && state.primary().backlog().is_some();
+        let record = move |_| {
+            Some(ShardTask::new(move |shard: &mut Shard, _| {
+                shard.log.set_reader(Reader::Replicas, has_stream);
+                shard.log.set_reader(Reader::AppendOnlyFile, true);
+            }))
+        };
+        core.context.unlock_everything(locks, record, |core| {
+            core.context.process.storage.append_only.report().phase = Phase::On;
+            core.context.process.storage.append_only.note_started();
+        });
+    });
 }

@@ -10,10 +10,8 @@ use engine::key::partition::Partitioning;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
 use engine::time::UnixMillis;
-use persistence::disk::{Disk, RealDisk};
 
 use super::defrag::Rounds;
-use crate::aof::state::AppendOnlyState;
 use crate::cluster::exchange::Exchange;
 use crate::core::hanging::Turns;
 use crate::core::shutdown::{self, Shutdown};
@@ -27,6 +25,7 @@ use config::load::Source;
 use engine::shard::eviction::Ledger;
 use runtime::stopwatch::Rate;
 use runtime::threads::Threads;
+use storage::Storage;
 
 use crate::balance::Balance;
 use crate::info::usage::LastSample;
@@ -35,15 +34,13 @@ use crate::monitoring::hot_keys::Searches;
 use crate::monitoring::monitor::Monitors;
 use crate::monitoring::slow_log::{LogKind, SlowLog};
 use crate::pubsub::directory::Directory;
-use crate::replication::state::ReplicationState;
 use crate::scripting::busy::Busy;
 use crate::scripting::cache::ScriptCache;
 use crate::sessions::client_memory::SharedClientSizes;
-use crate::snapshot::loading::Loading;
-use crate::snapshot::saves::Saves;
 use crate::tracking::shared::SharedTracking;
 use lua::Libraries;
 use lua::ScriptRandom;
+use storage::replication::state::ReplicationState;
 
 /// State shared by all cores.
 pub struct Process {
@@ -69,7 +66,9 @@ pub struct Process {
     /// Memory use after the start, and its peak.
     pub memory: MemoryMarks,
     /// State of replication.
-    pub replication: ReplicationState,
+    pub replication: Arc<ReplicationState>,
+    /// The Sentinels that have named the primary at the start.
+    pub(crate) named_primary: crate::replication::restart::NamedPrimary,
     /// Connection between the cores and the bus thread, on a node of a cluster.
     pub(crate) cluster: Option<Exchange>,
     /// Connection between core 0 and the HTTP thread, if `http-port` is set.
@@ -82,8 +81,7 @@ pub struct Process {
     pub tracking: SharedTracking,
     /// The memory that counts towards `maxmemory`.
     pub ledger: Arc<Ledger>,
-    /// State of the values on a disk.
-    pub(crate) tier: crate::tier::shared::SharedTier,
+
     /// Rounds of active defragmentation.
     pub defrag: Rounds,
     /// Open connections to the target servers of MIGRATE.
@@ -98,14 +96,8 @@ pub struct Process {
     pub monitors: Monitors,
     users: OnceLock<Published>,
     acl_log: Mutex<AclLog>,
-    /// Access to files.
-    pub disk: Arc<dyn Disk>,
-    /// State of snapshots.
-    pub saves: Saves,
-    /// State of the append-only file.
-    pub append_only: AppendOnlyState,
-    /// State of loading data from files.
-    pub loading: Loading,
+    /// The files, and the state of the threads that write and read them.
+    pub storage: Arc<Storage>,
     /// Cache of the scripts that clients have loaded or run.
     pub scripts: ScriptCache,
     /// Random number generator of scripts.
@@ -132,21 +124,33 @@ pub struct Process {
     pub shutdown: Shutdown,
 }
 
+// MOVED: `process.saves` is `process.storage.saves`, and so are `disk`, `append_only`, `loading` and `tier`.
+impl std::ops::Deref for Process {
+    type Target = Storage;
+
+    fn deref(&self) -> &Storage {
+        &self.storage
+    }
+}
+
 impl Process {
     /// Creates the state, before any core runs.
     pub fn new(cores: u16, seed: HashSeed, run_id: String, source: Source) -> Self {
         let executable = std::env::current_exe()
             .map(|path| path.display().to_string())
             .unwrap_or_default();
+        let threads = Arc::new(Threads::new(cores));
+        let storage = Arc::new(Storage::new(threads.clone(), &run_id));
         Process {
             on_epoll: AtomicUsize::new(0),
             memory_sample: LastSample::default(),
-            threads: Arc::new(Threads::new(cores)),
+            threads,
             started: Instant::now(),
             turns: Turns::new(cores),
             rate: Rate::begin(),
             memory: MemoryMarks::default(),
-            replication: ReplicationState::new(&run_id, cores),
+            replication: storage.replication.clone(),
+            named_primary: Default::default(),
             run_id,
             seed,
             source,
@@ -157,7 +161,6 @@ impl Process {
             remote_directory: Directory::default(),
             tracking: SharedTracking::new(cores),
             ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
-            tier: Default::default(),
             defrag: Rounds::default(),
             links: Links::default(),
             tls: SharedTls::new(cores),
@@ -166,10 +169,7 @@ impl Process {
             monitors: Monitors::new(cores),
             users: OnceLock::new(),
             acl_log: Mutex::default(),
-            disk: Arc::new(RealDisk),
-            saves: Saves::new(cores),
-            append_only: AppendOnlyState::new(cores),
-            loading: Loading::new(cores),
+            storage,
             scripts: ScriptCache::default(),
             script_random: Arc::default(),
             scripts_call_all: AtomicBool::new(false),
@@ -184,15 +184,6 @@ impl Process {
             next_client: AtomicU64::new(1),
             clients: AtomicUsize::new(0),
             shutdown: Shutdown::default(),
-        }
-    }
-
-    /// Time that decides which keys of a loaded file have expired. It is 0 on a replica and while a log is replayed: later commands
-    /// may need these keys, and their deletions follow.
-    pub(crate) fn loading_time(&self, now: UnixMillis) -> UnixMillis {
-        match self.replication.following.is_replica() || self.append_only.replay.is_under_way() {
-            true => UnixMillis(0),
-            false => now,
         }
     }
 
@@ -256,15 +247,15 @@ impl Process {
     pub fn shut_down(&self) {
         self.threads.end();
         self.shutdown.enter(shutdown::State::Ended);
-        self.loading.stop();
-        self.append_only.replay.give_up();
-        self.append_only.note_started();
+        self.storage.loading.stop();
+        self.storage.append_only.replay.give_up();
+        self.storage.append_only.note_started();
         self.threads.wake_parked();
     }
 
     /// Time of the last successful snapshot, in seconds since 1970. As in Redis, the start of the server counts as one.
     pub fn last_save(&self, now: UnixMillis) -> i64 {
-        match self.saves.last().saved {
+        match self.storage.saves.last().saved {
             Some(at) => at.seconds(),
             None => now.seconds() - self.started.elapsed().as_secs() as i64,
         }

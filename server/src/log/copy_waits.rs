@@ -7,7 +7,6 @@
 //! - A client is in the list of its core exactly while it is blocked in WAITAOF.
 //! - While a client waits, core 0 reports the progress of the log to the writer thread even if nothing more is written.
 
-use crate::aof::state::Phase;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::primary::wait::notify_replica_waits;
@@ -21,6 +20,7 @@ use replication::ReplicationOffset;
 use runtime::net::ConnId;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
+use storage::aof::state::Phase;
 
 /// Error for a client that requires a copy in the local append-only file while that file is off.
 pub(crate) const NO_FILE: CommandError = CommandError::new(
@@ -89,7 +89,7 @@ fn count_copies(
     below: Option<LogPosition>,
     offset: Option<ReplicationOffset>,
 ) -> Found {
-    let state = &context.process.append_only;
+    let state = &context.process.storage.append_only;
     let is_durable =
         |below: LogPosition| state.phase() == Phase::On && state.progress.reach().safe >= below;
     let primary = context.process.replication.primary();
@@ -139,7 +139,7 @@ pub(crate) fn wait_for_copies(
         below,
     };
     core.log.copy_waits.0.insert(connection.conn.bits(), wait);
-    let waiting = &context.process.append_only.waiting;
+    let waiting = &context.process.storage.append_only.waiting;
     waiting.fetch_add(1, Ordering::AcqRel);
     notify_replica_waits(core);
     ask_for_position(
@@ -182,7 +182,7 @@ pub(super) fn end_copy_waits(core: &mut ServerCore) {
     if core.log.copy_waits.is_empty() {
         return;
     }
-    let is_off = core.context.process.append_only.phase() == Phase::Off;
+    let is_off = core.context.process.storage.append_only.phase() == Phase::Off;
     let waits: Vec<CopyWait> = core.log.copy_waits.0.values().copied().collect();
     for wait in waits {
         let found = found_for(&core.context, wait);
@@ -217,7 +217,7 @@ fn end_copy_wait(core: &mut ServerCore, wait: CopyWait, answer: Result<Found, Co
 
 fn forget_copy_wait(core: &mut ServerCore, connection: u64) -> Option<CopyWait> {
     let wait = core.log.copy_waits.0.remove(&connection)?;
-    let waiting = &core.context.process.append_only.waiting;
+    let waiting = &core.context.process.storage.append_only.waiting;
     waiting.fetch_sub(1, Ordering::AcqRel);
     notify_replica_waits(core);
     Some(wait)

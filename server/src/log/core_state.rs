@@ -5,9 +5,10 @@ use super::held_output::Held;
 use super::journaling::Journaling;
 use super::replay::Replaying;
 use super::shipping::Shipping;
-use crate::aof::state::Phase;
 use crate::core::context::CoreContext;
+use crate::sessions::Hold;
 use engine::effect::readers::Reader;
+use storage::aof::state::Phase;
 
 /// State of the log on one core.
 pub(crate) struct CoreLog {
@@ -30,7 +31,7 @@ impl CoreLog {
     pub(crate) fn new(context: &mut CoreContext) -> Self {
         let me = context.me();
         let log = &mut context.engine.shard().log;
-        let records = context.process.append_only.phase() == Phase::On;
+        let records = context.process.storage.append_only.phase() == Phase::On;
         log.set_reader(Reader::AppendOnlyFile, records);
         log.is_read = records;
         CoreLog {
@@ -51,5 +52,14 @@ impl CoreLog {
     /// Number of clients that wait for durable copies.
     pub(crate) fn copy_waits(&self) -> usize {
         self.copy_waits.len()
+    }
+
+    /// Releases clients that were held because of the disk, once it has caught up.
+    pub(super) fn end_disk_waits(&mut self, context: &mut CoreContext) {
+        if !self.has_disk_waits || context.process.storage.append_only.pressure.is_full() {
+            return;
+        }
+        self.has_disk_waits = false;
+        context.release_all(Hold::Disk);
     }
 }

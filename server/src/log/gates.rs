@@ -6,7 +6,7 @@ use crate::sessions::gates::{Gate, Stop, When};
 
 /// Holds writes while the disk does not keep up with the append-only file.
 pub(crate) const SLOW_DISK: Gate = Gate {
-    when: When::Server(|process, _| process.append_only.pressure.is_full()),
+    when: When::Server(|process, _| process.storage.append_only.pressure.is_full()),
     check: |candidate| {
         if !candidate.has_any(WRITES) {
             return Ok(());

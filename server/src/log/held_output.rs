@@ -8,15 +8,15 @@
 
 use super::core_state::CoreLog;
 use super::journaling;
-use super::progress::Reach;
 use super::shipping::waits_for_disk;
-use crate::aof::orders::Order;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use engine::order::{LogPosition, Stamp};
 use runtime::clock::Instant;
 use runtime::net::ConnId;
 use std::collections::VecDeque;
+use storage::aof::orders::Order;
+use storage::log::progress::Reach;
 
 /// Output that waits.
 #[derive(Default)]
@@ -78,7 +78,7 @@ impl CoreLog {
             self.held.exempt.clear();
             return None;
         }
-        let state = &context.process.append_only;
+        let state = &context.process.storage.append_only;
         let sync = waits_for_disk(context).then(|| state.progress.reach());
         let horizon = self.journaling.needed();
         let mut exempt = std::mem::take(&mut self.held.exempt);
@@ -110,7 +110,7 @@ impl CoreLog {
                 outputs,
             });
         }
-        let state = &context.process.append_only;
+        let state = &context.process.storage.append_only;
         let is_ready = |tick: &&Tick| {
             wait.sync.is_none_or(|reach| reach.holds(tick.shipped))
                 && self.journaling.may_release(tick.horizon, state)
@@ -132,7 +132,7 @@ impl CoreLog {
     /// Requests the sync for which the oldest held output waits. `clients` is the number of replies that have just left.
     fn await_sync(&mut self, context: &CoreContext, clients: u32) {
         let awaited = self.held.ticks.front().and_then(|tick| tick.shipped);
-        let progress = &context.process.append_only.progress;
+        let progress = &context.process.storage.append_only.progress;
         if clients > 0 {
             let until = progress
                 .commit_delay()
@@ -140,7 +140,7 @@ impl CoreLog {
             self.held.away = Away { clients, until };
         }
         if progress.await_disk(context.me(), awaited) {
-            context.process.append_only.order(Order::Look);
+            context.process.storage.append_only.order(Order::Look);
         }
     }
 
@@ -170,7 +170,7 @@ impl CoreLog {
 
     /// True if held output can leave now. Otherwise the core is woken when it can.
     pub(crate) fn has_output_to_release(&self, context: &CoreContext) -> bool {
-        let state = &context.process.append_only;
+        let state = &context.process.storage.append_only;
         self.held.ticks.front().is_some_and(|tick| {
             (!waits_for_disk(context) || state.progress.reach().holds(tick.shipped))
                 && self.journaling.is_due_or_wait(tick.horizon, state)

@@ -8,8 +8,6 @@
 //! Invariant: a block is counted for the horizon unless a start may leave out its writes without any others. That is so for whole
 //! commands whose clients wait for them before they send more. A client that does send more is held until the answer.
 
-use super::horizon::Report;
-use crate::aof::state::AppendOnlyState;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use engine::effect::log_form::ShardLog;
@@ -20,6 +18,8 @@ use engine::order::core::Core;
 use engine::order::pipeline::Pipeline;
 use engine::order::{LogPosition, ShardId, Stamp};
 use persistence::aof::journal::Lane;
+use storage::aof::state::AppendOnlyState;
+use storage::log::horizon::Report;
 
 /// State of the journal on one core.
 #[derive(Debug)]
@@ -106,7 +106,12 @@ impl Journaling {
     #[inline]
     pub(crate) fn hold_horizon(&mut self, context: &CoreContext) {
         if is_on(&context.engine.shard_ref().log) {
-            context.process.append_only.horizon.count_block(self.me);
+            context
+                .process
+                .storage
+                .append_only
+                .horizon
+                .count_block(self.me);
             self.blocks.0 += 1;
         }
     }
@@ -117,7 +122,7 @@ impl Journaling {
         if is_on(&context.engine.shard_ref().log) {
             self.needed = self
                 .needed
-                .max(context.process.append_only.horizon.needed());
+                .max(context.process.storage.append_only.horizon.needed());
         }
     }
 
@@ -198,7 +203,7 @@ impl Journaling {
     #[inline]
     pub(crate) fn wake_waiting(&mut self, process: &Process) {
         if std::mem::take(&mut self.has_reported) {
-            let horizon = &process.append_only.horizon;
+            let horizon = &process.storage.append_only.horizon;
             horizon.wake_waiting(self.me, |core| process.threads.wake(core));
         }
     }

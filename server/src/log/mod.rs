@@ -7,18 +7,14 @@
 
 pub mod copy_waits;
 pub(crate) mod core_state;
-pub mod excerpt;
 
 pub(crate) mod gates;
 pub mod held_output;
-pub(crate) mod horizon;
 pub(crate) mod journaling;
-pub mod json_source;
-pub mod pressure;
-pub mod progress;
-pub mod recorded;
 pub mod replay;
 pub mod shipping;
+
+pub(crate) use storage::log::{json_source, recorded}; // MOVED
 
 use crate::core::modules::Module;
 

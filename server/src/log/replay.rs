@@ -4,31 +4,27 @@
 //! the file itself deletes those that had expired when it was written.
 
 use super::core_state::CoreLog;
-use super::recorded::Refusal;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::scripting::cache::Retention;
-use crate::scripting::library_change::{LibraryChange, Made};
 use config::topic::replication::{JsonSource, PropagationError};
-use engine::command::args::{Args, OwnedArgs};
-use engine::command::flags::Flags;
+use engine::command::args::Args;
 use engine::command::id::Known;
 use engine::command::listing::is_script;
-use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
-use engine::order::core::{Queued, Request, Submitted};
-use engine::order::packed::{Packable, commands_answered};
+use engine::order::core::{Request, Submitted};
+use engine::order::packed::commands_answered;
 use engine::order::{ExecReply, ShardId};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::value::json::Source;
-use parking_lot::{Mutex, MutexGuard};
-use runtime::thread::Condvar;
-use std::collections::VecDeque;
 use std::iter::Peekable;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use storage::functions::{LibraryChange, Made};
+use storage::log::recorded::Refusal;
+use storage::log::replay::Step;
+pub(crate) use storage::log::replay::queued; // MOVED
+use storage::log::replay::step;
 
 /// Connection number of replayed commands; no connection has it. The place in the pipeline is the number of the command.
 const REPLAY: u64 = u64::MAX - 1;
@@ -40,132 +36,6 @@ const MOST_UNDER_WAY: u64 = 4096;
 #[inline]
 pub fn is_replay(client: Client) -> bool {
     client.connection == REPLAY
-}
-
-/// Longest time for which the loader thread sleeps before it checks the queue again.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
-
-/// Command or transaction of a replay, which core 0 sends to the shards as a whole.
-#[derive(Debug)]
-pub enum Step {
-    /// A single command.
-    Command(CommandId, DbIndex, OwnedArgs),
-    /// Commands with the lengths of their requests, and these requests.
-    Packed(DbIndex, Vec<(Packable, u32)>, Vec<u8>),
-    /// Commands between MULTI and EXEC.
-    Exec(Vec<Queued>),
-    /// A command that runs on no shard, such as FUNCTION LOAD. It runs after all earlier steps have ended.
-    Session(CommandId, OwnedArgs),
-    /// The following JSON writes have the meaning of this source.
-    JsonSource(Source),
-}
-
-impl Step {
-    /// Number of answers that it counts for.
-    fn count(&self) -> u64 {
-        match self {
-            Step::Packed(_, commands, _) => commands.len() as u64,
-            _ => 1,
-        }
-    }
-}
-
-/// State of a replay, shared by the loader thread and the cores.
-#[derive(Debug, Default)]
-pub struct Replay {
-    is_under_way: AtomicBool,
-    is_given_up: AtomicBool,
-    queue: Mutex<VecDeque<Vec<Step>>>,
-    /// Wakes the loader thread when core 0 has taken steps or finished one.
-    progress: Condvar,
-    sent: AtomicU64,
-    answered: AtomicU64,
-    /// The first failure of a command that must end the load.
-    failure: Mutex<Option<Refusal>>,
-}
-
-impl Replay {
-    /// True during a replay. No key may expire then.
-    #[inline]
-    pub fn is_under_way(&self) -> bool {
-        self.is_under_way.load(Ordering::Relaxed)
-    }
-
-    /// Begins a replay, which [`Replay::end`] ends.
-    pub(crate) fn begin(&self) {
-        self.is_given_up.store(false, Ordering::Relaxed);
-        *self.failure() = None;
-        self.is_under_way.store(true, Ordering::Release);
-    }
-
-    fn queue(&self) -> MutexGuard<'_, VecDeque<Vec<Step>>> {
-        self.queue.lock()
-    }
-
-    /// Queues steps for core 0, once at most `most_left` earlier ones have not run. Returns false if the process is shutting down.
-    pub(crate) fn send(&self, steps: Vec<Step>, most_left: u64) -> bool {
-        let is_free = |_: &VecDeque<_>, left| left <= most_left;
-        let Some(mut queue) = self.wait_until(is_free) else {
-            return false;
-        };
-        self.sent
-            .fetch_add(steps.iter().map(Step::count).sum(), Ordering::AcqRel);
-        queue.push_back(steps);
-        true
-    }
-
-    /// Waits until all queued steps have run. Returns false if the process is shutting down.
-    pub(crate) fn drain(&self) -> bool {
-        let is_done = |queue: &VecDeque<_>, left| queue.is_empty() && left == 0;
-        self.wait_until(is_done).is_some()
-    }
-
-    fn failure(&self) -> MutexGuard<'_, Option<Refusal>> {
-        self.failure.lock()
-    }
-
-    /// Returns the first command that has failed and must end the load, if there is one.
-    pub(crate) fn take_failure(&self) -> Option<Refusal> {
-        self.failure().take()
-    }
-
-    /// Ends the replay. Keys may expire again.
-    pub(crate) fn end(&self) {
-        self.is_under_way.store(false, Ordering::Release);
-    }
-
-    fn wait_until(
-        &self,
-        is_enough: impl Fn(&VecDeque<Vec<Step>>, u64) -> bool,
-    ) -> Option<MutexGuard<'_, VecDeque<Vec<Step>>>> {
-        let mut queue = self.queue();
-        loop {
-            if self.is_given_up.load(Ordering::Relaxed) {
-                return None;
-            }
-            if is_enough(&queue, self.left()) {
-                return Some(queue);
-            }
-            self.progress.wait_for(&mut queue, LOOK_AGAIN);
-        }
-    }
-
-    /// Number of queued steps that have not run yet.
-    fn left(&self) -> u64 {
-        let answered = self.answered.load(Ordering::Acquire);
-        self.sent.load(Ordering::Acquire) - answered
-    }
-
-    /// Releases the waiting loader thread because the process is shutting down.
-    pub fn give_up(&self) {
-        self.is_given_up.store(true, Ordering::Relaxed);
-        self.progress.notify_all();
-    }
-
-    /// Counts replayed steps that have run.
-    fn answered(&self, count: u64) {
-        self.answered.fetch_add(count, Ordering::AcqRel);
-    }
 }
 
 /// Steps that core 0 has taken from the queue.
@@ -182,32 +52,6 @@ impl Default for Replaying {
             under_way: 0,
             json_source: Source::Darter,
         }
-    }
-}
-
-/// True if a command runs on no shard.
-pub(crate) fn is_session(id: CommandId) -> bool {
-    matches!(table().row(id).run, Run::Session(_))
-}
-
-/// Converts a command to a step. A blocking command runs as in MULTI, where it returns at once. So does a script, which then
-/// has all locks: with fewer it might run again, after later steps.
-pub(crate) fn step(id: CommandId, db: DbIndex, args: OwnedArgs) -> Step {
-    if is_session(id) {
-        return Step::Session(id, args);
-    }
-    if !table().row(id).flags.contains(Flags::BLOCKING) && !is_script(id) {
-        return Step::Command(id, db, args);
-    }
-    Step::Exec(vec![queued(id, db, args)])
-}
-
-/// Converts a command to a part of a transaction.
-pub(crate) fn queued(id: CommandId, db: DbIndex, args: OwnedArgs) -> Queued {
-    Queued {
-        command: Some(id),
-        db,
-        args,
     }
 }
 
@@ -233,16 +77,22 @@ impl CoreLog {
         }
         let count = commands_answered(command, reply);
         self.replaying.under_way -= count;
-        let replay = &context.process.append_only.replay;
-        replay.answered(count);
-        replay.progress.notify_all();
+        context.process.storage.append_only.replay.answered(count);
     }
 }
 
 /// On core 0: starts queued steps, up to the limit of steps that run at the same time. The end of
 /// each step leads to the next call.
 pub(super) fn replay_some(core: &mut ServerCore) {
-    if core.context.me() != ShardId(0) || !core.context.process.append_only.replay.is_under_way() {
+    if core.context.me() != ShardId(0)
+        || !core
+            .context
+            .process
+            .storage
+            .append_only
+            .replay
+            .is_under_way()
+    {
         return;
     }
     let process = core.context.process.clone();
@@ -255,10 +105,10 @@ pub(super) fn replay_some(core: &mut ServerCore) {
             break;
         }
         let Some(step) = core.log.replaying.steps.next() else {
-            let Some(steps) = process.append_only.replay.queue().pop_front() else {
+            let Some(steps) = process.storage.append_only.replay.take_steps() else {
                 break;
             };
-            process.append_only.replay.progress.notify_all();
+
             core.log.replaying.steps = steps.into_iter().peekable();
             continue;
         };
@@ -379,7 +229,6 @@ fn replay_failed(context: &mut CoreContext, name: &str, error: &[u8]) {
     // `json-source darter` reads a file exactly as earlier releases did.
     let is_exact = context.settings.replication.json_source != JsonSource::Darter;
     if let Some(refusal) = Refusal::after(name, error, is_exact) {
-        let replay = &context.process.append_only.replay;
-        replay.failure().get_or_insert(refusal);
+        context.process.storage.append_only.replay.fail(refusal);
     }
 }

@@ -6,7 +6,6 @@
 //! - Core 0 asks idle cores for their log position only while something waits for it: received writes, a mark, or a client.
 
 use super::core_state::CoreLog;
-use crate::aof::state::Phase;
 use crate::cluster::transfer::tap_log;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -23,6 +22,7 @@ use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 use persistence::log::{Keeper, Shipment};
 use std::sync::atomic::Ordering;
+use storage::aof::state::Phase;
 
 /// Bytes of recorded writes that a core ships at once, without waiting for the next millisecond.
 const MANY: usize = 32 << 10;
@@ -104,7 +104,7 @@ impl CoreLog {
         self.shipping.shipped_at = context.steady;
         let (log, state) = (
             &context.engine.shard_ref().log,
-            &context.process.append_only,
+            &context.process.storage.append_only,
         );
         self.journaling.end_stream(log, state);
         let shipment = Shipment {
@@ -171,7 +171,7 @@ impl CoreLog {
     pub(crate) fn forget_log(&mut self, context: &mut CoreContext) {
         if let Some(desk) = &mut self.shipping.desk {
             let forgotten = std::mem::replace(&mut desk.keeper, new_keeper(context));
-            let pressure = &context.process.append_only.pressure;
+            let pressure = &context.process.storage.append_only.pressure;
             if pressure.remove(forgotten.waiting_bytes()) {
                 context.process.threads.wake_all();
             }
@@ -191,11 +191,12 @@ impl CoreLog {
 #[inline]
 pub(crate) fn waits_for_disk(context: &CoreContext) -> bool {
     let append_only = &context.settings.append_only;
-    let is_put_off = || append_only.no_appendfsync_on_rewrite && context.process.saves.is_running();
+    let is_put_off =
+        || append_only.no_appendfsync_on_rewrite && context.process.storage.saves.is_running();
     append_only.appendfsync == AppendFsync::Always
         && !is_put_off()
         // Reads must not wait for a postponed repair. Any other failure ends the process.
-        && !context.process.append_only.has_failed()
+        && !context.process.storage.append_only.has_failed()
         && context
             .engine
             .shard_ref()
@@ -212,7 +213,7 @@ pub(crate) fn holds_replies(context: &CoreContext) -> bool {
 
 /// True if output waits until the log is merged.
 fn is_log_awaited(context: &CoreContext) -> bool {
-    holds_replies(context) || context.process.append_only.journal.has_gap()
+    holds_replies(context) || context.process.storage.append_only.journal.has_gap()
 }
 
 /// Ends the log's part of a tick: sends the recorded writes to core 0 if enough bytes or a millisecond have passed, or if
@@ -235,7 +236,7 @@ pub(crate) fn ship_writes(core: &mut ServerCore) {
 /// On core 0: passes completely merged writes to the writer thread and the replicas, and asks other cores for missing ones.
 pub(crate) fn merge_log(core: &mut ServerCore) {
     let context = &mut core.context;
-    let state = &context.process.append_only;
+    let state = &context.process.storage.append_only;
     let wants_all = state.awaits_mark.load(Ordering::Relaxed)
         || core.replication.awaits_any_mark()
         || core.replication.has_offset_requests();
@@ -276,7 +277,12 @@ pub(crate) fn merge_log(core: &mut ServerCore) {
         let excerpt = core.replication.feed_log(context, &batch);
         let note = core.replication.note_after(context, &core.log, &batch);
         record_fed(context, batch.below);
-        if context.process.append_only.append(batch, excerpt, note) {
+        if context
+            .process
+            .storage
+            .append_only
+            .append(batch, excerpt, note)
+        {
             context.process.threads.wake_all();
         }
     }

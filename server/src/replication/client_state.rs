@@ -1,10 +1,13 @@
 //! State of replication for one client.
 
+use crate::sessions::Connection;
 use replication::ReplicationOffset;
 use replication::primary::Introduction;
+use replication::primary::Link;
+use replication::primary::ReplicaId;
 
-use super::members::reign::ReignNumber;
-use super::primary::link::{ReplicaLink, Supply};
+use replication::members::reign::ReignNumber;
+use storage::replication::primary::link::{ReplicaLink, Supply};
 
 /// A client's writes as replicas acknowledge them, and its link if the client is a replica itself.
 #[derive(Debug)]
@@ -78,5 +81,31 @@ impl ClientReplication {
     /// True if this describes the link to the primary.
     pub(crate) fn is_primary(&self) -> bool {
         self.is_primary
+    }
+}
+
+impl Connection {
+    /// True if the client has requested replication by PSYNC or SYNC.
+    #[inline]
+    pub(crate) fn is_replica(&self) -> bool {
+        self.replication.is_replica()
+    }
+
+    /// Its handshake as a member, if there was one.
+    pub(in crate::replication) fn greeted(&self) -> Option<&Greeted> {
+        self.replication.replica.as_ref()?.greeted.as_ref()
+    }
+
+    /// Number of the replica: that of its client.
+    pub(crate) fn replica_id(&self) -> ReplicaId {
+        ReplicaId(self.id)
+    }
+
+    /// Core and connection of the replica, for messages to it.
+    pub(crate) fn link(&self) -> Link {
+        Link {
+            core: self.core.0,
+            connection: self.conn.bits(),
+        }
     }
 }

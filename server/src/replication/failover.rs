@@ -6,7 +6,7 @@
 //!     ─> the replica is the primary ─> the pause ends, and this server refuses writes
 //! ```
 //!
-//! Core 0 decides; the state is in [`super::state::ReplicationState`].
+//! Core 0 decides; the state is in [`storage::replication::state::ReplicationState`].
 
 use super::core_state::CoreReplication;
 use super::pause_writes::{pause_writes, resume_writes};
@@ -44,7 +44,7 @@ impl CoreReplication {
             .begin(order.clone(), &state.primary())
             .map_err(error)?;
         match &order.target {
-            Some(target) => tracing::info!("FAILOVER requested to {target}."),
+            Some(target) => tracing::info!(peer = %target, "FAILOVER requested to {target}."),
             None => tracing::info!("FAILOVER requested."),
         }
         self.failover_attempt = state.next_attempt();
@@ -103,9 +103,11 @@ pub(crate) fn check_failover(core: &mut ServerCore) {
 
 fn begin_handing_over(core: &mut ServerCore, target: Target, cause: Cause) {
     match cause {
-        Cause::Synced => tracing::info!("Failover target {target} is synced, failing over."),
+        Cause::Synced => {
+            tracing::info!(peer = %target, "Failover target {target} is synced, failing over.")
+        }
         Cause::Forced => {
-            tracing::info!("Failover to {target} time out exceeded, failing over.");
+            tracing::info!(peer = %target, "Failover to {target} time out exceeded, failing over.");
         }
     }
     let host = Text::from(target.host.as_bytes());
@@ -157,7 +159,7 @@ fn abort_failover(core: &mut ServerCore, why: &str) -> bool {
             resume_writes(&mut core.context, Reason::Failover);
         }
         Failover::HandsOver(target) => {
-            tracing::info!("Aborting failover to {target}: {why}");
+            tracing::info!(peer = %target, "Aborting failover to {target}: {why}");
             let change = begin_role_change(core, None);
             let then =
                 |core: &mut ServerCore, _| resume_writes(&mut core.context, Reason::Failover);

@@ -11,12 +11,10 @@ pub mod failover;
 pub mod members;
 pub(crate) mod named_primary;
 pub mod pause_writes;
-pub mod position;
 pub mod primary;
 pub(crate) mod refusals;
 pub mod replica;
 pub mod restart;
-pub mod state;
 pub(crate) mod successor;
 
 use crate::core::modules::Module;

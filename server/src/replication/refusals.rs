@@ -2,9 +2,9 @@
 
 use engine::command::error::CommandError;
 
-use super::replica::following::ReplicationRole;
 use crate::core::process::Process;
 use config::Settings;
+use storage::replication::replica::following::ReplicationRole;
 
 /// Error for writes on a read-only replica.
 pub(crate) const NO_WRITES: &str = "READONLY You can't write against a read only replica.";

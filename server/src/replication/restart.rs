@@ -3,29 +3,29 @@
 //! | Source of the copy | Who prevents it | How |
 //! |---|---|---|
 //! | the primary, restarted without its data | that primary | it meets its replicas first: [`replication::restart`] |
-//! | a stranger at the primary's address | each replica | replication IDs of the group begin with its [`GroupMark`] |
+//! | a stranger at the primary's address | each replica | replication IDs of the group begin with its [mark](replication::id::GroupMark) |
 //!
 //! In both cases Sentinels then promote a replica.
 
 pub(crate) mod gates;
 
-use super::named_primary::{Inquiry, watch};
+use super::named_primary::{Inquiry, Sentinels, watch};
 use super::replica::link::dismiss_replicas;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::core::process::Process;
 use crate::sessions::Hold;
-use config::value::Text;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use replication::history::Former;
-use replication::id::GroupMark;
 use replication::primary::{Introduction, ResyncRequest};
 use replication::replica::LinkState;
 use replication::restart::{Gap, Holding, ReplicaAddress, Restart, Standing};
 use replication::{ReplicationId, ReplicationOffset};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU8, Ordering};
+use storage::replication::guard::Stage;
+use storage::replication::guard::State;
 
 /// Time in milliseconds after the loss of its link in which a replica is taken to be newer than a snapshot of another history.
 /// Later, the primary may have dropped its backlog, and its offset with it.
@@ -36,126 +36,23 @@ const NOT_YET: CommandError = CommandError::new(
     "NOMASTERLINK This primary has restarted, and its replicas may have data that it lacks",
 );
 
-/// State of this server in the group of its Sentinels, which all cores share.
-#[derive(Debug, Default)]
-pub struct Guard {
-    /// Name of the group. Unset on a server without Sentinels.
-    group: OnceLock<(Text, GroupMark)>,
-    /// The [`Standing`] of the state, for gates.
-    standing: AtomicU8,
-    state: Mutex<State>,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    stage: Stage,
+/// The Sentinels that have named this server's primary at its start.
+#[derive(Default)]
+pub(crate) struct NamedPrimary {
+    /// Unset on a server without Sentinels.
+    pub(super) sentinels: OnceLock<Sentinels>,
     /// Passed to core 0, which continues it.
-    inquiry: Option<Inquiry>,
-    /// Number of replicas that the Sentinels consider up.
-    expected: usize,
-    /// True if the Sentinels consider the primary down that they have named.
-    is_primary_failing: bool,
-    /// Data of a replica whose link is down.
-    holding: Holding,
-    /// True once a client or a Sentinel has set the role.
-    is_ordered: bool,
+    inquiry: Mutex<Option<Inquiry>>,
 }
 
-#[derive(Debug, Default)]
-enum Stage {
-    /// The keys are not counted yet, or this server is a replica that has never had a link.
-    Starting,
-    Restarted(Restart),
-    #[default]
-    Trusted,
-}
-
-impl Stage {
-    fn standing(&self) -> Standing {
-        match self {
-            Stage::Starting => Standing::Waiting,
-            Stage::Restarted(restart) => restart.standing(),
-            Stage::Trusted => Standing::Trusted,
-        }
-    }
-}
-
-impl Guard {
+impl Process {
     /// Makes this server one of the group that `inquiry` is about. Must be called before the cores start.
-    pub(super) fn join(&self, inquiry: Inquiry) {
-        let name = inquiry.group();
-        let mark = GroupMark::of(name.as_bytes());
-        self.group.get_or_init(|| (name.clone(), mark));
-        *self.lock() = State {
-            stage: Stage::Starting,
-            expected: inquiry.expected_replicas(),
-            is_primary_failing: inquiry.is_primary_failing(),
-            inquiry: Some(inquiry),
-            holding: Holding::Uncounted,
-            is_ordered: false,
-        };
-        let standing = Standing::Waiting as u8;
-        self.standing.store(standing, Ordering::Release);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
-    }
-
-    /// Name of the group; None on a server without Sentinels.
-    pub(crate) fn group(&self) -> Option<&Text> {
-        self.group.get().map(|(name, _)| name)
-    }
-
-    /// Start of the replication IDs that this server creates.
-    pub(super) fn mark(&self) -> Option<GroupMark> {
-        self.group.get().map(|(_, mark)| *mark)
-    }
-
-    /// Consequence for clients while this server is a primary.
-    #[inline]
-    pub(crate) fn standing(&self) -> Standing {
-        match self.standing.load(Ordering::Acquire) {
-            0 => Standing::Trusted,
-            1 => Standing::Waiting,
-            2 => Standing::Open,
-            _ => Standing::Outdated,
-        }
-    }
-
-    /// Replicas that have more data than this primary.
-    pub(crate) fn claimants(&self) -> Vec<ReplicaAddress> {
-        match &self.lock().stage {
-            Stage::Restarted(restart) => restart.claimants().cloned().collect(),
-            Stage::Starting | Stage::Trusted => Vec::new(),
-        }
-    }
-
-    /// Data that this replica reports to its primary.
-    pub(super) fn holding(&self) -> Holding {
-        self.lock().holding
-    }
-
-    /// True if the history `offered` is that of a stranger, and would replace keys. `linked` is the history of this replica if it has
-    /// had a link to the same address. Otherwise only the Sentinels can tell a stranger from a primary without the parameter.
-    pub(crate) fn is_foreign(&self, linked: Option<ReplicationId>, offered: ReplicationId) -> bool {
-        let Some(mark) = self.mark().filter(|mark| !offered.has_mark(*mark)) else {
-            return false;
-        };
-        let state = self.lock();
-        let is_suspect = state.is_primary_failing || linked.is_some_and(|own| own.has_mark(mark));
-        is_suspect && state.holding != Holding::Nothing
-    }
-
-    /// Records what the Sentinels say: the number of replicas that are up, and whether the primary is down.
-    pub(super) fn record_answer(&self, replicas: usize, is_primary_failing: bool) {
-        let mut state = self.lock();
-        (state.expected, state.is_primary_failing) = (replicas, is_primary_failing);
-    }
-
-    /// True once a client or a Sentinel has set the role.
-    pub(super) fn is_ordered(&self) -> bool {
-        self.lock().is_ordered
+    pub(crate) fn join_group(&self, inquiry: Inquiry) {
+        let (named, guard) = (&self.named_primary, &self.replication.guard);
+        self.replication.join_group(inquiry.group());
+        guard.record_answer(inquiry.expected_replicas(), inquiry.is_primary_failing());
+        named.sentinels.get_or_init(|| inquiry.sentinels.clone());
+        *named.inquiry.lock() = Some(inquiry);
     }
 }
 
@@ -166,7 +63,7 @@ fn change<T>(context: &mut CoreContext, work: impl FnOnce(&mut State) -> T) -> T
     let before = state.stage.standing();
     let result = work(&mut state);
     let after = state.stage.standing();
-    guard.standing.store(after as u8, Ordering::Release);
+    guard.publish(after);
     drop(state);
     if before == after {
         return result;
@@ -266,7 +163,7 @@ pub(super) fn run_tasks(context: &mut CoreContext) {
     if guard.group().is_none() || following.is_starting() {
         return;
     }
-    let inquiry = guard.lock().inquiry.take();
+    let inquiry = process.named_primary.inquiry.lock().take();
     if let Some(inquiry) = inquiry {
         watch::begin(context, inquiry);
     }

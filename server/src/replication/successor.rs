@@ -44,7 +44,7 @@ impl Search<'_> {
     /// # Errors
     /// The reason why no replica can take over.
     pub(crate) fn run(&self) -> Result<(), &'static str> {
-        let sentinels = self.process.replication.sentinels.get();
+        let sentinels = self.process.named_primary.sentinels.get();
         if sentinels.is_none() && !self.settings.cluster.enabled {
             return Err("it needs `with-sentinel`, `sentinels` or a cluster");
         }

@@ -19,13 +19,14 @@ pub mod declared;
 pub(crate) mod gates;
 mod host;
 pub mod learned_keys;
-pub mod library_change;
 pub(crate) mod library_changes;
 mod permissions;
 pub mod pool;
 pub mod restrictions;
 pub(crate) mod trace_report;
 pub mod traces;
+
+pub(crate) use storage::functions as library_change; // MOVED
 
 use crate::core::modules::Module;
 

@@ -40,6 +40,8 @@ use crate::scripting::busy::Origin;
 use acl::users::Users;
 use config::Settings;
 
+pub(crate) use storage::functions::read_library; // MOVED
+
 /// Idle machines that are always kept.
 const KEPT: usize = 4;
 /// Machines that use more memory than this, in bytes, are discarded after their script.
@@ -490,18 +492,6 @@ fn compile(machine: &mut Machine, sha: Sha, script: &Script) -> Result<LuaRef, C
     machine.compile(sha, script).map_err(|why| {
         CommandError::with(format!("ERR Error compiling script (new function): {why}"))
     })
-}
-
-/// Compiles `source` and returns it as a library, without adding it.
-pub fn read_library(source: &[u8]) -> Result<Arc<Library>, CommandError> {
-    let mut environment = environment(Arc::default());
-    // Lua reads the clock after 100,000 instructions, so an endless library would hardly ever
-    // reach its timeout on a simulated machine.
-    environment.now = || {
-        runtime::clock::count_work(Duration::from_millis(1));
-        uptime()
-    };
-    Library::read(source, environment)
 }
 
 const NO_FUNCTION: CommandError = CommandError::new("ERR Function not found");

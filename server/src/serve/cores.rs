@@ -71,14 +71,14 @@ impl RunningCores {
         let (recovery, member) = match parts.sentinel {
             Some(_) => (Recovery::Nothing, None),
             None => (
-                Recovery::choose(process, settings)?,
-                FormerMember::take(process, settings)?,
+                Recovery::choose(&process.storage, settings)?,
+                FormerMember::take(&process.storage, settings)?,
             ),
         };
         if recovery.has_data() {
             process.loading.announce();
         }
-        recovery.continue_history(process, settings);
+        recovery.continue_history(&process.storage, settings);
         let wake = leaked(&spec, Waker::wake);
         let ports = mesh(
             process.threads.cores,
@@ -122,7 +122,7 @@ impl RunningCores {
     pub fn join(self, process: &Process) -> Result<(), String> {
         let ended = self.0.join().map_err(|error| error.to_string());
         process.append_only.finish();
-        record_stop(process);
+        record_stop(&process.storage);
         ended
     }
 }
@@ -134,7 +134,7 @@ impl StoredData {
     /// As [`Recovery::run`].
     pub fn load(self, process: &Arc<Process>, settings: &Settings) -> Result<(), String> {
         let is_from_log = matches!(self.recovery, Recovery::Log(_));
-        self.recovery.run(process, settings, self.member)?;
+        self.recovery.run(&process.loader(settings), self.member)?;
         process.replication.following.set_starting(false);
         check_loaded_keys(process, is_from_log);
         Ok(())

@@ -37,7 +37,12 @@ impl CoreSnapshots {
     pub(super) fn run_slice(&mut self, context: &mut CoreContext) {
         let walks = context.engine.shard_ref().is_walking() && self.walk_for_snapshot(context);
         let kept = context.engine.shard_ref().bytes_for_snapshot();
-        context.process.saves.memory().set_kept(context.me(), kept);
+        context
+            .process
+            .storage
+            .saves
+            .memory()
+            .set_kept(context.me(), kept);
         self.has_more = self.decode_some(context) || walks;
         self.save_after_flush(context);
     }

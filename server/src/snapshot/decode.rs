@@ -31,7 +31,7 @@ pub struct Decoding {
 impl CoreSnapshots {
     /// Decodes keys for one slice. Returns true if there may be more to do now.
     pub(super) fn decode_some(&mut self, context: &mut CoreContext) -> bool {
-        if !context.process.loading.is_under_way() {
+        if !context.process.storage.loading.is_under_way() {
             // A load may have failed within a value.
             if let Some(tier) = &mut context.engine.shard().tier {
                 tier.take_partial();
@@ -56,7 +56,8 @@ impl CoreSnapshots {
                     .placement()
                     .partitions_of(context.me())
                     .filter(|_| !context.process.balance.is_paused());
-                let batch = own.find_map(|partition| context.process.loading.take(partition))?;
+                let batch =
+                    own.find_map(|partition| context.process.storage.loading.take(partition))?;
                 Some(Decoding { batch, next: 0 })
             });
             let Some(decoding) = next else {
@@ -77,8 +78,8 @@ impl CoreSnapshots {
         is_full: impl Fn() -> bool,
     ) {
         let process = context.process.clone();
-        let (now, due_by) = (context.now, process.loading_time(context.now));
-        let loading = &process.loading;
+        let (now, due_by) = (context.now, process.storage.loading_time(context.now));
+        let loading = &process.storage.loading;
         let duplicates = loading.duplicates();
         let last = decoding.batch.len().min(decoding.next + AT_ONCE);
         let mut decode = |shard: &mut Shard| {

@@ -10,7 +10,7 @@ use crate::sessions::gates::{Candidate, Gate, Stop, When};
 
 /// Refuses commands that need data while it is loaded. During a short load they wait instead.
 pub(crate) const LOADING: Gate = Gate {
-    when: When::Server(|process, _| process.loading.is_under_way()),
+    when: When::Server(|process, _| process.storage.loading.is_under_way()),
     check: check_loading,
 };
 
@@ -24,7 +24,7 @@ pub(crate) const SNAPSHOT_FAILED: Gate = Gate {
 };
 
 fn check_loading(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
-    let loading = &candidate.core.context.process.loading;
+    let loading = &candidate.core.context.process.storage.loading;
     let is_allowed = match loading.keeps_clients() {
         true => candidate.have_all(Flags::LOADING),
         false => !candidate.has_any(Flags::NO_ASYNC_LOADING),

@@ -11,25 +11,21 @@ pub(crate) mod core_state;
 pub mod decode;
 mod flush;
 pub(crate) mod gates;
-pub mod job;
-mod leftovers;
-pub mod load;
-pub mod loading;
-mod long_values;
-pub mod recovery;
 pub(crate) mod refusal;
 pub mod reload;
 pub mod save;
 pub(crate) mod save_points;
-pub mod saves;
 mod short_load;
-pub mod snapshot_memory;
-pub mod transfer;
 pub mod walk;
-mod writer;
 
+pub(crate) use storage::snapshot::{job, recovery, saves}; // MOVED
+
+use crate::core::limits::limits;
 use crate::core::modules::Module;
+use crate::core::process::Process;
+use config::Settings;
 use engine::time::SteadyMillis;
+use storage::snapshot::load::Loader;
 
 /// Saves and loads keys in time slices, and starts snapshots at save points.
 pub(crate) const MODULE: Module = Module {
@@ -46,3 +42,18 @@ pub(crate) const MODULE: Module = Module {
     reassigned: |core| save_points::publish_changes(&core.context),
     ..Module::IDLE
 };
+
+impl Process {
+    /// This server as the destination of a load.
+    pub(crate) fn loader<'l>(&'l self, settings: &'l Settings) -> Loader<'l> {
+        Loader {
+            storage: &self.storage,
+            settings,
+            limits: limits(settings),
+            seed: self.seed,
+            partitioning: self.partitioning(),
+            holder: Box::new(|partition| self.balance.holder(partition)),
+            libraries: &self.libraries,
+        }
+    }
+}

@@ -15,7 +15,7 @@ pub(crate) const CANNOT_SAVE: CommandError = CommandError::new(
 /// True if writes are refused because the last snapshot failed.
 pub(crate) fn cannot_save(process: &Process, settings: &Settings) -> bool {
     let snapshot = &settings.snapshot;
-    process.saves.has_failed()
+    process.storage.saves.has_failed()
         && snapshot.stop_writes_on_bgsave_error
         && !snapshot.save.0.is_empty()
 }

@@ -1,7 +1,5 @@
 //! DEBUG RELOAD: saves all data to a file and loads it again, while all other commands wait.
 
-use super::job::{Ended, Job, Outcome, Purpose};
-use super::load::{Brought, load};
 use super::save::begin_save;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -13,6 +11,8 @@ use engine::shard::context::Caller;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 use std::sync::Arc;
+use storage::snapshot::job::{Ended, Job, Outcome, Purpose};
+use storage::snapshot::load::{Brought, load};
 
 const CANNOT_LOAD: CommandError =
     CommandError::new("ERR Error trying to load the RDB dump, check server logs.");
@@ -31,7 +31,7 @@ pub struct Reload {
 /// Runs DEBUG RELOAD, and replies to its client, `waiting`.
 pub(crate) fn reload_data(context: &mut CoreContext, reload: Reload, waiting: Waiting) {
     if reload.saves {
-        context.process.saves.give_up(Purpose::is_dump);
+        context.process.storage.saves.give_up(Purpose::is_dump);
         return context.when_free(move |core| save_and_load(&mut core.context, reload, waiting));
     }
     context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
@@ -73,7 +73,7 @@ fn load_again(core: &mut ServerCore, reload: Reload, locks: Exclusive, waiting: 
     let settings = Arc::clone(&core.context.settings);
     let work = move |process: &crate::core::process::Process| {
         let path = settings.snapshot.dbfilename.as_path();
-        load(process, &settings, path, reload.duplicates)
+        load(&process.loader(&settings), path, reload.duplicates)
     };
     let then = move |core: &mut ServerCore, result| {
         core.context.unlock_everything(
@@ -111,7 +111,7 @@ pub(crate) fn answer_loaded(
 ) {
     let changes = |core: &mut ServerCore| core.context.engine.shard_ref().changed_elements();
     context.ask_all(waiting, changes, move |core, changes, reply| {
-        let saves = &core.context.process.saves;
+        let saves = &core.context.process.storage.saves;
         saves.set_unchanged(changes.iter().sum());
         reply.ok();
         result

@@ -1,27 +1,26 @@
 //! Snapshots from the view of the core that started them: locks, cut, start of the writer thread, and end.
 
-use super::job::{Destination, Ended, Job, Outcome, Purpose};
-use super::transfer::Transfer;
-use super::writer;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::log::shipping::complete_log;
-use crate::replication::position::{Position, own_position};
 use crate::replication::replica::link::{pause_stream, resume_stream};
 use config::identity;
-use config::topic::memory::EvictionPolicy;
 use engine::order::{Exclusive, ShardId, ShardTask};
 use engine::search::schema;
 use engine::shard::Shard;
 use engine::shard::context::Caller;
+use replication::position::Position;
 use runtime::clock::since_epoch;
+use std::sync::Arc;
+use storage::snapshot::job::{AtCut, Destination, Ended, Job, Purpose};
+use storage::snapshot::transfer::Transfer;
+use storage::snapshot::writer;
 
 use crate::balance::spread_for_snapshot;
-use persistence::snapshot::chunk::{Chunk, Encoding, Usage};
+use persistence::snapshot::chunk::{Chunk, Encoding};
 use persistence::snapshot::header::Header;
 use replication::primary::Content;
-use std::sync::Arc;
 use std::sync::mpsc::{self, Sender};
 
 type Then = Box<dyn FnOnce(&mut ServerCore, Ended)>;
@@ -59,7 +58,7 @@ pub fn begin_save(
         true => 0,
         false => limit.of(context.settings.memory.maxmemory.bytes()),
     };
-    let saves = &context.process.saves;
+    let saves = &context.process.storage.saves;
     let Some(transfer) = saves.claim(job.purpose, context.steady, most) else {
         return false;
     };
@@ -115,7 +114,7 @@ fn lock_and_cut(context: &mut CoreContext, beginning: Beginning) {
 /// Cuts every shard. The caller holds the locks of all keys.
 fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: Beginning) {
     // A full sync has got the locks first, and has deleted the keys. They must not replace the file that it loads.
-    if beginning.job.purpose == Purpose::Final && context.process.loading.keeps_clients() {
+    if beginning.job.purpose == Purpose::Final && context.process.storage.loading.keeps_clients() {
         beginning.transfer.give_up();
     }
     let (sender, chunks) = mpsc::channel();
@@ -123,7 +122,7 @@ fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: 
     let cut = Cutting {
         has_keys,
         transfer: beginning.transfer.clone(),
-        encoding: snapshot_encoding(context, &beginning.job),
+        encoding: beginning.job.encoding(&context.settings, context.now),
         at_cut: beginning.job.at_cut.take(),
         sender,
     };
@@ -146,24 +145,6 @@ fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: 
     }
 }
 
-fn snapshot_encoding(context: &CoreContext, job: &Job) -> Encoding {
-    let usage = match context.settings.eviction_policy() {
-        EvictionPolicy::AllkeysLru
-        | EvictionPolicy::VolatileLru
-        | EvictionPolicy::AllkeysLrm
-        | EvictionPolicy::VolatileLrm => Usage::Idle(context.now),
-        EvictionPolicy::AllkeysLfu
-        | EvictionPolicy::VolatileLfu
-        | EvictionPolicy::AllkeysAdaptive => Usage::Frequency,
-        _ => Usage::None,
-    };
-    Encoding {
-        version: job.version(&context.settings),
-        compresses: context.settings.snapshot.rdbcompression && job.purpose != Purpose::Slots,
-        usage,
-    }
-}
-
 /// Starts the writer thread after all shards have been cut.
 fn start_writer(
     core: &mut ServerCore,
@@ -180,28 +161,15 @@ fn start_writer(
     } = beginning;
     let context = &mut core.context;
     context.statistics.counts.forks += u64::from(job.purpose.is_in_background());
-    context.process.saves.was_cut(transfer.cut().keys());
+    context.process.storage.saves.was_cut(transfer.cut().keys());
     // After its last snapshot a replica must acknowledge no more writes.
     let is_paused = context.process.replication.following.is_replica() && position.is_some();
     if is_paused && job.purpose != Purpose::Final {
         resume_stream(context);
     }
     let header = snapshot_header(context, &job, &transfer, position);
-    let (process, me, for_thread) = (context.process.clone(), context.me(), transfer.clone());
-    let work = move || {
-        // The thread frees buffers that cores have allocated, so it reports its memory use after each chunk.
-        let chunks = std::iter::from_fn(|| runtime::thread::receive(&chunks).ok());
-        let mut chunks = chunks.inspect(|_| process.threads.allocations.note_thread());
-        let (disk, destination) = (&*process.disk, job.destination);
-        let outcome = writer::write(disk, destination, &header, &mut chunks, &for_thread);
-        for_thread.end(outcome);
-        process.threads.wake(me);
-    };
-    if let Err(error) = context.process.threads.writers.run(work) {
-        tracing::warn!("Can't save in background: {error}");
-        transfer.give_up();
-        transfer.end(Outcome::Failed);
-    }
+    let (storage, me) = (&context.process.storage, context.me());
+    writer::start(storage, job.destination, header, chunks, &transfer, me);
     core.snapshot.saving.push(Saving {
         transfer,
         locks,
@@ -235,7 +203,10 @@ fn snapshot_header(
         .replication
         .following
         .json_source(&context.settings);
-    aux.push((crate::log::json_source::AUX_FIELD, source.name().to_owned()));
+    aux.push((
+        storage::log::json_source::AUX_FIELD,
+        source.name().to_owned(),
+    ));
     aux.extend(position.into_iter().flat_map(Position::aux));
     if context.process.cluster.is_some() && job.form.content == Content::Everything {
         let version = transfer.cut().catalog.version();
@@ -271,7 +242,7 @@ pub(crate) fn end_saves(core: &mut ServerCore) {
         let Some(outcome) = saving.transfer.outcome() else {
             continue;
         };
-        let saves = &core.context.process.saves;
+        let saves = &core.context.process.storage.saves;
         saves.ended(outcome, core.context.now, core.context.steady);
         let locks = saving.locks;
         (saving.then)(core, Ended { outcome, locks });
@@ -284,7 +255,7 @@ struct Cutting {
     has_keys: bool,
     transfer: Arc<Transfer>,
     encoding: Encoding,
-    at_cut: Option<crate::snapshot::job::AtCut>,
+    at_cut: Option<AtCut>,
     sender: Sender<Chunk>,
 }
 
@@ -297,5 +268,21 @@ impl Cutting {
         if let Some(at_cut) = &self.at_cut {
             at_cut(shard, me);
         }
+    }
+}
+
+/// On core 0: the position of a primary's data. With `is_last` the stream ends there.
+fn own_position(core: &mut ServerCore, is_last: bool) -> Position {
+    let state = &core.context.process.replication;
+    let history = match is_last {
+        true => state.end_history(),
+        false => state.history().clone(),
+    };
+    Position {
+        id: history.id(),
+        offset: history.offset(),
+        // Without a selected database the stream continues with a SELECT, so any value will do.
+        db: core.log.selected_in_log().unwrap_or_default(),
+        origin: core.replication.origin(&core.context),
     }
 }

@@ -1,26 +1,26 @@
 //! Automatic snapshots: at save points (`save`: a number of changes within a number of seconds), and those that BGSAVE SCHEDULE
 //! has postponed.
 
-use super::job::{Ended, Job, Outcome, Purpose};
 use super::save::begin_save;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use engine::order::ShardId;
+use storage::snapshot::job::{Ended, Job, Outcome, Purpose};
 
 /// Starts a snapshot if one is scheduled or a save point is reached. Every core reports its changes here; core 0 decides.
 pub(super) fn check_save_points(context: &mut CoreContext) {
     publish_changes(context);
-    if context.me() != ShardId(0) || context.process.loading.is_under_way() {
+    if context.me() != ShardId(0) || context.process.storage.loading.is_under_way() {
         return;
     }
-    if context.process.saves.is_due() {
+    if context.process.storage.saves.is_due() {
         save_in_background(context, |_| ());
         return;
     }
-    if !context.process.saves.may_try(context.steady) {
+    if !context.process.storage.saves.may_try(context.steady) {
         return;
     }
-    let changes = context.process.saves.changes();
+    let changes = context.process.storage.saves.changes();
     let seconds = seconds_since_save(context);
     let points = &context.settings.snapshot.save.0;
     let reached = points
@@ -38,11 +38,15 @@ pub(super) fn check_save_points(context: &mut CoreContext) {
 
 pub(super) fn publish_changes(context: &CoreContext) {
     let changes = context.engine.shard_ref().changed_elements();
-    context.process.saves.note_changes(context.me(), changes);
+    context
+        .process
+        .storage
+        .saves
+        .note_changes(context.me(), changes);
 }
 
 fn seconds_since_save(context: &CoreContext) -> i64 {
-    match context.process.saves.last().ended {
+    match context.process.storage.saves.last().ended {
         Some(at) => (context.steady.0 - at.0) / 1000,
         None => context.process.started.elapsed().as_secs() as i64,
     }

@@ -4,10 +4,10 @@
 //! therefore don't expect LOADING when the replica loads a snapshot.
 
 use super::core_state::CoreSnapshots;
-use super::loading::Loading;
 use crate::core::context::CoreContext;
 use crate::sessions::Hold;
 use std::time::Duration;
+use storage::snapshot::loading::Loading;
 
 /// Duration of a load from which on clients get LOADING.
 const MOMENT: Duration = Duration::from_millis(100);
@@ -26,7 +26,7 @@ pub(super) fn is_long(loading: &Loading) -> bool {
 impl CoreSnapshots {
     /// Resumes waiting clients when the load has ended, or has taken so long that they get LOADING.
     pub(super) fn end_load_waits(&mut self, context: &mut CoreContext) {
-        let loading = &context.process.loading;
+        let loading = &context.process.storage.loading;
         if self.has_load_waits && (!loading.is_under_way() || is_long(loading)) {
             self.has_load_waits = false;
             context.release_all(Hold::Load);

@@ -2,8 +2,6 @@
 //! (back-pressure).
 
 use super::core_state::CoreSnapshots;
-use super::job::Purpose;
-use super::transfer::Transfer;
 use crate::core::context::CoreContext;
 use crate::log::shipping::waits_for_disk;
 use crate::tier;
@@ -12,6 +10,8 @@ use runtime::clock::Instant;
 use runtime::run_delay::RunDelay;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::snapshot::job::Purpose;
+use storage::snapshot::transfer::Transfer;
 
 /// Slice while clients are served. Deliberately one chunk, although a core could make several chunks of a long string in that
 /// time. The writer thread would otherwise be busy without pauses. On a machine with two processors the system would then leave
@@ -80,7 +80,7 @@ struct Slice {
 impl CoreSnapshots {
     /// Saves entries for one slice. Returns true if there is more to do now.
     pub(super) fn walk_for_snapshot(&mut self, context: &mut CoreContext) -> bool {
-        let Some(running) = context.process.saves.running() else {
+        let Some(running) = context.process.storage.saves.running() else {
             return false;
         };
         let mut walk = self.walk.take().unwrap_or_else(|| Walk {

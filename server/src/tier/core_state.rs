@@ -8,11 +8,11 @@ use runtime::clock::Instant;
 
 use super::deferred_reads::DeferredReads;
 use super::holds_data;
-use super::shared::{Figures, Trouble};
 use crate::core::context::CoreContext;
 use crate::monitoring::latency::note_latency;
 use crate::monitoring::to_micros;
 use crate::sessions::Hold;
+use storage::tier::shared::{Figures, Trouble};
 
 /// Longest time by which offloading delays a tick.
 const SLICE: Duration = Duration::from_micros(250);
@@ -75,7 +75,7 @@ impl CoreTier {
         self.assess(context);
         self.rests_until.take_if(|until| *until <= context.steady);
         if context.settings.tier.always
-            || context.process.tier.offloads() && self.rests_until.is_none()
+            || context.process.storage.tier.offloads() && self.rests_until.is_none()
         {
             self.offload(context);
             self.assess(context);
@@ -91,7 +91,7 @@ impl CoreTier {
         let (max_memory, shard) = (settings.memory.maxmemory.bytes(), context.engine.shard());
         let Some(tier) = &mut shard.tier else { return };
         // The buffers of a load may have filled memory. Eviction stays off until this core has forgotten that.
-        let is_loading = process.loading.is_under_way();
+        let is_loading = process.storage.loading.is_under_way();
         let has_loaded = std::mem::replace(&mut self.was_loading, is_loading) && !is_loading;
         self.movable
             .take_if(|_| has_loaded || used < max_memory / 100 * 95);
@@ -106,11 +106,12 @@ impl CoreTier {
         };
         if figures != self.published {
             process
+                .storage
                 .tier
                 .publish(&std::mem::replace(&mut self.published, figures), &figures);
         }
         let max_size = settings.tier.max_size.bytes(max_memory);
-        let (files, trouble) = process.tier.judge(max_memory, max_size);
+        let (files, trouble) = process.storage.tier.judge(max_memory, max_size);
         let is_failing = trouble == Some(Trouble::Failing);
         tier.policy = Policy {
             max_memory,
@@ -122,7 +123,7 @@ impl CoreTier {
             is_exhausted: trouble == Some(Trouble::KeysFillMemory),
             is_stuck: is_failing || trouble == Some(Trouble::Full),
             refuses_promotions: is_failing
-                && !process.loading.keeps_clients()
+                && !process.storage.loading.keeps_clients()
                 && Fill::of(used, max_memory.saturating_add(max_memory / 8)) == Fill::Exceeded,
             defers_reads: true,
         };
@@ -131,14 +132,14 @@ impl CoreTier {
         shard.spares_cold = is_failing;
         // A replica can't refuse its primary's data, so it waits for its disk to work again.
         let waits = can_help || is_failing && process.replication.following.is_replica();
-        if process.tier.regulate(used, max_memory, waits) {
+        if process.storage.tier.regulate(used, max_memory, waits) {
             process.threads.wake_all();
         }
         // A load's temporary buffers can fill memory, so this warning would be a false alarm until the load ends.
         if let Some(trouble) = trouble.filter(|it| !is_loading || *it != Trouble::KeysFillMemory)
             && self.trouble_noted.replace(context.steady) != Some(context.steady)
         {
-            process.tier.note(trouble, context.steady);
+            process.storage.tier.note(trouble, context.steady);
         }
     }
 

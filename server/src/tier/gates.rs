@@ -13,7 +13,7 @@ use crate::sessions::gates::{Gate, Stop, When};
 
 /// Holds commands that may need memory while it is above `maxmemory`, and the tier can make room.
 pub(crate) const ROOM_IN_MEMORY: Gate = Gate {
-    when: When::Server(|process, _| process.tier.holds_writes()),
+    when: When::Server(|process, _| process.storage.tier.holds_writes()),
     check: |candidate| {
         if !candidate.is_queued()
             && candidate.any(may_take_memory)

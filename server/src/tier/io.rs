@@ -9,10 +9,10 @@ use engine::shard::Shard;
 use engine::tier::{Done, Job};
 use runtime::net::{NetOps, ReadEnd};
 
-use super::file::Storage;
-use super::pool::Owner;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use storage::tier::file::ShardFile;
+use storage::tier::pool::Owner;
 
 /// Number of reads in flight for commands, on a ring. The engine's default suits threads.
 const RING_DEPTH: usize = 128;
@@ -30,16 +30,17 @@ pub(crate) struct TierIo {
 }
 
 impl TierIo {
-    /// Gives `core` a tier in `storage`.
-    pub(crate) fn open(core: &mut ServerCore, storage: Storage) -> Box<TierIo> {
-        super::open(core, storage.contents.clone());
-        let ((sender, results), process) = (mpsc::channel(), core.context.process.clone());
-        let is_direct = storage.on_disk.as_ref().is_some_and(|it| it.is_direct);
-        process.tier.is_direct.store(is_direct, Relaxed);
+    /// Gives `core` a tier in `file`.
+    pub(crate) fn open(core: &mut ServerCore, file: ShardFile) -> Box<TierIo> {
+        super::open(core, file.contents.clone());
+        let (sender, results) = mpsc::channel();
+        let process = &core.context.process;
+        let is_direct = file.on_disk.as_ref().is_some_and(|it| it.is_direct);
+        process.storage.tier.is_direct.store(is_direct, Relaxed);
         let owner = Owner {
-            file: storage.contents,
+            file: file.contents,
             results: sender,
-            process,
+            storage: process.storage.clone(),
             core: core.context.me(),
         };
         Box::new(TierIo {
@@ -47,7 +48,7 @@ impl TierIo {
             results,
             on_threads: 0,
             in_kernel: 0,
-            kernel_file: storage.on_disk.map(|it| it.file.clone()),
+            kernel_file: file.on_disk.map(|it| it.file.clone()),
         })
     }
 
@@ -58,7 +59,13 @@ impl TierIo {
         };
         if let Err(error) = ops.prepare_reads(file) {
             self.kernel_file = None;
-            if !context.process.tier.reads_on_threads.swap(true, Relaxed) {
+            if !context
+                .process
+                .storage
+                .tier
+                .reads_on_threads
+                .swap(true, Relaxed)
+            {
                 tracing::info!(
                     "Cold values are read by threads, which is slower. Linux AIO is not available for tier-dir: {error}"
                 );
@@ -114,7 +121,7 @@ impl TierIo {
     }
 
     fn run_on_thread(&mut self, shard: &mut Shard, job: Job) {
-        match self.owner.process.tier.pool.submit(job, &self.owner) {
+        match self.owner.storage.tier.pool.submit(job, &self.owner) {
             None => self.on_threads += 1,
             Some(job) => shard.finish_job(job.run(&*self.owner.file)),
         }

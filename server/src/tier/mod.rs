@@ -8,11 +8,11 @@
 
 mod core_state;
 mod deferred_reads;
-pub(crate) mod file;
 pub(crate) mod gates;
 pub(crate) mod io;
-mod pool;
-pub(crate) mod shared;
+
+pub(crate) use storage::tier::file::ShardFile as Storage;
+pub(crate) use storage::tier::{file, shared}; // MOVED // MOVED
 
 use std::sync::Arc;
 
@@ -23,7 +23,6 @@ use engine::tier::TierFile;
 use persistence::tier::CODEC;
 
 pub(crate) use core_state::CoreTier;
-pub use file::Storage;
 
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -106,7 +105,7 @@ fn may_repeat(
 
 /// True while no data should be added, as the disk has yet to make room for it. All cores are woken when that ends.
 pub(crate) fn holds_data(context: &CoreContext) -> bool {
-    context.process.tier.holds_writes()
+    context.process.storage.tier.holds_writes()
 }
 
 /// As [`holds_data`], for a load. It also pauses while its values can't be stored cold at once.

@@ -1,1 +1,73 @@
-//! The threads that write and read Darter's files: AOF, snapshots and the tier.
+//! The copies of a server's data outside its shards: append-only file, snapshots, tier and replicas. This crate has the threads that
+//! write and read them, and the state that these threads share with the cores, [`Storage`].
+//!
+//! | Thread | Gets from the cores | Gives to the cores |
+//! |---|---|---|
+//! | writer of the AOF, in [`aof`] | [orders](aof::orders), with the merged log | [durable positions](log::progress), [back-pressure](log::pressure) |
+//! | [writer of a snapshot](snapshot::writer) | chunks of keys | its outcome; for replicas a [pipe](crate::replication::primary::pipe) |
+//! | [loader of a snapshot](snapshot::load), and its threads for long values | faults | [batches of keys](snapshot::loading) |
+//! | [loader of the AOF](aof::load) | failures | [steps to replay](log::replay) |
+//! | [receiver of a full sync](crate::replication::replica::store) | the primary's bytes | a file, or batches of keys |
+//! | [pool of the tier](tier::pool) | jobs | their results |
+//!
+//! It knows no cores, clients or sockets. The formats of the files are in the crate `persistence`.
+
+pub mod aof;
+pub mod functions;
+pub mod log;
+pub mod replication;
+pub mod snapshot;
+pub mod tier;
+
+use std::sync::Arc;
+
+use engine::time::UnixMillis;
+use persistence::disk::{Disk, RealDisk};
+use runtime::threads::Threads;
+
+use crate::aof::state::AppendOnlyState;
+use crate::replication::state::ReplicationState;
+use crate::snapshot::loading::Loading;
+use crate::snapshot::saves::Saves;
+use crate::tier::shared::SharedTier;
+
+/// The state that the threads of this crate share with the cores.
+pub struct Storage {
+    threads: Arc<Threads>,
+    /// Access to files.
+    pub disk: Arc<dyn Disk>,
+    /// State of snapshots.
+    pub saves: Saves,
+    /// State of the append-only file.
+    pub append_only: AppendOnlyState,
+    /// State of loading data from files.
+    pub loading: Loading,
+    /// State of the values on a disk.
+    pub tier: SharedTier,
+    /// State of replication. Files record its history, and replicas catch up from them.
+    pub replication: Arc<ReplicationState>,
+}
+
+impl Storage {
+    /// Creates the state, before any core runs. `run_id` seeds the generator of replication IDs.
+    pub fn new(threads: Arc<Threads>, run_id: &str) -> Self {
+        Storage {
+            disk: Arc::new(RealDisk),
+            saves: Saves::new(threads.cores),
+            append_only: AppendOnlyState::new(threads.cores),
+            loading: Loading::new(threads.cores),
+            tier: SharedTier::default(),
+            replication: Arc::new(ReplicationState::new(threads.clone(), run_id)),
+            threads,
+        }
+    }
+
+    /// Time that decides which keys of a loaded file have expired. It is 0 on a replica and while a log is replayed: later commands
+    /// may need these keys, and their deletions follow.
+    pub fn loading_time(&self, now: UnixMillis) -> UnixMillis {
+        match self.replication.following.is_replica() || self.append_only.replay.is_under_way() {
+            true => UnixMillis(0),
+            false => now,
+        }
+    }
+}

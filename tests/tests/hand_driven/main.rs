@@ -2,6 +2,7 @@
 //! sleeps and no other program.
 
 mod acl;
+mod admitted_commands;
 mod client_and_config;
 mod command_docs;
 mod fuzz;

@@ -9,7 +9,7 @@ use engine::command::flags::Flags;
 use engine::command::table::table;
 use engine::random::Random;
 use engine::shard::DbIndex;
-use server::log::recorded::admit;
+use storage::log::recorded::admit;
 
 #[test]
 fn the_checks_of_writes_agree_with_their_handlers() {

@@ -13,7 +13,7 @@ use darter_tests::real::replicas::{count, follow, info, until, until_linked};
 use darter_tests::real::{Client, Reply, Scene, Server, run_to_end, tool};
 use engine::random::Random;
 use engine::shard::DbIndex;
-use server::log::recorded::admit;
+use storage::log::recorded::admit;
 
 /// A snapshot without keys and without a checksum.
 pub(super) const EMPTY: &[u8] = b"REDIS0010\xff\0\0\0\0\0\0\0\0";

@@ -1,18 +1,17 @@
 //! TRIMSLOTS of Redis 8 and CLUSTER FLUSHSLOT of Valkey 9: delete the keys of slots. Both run as DEBUG TRIM-SLOTS.
 
 use cluster::slots::SlotSet;
-use engine::command::args::{Args, OwnedArgs};
+use cluster::slots::arguments::{deletion_of, flushed_slot, trimmed_slots};
+use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffect};
-use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
-use engine::command::table::{CommandId, table};
 use engine::command::traits::{Databases, Release, Requires};
 use engine::order::core::Queued;
 use engine::resp::reply::ReplyWriter;
 
-use super::{Done, read_range, require_cluster, served_slots};
+use super::{Done, require_cluster, served_slots};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::row;
 
@@ -77,41 +76,6 @@ pub(super) const FLUSHSLOT: Command = Command {
         ]),
     )
 };
-
-/// Parses `TRIMSLOTS RANGES count first last ..`.
-pub(crate) fn trimmed_slots(args: &Args<'_>) -> Result<SlotSet, CommandError> {
-    if !args.is(1, "ranges") {
-        return Err(CommandError::SYNTAX);
-    }
-    if integer(args.at(2))?.checked_mul(2) != Some(args.len() as i64 - 3) {
-        return Err(CommandError::new("ERR invalid number of ranges"));
-    }
-    let add = |all: SlotSet, at| Ok(all.union(&read_range(args.at(at), args.at(at + 1))?));
-    (3..args.len()).step_by(2).try_fold(SlotSet::default(), add)
-}
-
-/// Parses `CLUSTER FLUSHSLOT slot [ASYNC | SYNC]`.
-pub(crate) fn flushed_slot(args: &Args<'_>) -> Result<SlotSet, CommandError> {
-    let has_mode = args.is(3, "async") || args.is(3, "sync");
-    match args.len() == 3 + usize::from(has_mode) {
-        true => read_range(args.at(2), args.at(2)),
-        false => Err(CommandError::SYNTAX),
-    }
-}
-
-/// The command that deletes the keys of these slots on the shards.
-pub(crate) fn deletion_of(slots: &SlotSet) -> (CommandId, OwnedArgs) {
-    let mut words: OwnedArgs = [&b"DEBUG"[..], b"TRIM-SLOTS"].into_iter().collect();
-    for slot in slots
-        .ranges()
-        .into_iter()
-        .flat_map(|(first, last)| [first, last])
-    {
-        words.push(slot.index().to_string().as_bytes());
-    }
-    let id = table().id_of(Known::DebugTrimSlots);
-    (id.expect("the engine defines it"), words)
-}
 
 fn trim(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     require_cluster(call)?;

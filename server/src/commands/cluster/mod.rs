@@ -8,11 +8,12 @@ pub(crate) mod scan;
 mod slot_stats;
 mod subcommands;
 
-use cluster::slots::{Slot, SlotSet};
+pub(crate) use cluster::slots::arguments::{read_range, read_slot}; // MOVED
+
+use cluster::slots::SlotSet;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Route};
-use engine::command::number::integer;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -115,22 +116,4 @@ pub(super) fn served_slots(core: &ServerCore) -> SlotSet {
             .union(&cluster.view.copied)
             .union(&cluster.view.paused)
     })
-}
-
-pub(super) fn read_slot(word: &[u8]) -> Result<Slot, CommandError> {
-    integer(word)
-        .ok()
-        .and_then(run::slot_of)
-        .ok_or(CommandError::new("ERR Invalid or out of range slot"))
-}
-
-fn read_range(first: &[u8], last: &[u8]) -> Result<SlotSet, CommandError> {
-    let (first, last) = (read_slot(first)?, read_slot(last)?);
-    let (start, end) = (first.index(), last.index());
-    match start <= end {
-        true => Ok(SlotSet::range(first, last)),
-        false => Err(CommandError::with(format!(
-            "ERR Start slot number {start} is greater than end slot number {end}"
-        ))),
-    }
 }

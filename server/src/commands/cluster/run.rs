@@ -10,6 +10,7 @@ use crate::commands::call::{Answered, Call};
 use crate::core::waiting::Waiting;
 use cluster::machine::Order;
 use cluster::slots::Slot;
+use cluster::slots::arguments::slot_of;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::number::integer;
@@ -48,10 +49,6 @@ fn describe(call: &mut Call<'_>, question: Question, reply: &mut ReplyWriter<'_>
     };
     tell_bus(&core.context, ToBus::Question(asker, question));
     Ok(Answered::Later)
-}
-
-pub(super) fn slot_of(number: i64) -> Option<Slot> {
-    u16::try_from(number).ok().and_then(Slot::new)
 }
 
 fn count_keys(call: &mut Call<'_>, args: &Args<'_>) -> Done {

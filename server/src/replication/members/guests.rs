@@ -6,27 +6,15 @@
 //! a primary that restarts without the parameter. Members would refuse a primary that has simply left the group.
 
 use engine::order::ShardId;
-use engine::time::SteadyMillis;
 use replication::members::{Membership, Notice};
 use replication::primary::Product;
+use storage::replication::members::guests::Guest;
 
-use super::shared::State;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::replica::link::{kill_link, own_member_name};
-
-/// Longest time in milliseconds for which a promoted guest waits for the members. Those that miss the end of the group refuse it.
-const FAREWELL: i64 = 20_000;
-
-/// State of a guest.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Guest {
-    /// It is a replica.
-    Following,
-    /// It became the primary at this time, and ends the group once the members follow it.
-    Promoted(SteadyMillis),
-}
+use storage::replication::members::shared::State;
 
 impl CoreReplication {
     /// On core 0 of a primary: invites the replicas that should be members, once for each connection.
@@ -51,7 +39,7 @@ impl CoreReplication {
         drop(primary);
         for name in names {
             tracing::warn!(
-                "The replica {name} lacks replicas-before-reply, and is asked to confirm writes nevertheless. If it is promoted, \
+                peer = %name, "The replica {name} lacks replicas-before-reply, and is asked to confirm writes nevertheless. If it is promoted, \
                  replies no longer wait for replicas"
             );
             self.put_notice(context, &Notice::Invitation(name));
@@ -77,27 +65,4 @@ pub(in crate::replication) fn take_invitation(context: &mut CoreContext, name: S
         // A member introduces itself in the handshake.
         kill_link(core);
     });
-}
-
-/// Makes a guest an ordinary replica again. Returns false for all other servers.
-pub(super) fn leave_as_guest(state: &mut State) -> bool {
-    let is_guest = state
-        .guest
-        .take_if(|guest| matches!(guest, Guest::Following))
-        .is_some();
-    if is_guest {
-        state.membership = None;
-    }
-    is_guest
-}
-
-/// True if this server is a promoted guest, and need not wait for members any longer.
-pub(super) fn is_farewell_due(state: &State, now: SteadyMillis) -> bool {
-    let (Some(Guest::Promoted(since)), Some(membership)) = (state.guest, &state.membership) else {
-        return false;
-    };
-    let office = membership.leading().zip(membership.roster());
-    let has_all = office
-        .is_some_and(|(leading, roster)| leading.is_elected() && leading.absent(roster).is_empty());
-    has_all || now.0 - since.0 >= FAREWELL
 }

@@ -3,12 +3,12 @@
 //!
 //! Invariant: the output of a connection leaves in its order. So once some of it is held, all that follows is held, too.
 
-use super::reign::{Fate, ReignNumber};
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::replication::core_state::CoreReplication;
 use engine::order::LogPosition;
 use engine::time::SteadyMillis;
+use replication::members::reign::{Fate, ReignNumber};
 use runtime::net::ConnId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -96,7 +96,7 @@ impl CoreReplication {
         context: &mut CoreContext,
         outputs: &mut Vec<Output>,
     ) -> BTreeSet<ConnId> {
-        let shipped = context.process.append_only.progress.reach().shipped;
+        let shipped = context.process.storage.append_only.progress.reach().shipped;
         for output in std::mem::take(outputs) {
             let conn = output.conn();
             let reign = match output {

@@ -10,9 +10,7 @@
 pub(crate) mod gates;
 pub(crate) mod guests;
 pub(crate) mod held;
-pub mod identity;
 pub mod notes;
 pub(crate) mod on_primary;
-pub(crate) mod on_replica;
-pub(crate) mod reign;
-pub mod shared;
+
+pub(crate) use storage::replication::members::identity; // MOVED

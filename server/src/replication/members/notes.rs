@@ -9,8 +9,8 @@
 //! - A primary confirms no write before its AOF has all earlier notes. The journal has no notes, so
 //!   after a kill the server would otherwise take its data for older than it is.
 
-use std::fmt;
 use std::sync::Arc;
+use storage::replication::members::notes::PendingNote;
 
 use engine::effect::readers::Reader;
 use engine::order::{LogPosition, ShardId};
@@ -21,14 +21,13 @@ use replication::members::Origin;
 use replication::members::stored::{Note, Notes};
 
 use super::held::waits_for_replicas;
-use super::on_primary::confirm;
-use crate::aof::orders::Order;
-use crate::aof::state::Phase;
+
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::process::Process;
 use crate::log::core_state::CoreLog;
 use crate::replication::core_state::CoreReplication;
+use storage::aof::orders::Order;
+use storage::aof::state::Phase;
 
 /// Shortest time between two notes of a replica, in milliseconds.
 const REPLICA_PERIOD_MS: i64 = 5;
@@ -62,27 +61,6 @@ enum NextNote {
     Placed(Note, LogPosition),
 }
 
-/// A note on its way to the AOF. Later writes are not confirmed until this value is dropped.
-pub struct PendingNote {
-    /// None states that the origin is unknown.
-    pub(crate) note: Option<Note>,
-    process: Arc<Process>,
-}
-
-impl fmt::Debug for PendingNote {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.note.fmt(formatter)
-    }
-}
-
-impl Drop for PendingNote {
-    fn drop(&mut self) {
-        let mut state = self.process.replication.members.lock();
-        state.pending_notes.pop_front();
-        confirm(&self.process, &mut state);
-    }
-}
-
 impl Noting {
     /// Time at which a replica's next note is due.
     pub(in crate::replication) fn deadline(&self) -> Option<SteadyMillis> {
@@ -103,20 +81,17 @@ impl Noting {
     ) -> PendingNote {
         self.passed = Some(Notes::ending_with(note.clone()));
         (self.next, self.passed_at) = (NextNote::Needless, context.steady);
-        let process = context.process.clone();
-        process
-            .replication
-            .members
-            .lock()
-            .pending_notes
-            .push_back(covered);
-        PendingNote { note, process }
+        PendingNote::new(&context.process.replication, note, covered)
     }
 
     /// Sends a note to the writer thread.
     fn send(&mut self, context: &CoreContext, note: Option<Note>) {
         let pending = self.pass(context, note, ReplicationOffset::default());
-        context.process.append_only.order(Order::Note(pending));
+        context
+            .process
+            .storage
+            .append_only
+            .order(Order::Note(pending));
     }
 
     /// On a primary: the note that must follow `bytes` more bytes of commands, if they don't lead to
@@ -155,7 +130,8 @@ impl Noting {
         if is_first || now.is_none() && self.last().is_some() {
             self.send(context, now.clone().map(inexact));
         }
-        let Some(now) = now.filter(|_| context.process.append_only.phase() == Phase::On) else {
+        let Some(now) = now.filter(|_| context.process.storage.append_only.phase() == Phase::On)
+        else {
             self.next = NextNote::Needless;
             return;
         };
@@ -251,7 +227,7 @@ impl CoreReplication {
 }
 
 fn has_file(context: &CoreContext) -> bool {
-    let state = &context.process.append_only;
+    let state = &context.process.storage.append_only;
     state.takes_log() && state.phase() != Phase::Off
 }
 
@@ -271,12 +247,16 @@ pub(in crate::replication) fn note_changes(core: &mut ServerCore) {
         Some(_) => {}
         None => {
             if let Some(pending) = noting.after_commands(context, 0, now) {
-                context.process.append_only.order(Order::Note(pending));
+                context
+                    .process
+                    .storage
+                    .append_only
+                    .order(Order::Note(pending));
             }
         }
     }
     let mut state = context.process.replication.members.lock();
     if std::mem::take(&mut state.has_unnoted_term) {
-        confirm(&context.process, &mut state);
+        context.process.replication.confirm(&mut state);
     }
 }

@@ -1,27 +1,24 @@
 //! A member as the source of a stream: it greets replicas, counts their votes and acknowledgements, and lists them in the stream.
 
-use super::guests::{Guest, is_farewell_due, leave_as_guest};
 use super::held::waits_for_replicas;
-use super::reign::Fate;
-use super::shared::State;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::replication::core_state::CoreReplication;
-use crate::replication::primary::link::{Greeted, Supply};
 use crate::replication::replica::link::{dismiss_replicas, kill_link};
 use crate::replication::restart;
 use crate::sessions::Connection;
 use engine::command::error::CommandError;
 use engine::order::{LogPosition, ShardId};
 use engine::time::SteadyMillis;
+use replication::members::reign::Fate;
 use replication::members::{Hello, Membership, Notice, Refusal, Shortage, Welcome};
 use replication::primary::{LogStatus, ResyncRequest};
 use replication::restart::Claims;
 use replication::{ReplicationOffset, Resync};
-
-/// Milliseconds for which a new reason for refused writes has to last before it is logged.
-const PASSING_REASON: i64 = 1000;
+use storage::replication::members::guests::{Guest, is_farewell_due, leave_as_guest};
+use storage::replication::members::shared::State;
+use storage::replication::primary::link::{Greeted, Supply};
 
 /// Time in milliseconds after the start in which a primary lists no members. It may have restarted, and must then meet a replica
 /// of its former group before it founds a new one with empty replicas.
@@ -114,7 +111,7 @@ fn end_membership(core: &mut ServerCore) {
     }
     members.resign(&mut state, Fate::Confirmed);
     (state.membership, state.guest) = (None, None);
-    wake_holders(&process, &mut state);
+    process.replication.wake_holders(&mut state);
     drop(state);
     tracing::info!("This server is no member any more: replies to writes don't wait for replicas");
     // Its primary would go on counting this replica, which keeps no promises any more.
@@ -137,7 +134,7 @@ pub(crate) fn leave_members(context: &mut CoreContext) {
     if was_leading {
         begin_leading(context, &mut state);
     }
-    wake_holders(&context.process, &mut state);
+    context.process.replication.wake_holders(&mut state);
     drop(state);
     dismiss_replicas(context);
 }
@@ -176,7 +173,7 @@ pub(in crate::replication) fn resign_as_member(context: &mut CoreContext) {
         *guest = Guest::Following;
     }
     members.resign(&mut state, Fate::Failed);
-    wake_holders(&context.process, &mut state);
+    context.process.replication.wake_holders(&mut state);
     drop(state);
     dismiss_replicas(context);
 }
@@ -316,7 +313,7 @@ pub(in crate::replication) fn member_acknowledges(
         request_member_tasks(context);
     }
     if membership.acknowledge(greeted.member(), offset) {
-        confirm(&process, &mut state);
+        process.replication.confirm(&mut state);
     }
 }
 
@@ -337,14 +334,7 @@ pub(crate) fn record_fed(context: &CoreContext, below: LogPosition) {
     if let Some(reign) = &mut state.reign {
         reign.record(replication.history().offset(), below);
     }
-    confirm(&context.process, &mut state);
-}
-
-/// Lets the replies leave whose writes are confirmed by now.
-pub(super) fn confirm(process: &Process, state: &mut State) {
-    if state.confirm() {
-        wake_holders(process, state);
-    }
+    context.process.replication.confirm(&mut state);
 }
 
 /// True if merged writes are appended to the stream. The stream is closed before the process ends.
@@ -352,13 +342,6 @@ fn is_streaming(context: &CoreContext) -> bool {
     let replication = &context.process.replication;
     let primary = replication.primary();
     primary.backlog().is_some() && !replication.has_ended()
-}
-
-fn wake_holders(process: &Process, state: &mut State) {
-    for core in std::mem::take(&mut state.waiting) {
-        process.replication.announce(core);
-        process.threads.wake(core);
-    }
 }
 
 /// Lets core 0 run [`run_member_tasks`] without waiting for its period.
@@ -402,37 +385,11 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
         }
         _ => None,
     };
-    explain_shortage(&process, &mut state, shortage, context.steady);
-    replication.members.publish(refuses_writes, is_outdated);
+    let (members, is_in_cluster) = (&replication.members, process.cluster.is_some());
+    members.explain_shortage(&mut state, shortage, is_in_cluster, context.steady);
+    members.publish(refuses_writes, is_outdated);
     if !is_leaving && is_farewell_due(&state, context.steady) {
         drop(state);
         end_membership(core);
-    }
-}
-
-/// Passes the reason why writes are refused to the log, to error replies and to the status page.
-fn explain_shortage(
-    process: &Process,
-    state: &mut State,
-    shortage: Option<Shortage>,
-    now: SteadyMillis,
-) {
-    let text = shortage.map(|shortage| shortage.explain(process.cluster.is_some()));
-    let members = &process.replication.members;
-    if members.set_obstacle(text.as_deref()) {
-        // While replicas join, the reason changes several times in a moment, and its advice would mislead.
-        let is_change_of_reason = members.is_short() && text.is_some();
-        let delay = if is_change_of_reason {
-            PASSING_REASON
-        } else {
-            0
-        };
-        state.logs_reason_at = Some(SteadyMillis(now.0 + delay));
-    }
-    if state.logs_reason_at.take_if(|time| *time <= now).is_some() {
-        match text {
-            Some(text) => tracing::warn!("Writes are refused. {text}"),
-            None => tracing::info!("Writes are accepted again"),
-        }
     }
 }

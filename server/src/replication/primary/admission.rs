@@ -2,16 +2,16 @@
 //! of [`Primary`]. Only the snapshot needs core 0.
 
 use super::catching_up::supply_older;
-use super::link::Supply;
-use super::screen::Screen;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::member_gone;
 use crate::sessions::Connection;
 use engine::order::ShardId;
+use replication::primary::screen::Screen;
 use replication::primary::{Refusal, ResyncRequest};
 use replication::{Backlog, Primary};
+use storage::replication::primary::link::Supply;
 
 impl CoreReplication {
     /// Makes `connection` a replica. `request` has the history and offset of its data, if it requests a partial resync.
@@ -27,7 +27,7 @@ impl CoreReplication {
         };
         let (id, link) = (connection.replica_id(), connection.link());
         let name = introduction.name();
-        tracing::info!("Replica {name} asks for synchronization");
+        tracing::info!(peer = %name, "Replica {name} asks for synchronization");
         let replica = Primary::newcomer(id, link, introduction.clone(), context.steady);
         let state = &context.process.replication;
         let mut primary = state.primary();
@@ -44,7 +44,7 @@ impl CoreReplication {
                     false => "append-only file and backlog",
                 };
                 tracing::info!(
-                    "Partial resynchronization request from {name} accepted. Sending {bytes} bytes of {what} starting from \
+                    peer = %name, "Partial resynchronization request from {name} accepted. Sending {bytes} bytes of {what} starting from \
                      offset {}.",
                     resumed.from.next_byte()
                 );
@@ -61,7 +61,7 @@ impl CoreReplication {
                     primary.counts.refused += 1;
                     explain(refusal, request, &history, &name);
                 }
-                tracing::info!("Full resync requested by replica {name}");
+                tracing::info!(peer = %name, "Full resync requested by replica {name}");
                 primary.admit(replica);
                 Supply::Nothing
             }
@@ -99,7 +99,7 @@ impl CoreReplication {
         drop(primary);
         if let Some(replica) = gone {
             let name = replica.introduction.name();
-            tracing::info!("Connection with replica {name} lost.");
+            tracing::info!(peer = %name, "Connection with replica {name} lost.");
         }
         connection.replication.replica = None;
         connection.update_gates();
@@ -121,7 +121,7 @@ fn explain(refusal: Refusal, request: ResyncRequest, history: &replication::Hist
         Refusal::OtherHistory => {
             let former = history.former().map(|former| former.id);
             tracing::info!(
-                "Partial resynchronization not accepted: Replication ID mismatch (Replica asked for '{}', my replication IDs \
+                peer = %name, "Partial resynchronization not accepted: Replication ID mismatch (Replica asked for '{}', my replication IDs \
                  are '{}' and '{}')",
                 request.history,
                 history.id(),
@@ -129,7 +129,7 @@ fn explain(refusal: Refusal, request: ResyncRequest, history: &replication::Hist
             );
         }
         Refusal::Missing => tracing::info!(
-            "Unable to partial resync with replica {name} for lack of backlog (Replica request was: {}).",
+            peer = %name, "Unable to partial resync with replica {name} for lack of backlog (Replica request was: {}).",
             request.offset.next_byte()
         ),
     }

@@ -4,10 +4,7 @@
 //! beside the shared backlog.
 
 use super::admission::count_good_replicas;
-use super::link::Supply;
-use super::pipe::Next;
 use super::probes::probe_event;
-use super::screen::{Need, Screen};
 use super::wait::end_replica_waits;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -19,8 +16,11 @@ use engine::order::ShardId;
 use engine::resp::outgoing::Outgoing;
 use engine::value::json::Source;
 use replication::ReplicationOffset;
+use replication::primary::screen::{Need, Screen};
 use replication::primary::{ReplicaId, Stage};
 use runtime::net::ConnId;
+use storage::replication::primary::link::Supply;
+use storage::replication::primary::pipe::Next;
 
 /// Bytes that may wait in the output buffer of a replica. Enough to fill a socket's buffer; each replica takes this much
 /// memory.
@@ -185,18 +185,18 @@ fn end_of_snapshot(context: &CoreContext, id: ReplicaId, confirms: bool) -> Supp
     let name = replica.map_or_else(String::new, |replica| replica.introduction.name());
     match stage {
         Some(Stage::Follows { .. }) => {
-            tracing::info!("Synchronization with replica {name} succeeded");
+            tracing::info!(peer = %name, "Synchronization with replica {name} succeeded");
             Supply::Stream
         }
         Some(Stage::Done) => {
             tracing::info!(
-                "RDB transfer completed, rdb only replica ({name}) should be disconnected asap"
+                peer = %name, "RDB transfer completed, rdb only replica ({name}) should be disconnected asap"
             );
             Supply::Nothing
         }
         _ => {
             tracing::info!(
-                "Streamed replica {name} has its snapshot, waiting for REPLCONF ACK to enable streaming"
+                peer = %name, "Streamed replica {name} has its snapshot, waiting for REPLCONF ACK to enable streaming"
             );
             Supply::Nothing
         }
@@ -217,15 +217,14 @@ pub(crate) fn replica_acknowledges(
         .acknowledge(id, offset, durable, context.steady);
     if follows && let Some(link) = &mut connection.replication.replica {
         tracing::info!(
-            "Synchronization with replica {} succeeded",
+            peer = %link.introduction.name(), "Synchronization with replica {} succeeded",
             link.introduction.name()
         );
         link.supply = Supply::Stream;
         state.announce(context.me());
     }
     for core in state.waiting_cores() {
-        state.announce(core);
-        context.process.threads.wake(core);
+        state.wake(core);
     }
     member_acknowledges(context, connection, offset);
     count_good_replicas(context);

@@ -5,13 +5,13 @@
 //! - The offset of the replication history counts all bytes that are appended while there is a backlog, and no others.
 
 use crate::core::context::CoreContext;
-use crate::log::excerpt::Excerpt;
 use crate::replication::core_state::CoreReplication;
 use engine::effect::readers::Reader;
 use engine::order::CoreSet;
 use engine::order::ShardId;
 use persistence::log::{Batch, Partial};
 use replication::ReplicationOffset;
+use replication::excerpt::Excerpt;
 use replication::primary::LogStatus;
 use replication::trail::TrailNumber;
 use std::ops::Range;
@@ -119,7 +119,7 @@ impl CoreReplication {
         part: Range<usize>,
         excerpt: &mut Option<Excerpt>,
     ) {
-        let status = match context.process.append_only.takes_log() {
+        let status = match context.process.storage.append_only.takes_log() {
             true => LogStatus::Logged,
             false => LogStatus::Unlogged,
         };

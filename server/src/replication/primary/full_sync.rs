@@ -8,26 +8,24 @@
 //! Invariant: a replica receives the offset before the first byte of the snapshot.
 
 use super::delivery::supply;
-use super::link::{Reader, Supply};
-use super::pipe::{Ending, Pipe, PipeWriter};
 use crate::aof::rewrite::may_snapshot;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::{expect_member, request_member_tasks};
-use crate::replication::replica::load::deletes_sync_files;
-use crate::snapshot::job::{Destination, Ended, Job, Outcome, Purpose, record_from};
 use crate::snapshot::save::begin_save;
 use engine::effect::readers::Reader as LogReader;
 use engine::order::ShardId;
 use replication::primary::{Link, Replica, ReplicaId, SnapshotForm};
 use replication::{Primary, ReplicationOffset};
 use runtime::net::ConnId;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::sync::Arc;
-
-/// Bytes read from the file at once.
-const BLOCK: usize = 256 << 10;
+use storage::replication::primary::from_files::copy_file;
+use storage::replication::primary::link::{Reader, Supply};
+use storage::replication::primary::pipe::{Ending, Pipe, PipeWriter};
+use storage::replication::replica::load::deletes_sync_files;
+use storage::snapshot::job::{Destination, Ended, Job, Outcome, Purpose, record_from};
 
 /// Destination of the snapshot.
 #[derive(Debug)]
@@ -111,7 +109,7 @@ impl CoreReplication {
             "disk"
         };
         tracing::info!("Starting BGSAVE for SYNC with target: {target}");
-        let mark = context.process.append_only.next_mark();
+        let mark = context.process.storage.append_only.next_mark();
         let (mut job, way) = match is_diskless {
             true => job_to_sockets(context),
             false => {
@@ -154,7 +152,7 @@ impl CoreReplication {
         let is_wanted = sync.members.iter().any(|id| primary.replica(*id).is_some());
         // With save points configured, the file also counts as one of their snapshots.
         if !is_wanted && context.settings.snapshot.save.0.is_empty() {
-            let saves = &context.process.saves;
+            let saves = &context.process.storage.saves;
             saves.give_up(|it| it == Purpose::Background);
         }
     }
@@ -284,7 +282,7 @@ impl CoreReplication {
             }
             Way::Disk(stored) => {
                 let path = context.settings.snapshot.dbfilename.as_path();
-                let disk = &*context.process.disk;
+                let disk = &*context.process.storage.disk;
                 let opened = disk
                     .size(path)
                     .and_then(|size| Ok((size, disk.open(path)?)));
@@ -335,7 +333,10 @@ impl CoreReplication {
                 }
             }
             Way::Disk(Stored::Whole(size, file)) => {
-                let pipe = Arc::new(Pipe::new(context.process.clone(), Ending::Size(size)));
+                let pipe = Arc::new(Pipe::new(
+                    context.process.storage.clone(),
+                    Ending::Size(size),
+                ));
                 open_pipe(context, &sync.members, &pipe);
                 let copy = move |_: &_| copy_file(size, file, PipeWriter::new(pipe));
                 if let Err(error) = context.on_thread(copy, |_, ()| ()) {
@@ -377,7 +378,10 @@ fn goes_to_sockets(context: &CoreContext, primary: &Primary) -> bool {
 
 fn job_to_sockets(context: &CoreContext) -> (Job, Way) {
     let mark = context.process.replication.new_id();
-    let pipe = Arc::new(Pipe::new(context.process.clone(), Ending::Mark(mark)));
+    let pipe = Arc::new(Pipe::new(
+        context.process.storage.clone(),
+        Ending::Mark(mark),
+    ));
     let job = Job {
         purpose: Purpose::Replicas,
         destination: Destination::Replicas {
@@ -460,30 +464,5 @@ fn begin_snapshot(core: &mut ServerCore, conn: ConnId, reader: Reader) {
     {
         link.supply = Supply::Before(reader);
         supply(core, conn);
-    }
-}
-
-/// Sends a file to replicas. After an error the pipe is broken.
-fn copy_file(size: u64, file: Box<dyn Read + Send>, mut pipe: PipeWriter) {
-    let copy = || {
-        let mut block = vec![0; BLOCK];
-        let mut file = file.take(size);
-        let mut copied = 0;
-        loop {
-            let count = file.read(&mut block)?;
-            if count == 0 {
-                break;
-            }
-            copied += count as u64;
-            pipe.write_all(&block[..count])?;
-        }
-        match copied == size {
-            true => Ok(()),
-            false => Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof)),
-        }
-    };
-    let result = copy();
-    if let Err(error) = result.and_then(|()| pipe.finish()) {
-        tracing::warn!("Read error sending DB to replica: {error}");
     }
 }

@@ -46,12 +46,12 @@ fn refuse_replica(candidate: &mut Candidate<'_>) {
     let command = table().full_name(candidate.command);
     if candidate.row().flags.intersects(KEYSPACE) {
         tracing::warn!(
-            "== CRITICAL == This master is sending an error to its replica: 'Replica can't interact with the keyspace' \
+            client = candidate.connection.id, peer = %candidate.connection.socket.peer, "== CRITICAL == This master is sending an error to its replica: 'Replica can't interact with the keyspace' \
              after processing the command '{command}'"
         );
     }
     tracing::warn!(
-        "Replica generated a reply to command '{command}', disconnecting it: {}",
+        client = candidate.connection.id, peer = %candidate.connection.socket.peer, "Replica generated a reply to command '{command}', disconnecting it: {}",
         candidate.connection.socket.peer
     );
     candidate.connection.hold = Hold::Closing;

@@ -9,12 +9,12 @@ use crate::core::context::CoreContext;
 use crate::log::shipping::merge_log;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::held::waits_for_replicas;
-use crate::replication::members::identity::keep_number_saved;
 use crate::replication::members::on_primary::run_member_tasks;
 use engine::effect::readers::Reader;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use replication::primary::{Limit, LogStatus, ReplicaId, Stage};
+use storage::replication::members::identity::keep_number_saved;
 
 /// Milliseconds between two checks of the replicas.
 const PERIOD: i64 = 1000;
@@ -88,7 +88,7 @@ impl CoreReplication {
         overdue.retain(|id| !closing.contains(id));
         context.statistics.counts.output_buffer_limit_disconnections += overdue.len() as u64;
         drop_replicas(context, &overdue, |name, _| {
-            tracing::warn!("Replica {name} closed for overcoming of output buffer limits.");
+            tracing::warn!(peer = %name, "Replica {name} closed for overcoming of output buffer limits.");
         });
     }
 }
@@ -102,7 +102,7 @@ pub(crate) fn run_replica_tasks(core: &mut ServerCore) {
     core.check_replica_progress();
     run_member_tasks(core);
     let context = &mut core.context;
-    keep_number_saved(context);
+    keep_number_saved(&context.process.storage, &context.settings);
     crate::replication::restart::run_tasks(context);
     if !context.process.replication.is_active() {
         return;
@@ -155,7 +155,7 @@ fn drop_silent(context: &mut CoreContext) {
         } else {
             "full sync"
         };
-        tracing::warn!("Disconnecting timedout replica ({what}): {name}");
+        tracing::warn!(peer = %name, "Disconnecting timedout replica ({what}): {name}");
     });
 }
 

@@ -6,48 +6,28 @@
 //! A dropped replica is refused while it asks to continue: a partial resync would bring the same
 //! write, and a full sync can cost it its data. Each attempt starts another probe.
 
-use std::collections::BTreeMap;
+use replication::primary::probe::{answer, verdict};
 use std::time::Duration;
 
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::effect::stream::encode;
 use engine::time::SteadyMillis;
-use parking_lot::Mutex;
 use replication::Resync;
 use replication::primary::{Product, ReplicaId, ResyncRequest};
 use runtime::net::ConnId;
 
-use super::needs::REDIS_7_0;
-use super::screen::Need;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::peers::links::{Links, Owner, PeerEvent, PeerId, Route};
 use crate::sessions::Connection;
+use replication::primary::screen::Need;
 
 /// Shows that the replica looks a name up before any other check. The error for a known name
 /// varies: older modules declare no arity, so that READONLY or NOAUTH comes first.
 const NO_COMMAND: &str = "darter-probe";
 const TIMEOUT_MS: i64 = 5000;
-const MAX_REPLY_BYTES: usize = 4096;
-/// Most dropped replicas that are remembered. Their addresses come from clients.
-const MAX_DROPPED: usize = 256;
-
-/// The dropped replicas by their addresses, each with what it lacks and the reason in words.
-#[derive(Debug, Default)]
-pub(crate) struct Dropped(Mutex<BTreeMap<String, (Need, String)>>);
-
-impl Dropped {
-    /// Forgets another replica if there are too many. That one is dropped again if it returns.
-    fn insert(&self, name: String, need: Need, reason: String) {
-        let mut dropped = self.0.lock();
-        if dropped.len() >= MAX_DROPPED {
-            dropped.pop_first();
-        }
-        dropped.insert(name, (need, reason));
-    }
-}
 
 /// The running probes of a core.
 #[derive(Default)]
@@ -125,13 +105,13 @@ impl Probes {
             &context.process.replication,
             connection.replication.introduction().name(),
         );
-        let Some((need, reason)) = state.dropped.0.lock().get(&name).cloned() else {
+        let Some((need, reason)) = state.dropped.get(&name) else {
             return Ok(());
         };
         let continues = request
             .is_some_and(|it| state.history().resync(&it.history, it.offset) != Resync::Full);
         if !continues || !context.settings.replication.check_commands {
-            state.dropped.0.lock().remove(&name);
+            state.dropped.remove(&name);
             return Ok(());
         }
         if !self.0.iter().any(|probe| probe.name == name) {
@@ -155,44 +135,6 @@ fn login(context: &CoreContext, connection: &Connection) -> Option<OwnedArgs> {
     is_shared.then(|| [b"AUTH", user.name(), password].into_iter().collect())
 }
 
-impl Probe {
-    /// Returns None while the reply is incomplete, and else whether the replica has the command.
-    fn answer(&self) -> Option<Result<bool, String>> {
-        let lines = self.replies.split_inclusive(|byte| *byte == b'\n');
-        let mut lines = lines
-            .filter(|it| it.ends_with(b"\n"))
-            .skip(self.requests.len() - 2);
-        let Some((control, line)) = lines.next().zip(lines.next()) else {
-            return (self.replies.len() > MAX_REPLY_BYTES)
-                .then(|| Err("the reply is too long".to_owned()));
-        };
-        let is_unknown = |line: &[u8]| line.starts_with(b"-ERR unknown command");
-        // The replica gets the reason, so it must not contain another server's text.
-        Some(match is_unknown(control) {
-            true => Ok(!is_unknown(line)),
-            false if control.starts_with(b"-NOAUTH") => Err("NOAUTH".to_owned()),
-            false => Err("unexpected reply".to_owned()),
-        })
-    }
-
-    /// Errors: the reason to drop the replica.
-    fn verdict(&self, answer: Result<bool, String>) -> Result<(), String> {
-        let (command, witness) = (&self.need.command, self.need.witness.to_uppercase());
-        match answer {
-            Ok(true) => Ok(()),
-            Ok(false) if *command == witness => Err(format!("it lacks the command {command}")),
-            Ok(false) => Err(format!(
-                "it can't run this {command}, which needs a server that has {witness}"
-            )),
-            // Redis 6 is too rare to drop all replicas that can't be asked.
-            Err(_) if self.need.witness == REDIS_7_0 => Ok(()),
-            Err(why) => Err(format!(
-                "it can't be asked whether it runs this {command} ({why}). If it does, set repl-check-commands to no on the primary"
-            )),
-        }
-    }
-}
-
 /// Handles an event of a probe's connection.
 pub(crate) fn probe_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<'_>) {
     let probes = &mut core.replication.probes.0;
@@ -211,14 +153,14 @@ pub(crate) fn probe_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<
         }
         PeerEvent::Received(bytes) => {
             probes[at].replies.extend_from_slice(bytes);
-            probes[at].answer()
+            answer(&probes[at].replies, probes[at].requests.len())
         }
         PeerEvent::Closed(why) => Some(Err(why)),
     };
     let Some(answer) = answer else { return };
     let (probe, context) = (probes.swap_remove(at), &mut core.context);
     core.peers.hang_up(context, peer);
-    let (state, verdict) = (&context.process.replication, probe.verdict(answer));
+    let (state, verdict) = (&context.process.replication, verdict(&probe.need, answer));
     let waiting = probe.waiting.and_then(|(conn, id)| {
         context
             .connections
@@ -226,7 +168,7 @@ pub(crate) fn probe_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<
             .filter(|it| it.replica_id() == id)
     });
     match (verdict, waiting) {
-        (Ok(()), None) => _ = state.dropped.0.lock().remove(&probe.name),
+        (Ok(()), None) => state.dropped.remove(&probe.name),
         (Err(_), None) => {}
         (Ok(()), Some(connection)) => {
             if let Some(screen) = connection
@@ -240,7 +182,7 @@ pub(crate) fn probe_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<
             state.announce(context.me());
         }
         (Err(reason), Some(connection)) => {
-            tracing::warn!("Replica {} is dropped: {reason}", probe.name);
+            tracing::warn!(peer = %probe.name, "Replica {} is dropped: {reason}", probe.name);
             state.dropped.insert(probe.name, probe.need, reason);
             let conn = connection.conn;
             core.kill(conn);

@@ -11,17 +11,12 @@
 //!   until a snapshot has replaced the data.
 //! - For the commands applied, an expired key exists until the primary deletes it.
 
-use super::durable::Durable;
 use super::link::replace_history;
-use super::under_way::{Tag, UnderWay};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
-use crate::log::json_source::warn_of_rounding;
-use crate::log::recorded::{Admitted, Refusal, admit, admit_packable};
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::guests::take_invitation;
-use crate::replication::members::on_replica::learn_members;
 use crate::sessions::Connection;
 use config::topic::replication::PropagationError;
 use engine::command::args::{Args, OwnedArgs};
@@ -38,9 +33,15 @@ use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::value::json::Source;
 use replication::members::Notice;
+use replication::replica::under_way::{Tag, UnderWay};
 use replication::replica::{Unit, Units};
 use runtime::net::{ConnId, PeerAddr};
 use std::collections::VecDeque;
+use storage::log::json_source::warn_of_rounding;
+use storage::log::recorded::{Admitted, Refusal, admit, admit_packable};
+use storage::log::replay::queued;
+use storage::replication::members::on_replica::learn_members;
+use storage::replication::replica::durable::Durable;
 
 /// Connection number for the replies to applied units; no client has it. The place in the pipeline is a `Tag`, with the command
 /// and the size of the unit.
@@ -218,7 +219,7 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
                 Ok(())
             }
             Unit::Notice(notice) if *is_member => {
-                learn_members(&core.context, notice);
+                learn_members(&core.context.process.replication, notice);
                 Ok(())
             }
             Unit::Asked | Unit::Notice(_) => {
@@ -502,12 +503,4 @@ fn runs_alone(id: CommandId) -> bool {
 /// True if the command can block a client. Applied from the stream it must not block, so it runs as in a transaction.
 fn may_wait(id: CommandId) -> bool {
     table().row(id).flags.contains(Flags::BLOCKING)
-}
-
-fn queued(id: CommandId, db: DbIndex, args: OwnedArgs) -> Queued {
-    Queued {
-        command: Some(id),
-        db,
-        args,
-    }
 }

@@ -8,15 +8,11 @@
 
 use super::link::{replace_history, with_followed};
 use super::load::{follow_loaded, log_transfer, part_from_primary, restart_log};
-use super::store::Incoming;
 use crate::aof::rewrite::switch_log;
-use crate::aof::state::Phase;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
-use crate::snapshot::load::{Brought, load_keys};
-use crate::snapshot::loading::{Began, Destination};
 use engine::order::ShardTask;
 use engine::shard::Shard;
 use engine::shard::context::Caller;
@@ -25,6 +21,10 @@ use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 use replication::replica::Known;
 use std::sync::Arc;
+use storage::aof::state::Phase;
+use storage::replication::replica::store::Incoming;
+use storage::snapshot::load::{Brought, load_keys};
+use storage::snapshot::loading::{Began, Destination};
 
 /// Loaded snapshot, ready to replace the present data.
 struct Loaded {
@@ -44,13 +44,18 @@ pub(super) fn load_beside(
     let serves = known.id == context.process.replication.history().id();
     tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
     let began = Began::now(size.unwrap_or(0));
-    let loading = &context.process.loading;
+    let loading = &context.process.storage.loading;
     loading.begin(began, Destination::Stage { serves });
     let settings = Arc::clone(&context.settings);
     let work = move |process: &Process| {
         let size = size.unwrap_or(u64::MAX);
-        let source = incoming.reader(process);
-        let brought = load_keys(process, &settings, source, size, Duplicates::Replace)?;
+        let source = incoming.reader(&process.threads);
+        let brought = load_keys(
+            &process.loader(&settings),
+            source,
+            size,
+            Duplicates::Replace,
+        )?;
         let libraries = brought.libraries()?;
         Ok(Loaded { brought, libraries })
     };
@@ -78,7 +83,7 @@ fn loaded_beside(core: &mut ServerCore, attempt: u64, result: Result<Loaded, Loa
 fn clear_stages(context: &mut CoreContext, attempt: u64) {
     let clear = |core: &mut ServerCore| core.context.engine.shard().clear_stage();
     context.ask_each(clear, move |core, _| {
-        core.context.process.loading.end();
+        core.context.process.storage.loading.end();
         with_followed(core, attempt, |core, followed| {
             followed.arriving = None;
             part_from_primary(core, followed, "The MASTER's data can't be loaded");
@@ -87,7 +92,7 @@ fn clear_stages(context: &mut CoreContext, attempt: u64) {
 }
 
 fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
-    if context.process.append_only.phase() != Phase::Off {
+    if context.process.storage.append_only.phase() != Phase::Off {
         // The log belongs to the old history. It restarts with a base file of the loaded data.
         switch_log(context, false);
     }
@@ -121,7 +126,7 @@ fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
             }))
         };
         core.context.unlock_everything(locks, take, move |core| {
-            core.context.process.loading.end();
+            core.context.process.storage.loading.end();
             restart_log(&mut core.context);
             follow_loaded(core, true, true, loaded.brought.position.db());
         });

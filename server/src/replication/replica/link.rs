@@ -2,23 +2,14 @@
 
 use super::apply::{Applying, apply_units};
 use super::as_client::as_client;
-use super::durable::{Durable, Need, SyncWait};
-use super::following::{ReplicationRole, Report};
 use super::load::{begin_store, part_from_primary};
-use super::store::Store;
-use crate::aof::state::Phase;
 use crate::cluster::source::check_source;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
-use crate::log::recorded::Refusal;
 use crate::peers::links::{Ends, Owner, PeerEvent, PeerId, Route};
 use crate::replication::core_state::CoreReplication;
 use crate::replication::failover::end_failover;
-use crate::replication::members::on_replica::{
-    accept_copy, continue_as_member, is_unlisted, join_members, member_hello,
-};
-use crate::replication::position::Position;
 use crate::replication::primary::full_sync::at_replica;
 use crate::sessions::Connection;
 use config::topic::replication::Primary;
@@ -29,11 +20,25 @@ use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 use persistence::snapshot::LoadFault;
 use replication::ReplicationOffset;
-use replication::members::{self, Hello, MemberId, Welcome};
+use replication::members;
+use replication::members::Hello;
+use replication::members::MemberId;
+use replication::members::Refusal;
+use replication::members::Welcome;
+use replication::position::Position;
 use replication::primary::LogStatus;
 use replication::replica::{Action, Introduction, Known, Link, LinkState};
 use runtime::net::ConnId;
 use std::time::Duration;
+use storage::aof::state::Phase;
+use storage::log::recorded::Refusal;
+use storage::replication::members::on_replica::as_member;
+use storage::replication::members::on_replica::{
+    accept_copy, is_unlisted, join_members, member_hello,
+};
+use storage::replication::replica::durable::{Durable, Need, SyncWait};
+use storage::replication::replica::following::{ReplicationRole, Report};
+use storage::replication::replica::store::Store;
 
 /// Time in milliseconds for which a new member waits for its vote before it shows its link as up. It may never get one, for
 /// example as the replica of a replica.
@@ -113,10 +118,16 @@ impl Followed {
         };
         let (reason, seconds) = (refusal.reason(), self.link.refuse_snapshot());
         tracing::warn!(
-            "Replication has stopped at a snapshot that this server can't load ({reason}). This replica lacks writes and won't \
+            peer = %self.address(), "Replication has stopped at a snapshot that this server can't load ({reason}). This replica lacks writes and won't \
              be promoted. It requests a full resync in {seconds} seconds"
         );
         self.applying.refusal = Some(refusal);
+    }
+
+    /// Host and port of the primary, for the log.
+    fn address(&self) -> String {
+        let host = String::from_utf8_lossy(self.primary.host.as_bytes());
+        format!("{host}:{}", self.primary.port)
     }
 
     /// False if a command or a snapshot of the primary could not be applied.
@@ -206,8 +217,8 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
     let mut actions = Vec::new();
     let context = &mut core.context;
     let timeout = i64::from(context.settings.replication.timeout) * 1000;
-    let is_loading =
-        context.process.loading.is_under_way() && followed.link.state() == LinkState::Connect;
+    let is_loading = context.process.storage.loading.is_under_way()
+        && followed.link.state() == LinkState::Connect;
     let is_starting = is_loading || context.process.replication.following.is_starting();
     if followed.is_paused {
         followed.link.noise(context.steady);
@@ -222,7 +233,7 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
         || followed.holds > 0
         || crate::tier::holds_data(&core.context)
         || core.sessions.pause.what(core.context.steady).is_some()
-        || core.context.process.append_only.pressure.is_full();
+        || core.context.process.storage.append_only.pressure.is_full();
     if !followed.is_held && followed.link.state() == LinkState::Connected {
         apply_received(core, &mut followed);
     }
@@ -256,7 +267,7 @@ fn halt_stream(core: &mut ServerCore, followed: &mut Followed) {
 
 /// Follows the progress of the stream in the append-only file, and sets the next mark if one is needed.
 fn track_durable(context: &mut CoreContext, followed: &mut Followed) {
-    let (applying, state) = (&mut followed.applying, &context.process.append_only);
+    let (applying, state) = (&mut followed.applying, &context.process.storage.append_only);
     if applying.durable.is_idle() {
         return;
     }
@@ -274,7 +285,7 @@ fn track_durable(context: &mut CoreContext, followed: &mut Followed) {
     if need == Need::None {
         return;
     }
-    let wait = (need == Need::Requested).then(|| SyncWait::begin(&context.process));
+    let wait = (need == Need::Requested).then(|| SyncWait::begin(&context.process.storage));
     let offset = context.process.replication.history().offset() + applying.sent_bytes();
     let attempt = followed.attempt;
     let place = |core: &mut ServerCore| core.log.announce_log_end(&mut core.context);
@@ -339,7 +350,7 @@ fn report_link(context: &mut CoreContext, followed: &mut Followed) {
         (followed.was_joined, followed.lost) = (true, None);
         followed
             .listing_due
-            .take_if(|due| *due <= context.steady || !is_unlisted(context));
+            .take_if(|due| *due <= context.steady || !is_unlisted(&context.process.replication));
     } else {
         followed.lost.get_or_insert(context.steady);
         if !followed.was_joined || state == LinkState::Sync {
@@ -378,12 +389,15 @@ pub(super) fn carry_out(core: &mut ServerCore, followed: &mut Followed, actions:
                 }
             }
             Action::Disconnect => disconnect(core, followed),
-            Action::Welcomed(welcome) => match join_members(&core.context, welcome.as_ref()) {
-                Ok(()) => {
-                    (followed.welcome, followed.applying.is_member) = (welcome, welcome.is_some());
+            Action::Welcomed(welcome) => {
+                match join_members(&core.context.process.replication, welcome.as_ref()) {
+                    Ok(()) => {
+                        (followed.welcome, followed.applying.is_member) =
+                            (welcome, welcome.is_some());
+                    }
+                    Err(refusal) => return refuse_primary(core, followed, refusal),
                 }
-                Err(refusal) => return refuse_primary(core, followed, refusal),
-            },
+            }
             Action::Replace(Known { id, .. }) if is_stranger(&core.context, followed, id) => {
                 let why =
                     "The MASTER is not followed: a server outside of the group has its address";
@@ -391,7 +405,7 @@ pub(super) fn carry_out(core: &mut ServerCore, followed: &mut Followed, actions:
             }
             Action::Replace(Known { offset, .. }) => {
                 match accept_copy(
-                    &core.context,
+                    &core.context.process.replication,
                     followed.welcome.as_ref(),
                     offset,
                     followed.spare,
@@ -426,8 +440,8 @@ pub(super) fn carry_out(core: &mut ServerCore, followed: &mut Followed, actions:
                 followed.applying.durable.refresh();
             }
             Action::TookOver(takes) => end_failover(&mut core.context, takes),
-            Action::Note(line) => tracing::info!("{line}"),
-            Action::Warn(line) => tracing::warn!("{line}"),
+            Action::Note(line) => tracing::info!(peer = %followed.address(), "{line}"),
+            Action::Warn(line) => tracing::warn!(peer = %followed.address(), "{line}"),
         }
     }
 }
@@ -464,7 +478,7 @@ fn resume_history(
     followed.applying.tell();
     followed.is_unrelated = false;
     let state = &context.process.replication;
-    if let Some(source) = crate::log::json_source::of_info(followed.link.description()) {
+    if let Some(source) = storage::log::json_source::of_info(followed.link.description()) {
         state.following.set_json_source(source);
     }
     let mut history = state.history();
@@ -531,8 +545,9 @@ fn connect(core: &mut ServerCore, followed: &mut Followed) {
     followed.attempt = core.context.process.replication.next_attempt();
     let primary = &followed.primary;
     let host = String::from_utf8_lossy(primary.host.as_bytes()).into_owned();
-    tracing::info!("Connecting to MASTER {host}:{}", primary.port);
-    tracing::info!("MASTER <-> REPLICA sync started");
+    let peer = followed.address();
+    tracing::info!(%peer, "Connecting to MASTER {peer}");
+    tracing::info!(%peer, "MASTER <-> REPLICA sync started");
     let source = core.context.settings.network.bind_source_addr.as_ref();
     let source = source.map(|source| source.to_string().parse());
     let Ok(source) = source.transpose() else {
@@ -630,7 +645,7 @@ fn greet_primary(
         history.offset() + followed.applying.sent_bytes(),
     );
     let known = followed.is_resumable.then_some(Known { id, offset });
-    let member = member_hello(context, &followed.primary, offset);
+    let member = member_hello(&context.process.replication, &followed.primary, offset);
     followed.spare = member.as_ref().map(|hello| hello.spare).unwrap_or_default();
     (followed.welcome, followed.applying.is_member) = (None, false);
     let introduction = own_introduction(context, member);
@@ -728,6 +743,13 @@ fn acknowledgement(offset: ReplicationOffset, durable: Option<ReplicationOffset>
     let (words, mut bytes): (OwnedArgs, _) = (words.map(str::as_bytes).collect(), Vec::new());
     encode(&words.as_args(), &mut bytes);
     bytes
+}
+
+/// Continues with the stream of the server that has answered with `welcome`.
+pub(super) fn continue_as_member(context: &mut CoreContext, welcome: Option<&Welcome>) {
+    if as_member(&context.process.replication, |it| it.go_on(welcome)) == Some(true) {
+        dismiss_replicas(context);
+    }
 }
 
 #[cfg(test)]

@@ -6,36 +6,28 @@
 //! ```
 
 use super::diskless_load::load_beside;
-use super::durable::Durable;
 use super::link::{Followed, carry_out, replace_history, with_followed};
-use super::store::{Incoming, Store, Stored};
-use crate::aof::rebase::{self, NextBase};
+use crate::aof::rebase;
 use crate::aof::rewrite::switch_log;
-use crate::aof::state::Phase;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
-use crate::replication::members::on_replica::{continue_as_member, lose_data_as_member};
-use crate::snapshot::load::{Brought, load_front};
-use crate::snapshot::loading::{Began, Destination};
-use config::Settings;
+use crate::replication::replica::link::continue_as_member;
 use config::topic::replication::DisklessLoad;
 use engine::order::ShardTask;
 use engine::shard::context::Caller;
 use engine::shard::{DbIndex, Shard};
 use persistence::snapshot::LoadFault;
-use persistence::snapshot::batch::Duplicates;
 use replication::replica::Known;
 use std::path::PathBuf;
 use std::sync::Arc;
-
-/// True if snapshots made for replication are deleted after use: `rdb-del-sync-files` is on, and nothing else is stored on
-/// disk.
-pub(crate) fn deletes_sync_files(settings: &Settings) -> bool {
-    let is_kept = !settings.snapshot.save.0.is_empty() || settings.append_only.appendonly;
-    settings.snapshot.rdb_del_sync_files && !is_kept
-}
+use storage::aof::state::Phase;
+use storage::replication::members::on_replica::lose_data_as_member;
+use storage::replication::replica::durable::Durable;
+use storage::replication::replica::load::{Loaded, load_stored};
+use storage::replication::replica::store::{Incoming, Store, Stored};
+use storage::snapshot::load::Brought;
 
 /// Starts to receive a snapshot. `repl-diskless-load` decides whether it goes to a file or directly to memory.
 pub(super) fn begin_store(
@@ -76,7 +68,8 @@ fn load_from_file(
     log_transfer(size, "disk");
     let path = PathBuf::from(core.context.settings.snapshot.dbfilename.as_path());
     let databases = core.context.settings.general.databases;
-    let work = move |process: &Process| incoming.write_to(process, &path, databases, has_data);
+    let work =
+        move |process: &Process| incoming.write_to(&process.storage, &path, databases, has_data);
     let then = move |core: &mut ServerCore, stored| snapshot_stored(core, attempt, stored);
     if let Err(error) = core.context.on_thread(work, then) {
         snapshot_stored(core, attempt, Stored::Failed(error));
@@ -110,7 +103,7 @@ fn snapshot_stored(core: &mut ServerCore, attempt: u64, stored: Stored) {
 }
 
 fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
-    if context.process.append_only.phase() != Phase::Off {
+    if context.process.storage.append_only.phase() != Phase::Off {
         // The log belongs to the old history. It restarts with a base file of the loaded data.
         switch_log(context, false);
     }
@@ -126,7 +119,7 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
         };
         followed.is_resumable = false;
         // Clients wait from now on, so that none sees partly loaded data.
-        core.context.process.loading.announce();
+        core.context.process.storage.loading.announce();
         core.context.process.libraries.flush();
         tracing::info!("MASTER <-> REPLICA sync: Flushing old data");
         let empty = |_| {
@@ -144,25 +137,8 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
 fn load_of_primary(core: &mut ServerCore, attempt: u64, path: PathBuf) {
     tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
     let settings = Arc::clone(&core.context.settings);
-    let work = move |process: &Process| {
-        let size = process.disk.size(&path).unwrap_or(0);
-        process.loading.begin(Began::now(size), Destination::Data);
-        let base = NextBase::of(process, &settings, &path);
-        let loaded = load_front(process, &settings, &path, Duplicates::Replace);
-        if loaded.is_ok() && deletes_sync_files(&settings) {
-            // If the deletion fails, the remaining file does no harm.
-            let _ = process.disk.remove(&path);
-        }
-        let is_base = base.is_some_and(|base| match loaded {
-            Ok(_) => base.adopt(process),
-            Err(_) => {
-                base.discard(process);
-                false
-            }
-        });
-        (loaded, is_base)
-    };
-    let then = move |core: &mut ServerCore, (result, is_base)| match is_base {
+    let work = move |process: &Process| load_stored(&process.loader(&settings), &path);
+    let then = move |core: &mut ServerCore, Loaded { result, is_base }| match is_base {
         true => rebase::resume(&mut core.context, move |core| {
             loaded_of_primary(core, attempt, result)
         }),
@@ -182,7 +158,7 @@ pub(super) fn restart_log(context: &mut CoreContext) {
 /// Ends a load whose snapshot has not become the base of an append-only file.
 fn end_load_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Brought, LoadFault>) {
     let context = &mut core.context;
-    context.process.loading.end();
+    context.process.storage.loading.end();
     let resume = |core: &mut ServerCore| core.context.engine.shard().log.resume();
     context.ask_each(resume, |core, _| {
         restart_log(&mut core.context);
@@ -221,7 +197,7 @@ fn loaded_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Brought
 /// Continues with the stream after the loaded snapshot, with `db` selected.
 pub(super) fn follow_loaded(core: &mut ServerCore, is_resumable: bool, is_good: bool, db: DbIndex) {
     if !is_good {
-        lose_data_as_member(&core.context);
+        lose_data_as_member(&core.context.process.replication);
     }
     let Some(mut followed) = core.replication.followed.take() else {
         return;

@@ -14,11 +14,9 @@ pub mod apply;
 mod as_client;
 mod diskless_load;
 pub(crate) mod drain_old_primary;
-mod durable;
-pub mod following;
 pub(crate) mod gates;
 pub(crate) mod link;
 pub(super) mod load;
 pub(crate) mod role;
-mod store;
-mod under_way;
+
+pub(crate) use storage::replication::replica::following; // MOVED

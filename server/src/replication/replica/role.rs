@@ -9,7 +9,6 @@
 //! ```
 
 use super::apply::{Applying, apply_rest};
-use super::following::{ReplicationRole, Report};
 use super::link::{Followed, disconnect, dismiss_replicas};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -20,7 +19,6 @@ use crate::launch::logging::{self, Role};
 use crate::log::shipping::complete_log;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::{begin_membership, lead_members, resign_as_member};
-use crate::snapshot::job::{AtCut, record_from};
 use config::topic::replication::Primary;
 use engine::command::error::CommandError;
 use engine::effect::readers::Reader;
@@ -29,6 +27,8 @@ use engine::shard::Shard;
 use engine::shard::context::Caller;
 use engine::time::{SteadyMillis, UnixMillis};
 use std::sync::Arc;
+use storage::replication::replica::following::{ReplicationRole, Report};
+use storage::snapshot::job::{AtCut, record_from};
 
 /// Value of `keep_expired_until` that keeps expired keys without a time limit: on replicas, and during a pause.
 pub(crate) const ALWAYS: UnixMillis = UnixMillis(i64::MAX);
@@ -169,7 +169,7 @@ fn begin_requested_change(
         Some(primary) => {
             let host = String::from_utf8_lossy(primary.host.as_bytes());
             let port = primary.port;
-            tracing::info!("REPLICAOF {host}:{port} enabled (user request from '{from}')");
+            tracing::info!(peer = %format_args!("{host}:{port}"), "REPLICAOF {host}:{port} enabled (user request from '{from}')");
         }
         None if present.is_some() => {
             tracing::info!("MASTER MODE enabled (user request from '{from}')");
@@ -285,7 +285,12 @@ fn recording_task(context: &CoreContext) -> Option<AtCut> {
         }));
     }
     let has_backlog = state.primary().backlog().is_some();
-    has_backlog.then(|| record_from(context.process.append_only.next_mark(), Reader::Replicas))
+    has_backlog.then(|| {
+        record_from(
+            context.process.storage.append_only.next_mark(),
+            Reader::Replicas,
+        )
+    })
 }
 
 fn begin_own_history(context: &mut CoreContext) {

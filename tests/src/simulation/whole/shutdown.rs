@@ -13,7 +13,7 @@ use runtime::event_loop::CoreId;
 use runtime::simulation::Conditions;
 use server::core::shutdown::State;
 use server::launch::shutdown_signals::Signal;
-use server::snapshot::job::Purpose;
+use storage::snapshot::job::Purpose;
 
 use super::link::{Link, last_line};
 use crate::seeds::one_of;

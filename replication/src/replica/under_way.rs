@@ -1,0 +1,109 @@
+//! Limit on commands and transactions of the stream that are submitted to shards, but have not run yet.
+//!
+//! Invariant: at most about [`MOST_KIB`] plus one unit wait, even if a core is busy for long. A unit is a command or a
+//! transaction.
+
+use engine::command::table::CommandId;
+
+/// Maximum number of submitted units.
+const MOST_UNITS: u64 = 8192;
+/// Maximum total size of submitted units in KiB. Units smaller than 1 KiB count as 0.
+const MOST_KIB: u64 = 16 << 10;
+
+/// Command and size of a unit. Its bits are the place of the request, which the engine returns with the reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Tag {
+    pub(super) command: u16,
+    kib: u16,
+}
+
+impl Tag {
+    /// A tag for a unit of `bytes` bytes.
+    #[inline]
+    pub(super) fn new(command: CommandId, bytes: usize) -> Self {
+        Tag {
+            command: command.index() as u16,
+            kib: u16::try_from(bytes >> 10).unwrap_or(u16::MAX),
+        }
+    }
+
+    #[inline]
+    pub(super) fn to_bits(self) -> u32 {
+        u32::from(self.kib) << 16 | u32::from(self.command)
+    }
+
+    #[inline]
+    pub(super) fn from_bits(bits: u32) -> Self {
+        Tag {
+            command: bits as u16,
+            kib: (bits >> 16) as u16,
+        }
+    }
+}
+
+/// Number and total size of the submitted units.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct UnderWay {
+    units: u64,
+    kib: u64,
+}
+
+impl UnderWay {
+    pub(super) fn is_empty(self) -> bool {
+        self.units == 0
+    }
+
+    #[inline]
+    pub(super) fn is_full(self) -> bool {
+        self.units >= MOST_UNITS || self.kib >= MOST_KIB
+    }
+
+    #[inline]
+    pub(super) fn begin(&mut self, tag: Tag) {
+        self.units += 1;
+        self.kib += u64::from(tag.kib);
+    }
+
+    #[inline]
+    pub(super) fn end(&mut self, tag: Tag) {
+        self.units = self.units.saturating_sub(1);
+        self.kib = self.kib.saturating_sub(tag.kib.into());
+    }
+
+    /// Ends packed commands, which are too short to have a size.
+    pub(super) fn end_packed(&mut self, count: u64) {
+        self.units = self.units.saturating_sub(count);
+    }
+
+    /// Adds the units of `other`.
+    pub(super) fn add(&mut self, other: UnderWay) {
+        self.units += other.units;
+        self.kib += other.kib;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use engine::command::table::table;
+
+    #[test]
+    fn few_large_units_are_as_many_as_many_small_ones() {
+        crate::commands::register();
+        let set = table().top(b"set").expect("SET is a command");
+        let large = Tag::from_bits(Tag::new(set, 1 << 20).to_bits());
+        assert_eq!(usize::from(large.command), set.index());
+        let mut under_way = UnderWay::default();
+        (0..15).for_each(|_| under_way.begin(large));
+        assert!(!under_way.is_full());
+        under_way.begin(large);
+        assert!(under_way.is_full());
+        under_way.end(large);
+        assert!(!under_way.is_full());
+        (0..15).for_each(|_| under_way.end(large));
+        assert!(under_way.is_empty());
+        let small = Tag::new(set, 100);
+        (0..MOST_UNITS).for_each(|_| under_way.begin(small));
+        assert!(under_way.is_full());
+    }
+}

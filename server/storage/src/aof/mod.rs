@@ -1,0 +1,11 @@
+//! The append-only file: its start, its loader, and the thread that writes it.
+
+pub mod journal;
+pub mod load;
+pub mod orders;
+pub(crate) mod rebase;
+pub(crate) mod repair;
+pub mod start;
+pub mod state;
+mod timed_disk;
+mod writer;

@@ -1,0 +1,138 @@
+//! The state that protects a Sentinel's group against the loss of its data by a full sync. See [`replication::restart`].
+
+use config::value::Text;
+use parking_lot::{Mutex, MutexGuard};
+use replication::ReplicationId;
+use replication::id::GroupMark;
+use replication::restart::{Holding, ReplicaAddress, Restart, Standing};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+/// State of this server in the group of its Sentinels, which all cores share.
+#[derive(Debug, Default)]
+pub struct Guard {
+    /// Name of the group. Unset on a server without Sentinels.
+    group: OnceLock<(Text, GroupMark)>,
+    /// The [`Standing`] of the state, for gates.
+    standing: AtomicU8,
+    state: Mutex<State>,
+}
+
+/// The part of [`Guard`] that needs the lock.
+#[derive(Debug, Default)]
+pub struct State {
+    /// Progress since the start.
+    pub stage: Stage,
+
+    /// Number of replicas that the Sentinels consider up.
+    pub expected: usize,
+    /// True if the Sentinels consider the primary down that they have named.
+    pub is_primary_failing: bool,
+    /// Data of a replica whose link is down.
+    pub holding: Holding,
+    /// True once a client or a Sentinel has set the role.
+    pub is_ordered: bool,
+}
+
+/// The trust in the data of a server since its start.
+#[derive(Debug, Default)]
+pub enum Stage {
+    /// The keys are not counted yet, or this server is a replica that has never had a link.
+    Starting,
+    /// The replicas may have data that this primary lacks.
+    Restarted(Restart),
+    /// The data counts, whatever the replicas have.
+    #[default]
+    Trusted,
+}
+
+impl Stage {
+    /// Consequence for clients.
+    pub fn standing(&self) -> Standing {
+        match self {
+            Stage::Starting => Standing::Waiting,
+            Stage::Restarted(restart) => restart.standing(),
+            Stage::Trusted => Standing::Trusted,
+        }
+    }
+}
+
+impl Guard {
+    /// Makes this server one of the group `name`. Must be called before the cores start.
+    pub(super) fn join(&self, name: &Text) {
+        let mark = GroupMark::of(name.as_bytes());
+        self.group.get_or_init(|| (name.clone(), mark));
+        *self.lock() = State {
+            stage: Stage::Starting,
+            holding: Holding::Uncounted,
+            ..State::default()
+        };
+        self.publish(Standing::Waiting);
+    }
+
+    /// Sets the value that gates read without the lock.
+    pub fn publish(&self, standing: Standing) {
+        self.standing.store(standing as u8, Ordering::Release);
+    }
+
+    /// The state. Callers hold the lock only briefly.
+    pub fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
+    }
+
+    /// Name of the group; None on a server without Sentinels.
+    pub(crate) fn group(&self) -> Option<&Text> {
+        self.group.get().map(|(name, _)| name)
+    }
+
+    /// Start of the replication IDs that this server creates.
+    pub(super) fn mark(&self) -> Option<GroupMark> {
+        self.group.get().map(|(_, mark)| *mark)
+    }
+
+    /// Consequence for clients while this server is a primary.
+    #[inline]
+    pub(crate) fn standing(&self) -> Standing {
+        match self.standing.load(Ordering::Acquire) {
+            0 => Standing::Trusted,
+            1 => Standing::Waiting,
+            2 => Standing::Open,
+            _ => Standing::Outdated,
+        }
+    }
+
+    /// Replicas that have more data than this primary.
+    pub(crate) fn claimants(&self) -> Vec<ReplicaAddress> {
+        match &self.lock().stage {
+            Stage::Restarted(restart) => restart.claimants().cloned().collect(),
+            Stage::Starting | Stage::Trusted => Vec::new(),
+        }
+    }
+
+    /// Data that this replica reports to its primary.
+    pub(super) fn holding(&self) -> Holding {
+        self.lock().holding
+    }
+
+    /// True if the history `offered` is that of a stranger, and would replace keys. `linked` is the history of this replica if it has
+    /// had a link to the same address. Otherwise only the Sentinels can tell a stranger from a primary without the parameter.
+    pub(crate) fn is_foreign(&self, linked: Option<ReplicationId>, offered: ReplicationId) -> bool {
+        let Some(mark) = self.mark().filter(|mark| !offered.has_mark(*mark)) else {
+            return false;
+        };
+        let state = self.lock();
+        let is_suspect = state.is_primary_failing || linked.is_some_and(|own| own.has_mark(mark));
+        is_suspect && state.holding != Holding::Nothing
+    }
+
+    /// Records what the Sentinels say: the number of replicas that are up, and whether the primary is down.
+    pub(super) fn record_answer(&self, replicas: usize, is_primary_failing: bool) {
+        let mut state = self.lock();
+        (state.expected, state.is_primary_failing) = (replicas, is_primary_failing);
+    }
+
+    /// True once a client or a Sentinel has set the role.
+    pub(super) fn is_ordered(&self) -> bool {
+        self.lock().is_ordered
+    }
+}

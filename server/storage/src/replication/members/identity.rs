@@ -1,0 +1,238 @@
+//! The files by which a restarted server knows which member it was (rule 7 of [`replication::members`]).
+//!
+//! | File | Content |
+//! |---|---|
+//! | `NAME.member` | the member's number. Without it the origin in the data is ignored, as that of a backup must be |
+//! | `NAME.stopped` | after a clean shutdown: the promised term, the host, and the end of the data |
+//!
+//! `NAME` is `appendfilename`, or without an AOF `dbfilename`.
+//!
+//! Invariant: `NAME.stopped` is durably deleted before the member promises or acknowledges anything.
+
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use persistence::disk::{Disk, folder_of, store};
+use replication::members::stored::Note;
+use replication::members::{MemberId, Membership, Origin, Term};
+use replication::{ReplicationId, ReplicationOffset};
+
+use super::guests::Guest;
+use crate::Storage;
+use config::Settings;
+use runtime::clock::steady_now;
+
+/// State of the file with the member's number. Its lock is held while the file is written.
+#[derive(Debug, Default)]
+pub(super) struct MemberFile(Mutex<Saved>);
+
+#[derive(Debug, Default)]
+struct Saved {
+    /// Path and content of the file, if there is one.
+    file: Option<(PathBuf, MemberId)>,
+    /// True if the last attempt has failed, which was logged.
+    has_failed: bool,
+}
+
+fn member_path(settings: &Settings) -> PathBuf {
+    let name = match settings.append_only.appendonly {
+        true => settings.append_only.appendfilename.as_path(),
+        false => settings.snapshot.dbfilename.as_path(),
+    };
+    let path = settings.general.dir.as_path().join(name);
+    path.with_added_extension("member")
+}
+
+/// Path and content that the file should have. None if this server is no member, or stores no data.
+fn wanted_file(storage: &Storage, settings: &Settings) -> Option<(PathBuf, MemberId)> {
+    let me = storage.replication.members.lock().membership.as_ref()?.me();
+    let stores = settings.append_only.appendonly || !settings.snapshot.save.0.is_empty();
+    stores.then(|| (member_path(settings), me))
+}
+
+fn replace(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()> {
+    let temp = path.with_added_extension("temp");
+    store(disk, text.as_bytes(), &temp)?;
+    disk.rename(&temp, path)?;
+    disk.sync_folder(folder_of(path))
+}
+
+fn remove(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    match disk.remove(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.and_then(|()| disk.sync_folder(folder_of(path))),
+    }
+}
+
+/// Brings the file with the member's number up to date. Blocks.
+fn save_number(storage: &Storage, settings: &Settings) {
+    let mut saved = storage.replication.members.file.0.lock();
+    let (disk, wanted) = (&*storage.disk, wanted_file(storage, settings));
+    if saved.file == wanted {
+        return;
+    }
+    let is_obsolete = |path: &&PathBuf| wanted.as_ref().is_none_or(|it| it.0 != **path);
+    let mut obsolete = saved.file.iter().map(|it| &it.0).filter(is_obsolete);
+    let written = wanted
+        .iter()
+        .try_for_each(|(path, me)| replace(disk, path, &format!("{me}\n")));
+    match written.and_then(|()| obsolete.try_for_each(|path| remove(disk, path))) {
+        Ok(()) => (saved.file, saved.has_failed) = (wanted, false),
+        Err(_) if std::mem::replace(&mut saved.has_failed, true) => {}
+        Err(error) => tracing::warn!(
+            file = %member_path(settings).display(), "Can't update {}: {error}. Until that works, a restart may not recognize this server's group",
+            member_path(settings).display()
+        ),
+    }
+}
+
+/// On core 0: saves the member's number on another thread, if it has changed.
+pub(crate) fn keep_number_saved(storage: &Arc<Storage>, settings: &Arc<Settings>) {
+    let saved = storage.replication.members.file.0.try_lock();
+    let is_outdated = saved.is_some_and(|saved| saved.file != wanted_file(storage, settings));
+    if is_outdated && !storage.replication.following.is_starting() {
+        let (shared, settings) = (storage.clone(), settings.clone());
+        // Without a thread, the next period tries again.
+        let _ = storage
+            .threads
+            .workers
+            .run(move || save_number(&shared, &settings));
+    }
+}
+
+/// The state at a clean shutdown, as text. A start that finds the same has all that this member had.
+/// The text differs on another host and in a copy of the directory, which must not pass for the member.
+fn state_at_stop(
+    settings: &Settings,
+    me: MemberId,
+    (id, offset): (ReplicationId, ReplicationOffset),
+    origin: &Origin,
+) -> String {
+    let host = match &settings.replication.announce_ip {
+        Some(name) => name.to_string(),
+        None => rustix::system::uname()
+            .nodename()
+            .to_string_lossy()
+            .into_owned(),
+    };
+    let file = member_path(settings).metadata();
+    let (inode, written) = file.map_or((0, 0), |it| (it.ino(), it.mtime_nsec()));
+    let port = settings.replication_port();
+    format!("{me} {host}:{port} {inode} {written}\n{id} {offset}\n{origin}\n")
+}
+
+/// Records a clean shutdown, after the cores have ended and the data is saved.
+pub(crate) fn record_stop(storage: &Storage) {
+    let (state, settings) = (&storage.replication, storage.append_only.settings());
+    let membership = state.members.lock().membership.clone();
+    let known = membership.and_then(|it| Some((it.origin()?, it.promised())));
+    let Some(((origin, promised), (path, me))) = known.zip(wanted_file(storage, &settings)) else {
+        return;
+    };
+    save_number(storage, &settings);
+    let history = state.history().clone();
+    let text = state_at_stop(&settings, me, (history.id(), history.offset()), &origin);
+    let path = path.with_extension("stopped");
+    if let Err(error) = replace(&*storage.disk, &path, &format!("{promised}\n{text}")) {
+        let path = path.display();
+        tracing::warn!(
+            file = %path, "Can't write {path}: {error}. The group will take this shutdown for a crash"
+        );
+    }
+}
+
+/// The files of the member that this server was before its start.
+#[derive(Debug)]
+pub struct FormerMember {
+    number: MemberId,
+    /// Content of the file that a clean shutdown has left.
+    stopped: Option<String>,
+}
+
+impl FormerMember {
+    /// Reads the files, before the cores start. None if this server was no member, or can be none now.
+    ///
+    /// # Errors
+    /// The member's number can't be read. The text is the server's last log line.
+    pub fn take(storage: &Storage, settings: &Settings) -> Result<Option<Self>, String> {
+        let (disk, path) = (&*storage.disk, member_path(settings));
+        let is_member = settings.replication.replicas_before_reply > 0;
+        let read = |path: &Path| disk.open(path).and_then(io::read_to_string);
+        let parse = |text: String| {
+            text.trim()
+                .parse()
+                .map_err(|_| ErrorKind::InvalidData.into())
+        };
+        let number = match read(&path).and_then(parse) {
+            Ok(number) => number,
+            Err(error) if error.kind() == ErrorKind::NotFound || !is_member => return Ok(None),
+            Err(error) => {
+                let path = path.display();
+                return Err(format!(
+                    "Can't read {path}: {error}. Delete it to start as a new member, whose data any primary may replace"
+                ));
+            }
+        };
+        let stopped = path.with_extension("stopped");
+        let stopped = read(&stopped)
+            .ok()
+            .filter(|_| remove(disk, &stopped).is_ok());
+        storage.replication.members.file.0.lock().file = Some((path, number));
+        // A primary that has lost the parameter still has to end its group.
+        let is_needed = is_member || stopped.is_some() && settings.replication.replicaof.is_none();
+        Ok(is_needed.then_some(FormerMember { number, stopped }))
+    }
+
+    /// True if `note` describes data that this member has stored, and not a backup of another group.
+    pub(crate) fn has_stored(&self, note: &Note) -> bool {
+        note.origin.roster.has_server_of(self.number)
+    }
+
+    /// Continues as a member with the loaded data, which `note` describes. Clients must still wait.
+    pub(crate) fn resume(self, storage: &Storage, settings: &Settings, note: &Note) {
+        let replication = &storage.replication;
+        let (me, promised) = match self.promise_at_clean_stop(settings, note) {
+            Some(promised) => (self.number, promised),
+            None => (
+                self.number.after_restart(replication.new_member()),
+                Term::default(),
+            ),
+        };
+        let copies = settings.replication.replicas_before_reply as usize;
+        let was_elected = note.origin.roster.is_current_for(me, promised);
+        if copies == 0 && (!was_elected || replication.following.is_replica()) {
+            return;
+        }
+        let (group, offset) = (note.origin.roster.group, note.offset);
+        let standing = match me == self.number {
+            true => "The last shutdown was clean, so this server keeps its vote",
+            false => "Its last writes may be missing, so this server is a new member",
+        };
+        tracing::info!("The data belongs to the group {group}, up to offset {offset}. {standing}");
+        let mut state = replication.members.lock();
+        let origin = Arc::unwrap_or_clone(note.origin.clone());
+        state.membership = Some(Membership::restored(me, promised, origin));
+        if !replication.following.is_replica() {
+            if copies == 0 {
+                state.guest = Some(Guest::Promoted(steady_now()));
+            }
+            replication.members.lead(&mut state, |member| {
+                member.resume_leading(copies, offset, steady_now())
+            });
+        }
+    }
+
+    fn promise_at_clean_stop(&self, settings: &Settings, note: &Note) -> Option<Term> {
+        let (promised, text) = self.stopped.as_ref()?.split_once('\n')?;
+        let found = state_at_stop(
+            settings,
+            self.number,
+            (note.history?.0, note.offset),
+            &note.origin,
+        );
+        promised.parse().ok().filter(|_| found == text)
+    }
+}

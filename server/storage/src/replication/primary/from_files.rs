@@ -1,0 +1,62 @@
+//! Fills a pipe to replicas from files: with a snapshot, or with parts of the stream that the backlog no longer has.
+
+use crate::replication::primary::pipe::PipeWriter;
+use persistence::disk::Disk;
+use replication::trail::Older;
+use std::io;
+use std::io::Read;
+use std::io::Write;
+
+/// Bytes read from the file at once.
+const BLOCK: usize = 256 << 10;
+/// Empty line. It counts as a byte of the stream, but is no command.
+const SILENCE: u8 = b'\n';
+
+/// Sends older parts of the stream to a replica. After an error the pipe is broken.
+pub fn copy_older(disk: &dyn Disk, older: &[Older], mut pipe: PipeWriter) {
+    if let Err(error) = copy(disk, older, &mut pipe).and_then(|()| pipe.finish()) {
+        // The connection is closed as the pipe is broken. The replica reconnects and gets what is available then.
+        tracing::warn!("Can't read old parts of the stream for a replica: {error}");
+    }
+}
+
+fn copy(disk: &dyn Disk, older: &[Older], pipe: &mut PipeWriter) -> io::Result<()> {
+    for part in older {
+        let (copied, len) = match part {
+            Older::Written { file, at, len } => {
+                let bytes = disk.open_at(file, *at)?.take(*len);
+                (io::copy(&mut { bytes }, pipe)?, *len)
+            }
+            Older::Silence(len) => (io::copy(&mut io::repeat(SILENCE).take(*len), pipe)?, *len),
+        };
+        if copied < len {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    Ok(())
+}
+
+/// Sends a file to replicas. After an error the pipe is broken.
+pub fn copy_file(size: u64, file: Box<dyn Read + Send>, mut pipe: PipeWriter) {
+    let copy = || {
+        let mut block = vec![0; BLOCK];
+        let mut file = file.take(size);
+        let mut copied = 0;
+        loop {
+            let count = file.read(&mut block)?;
+            if count == 0 {
+                break;
+            }
+            copied += count as u64;
+            pipe.write_all(&block[..count])?;
+        }
+        match copied == size {
+            true => Ok(()),
+            false => Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof)),
+        }
+    };
+    let result = copy();
+    if let Err(error) = result.and_then(|()| pipe.finish()) {
+        tracing::warn!("Read error sending DB to replica: {error}");
+    }
+}

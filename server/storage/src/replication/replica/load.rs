@@ -1,0 +1,48 @@
+//! Loads the snapshot of a full resync from its file, which then becomes the base of the AOF if there is one.
+
+use crate::aof::rebase::NextBase;
+use crate::snapshot::load::Loader;
+use crate::snapshot::load::{Brought, load_front};
+use crate::snapshot::loading::{Began, Destination};
+use config::Settings;
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::batch::Duplicates;
+use std::path::Path;
+
+/// True if snapshots made for replication are deleted after use: `rdb-del-sync-files` is on, and nothing else is stored on
+/// disk.
+pub(crate) fn deletes_sync_files(settings: &Settings) -> bool {
+    let is_kept = !settings.snapshot.save.0.is_empty() || settings.append_only.appendonly;
+    settings.snapshot.rdb_del_sync_files && !is_kept
+}
+
+/// The end of a load from the file of a full resync.
+pub struct Loaded {
+    /// The contents besides the keys, or the fault.
+    pub result: Result<Brought, LoadFault>,
+    /// True if the snapshot has become the base of the AOF.
+    pub is_base: bool,
+}
+
+/// Loads the snapshot in `path`. Blocks. The caller ends the load.
+pub fn load_stored(loader: &Loader<'_>, path: &Path) -> Loaded {
+    let Loader {
+        storage, settings, ..
+    } = *loader;
+    let size = storage.disk.size(path).unwrap_or(0);
+    storage.loading.begin(Began::now(size), Destination::Data);
+    let base = NextBase::of(storage, settings, path);
+    let result = load_front(loader, path, Duplicates::Replace);
+    if result.is_ok() && deletes_sync_files(settings) {
+        // If the deletion fails, the remaining file does no harm.
+        let _ = storage.disk.remove(path);
+    }
+    let is_base = base.is_some_and(|base| match result {
+        Ok(_) => base.adopt(storage),
+        Err(_) => {
+            base.discard(storage);
+            false
+        }
+    });
+    Loaded { result, is_base }
+}

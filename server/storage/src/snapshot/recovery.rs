@@ -1,0 +1,312 @@
+//! Recovery at the start of the server: selects the stored data to load, and continues the append-only file.
+//!
+//! | `appendonly` | append-only folder | snapshot | loaded |
+//! |---|---|---|---|
+//! | yes | lists files | | the folder, which is appended to |
+//! | yes | lists none | there | the snapshot, which becomes the folder's first base |
+//! | no | | there | the snapshot |
+//! | no | lists files | none | the folder; nothing is appended |
+//!
+//! Several servers can share a folder if their `appendfilename` differs. A second server that appends to the same files would
+//! damage them, so it does not start.
+//!
+//! Redis starts without data in the second and in the last case, and its next save overwrites the old data.
+
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+
+use engine::shard::DbIndex;
+use persistence::aof::manifest::Manifest;
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::batch::Duplicates;
+use replication::members::stored::{Note, Notes};
+use runtime::clock::Instant;
+
+use crate::Storage;
+use crate::aof::load::LogEnd;
+use crate::replication::members::identity::FormerMember;
+use crate::snapshot::leftovers;
+use crate::snapshot::load;
+use crate::snapshot::load::{Loader, load_front};
+use config::Settings;
+use replication::position::Position;
+use runtime::clock::steady_now;
+use server::aof;
+
+/// Stored data that a start loads.
+#[derive(Debug)]
+pub enum Recovery {
+    /// No data.
+    Nothing,
+    /// The snapshot.
+    Snapshot,
+    /// The snapshot, which becomes the first base of the append-only folder.
+    FirstBase,
+    /// The append-only folder, which is appended to afterwards.
+    Log(Manifest),
+    /// The append-only folder of a server that does not append.
+    LogOnce(Manifest),
+}
+
+impl Recovery {
+    /// Selects the data to load. Creates the append-only folder if it is needed and there is no data. Must be called before the
+    /// cores start.
+    ///
+    /// # Errors
+    /// The append-only folder is broken, or another server appends to the same files. The text is the server's last log line.
+    pub fn choose(storage: &Arc<Storage>, settings: &Arc<Settings>) -> Result<Recovery, String> {
+        leftovers::remove(storage, ".".as_ref());
+        let has_snapshot = storage
+            .disk
+            .size(settings.snapshot.dbfilename.as_path())
+            .is_ok();
+        if !settings.append_only.appendonly {
+            warn_of_lost_manifest(storage, settings);
+            return Ok(match has_snapshot {
+                true => {
+                    warn_of_newer_log(storage, settings);
+                    Recovery::Snapshot
+                }
+                false => unread_log(storage, settings).map_or(Recovery::Nothing, Recovery::LogOnce),
+            });
+        }
+        let folder = aof::load::folder(settings);
+        storage.append_only.hold_folder(&*storage.disk, &folder)?;
+        leftovers::remove(storage, folder.path());
+        let manifest = aof::load::manifest(storage, settings)?;
+        if let Some(manifest) = manifest.filter(|manifest| manifest.files().next().is_some()) {
+            return Ok(Recovery::Log(manifest));
+        }
+        if has_snapshot {
+            return Ok(Recovery::FirstBase);
+        }
+        aof::start::begin_empty(storage, settings)?;
+        Ok(Recovery::Nothing)
+    }
+
+    /// True if there is data to load.
+    pub fn has_data(&self) -> bool {
+        !matches!(self, Recovery::Nothing)
+    }
+
+    /// Continues the replication history of the snapshot, so that replicas of the primary that wrote it can continue with a
+    /// partial resync. Must be called before the cores start, as all of them record the writes that follow.
+    pub fn continue_history(&self, storage: &Storage, settings: &Settings) {
+        let is_snapshot = matches!(self, Recovery::Snapshot | Recovery::FirstBase);
+        if !is_snapshot || settings.replication.replicaof.is_some() {
+            return;
+        }
+        let path = settings.snapshot.dbfilename.as_path();
+        if let Some(position) = load::position(storage, settings, path) {
+            let limit = settings.replication.backlog_size;
+            storage
+                .replication
+                .restore_history(position, limit, steady_now());
+        }
+    }
+
+    /// Loads the selected data. The cores must be running; clients wait meanwhile.
+    ///
+    /// # Errors
+    /// The data can't be loaded, or the append-only file can't be opened for writing. The text is the server's last log line.
+    pub fn run(self, loader: &Loader<'_>, member: Option<FormerMember>) -> Result<(), String> {
+        let storage = loader.storage;
+        let result = match self {
+            Recovery::Nothing => Ok(()),
+            Recovery::Snapshot => load_snapshot(loader, member),
+            Recovery::FirstBase => load_first_base(loader, member),
+            Recovery::Log(manifest) => load_log(loader, manifest, member),
+            Recovery::LogOnce(manifest) => load_log_once(loader, &manifest),
+        };
+        match result {
+            Err(_) if storage.threads.are_ending() => Ok(()),
+            Ok(()) => {
+                storage.loading.end();
+                Ok(())
+            }
+            failed => failed,
+        }
+    }
+}
+
+fn warn_of_lost_manifest(storage: &Storage, settings: &Settings) {
+    let (disk, folder) = (&*storage.disk, aof::load::folder(settings));
+    if matches!(folder.read_manifest(disk), Ok(None))
+        && let Some(part) = folder.find_orphan(disk)
+    {
+        tracing::warn!(
+            file = %part.display(), "{}. Starting without its data",
+            aof::load::unlisted(&folder, &part)
+        );
+    }
+}
+
+/// Warns if the append-only folder, which is not loaded, was written after the snapshot.
+fn warn_of_newer_log(storage: &Storage, settings: &Settings) -> Option<()> {
+    let (folder, snapshot) = (aof::load::folder(settings), &settings.snapshot.dbfilename);
+    let manifest = folder.read_manifest(&*storage.disk).ok()??;
+    let last = folder.file(&manifest.increments.last()?.name);
+    let modified = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
+    if modified(&last)? > modified(snapshot.as_path())? {
+        tracing::warn!(
+            file = %folder.path().display(), "The append-only folder {} is newer than {snapshot}, but appendonly is no: its later writes are not loaded",
+            folder.path().display()
+        );
+    }
+    Some(())
+}
+
+/// Returns the manifest of an append-only folder that a server with `appendonly yes` has left, if no running server uses it.
+fn unread_log(storage: &Storage, settings: &Settings) -> Option<Manifest> {
+    let folder = aof::load::folder(settings);
+    let path = folder.path().display();
+    let manifest = match folder.read_manifest(&*storage.disk) {
+        Ok(manifest) => manifest.filter(|manifest| manifest.files().next().is_some())?,
+        Err(fault) => {
+            tracing::warn!(
+                file = %path, "{}. Starting without data, as there is no snapshot either; `darter check` shows what the folder {path} holds",
+                aof::load::unreadable(&folder, &fault)
+            );
+            return None;
+        }
+    };
+    match folder.lock(&*storage.disk) {
+        Ok(None) => {
+            tracing::info!(
+                file = %path, "The append-only folder {path} belongs to another server that runs: starting without data"
+            );
+            None
+        }
+        // If the file system can't lock folders, the folder counts as unused.
+        Ok(Some(_)) | Err(_) => Some(manifest),
+    }
+}
+
+fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<(), String> {
+    let Loader {
+        storage, settings, ..
+    } = *loader;
+    let (path, began) = (settings.snapshot.dbfilename.as_path(), Instant::now());
+    match load_front(loader, path, Duplicates::Refuse) {
+        Ok(brought) => {
+            let position = brought.position.position();
+            let note = position.as_ref().and_then(Position::to_note);
+            if settings.replication.replicaof.is_some() {
+                if let Some(position) = position {
+                    storage.replication.restore_on_replica(position);
+                }
+                let following = &storage.replication.following;
+                following.set_json_source(brought.author.of_stream());
+            }
+            if let Some((member, note)) = member.zip(note).filter(|(it, note)| it.has_stored(note))
+            {
+                member.resume(storage, settings, &note);
+            }
+            let seconds = began.elapsed().as_secs_f64();
+            tracing::info!(file = %path.display(), "DB loaded from disk: {seconds:.3} seconds");
+            Ok(())
+        }
+        // The file was deleted after the server had found it.
+        Err(LoadFault::Disk(error)) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(fault) => {
+            let file = settings.general.dir.as_path().join(path);
+            Err(format!(
+                "Fatal error loading the DB from {}: {fault}. Terminating server after rdb file reading failure.",
+                file.display()
+            ))
+        }
+    }
+}
+
+/// Loads the snapshot, which becomes the first base of a new append-only folder. The folder is created after the load, so that
+/// a broken snapshot leaves none behind.
+fn load_first_base(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<(), String> {
+    let Loader {
+        storage, settings, ..
+    } = *loader;
+    let path = settings.snapshot.dbfilename.as_path().display();
+    tracing::info!(
+        file = %path, "appendonly is on and there is no append-only file yet: loading {path}, which becomes its first base"
+    );
+    load_snapshot(loader, member)?;
+    if storage.threads.are_ending() {
+        return Ok(());
+    }
+    let manifest = aof::start::adopt_snapshot(storage, settings)?;
+    aof::start::go_on(storage, manifest, LogEnd::default())
+}
+
+fn load_log(
+    loader: &Loader<'_>,
+    manifest: Manifest,
+    member: Option<FormerMember>,
+) -> Result<(), String> {
+    let Loader {
+        storage, settings, ..
+    } = *loader;
+    let mut end = apply_journal(storage, settings, &manifest)?;
+    aof::load::load_files(loader, &manifest, &mut end)?;
+    if storage.threads.are_ending() {
+        return Ok(());
+    }
+    match member
+        .zip(end.notes.last())
+        .filter(|(it, note)| it.has_stored(note))
+    {
+        Some((member, note)) => {
+            continue_noted_history(storage, settings, note);
+            member.resume(storage, settings, note);
+        }
+        None => end.notes = Notes::default(),
+    }
+    aof::start::go_on(storage, manifest, end)
+}
+
+/// Continues the replication history at which a member's AOF ends. Data that goes beyond its last note
+/// gets a new replication ID, so that no partial resync builds on it.
+fn continue_noted_history(storage: &Storage, settings: &Settings, note: &Note) {
+    let state = &storage.replication;
+    let (id, db) = note.history.unwrap_or_else(|| (state.new_id(), DbIndex(0)));
+    let position = Position {
+        id,
+        offset: note.offset,
+        db,
+        origin: None,
+    };
+    match state.following.is_replica() {
+        true => state.restore_on_replica(position),
+        false => state.restore_history(position, settings.replication.backlog_size, steady_now()),
+    }
+}
+
+fn apply_journal(
+    storage: &Storage,
+    settings: &Settings,
+    manifest: &Manifest,
+) -> Result<LogEnd, String> {
+    let folder = aof::load::folder(settings);
+    let repair = aof::repair::apply_journal(&*storage.disk, &folder, manifest)?;
+    Ok(LogEnd {
+        repair,
+        ..LogEnd::default()
+    })
+}
+
+fn load_log_once(loader: &Loader<'_>, manifest: &Manifest) -> Result<(), String> {
+    let Loader {
+        storage, settings, ..
+    } = *loader;
+    let folder = aof::load::folder(settings);
+    let path = folder.path().display();
+    storage.append_only.hold_folder(&*storage.disk, &folder)?;
+    let mut end = apply_journal(storage, settings, manifest)?;
+    storage.append_only.release_folder();
+    tracing::warn!(
+        file = %path, "There is no snapshot, but an append-only folder: loading {path}. With appendonly no it is not written to, and \
+         a later start with appendonly yes would load it without the writes since. `CONFIG SET appendonly yes` brings it up to date"
+    );
+    aof::load::load_files(loader, manifest, &mut end).map_err(|why| {
+        format!("{why}. The folder {path} is only read because there is no snapshot: move it away to start without data")
+    })
+}

@@ -1,0 +1,384 @@
+//! Shared state of a running snapshot, used by the cores that walk their shards and by the writer thread.
+//!
+//! Invariant: `walkers` counts each shard from its cut to the end of its walk, even if the snapshot is cancelled.
+
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::mpsc::Sender;
+use std::sync::{Arc, OnceLock};
+
+use cluster::slots::{Slot, SlotSet};
+use engine::order::ShardId;
+use engine::shard::Shard;
+use persistence::rdb::format::Version;
+use persistence::snapshot::chunk::{Chunk, ChunkMaker, Encoding, Outlet, Part, ROOM, Source};
+use persistence::snapshot::header::DatabaseSize;
+
+use crate::snapshot::job::Outcome;
+use crate::snapshot::snapshot_memory::SnapshotMemory;
+use runtime::allocations;
+
+/// Number of bytes in flight to the writer thread from which on cores pause their walks (back-pressure). Entries that are about
+/// to change are sent regardless. Deliberately low: the writer only gets processor time that clients leave, and this holds the
+/// walks to its pace.
+const MOST_IN_FLIGHT: usize = 2 << 20;
+/// The same limit for the long entry that a core is sending in parts, counted by core. Other chunks in flight don't stop these
+/// parts: the writer may hold those chunks back until the long entry is complete.
+const MOST_OF_ENTRY: usize = 1 << 20;
+/// Maximum number of written buffers that are kept for reuse, by core. Deliberately not freed: the writer would need a lock of
+/// the allocator that belongs to the core, and would block that core if the system suspended the writer meanwhile.
+const MOST_SPARE: usize = 24;
+/// Maximum capacity of a buffer that is reused, in bytes.
+const LARGEST_SPARE: usize = 256 << 10;
+
+/// Totals of the data at the cut, over all shards.
+#[derive(Clone, Debug, Default)]
+pub struct Cut {
+    /// Numbers of keys and of expiring keys, by database.
+    sizes: BTreeMap<u32, (u64, u64)>,
+    /// Number of changes since the start of the server.
+    pub changes: u64,
+    /// True if any hash has fields that expire.
+    fields_expire: bool,
+    /// The definitions of the search indexes.
+    pub catalog: Arc<engine::search::schema::Catalog>,
+}
+
+impl Cut {
+    /// Sizes of the databases that are not empty.
+    pub fn databases(&self) -> Vec<DatabaseSize> {
+        let size = |(db, (keys, expiring)): (&u32, &(u64, u64))| DatabaseSize {
+            db: *db,
+            keys: *keys,
+            expiring: *expiring,
+        };
+        self.sizes.iter().map(size).collect()
+    }
+
+    /// Total number of keys.
+    pub fn keys(&self) -> u64 {
+        self.sizes.values().map(|(keys, _)| keys).sum()
+    }
+
+    /// Returns the format version to write if `requested` is requested. It depends on whether hashes have fields that expire.
+    pub fn version(&self, requested: Version) -> Version {
+        requested.where_fields_expire(self.fields_expire)
+    }
+
+    fn add(&mut self, shard: &mut Shard) {
+        self.changes += shard.changed_elements();
+        // A shard without partitions has no definitions, and the lowest version.
+        if self.catalog.version() == Default::default() && self.catalog.is_empty() {
+            self.catalog = shard.catalog();
+        }
+        self.fields_expire = self.fields_expire || shard.has_expiring_fields();
+        for (db, database) in shard.databases().filter(|(_, db)| !db.is_empty()) {
+            let (keys, expiring) = self.sizes.entry(db.0).or_default();
+            *keys += database.len() as u64;
+            *expiring += database.expiring_len() as u64;
+        }
+    }
+}
+
+/// Counter in a cache line of its own, so that cores don't slow each other down.
+#[derive(Debug, Default)]
+#[repr(align(64))]
+struct Count(AtomicU64);
+
+impl Count {
+    /// Adds one without an atomic read-modify-write. Correct only if a single thread writes this counter.
+    #[inline]
+    fn add_one(&self) {
+        let count = self.0.load(Ordering::Relaxed);
+        self.0.store(count + 1, Ordering::Relaxed);
+    }
+}
+
+/// State of a running snapshot.
+#[derive(Debug)]
+pub struct Transfer {
+    memory: Arc<SnapshotMemory>,
+    /// Limit for the total of `memory` in bytes; 0 means no limit.
+    most_memory: u64,
+    /// Bytes of this snapshot's buffers, a part of `memory`. Buffers are being filled, in flight, or kept for reuse.
+    buffers: AtomicI64,
+    is_too_large: AtomicBool,
+    in_flight: AtomicUsize,
+    /// Bytes in flight that belong to long entries, by core.
+    of_entries: Box<[Count]>,
+    /// Buffers of written chunks for reuse, by core.
+    spare: Box<[Mutex<Vec<Vec<u8>>>]>,
+    /// Number of chunk makers created so far, which numbers them.
+    makers: AtomicU32,
+    is_given_up: AtomicBool,
+    /// True if the snapshot was cancelled as if the disk had failed.
+    is_failed: AtomicBool,
+    walkers: AtomicUsize,
+    /// Number of keys that each core has sent to the writer thread.
+    keys: Box<[Count]>,
+    /// Number of chunks that each core has sent to the writer thread.
+    chunks: Box<[Count]>,
+    /// The only slots to save, if it is set.
+    pub(super) slots: OnceLock<SlotSet>,
+    cut: Mutex<Cut>,
+    outcome: Mutex<Option<Outcome>>,
+}
+
+impl Transfer {
+    pub(super) fn new(cores: u16, memory: Arc<SnapshotMemory>, most_memory: u64) -> Self {
+        Transfer {
+            memory,
+            most_memory,
+            buffers: AtomicI64::new(0),
+            is_too_large: AtomicBool::new(false),
+            in_flight: AtomicUsize::new(0),
+            of_entries: (0..cores).map(|_| Count::default()).collect(),
+            spare: (0..cores).map(|_| Mutex::default()).collect(),
+            makers: AtomicU32::new(0),
+            is_given_up: AtomicBool::new(false),
+            is_failed: AtomicBool::new(false),
+            walkers: AtomicUsize::new(0),
+            keys: (0..cores).map(|_| Count::default()).collect(),
+            chunks: (0..cores).map(|_| Count::default()).collect(),
+            slots: OnceLock::new(),
+            cut: Mutex::default(),
+            outcome: Mutex::default(),
+        }
+    }
+
+    /// Cuts a shard: adds its totals, and starts its walk.
+    #[inline]
+    pub(super) fn begin_on(
+        self: &Arc<Self>,
+        shard: &mut Shard,
+        me: ShardId,
+        encoding: Encoding,
+        chunks: &Sender<Chunk>,
+    ) {
+        let mut cut = self.cut.lock();
+        cut.add(shard);
+        shard.begin_snapshot(|db| {
+            let pipe = Pipe {
+                transfer: self.clone(),
+                core: me.index(),
+                chunks: chunks.clone(),
+                has_ended: false,
+            };
+            let source = Source {
+                shard: me.0,
+                number: self.makers.fetch_add(1, Ordering::Relaxed),
+            };
+            Box::new(ChunkMaker::new(db.0, source, encoding, pipe))
+        });
+        if shard.is_walking() {
+            self.walkers.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn cut(&self) -> Cut {
+        self.cut.lock().clone()
+    }
+
+    /// True if the core may continue its walk. `is_within_entry` selects the limit for parts of a long entry.
+    #[inline]
+    pub(super) fn has_room(&self, core: ShardId, is_within_entry: bool) -> bool {
+        if is_within_entry {
+            let bytes = self.of_entries[core.index()].0.load(Ordering::Relaxed);
+            return bytes < MOST_OF_ENTRY as u64;
+        }
+        self.in_flight.load(Ordering::Relaxed) < MOST_IN_FLIGHT
+    }
+
+    /// Adds bytes to the size of the buffers. A negative number subtracts.
+    fn add_buffers(&self, bytes: i64) {
+        self.buffers.fetch_add(bytes, Ordering::Relaxed);
+        self.memory.add_chunks(bytes);
+    }
+
+    /// Cancels the snapshot if it holds back more memory than `snapshot-memory-limit` allows.
+    fn check_memory(&self) {
+        // Each shard needs buffers even on a fast disk. They are not counted, as the buffers of
+        // many shards alone would exceed a small limit.
+        let of_walks = self.spare.len() * MOST_SPARE * ROOM;
+        let total = self.memory.total().saturating_sub(of_walks as u64);
+        let is_too_large = self.most_memory > 0 && total > self.most_memory;
+        if is_too_large && !self.is_too_large.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                "Snapshot aborted: {total} bytes of changed keys wait for a slow disk or replica, more than snapshot-memory-limit allows ({})",
+                self.most_memory
+            );
+            self.give_up();
+        }
+    }
+
+    fn sent(&self, chunk: &Chunk) {
+        let bytes = chunk.bytes.len();
+        self.add_buffers(chunk.bytes.capacity() as i64 - ROOM as i64);
+        self.check_memory();
+        self.in_flight.fetch_add(bytes, Ordering::Relaxed);
+        if let Some(of_entry) = self.of_entry(chunk) {
+            of_entry.fetch_add(bytes as u64, Ordering::Relaxed);
+        }
+    }
+
+    /// Releases a chunk that was written or discarded, and keeps its buffer for reuse.
+    pub(super) fn written(&self, chunk: Chunk) {
+        let bytes = chunk.bytes.len();
+        self.in_flight.fetch_sub(bytes, Ordering::Relaxed);
+        if let Some(of_entry) = self.of_entry(&chunk) {
+            of_entry.fetch_sub(bytes as u64, Ordering::Relaxed);
+        }
+        let capacity = chunk.bytes.capacity();
+        let mut spare = self.spare[usize::from(chunk.source.shard)].lock();
+        if spare.len() < MOST_SPARE && capacity <= LARGEST_SPARE {
+            return spare.push(chunk.bytes);
+        }
+        drop(spare);
+        drop(chunk);
+        // Reports the freed memory before subtracting it here. Otherwise it would count as data for a moment, and could cause
+        // evictions.
+        allocations::publish_again();
+        self.add_buffers(-(capacity as i64));
+    }
+
+    /// Returns an empty buffer for reuse, if there is one. Does not wait for the lock.
+    fn take_spare(&self, core: usize) -> Option<Vec<u8>> {
+        let mut bytes = self.spare[core].try_lock()?.pop()?;
+        bytes.clear();
+        self.add_buffers(-(bytes.capacity() as i64));
+        Some(bytes)
+    }
+
+    /// Returns the counter of the long entry to which the chunk belongs. Returns `None` for chunks of complete entries.
+    fn of_entry(&self, chunk: &Chunk) -> Option<&AtomicU64> {
+        let core = usize::from(chunk.source.shard);
+        (chunk.part != Part::Whole).then(|| &self.of_entries[core].0)
+    }
+
+    /// Cancels the snapshot.
+    pub(super) fn give_up(&self) {
+        self.is_given_up.store(true, Ordering::Relaxed);
+    }
+
+    /// Cancels the snapshot as if the disk had failed.
+    pub(super) fn fail(&self) {
+        self.is_failed.store(true, Ordering::Relaxed);
+        self.give_up();
+    }
+
+    /// Outcome of a cancelled snapshot, which depends on the reason.
+    pub(super) fn given_up(&self) -> Outcome {
+        let is = |flag: &AtomicBool| flag.load(Ordering::Relaxed);
+        match (is(&self.is_failed), is(&self.is_too_large)) {
+            (true, _) => Outcome::Failed,
+            (false, true) => Outcome::TooLarge,
+            (false, false) => Outcome::GivenUp,
+        }
+    }
+
+    #[inline]
+    pub(super) fn is_given_up(&self) -> bool {
+        self.is_given_up.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn walker_ended(&self) {
+        self.walkers.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Number of keys that all cores have sent to the writer thread so far.
+    pub fn keys(&self) -> u64 {
+        self.keys
+            .iter()
+            .map(|count| count.0.load(Ordering::Relaxed))
+            .sum()
+    }
+
+    /// Number of keys that `core` has sent to the writer thread so far.
+    pub(super) fn keys_of(&self, core: ShardId) -> u64 {
+        self.keys[core.index()].0.load(Ordering::Relaxed)
+    }
+
+    /// Number of chunks that `core` has sent to the writer thread so far.
+    #[inline]
+    pub(super) fn chunks_of(&self, core: ShardId) -> u64 {
+        self.chunks[core.index()].0.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn end(&self, outcome: Outcome) {
+        *self.outcome.lock() = Some(outcome);
+    }
+
+    /// Returns the outcome, or `None` until the writer thread and all walks have ended.
+    pub(super) fn outcome(&self) -> Option<Outcome> {
+        let outcome = *self.outcome.lock();
+        outcome.filter(|_| self.walkers.load(Ordering::Relaxed) == 0)
+    }
+}
+
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        self.memory.add_chunks(-*self.buffers.get_mut());
+    }
+}
+
+/// Sends the chunks of one database of a shard to the writer thread.
+struct Pipe {
+    transfer: Arc<Transfer>,
+    core: usize,
+    chunks: Sender<Chunk>,
+    has_ended: bool,
+}
+
+impl Outlet for Pipe {
+    #[inline]
+    fn wants(&self, key: &[u8]) -> bool {
+        self.transfer
+            .slots
+            .get()
+            .is_none_or(|slots| slots.contains(Slot::of(key)))
+    }
+
+    fn needs_groups_first(&self) -> bool {
+        self.transfer.slots.get().is_some()
+    }
+
+    fn buffer(&mut self) -> Vec<u8> {
+        // A buffer counts as `ROOM` bytes until its chunk is sent.
+        self.transfer.add_buffers(ROOM as i64);
+        self.transfer.take_spare(self.core).unwrap_or_default()
+    }
+
+    fn take(&mut self, mut chunk: Chunk) {
+        if chunk.bytes.capacity() > LARGEST_SPARE {
+            // Frees the unused capacity, as the chunk may wait for a long time.
+            chunk.bytes.shrink_to_fit();
+        }
+        self.transfer.sent(&chunk);
+        self.transfer.chunks[self.core].add_one();
+        if self.chunks.send(chunk).is_err() {
+            self.transfer.give_up();
+        }
+    }
+
+    #[inline]
+    fn note_key(&mut self) {
+        self.transfer.keys[self.core].add_one();
+    }
+
+    fn end(&mut self) {
+        self.has_ended = true;
+    }
+
+    fn fail(&mut self) {
+        self.transfer.fail();
+    }
+}
+
+impl Drop for Pipe {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            self.transfer.give_up();
+        }
+    }
+}

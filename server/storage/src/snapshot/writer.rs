@@ -1,0 +1,164 @@
+//! Writer thread of a snapshot. It writes to the disk or to replicas, so that no core has to wait for them.
+
+use crate::Storage;
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::Receiver;
+
+use engine::order::ShardId;
+use persistence::disk::Disk;
+use persistence::snapshot::chunk::Chunk;
+use persistence::snapshot::file::{SnapshotFile, Target};
+use persistence::snapshot::header::Header;
+use persistence::snapshot::sequence::Sequence;
+use persistence::snapshot::stream::SnapshotStream;
+
+use crate::replication::primary::pipe::PipeWriter;
+use crate::snapshot::job::{Destination, Outcome};
+use crate::snapshot::transfer::Transfer;
+
+/// Chunks sent by the cores.
+type Chunks<'c> = dyn Iterator<Item = Chunk> + 'c;
+
+/// Starts the thread. It wakes the core `initiator` when `transfer` has its outcome.
+pub fn start(
+    storage: &Arc<Storage>,
+    destination: Destination,
+    header: Header,
+    chunks: Receiver<Chunk>,
+    transfer: &Arc<Transfer>,
+    initiator: ShardId,
+) {
+    let (shared, for_thread) = (storage.clone(), transfer.clone());
+    let work = move || {
+        // The thread frees buffers that cores have allocated, so it reports its memory use after each chunk.
+        let chunks = std::iter::from_fn(|| runtime::thread::receive(&chunks).ok());
+        let mut chunks = chunks.inspect(|_| shared.threads.allocations.note_thread());
+        let outcome = write(
+            &*shared.disk,
+            destination,
+            &header,
+            &mut chunks,
+            &for_thread,
+        );
+        for_thread.end(outcome);
+        shared.threads.wake(initiator);
+    };
+    if let Err(error) = storage.threads.writers.run(work) {
+        tracing::warn!("Can't save in background: {error}");
+        transfer.give_up();
+        transfer.end(Outcome::Failed);
+    }
+}
+
+/// Writes the snapshot until it is complete or cancelled. Errors are logged.
+fn write(
+    disk: &dyn Disk,
+    destination: Destination,
+    header: &Header,
+    chunks: &mut Chunks<'_>,
+    transfer: &Transfer,
+) -> Outcome {
+    let result = match destination {
+        Destination::File(target) => to_file(disk, target, header, chunks, transfer),
+        Destination::Slots(_, send) => to_function(send, chunks, transfer),
+        Destination::Replicas { pipe, has_checksum } => {
+            let stream = SnapshotStream::begin(pipe, header, has_checksum);
+            let sent = stream.and_then(|stream| send(stream, chunks, transfer));
+            sent.map_err(|error| tracing::warn!("Diskless rdb transfer ended early: {error}"))
+        }
+    };
+    result.unwrap_or_else(|()| {
+        transfer.give_up();
+        // Discards the remaining chunks, to release their memory.
+        chunks.for_each(|chunk| transfer.written(chunk));
+        Outcome::Failed
+    })
+}
+
+fn to_file(
+    disk: &dyn Disk,
+    target: Target,
+    header: &Header,
+    chunks: &mut Chunks<'_>,
+    transfer: &Transfer,
+) -> Result<Outcome, ()> {
+    let name = target.temp.display().to_string();
+    match SnapshotFile::create(disk, target, header) {
+        Ok(file) => fill(file, chunks, transfer).map_err(|error| {
+            tracing::warn!(file = %name, "Write error saving DB on disk: {error}");
+        }),
+        Err(error) => {
+            let folder = std::env::current_dir().unwrap_or_default();
+            tracing::warn!(
+                file = %name, "Failed opening the temp RDB file {name} (in server root dir {}) for saving: {error}",
+                folder.display()
+            );
+            Err(())
+        }
+    }
+}
+
+fn to_function(
+    mut send: impl FnMut(&Chunk) -> bool,
+    chunks: &mut Chunks<'_>,
+    transfer: &Transfer,
+) -> Result<Outcome, ()> {
+    for chunk in chunks {
+        let has_failed = !transfer.is_given_up() && !send(&chunk);
+        transfer.written(chunk);
+        if has_failed {
+            return Err(());
+        }
+    }
+    Ok(if transfer.is_given_up() {
+        transfer.given_up()
+    } else {
+        Outcome::Saved
+    })
+}
+
+fn fill(
+    mut file: SnapshotFile<'_>,
+    chunks: &mut Chunks<'_>,
+    transfer: &Transfer,
+) -> io::Result<Outcome> {
+    if !pass_on(chunks, transfer, |bytes| file.append(bytes))? {
+        return Ok(transfer.given_up());
+    }
+    file.finish()?;
+    tracing::info!("DB saved on disk");
+    Ok(Outcome::Saved)
+}
+
+fn send(
+    mut stream: SnapshotStream<PipeWriter>,
+    chunks: &mut Chunks<'_>,
+    transfer: &Transfer,
+) -> io::Result<Outcome> {
+    if !pass_on(chunks, transfer, |bytes| stream.append(bytes))? {
+        return Ok(transfer.given_up());
+    }
+    stream.finish()?.finish()?;
+    Ok(Outcome::Saved)
+}
+
+/// Appends the chunks in the order of the file. Returns false if the snapshot was cancelled.
+fn pass_on(
+    chunks: &mut Chunks<'_>,
+    transfer: &Transfer,
+    mut append: impl FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<bool> {
+    let mut sequence = Sequence::default();
+    for chunk in chunks {
+        sequence.take(chunk, |chunk| {
+            let result = append(&chunk.bytes);
+            transfer.written(chunk);
+            result
+        })?;
+        if transfer.is_given_up() {
+            break;
+        }
+    }
+    Ok(!transfer.is_given_up())
+}

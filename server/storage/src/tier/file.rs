@@ -1,0 +1,146 @@
+//! The files in `tier-dir`. They have no names, so even a killed server leaves nothing behind.
+
+use std::fs::File;
+use std::io;
+use std::io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+
+use engine::tier::{Buffer, TierFile};
+use rustix::fs::{FallocateFlags, Mode, OFlags};
+
+use config::Settings;
+
+/// The place of a shard's cold values.
+#[derive(Clone)]
+pub struct ShardFile {
+    pub(super) contents: Arc<dyn TierFile>,
+    /// The same contents, if the kernel can read them without a thread of ours.
+    pub(super) on_disk: Option<Arc<DiskFile>>,
+}
+
+impl From<Arc<dyn TierFile>> for ShardFile {
+    fn from(contents: Arc<dyn TierFile>) -> Self {
+        ShardFile {
+            contents,
+            on_disk: None,
+        }
+    }
+}
+
+/// The file of one shard.
+pub(super) struct DiskFile {
+    pub(super) file: Arc<File>,
+    /// False if the file system refuses direct I/O.
+    pub(super) is_direct: bool,
+    alignment: usize,
+}
+
+/// Creates a file for each core; none without `tier-dir`. Errors: a line for the operator.
+pub(crate) fn create_all(settings: &Settings, cores: u16) -> Result<Vec<ShardFile>, String> {
+    if let Some((_, why)) = settings.conflict_with_tier() {
+        return Err(format!("Can't start: {why}"));
+    }
+    let Some(folder) = &settings.tier.dir else {
+        return Ok(Vec::new());
+    };
+    let files = (0..cores)
+        .map(|_| DiskFile::create(folder.as_path()).map(Arc::new))
+        .collect::<io::Result<Vec<_>>>();
+    let files =
+        files.map_err(|error| format!("Can't create a file in tier-dir '{folder}': {error}"))?;
+    let most = settings.tier_max_bytes();
+    tracing::info!(file = %folder, "Rarely used values move to '{folder}', which may take {most} bytes");
+    if let Ok(system) = rustix::fs::statfs(folder.as_path()) {
+        let free = system
+            .f_bavail
+            .saturating_mul(system.f_bsize.unsigned_abs());
+        if system.f_type == libc::TMPFS_MAGIC {
+            tracing::warn!(file = %folder, "tier-dir is on a tmpfs, so its values still take memory");
+        } else if free < most {
+            tracing::warn!(
+                file = %folder, "The disk of tier-dir has only {free} bytes free. Lower tier-max-size, or it may become full"
+            );
+        }
+    }
+    if files.iter().any(|file| !file.is_direct) {
+        tracing::warn!(
+            file = %folder, "The file system of tier-dir refuses direct I/O, so the system caches cold values outside maxmemory"
+        );
+    }
+    let shard_file = |file: Arc<DiskFile>| ShardFile {
+        contents: file.clone(),
+        on_disk: Some(file),
+    };
+    Ok(files.into_iter().map(shard_file).collect())
+}
+
+fn open_nameless(folder: &Path) -> io::Result<OwnedFd> {
+    let (flags, mode) = (
+        OFlags::RDWR | OFlags::CLOEXEC | OFlags::EXCL,
+        Mode::RUSR | Mode::WUSR,
+    );
+    match rustix::fs::open(folder, flags | OFlags::TMPFILE, mode) {
+        Err(rustix::io::Errno::OPNOTSUPP) => {
+            let path = folder.join(format!("tier-{}", std::process::id()));
+            let file = rustix::fs::open(&path, flags | OFlags::CREATE, mode)?;
+            std::fs::remove_file(path).map(|()| file)
+        }
+        opened => Ok(opened?),
+    }
+}
+
+impl DiskFile {
+    fn create(folder: &Path) -> io::Result<DiskFile> {
+        let (file, mut page) = (File::from(open_nameless(folder)?), Buffer::new(4096));
+        // A full disk does not prevent the start: values stay in memory until there is room.
+        let try_write = || match file.write_all_at(&page, 0) {
+            Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge) => {
+                Ok(())
+            }
+            written => written,
+        };
+        let is_direct =
+            rustix::fs::fcntl_setfl(&file, OFlags::DIRECT).is_ok() && try_write().is_ok();
+        if !is_direct {
+            rustix::fs::fcntl_setfl(&file, OFlags::empty())?;
+            try_write()?;
+        }
+        // Trying works on all kernels, while statx knows the alignment only since Linux 6.1.
+        let alignment = if file.read_exact_at(&mut page[..512], 512).is_ok() {
+            512
+        } else {
+            page.len()
+        };
+        Ok(DiskFile {
+            file: Arc::new(file),
+            is_direct,
+            alignment,
+        })
+    }
+}
+
+impl TierFile for DiskFile {
+    fn alignment(&self) -> usize {
+        self.alignment
+    }
+
+    fn read(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
+        self.file.read_exact_at(into, offset)
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all_at(bytes, offset)
+    }
+
+    fn discard(&self, offset: u64, len: u64) -> io::Result<()> {
+        Ok(rustix::fs::fallocate(
+            &self.file,
+            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+            offset,
+            len,
+        )?)
+    }
+}

@@ -1,0 +1,169 @@
+//! The state of all tiers together. `maxmemory` and `tier-max-size` are limits of the process, so one shard may use all of them.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use engine::shard::tiering::Fill;
+use engine::time::SteadyMillis;
+use parking_lot::Mutex;
+
+/// Milliseconds for which INFO shows a trouble after its end. Each eviction ends that of a full tier for a moment.
+const SHOWN: i64 = 1000;
+/// Milliseconds between two lines in the log about the same trouble.
+const QUIET: i64 = 60_000;
+
+/// A reason why the tier can't make room in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trouble {
+    Failing,
+    Full,
+    KeysFillMemory,
+}
+
+impl Trouble {
+    /// Its value of `tier_status`.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Trouble::Failing => "failing",
+            Trouble::Full => "full",
+            Trouble::KeysFillMemory => "keys_fill_memory",
+        }
+    }
+
+    /// For the log and the status page.
+    pub(crate) const fn description(self) -> &'static str {
+        match self {
+            Trouble::Failing => "The disk of tier-dir takes no writes",
+            Trouble::Full => "The values in tier-dir have reached 80 % of tier-max-size",
+            Trouble::KeysFillMemory => {
+                "Memory is full of keys and values that can't move to tier-dir"
+            }
+        }
+    }
+}
+
+/// Figures of one core, or their sums.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Figures<T> {
+    pub(super) live_bytes: T,
+    pub(super) used_bytes: T,
+    /// Bytes of memory that offloading may free.
+    pub(super) movable_bytes: T,
+    /// Bytes of large values that no longer count as data, but are not written yet.
+    pub(super) leaving_bytes: T,
+    /// Number of cores whose writes fail.
+    pub(super) failing: T,
+    /// Number of cores whose file will shrink.
+    pub(super) shrinking: T,
+}
+
+impl<T> Figures<T> {
+    #[inline]
+    fn each(&self) -> [&T; 6] {
+        [
+            &self.live_bytes,
+            &self.used_bytes,
+            &self.movable_bytes,
+            &self.leaving_bytes,
+            &self.failing,
+            &self.shrinking,
+        ]
+    }
+}
+
+/// State shared by all cores.
+#[derive(Default)]
+pub(crate) struct SharedTier {
+    pub(super) pool: super::pool::Pool,
+    /// True if the files bypass the system's cache.
+    pub(crate) is_direct: AtomicBool,
+    /// True if the kernel takes no reads from some core.
+    pub(crate) reads_on_threads: AtomicBool,
+    sums: Figures<AtomicU64>,
+    offloads: AtomicBool,
+    holds_writes: AtomicBool,
+    /// For each trouble, the times at which it was last seen and logged.
+    troubles: Mutex<[Option<(SteadyMillis, SteadyMillis)>; 3]>,
+}
+
+impl SharedTier {
+    #[inline]
+    pub(crate) fn holds_writes(&self) -> bool {
+        self.holds_writes.load(Relaxed)
+    }
+
+    #[inline]
+    pub(super) fn offloads(&self) -> bool {
+        self.offloads.load(Relaxed)
+    }
+
+    /// Replaces the figures of a core.
+    #[inline]
+    pub(super) fn publish(&self, before: &Figures<u64>, now: &Figures<u64>) {
+        for ((sum, before), now) in self
+            .sums
+            .each()
+            .into_iter()
+            .zip(before.each())
+            .zip(now.each())
+        {
+            sum.fetch_add(now.wrapping_sub(*before), Relaxed);
+        }
+    }
+
+    /// The use of `max_size` bytes, and the trouble if there is one. The last fifth of the files is left to compaction.
+    #[inline]
+    pub(super) fn judge(&self, max_memory: u64, max_size: u64) -> (Fill, Option<Trouble>) {
+        let [live, used, movable, _, failing, shrinking] =
+            self.sums.each().map(|sum| sum.load(Relaxed));
+        let files = Fill::of(used, max_size);
+        let is_full =
+            max_size > 0 && live >= max_size / 5 * 4 || files == Fill::Exceeded && shrinking == 0;
+        let trouble = match () {
+            () if failing > 0 => Some(Trouble::Failing),
+            () if is_full => Some(Trouble::Full),
+            () => (movable < max_memory / 20).then_some(Trouble::KeysFillMemory),
+        };
+        (if is_full { Fill::Exceeded } else { files }, trouble)
+    }
+
+    /// Decides whether cores offload and writers wait. Returns true if the other cores have to be woken for that.
+    #[inline]
+    pub(super) fn regulate(&self, used: u64, max_memory: u64, can_help: bool) -> bool {
+        // Each ends a percent below its start, so that cores are not woken for every value.
+        let switch = |flag: &AtomicBool, used: u64, percent: u64, is_possible: bool| {
+            let was_on = flag.load(Relaxed);
+            let is_on = is_possible
+                && max_memory > 0
+                && used > max_memory / 100 * (percent - u64::from(was_on));
+            (is_on != was_on)
+                .then(|| flag.store(is_on, Relaxed))
+                .map(|()| is_on)
+        };
+        let offloads = switch(&self.offloads, used, 90, true);
+        let taken = used + self.sums.leaving_bytes.load(Relaxed);
+        switch(&self.holds_writes, taken, 100, can_help).is_some() || offloads == Some(true)
+    }
+
+    /// Records a trouble for INFO, and logs it.
+    pub(super) fn note(&self, trouble: Trouble, now: SteadyMillis) {
+        let times = &mut self.troubles.lock()[trouble as usize];
+        let logged = times
+            .map(|(_, logged)| logged)
+            .filter(|at| now.0 - at.0 < QUIET);
+        if logged.is_none() {
+            tracing::warn!(
+                "{}. Above maxmemory, maxmemory-policy applies",
+                trouble.description()
+            );
+        }
+        *times = Some((now, logged.unwrap_or(now)));
+    }
+
+    /// The gravest recent trouble.
+    pub(crate) fn trouble(&self, now: SteadyMillis) -> Option<Trouble> {
+        let times = self.troubles.lock();
+        let mut all = [Trouble::Failing, Trouble::Full, Trouble::KeysFillMemory].into_iter();
+        all.find(|trouble| times[*trouble as usize].is_some_and(|(seen, _)| now.0 - seen.0 < SHOWN))
+    }
+}
