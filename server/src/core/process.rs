@@ -29,7 +29,6 @@ use storage::Storage;
 
 use crate::balance::Balance;
 use crate::info::usage::LastSample;
-use crate::migration::Links;
 use crate::monitoring::hot_keys::Searches;
 use crate::monitoring::monitor::Monitors;
 use crate::monitoring::slow_log::{LogKind, SlowLog};
@@ -40,6 +39,7 @@ use crate::sessions::client_memory::SharedClientSizes;
 use crate::tracking::shared::SharedTracking;
 use lua::Libraries;
 use lua::ScriptRandom;
+use peers::migrate::IdleLinks;
 use storage::replication::state::ReplicationState;
 
 /// State shared by all cores.
@@ -67,8 +67,6 @@ pub struct Process {
     pub memory: MemoryMarks,
     /// State of replication.
     pub replication: Arc<ReplicationState>,
-    /// The Sentinels that have named the primary at the start.
-    pub(crate) named_primary: crate::replication::restart::NamedPrimary,
     /// Connection between the cores and the bus thread, on a node of a cluster.
     pub(crate) cluster: Option<Exchange>,
     /// Connection between core 0 and the HTTP thread, if `http-port` is set.
@@ -85,7 +83,7 @@ pub struct Process {
     /// Rounds of active defragmentation.
     pub defrag: Rounds,
     /// Open connections to the target servers of MIGRATE.
-    pub(crate) links: Links,
+    pub(crate) links: IdleLinks,
     /// Certificates and handshakes.
     pub(crate) tls: SharedTls,
     /// Memory held by clients, for `maxmemory-clients`.
@@ -150,7 +148,6 @@ impl Process {
             rate: Rate::begin(),
             memory: MemoryMarks::default(),
             replication: storage.replication.clone(),
-            named_primary: Default::default(),
             run_id,
             seed,
             source,
@@ -162,7 +159,7 @@ impl Process {
             tracking: SharedTracking::new(cores),
             ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
             defrag: Rounds::default(),
-            links: Links::default(),
+            links: IdleLinks::default(),
             tls: SharedTls::new(cores),
             client_sizes: SharedClientSizes::new(cores),
             balance: Balance::new(cores),

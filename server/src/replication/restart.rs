@@ -9,21 +9,18 @@
 
 pub(crate) mod gates;
 
-use super::named_primary::{Inquiry, Sentinels, watch};
+use super::named_primary::begin_corrections;
 use super::replica::link::dismiss_replicas;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::process::Process;
 use crate::sessions::Hold;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
-use parking_lot::Mutex;
 use replication::history::Former;
 use replication::primary::{Introduction, ResyncRequest};
 use replication::replica::LinkState;
 use replication::restart::{Gap, Holding, ReplicaAddress, Restart, Standing};
 use replication::{ReplicationId, ReplicationOffset};
-use std::sync::OnceLock;
 use storage::replication::guard::Stage;
 use storage::replication::guard::State;
 
@@ -35,26 +32,6 @@ const RECENT: i64 = 600_000;
 const NOT_YET: CommandError = CommandError::new(
     "NOMASTERLINK This primary has restarted, and its replicas may have data that it lacks",
 );
-
-/// The Sentinels that have named this server's primary at its start.
-#[derive(Default)]
-pub(crate) struct NamedPrimary {
-    /// Unset on a server without Sentinels.
-    pub(super) sentinels: OnceLock<Sentinels>,
-    /// Passed to core 0, which continues it.
-    inquiry: Mutex<Option<Inquiry>>,
-}
-
-impl Process {
-    /// Makes this server one of the group that `inquiry` is about. Must be called before the cores start.
-    pub(crate) fn join_group(&self, inquiry: Inquiry) {
-        let (named, guard) = (&self.named_primary, &self.replication.guard);
-        self.replication.join_group(inquiry.group());
-        guard.record_answer(inquiry.expected_replicas(), inquiry.is_primary_failing());
-        named.sentinels.get_or_init(|| inquiry.sentinels.clone());
-        *named.inquiry.lock() = Some(inquiry);
-    }
-}
 
 /// Changes the state. If that changes the standing, waiting clients pass the gates again.
 fn change<T>(context: &mut CoreContext, work: impl FnOnce(&mut State) -> T) -> T {
@@ -163,9 +140,9 @@ pub(super) fn run_tasks(context: &mut CoreContext) {
     if guard.group().is_none() || following.is_starting() {
         return;
     }
-    let inquiry = process.named_primary.inquiry.lock().take();
+    let inquiry = guard.lock().inquiry.take();
     if let Some(inquiry) = inquiry {
-        watch::begin(context, inquiry);
+        begin_corrections(context, inquiry);
     }
     match following.report().map(|report| report.state) {
         None => run_on_primary(context),

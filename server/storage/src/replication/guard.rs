@@ -2,6 +2,7 @@
 
 use config::value::Text;
 use parking_lot::{Mutex, MutexGuard};
+use peers::named_primary::Inquiry;
 use replication::ReplicationId;
 use replication::id::GroupMark;
 use replication::restart::{Holding, ReplicaAddress, Restart, Standing};
@@ -24,6 +25,8 @@ pub struct State {
     /// Progress since the start.
     pub stage: Stage,
 
+    /// Passed to core 0, which continues it.
+    pub inquiry: Option<Inquiry>,
     /// Number of replicas that the Sentinels consider up.
     pub expected: usize,
     /// True if the Sentinels consider the primary down that they have named.
@@ -58,14 +61,18 @@ impl Stage {
 }
 
 impl Guard {
-    /// Makes this server one of the group `name`. Must be called before the cores start.
-    pub(super) fn join(&self, name: &Text) {
+    /// Makes this server one of the group that `inquiry` is about. Must be called before the cores start.
+    pub(super) fn join(&self, inquiry: Inquiry) {
+        let name = inquiry.group();
         let mark = GroupMark::of(name.as_bytes());
         self.group.get_or_init(|| (name.clone(), mark));
         *self.lock() = State {
             stage: Stage::Starting,
+            expected: inquiry.expected_replicas(),
+            is_primary_failing: inquiry.is_primary_failing(),
+            inquiry: Some(inquiry),
             holding: Holding::Uncounted,
-            ..State::default()
+            is_ordered: false,
         };
         self.publish(Standing::Waiting);
     }

@@ -3,10 +3,11 @@
 //! Invariant: code that needs several of the locks takes them in this order: failover, members, guard, primary, history.
 
 use parking_lot::{Mutex, MutexGuard};
-use std::sync::Arc;
+use peers::named_primary::Inquiry;
+use peers::named_primary::Sentinels;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
-use config::value::Text;
 use engine::order::ShardId;
 use engine::random::Random;
 use engine::time::SteadyMillis;
@@ -53,6 +54,8 @@ pub struct ReplicationState {
     pub members: Members,
     /// State for `sentinels` and `with-sentinel`.
     pub guard: Guard,
+    /// The Sentinels of this server's group, as known at its start.
+    pub sentinels: OnceLock<Sentinels>,
 }
 
 impl ReplicationState {
@@ -80,6 +83,7 @@ impl ReplicationState {
             following: Following::default(),
             members: Members::default(),
             guard: Guard::default(),
+            sentinels: OnceLock::new(),
             threads,
         };
         let id = state.new_id();
@@ -122,9 +126,10 @@ impl ReplicationState {
         self.guard.mark().map_or(id, |mark| id.with_mark(mark))
     }
 
-    /// Makes this server one of the Sentinels' group `name`. Must be called before the cores start.
-    pub(crate) fn join_group(&self, name: &Text) {
-        self.guard.join(name);
+    /// Makes this server one of the group that `inquiry` is about. Must be called before the cores start.
+    pub(crate) fn join_group(&self, inquiry: Inquiry) {
+        self.sentinels.get_or_init(|| inquiry.sentinels.clone());
+        self.guard.join(inquiry);
         let id = self.new_id();
         self.history().begin_anew(id);
     }
