@@ -27,5 +27,4 @@ pub mod snapshot;
 pub mod start;
 pub mod tier;
 mod tls;
-pub mod tools;
 pub mod tracking;

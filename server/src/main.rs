@@ -8,7 +8,7 @@ fn main() -> ExitCode {
     let mut words = std::env::args_os();
     let program = words.next().unwrap_or_default();
     let arguments: Vec<OsString> = words.collect();
-    if let Some(status) = server::tools::run(&program, &arguments) {
+    if let Some(status) = tools::run(&program, &arguments, server::commands::register) {
         return status;
     }
     match server::start::launch(&program, arguments) {

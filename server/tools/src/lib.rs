@@ -1,1 +1,215 @@
-//! Darter's command-line tools: backup, restore, check and cluster.
+//! Command-line tools: `darter check`, `backup`, `restore` and `cluster`. They run in the main thread, and the backup of a cluster
+//! starts a thread for each primary. They know no cores: they read files, and talk to running servers as clients or replicas.
+//!
+//! Results are printed to standard output, errors and progress to standard error.
+
+mod backup;
+mod check;
+mod check_indexes;
+mod check_json;
+mod check_server;
+mod client;
+mod cluster;
+mod coverage;
+mod for_version;
+mod identity;
+mod key_list;
+mod leftovers;
+mod login;
+mod progress;
+mod replay;
+mod restore;
+mod source;
+mod tls;
+mod truncate;
+mod upload;
+
+use std::ffi::{OsStr, OsString};
+use std::fmt;
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::{CommandFactory, Parser, Subcommand};
+use clap_complete::Shell;
+use persistence::moment::Moment;
+
+use progress::ProgressLine;
+
+use runtime::clock::unix_now;
+
+/// Error for servers that don't support replication.
+const UNKNOWN_COMMAND: &str = "the server does not replicate";
+
+/// A command-line tool. Its doc comments, and those of its arguments, are the text of `--help`.
+#[derive(Debug, Parser)]
+#[command(
+    name = "darter",
+    args_override_self = true,
+    disable_help_subcommand = true
+)]
+enum Tool {
+    /// Writes a dated, verified copy of a running server or cluster
+    Backup(backup::Arguments),
+    /// Checks snapshots, append-only files and data folders for damage, or a running server before a move
+    Check(check::Arguments),
+    /// Moves slots between the primaries of a cluster, while clients continue
+    #[command(subcommand)]
+    Cluster(cluster::Arguments),
+    /// Creates a data directory from a backup, or writes it to a running server or cluster
+    Restore(restore::Arguments),
+    /// Prints the completions of the tools for a shell
+    Completions { shell: Shell },
+}
+
+/// Runs the tool that the program's name or its first argument selects. Returns its exit status, or None if there is no such tool.
+/// `register` installs the server's table of commands, against which tools check files and other servers. It is called only for
+/// a tool, as a server installs a table with its own `rename-command` lines.
+pub fn run(program: &OsStr, arguments: &[OsString], register: fn()) -> Option<ExitCode> {
+    let (name, arguments) = select(program, arguments)?;
+    register();
+    Some(match parse(name, arguments) {
+        Ok(Tool::Backup(arguments)) => {
+            backup::run(&arguments).unwrap_or_else(|why| ended(Err(why)))
+        }
+        Ok(Tool::Check(arguments)) => check::run(&arguments),
+        Ok(Tool::Cluster(arguments)) => ended(cluster::run(&arguments)),
+        Ok(Tool::Restore(arguments)) => ended(restore::run(&arguments)),
+        Ok(Tool::Completions { shell }) => {
+            let written = io::stdout().write_all(&completions(shell));
+            ended(written.map_err(|error| format!("can't write the completions: {error}")))
+        }
+        Err(message) => {
+            // If the terminal is gone, the message can't be shown anywhere.
+            let _ = message.print();
+            match (message.use_stderr(), name) {
+                (false, _) => ExitCode::SUCCESS,
+                // Its status 1 means that a file is damaged.
+                (true, "check") => ExitCode::from(2),
+                (true, _) => ExitCode::FAILURE,
+            }
+        }
+    })
+}
+
+/// Name of the selected tool, and its own arguments.
+fn select<'a>(program: &OsStr, arguments: &'a [OsString]) -> Option<(&'a str, &'a [OsString])> {
+    let program = Path::new(program);
+    if program.ends_with("redis-check-rdb") || program.ends_with("redis-check-aof") {
+        return Some(("check", arguments));
+    }
+    let (first, rest) = arguments.split_first()?;
+    let name = first.to_str()?;
+    Tool::has_subcommand(name).then_some((name, rest))
+}
+
+fn parse(name: &str, arguments: &[OsString]) -> Result<Tool, clap::Error> {
+    Tool::try_parse_from(["darter", name].map(OsString::from).iter().chain(arguments))
+}
+
+/// Script with the completions. It is built in memory, as the generator panics if a write fails.
+fn completions(shell: Shell) -> Vec<u8> {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Tool::command(), "darter", &mut script);
+    script
+}
+
+/// Prints a line to standard output.
+fn say(line: impl fmt::Display) {
+    // If the terminal is gone, the line can't be shown anywhere.
+    let _ = writeln!(io::stdout(), "{line}");
+}
+
+/// Prints a line to standard error.
+fn complain(line: impl fmt::Display) {
+    let _ = writeln!(io::stderr(), "darter: {line}");
+}
+
+/// Exit status for the result of a tool. Prints the error, if there is one.
+fn ended(result: Result<(), String>) -> ExitCode {
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(why) => {
+            complain(why);
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Checks the data in a folder.
+///
+/// # Errors
+/// The first error found.
+fn look_at(folder: &Path, progress: &mut ProgressLine) -> Result<(), String> {
+    check::first_fault(folder, progress).map_or(Ok(()), Err)
+}
+
+fn now() -> Moment {
+    Moment(unix_now().seconds())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::ValueEnum;
+
+    fn words(line: &str) -> Vec<OsString> {
+        line.split_whitespace().map(OsString::from).collect()
+    }
+
+    fn parsed(name: &str, line: &str) -> Result<String, String> {
+        let tool = parse(name, &words(line)).map_err(|error| error.to_string())?;
+        Ok(format!("{tool:?}"))
+    }
+
+    #[test]
+    fn flags_have_several_spellings() {
+        for (name, line, same) in [
+            ("backup", "d --from host", "--from=host d"),
+            ("backup", "d --for 1 --for 2", "--for 2 -- d"),
+            ("backup", "d --user --x", "d --user=--x"),
+            (
+                "restore",
+                "d --to 1970-01-02 --appendonly no",
+                "d --appendonly=no --to=86400",
+            ),
+            ("check", "--fix a b", "a b --fix"),
+        ] {
+            assert_eq!(
+                parsed(name, line).expect(line),
+                parsed(name, same).expect(same)
+            );
+        }
+    }
+
+    #[test]
+    fn mistakes_have_a_message_and_the_status_of_their_tool() {
+        for (name, line, message, status) in [
+            ("check", "--fixx a", "'--fix'", 2),
+            ("check", "", "<FILE>", 2),
+            ("backup", "d --from a:b", "is no address", 1),
+            ("restore", "d --to today", "a time has the form", 1),
+            ("restore", "d --appendonly on", "yes, no", 1),
+            ("restore", "-h", "Exit status", 0),
+        ] {
+            let error = parsed(name, line).expect_err(line);
+            assert!(error.contains(message), "{error}");
+            let found = run("darter".as_ref(), &words(&format!("{name} {line}")), || ());
+            assert_eq!(found, Some(ExitCode::from(status)), "{line}");
+        }
+    }
+
+    #[test]
+    fn other_arguments_belong_to_the_server() {
+        for line in ["", "help", "--help", "redis.conf", "--dir backup"] {
+            assert_eq!(select("darter".as_ref(), &words(line)), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn each_shell_completes_the_flags() {
+        for shell in Shell::value_variants() {
+            assert!(String::from_utf8_lossy(&completions(*shell)).contains("password-file"));
+        }
+    }
+}

@@ -21,8 +21,7 @@ use super::client::Address;
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
 use super::{complain, say};
-use crate::commands;
-use crate::log::recorded::{Refusal, admit_anywhere};
+use storage::log::recorded::{Refusal, admit_anywhere};
 
 const DETAILS: &str = "\
 Reports for each file whether it is intact and what it contains, or the first error with its position in bytes and a remedy.
@@ -149,7 +148,6 @@ pub(super) fn first_fault(folder: &Path, line: &mut ProgressLine) -> Option<Stri
 }
 
 fn inspect<'i>(path: &Path, progress: &'i mut Progress<'i>, found: &mut Found<'_>) {
-    commands::register();
     let mut inspector = Inspector {
         disk: &RealDisk,
         admits,

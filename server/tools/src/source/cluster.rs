@@ -21,11 +21,11 @@ use persistence::snapshot::reader::SnapshotReader;
 
 use super::stream::{Request, full_sync, receive_into, unwritten};
 use super::{Brought, Source, origin};
-use crate::tools::client::{Address, Client, Credentials, text_of};
-use crate::tools::cluster::primaries::{self, Finder, Primary};
-use crate::tools::coverage::unowned_gap;
-use crate::tools::progress::ProgressLine;
-use crate::tools::{complain, now};
+use crate::client::{Address, Client, Credentials, text_of};
+use crate::cluster::primaries::{self, Finder, Primary};
+use crate::coverage::unowned_gap;
+use crate::progress::ProgressLine;
+use crate::{complain, now};
 use runtime::clock::unix_now;
 
 /// Number of rounds in a row that may bring nothing. Their pauses add up to a minute, for a failover.

@@ -52,7 +52,6 @@ pub(super) fn run(address: &Address, login: &LoginArguments) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    crate::commands::register();
     let (mut is_lacking, mut is_incomplete) = (false, !is_unique);
     for (name, part) in PARTS {
         let mut findings = Findings::default();

@@ -10,8 +10,8 @@ use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use engine::resp::reply::{Protocol, ReplyWriter};
 
-use crate::peers::blocking::{BlockingPeer, PeerOptions};
-use crate::peers::resolve::resolve;
+use peers::blocking::{BlockingPeer, PeerOptions};
+use peers::resolve::resolve;
 use tls::Connector;
 
 /// Time without data after which a server is given up.

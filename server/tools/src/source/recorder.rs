@@ -13,11 +13,11 @@ use persistence::moment::Moment;
 use runtime::clock::Instant;
 
 use super::stream::unwritten;
-use crate::launch::shutdown_signals::{self, ShutdownSignals};
-use crate::log::recorded::admit_anywhere;
-use crate::tools::client::{Client, lost};
-use crate::tools::progress::ProgressLine;
-use crate::tools::{complain, now};
+use crate::client::{Client, lost};
+use crate::progress::ProgressLine;
+use crate::{complain, now};
+use launch::shutdown_signals::{self, ShutdownSignals};
+use storage::log::recorded::admit_anywhere;
 
 /// Interval of the acknowledgements.
 const ACKNOWLEDGE: Duration = Duration::from_secs(1);
@@ -90,7 +90,6 @@ impl Recorder {
         server_offset: impl FnOnce() -> Option<u64>,
         progress: &mut ProgressLine,
     ) -> Result<Recording, String> {
-        crate::commands::register();
         ShutdownSignals::install().map_err(|error| format!("can't handle signals: {error}"))?;
         client.set_timeout(LOOK_UP).map_err(lost)?;
         let began = Instant::now();

@@ -5,7 +5,7 @@ use engine::table::HashSeed;
 use engine::value::json::{Source, parse, rounded_number};
 
 use super::client::{Client, text_of};
-use crate::log::json_source;
+use storage::log::json_source;
 
 /// The module that serves a server's documents, and a warning if Darter would assume another one.
 pub(super) fn module(client: &mut Client) -> Result<(Source, Option<String>), String> {

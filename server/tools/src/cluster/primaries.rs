@@ -10,22 +10,22 @@ use cluster::nodes::{NodeFlags, NodeId, NodeInfo};
 use cluster::slots::SlotSet;
 use data::resp::value::Value;
 
-use crate::tools::client::{Address, Client, Credentials, text_of};
-use crate::tools::identity::{ATTEMPTS, reach};
+use crate::client::{Address, Client, Credentials, text_of};
+use crate::identity::{ATTEMPTS, reach};
 
-pub(in crate::tools) struct Primary {
-    pub(in crate::tools) id: NodeId,
+pub(crate) struct Primary {
+    pub(crate) id: NodeId,
     /// Its address, for messages.
-    pub(in crate::tools) address: Address,
-    pub(in crate::tools) client: Client,
+    pub(crate) address: Address,
+    pub(crate) client: Client,
     /// True for the node that the user has named.
-    pub(in crate::tools) is_named: bool,
+    pub(crate) is_named: bool,
     /// The nodes that it knew when it was found.
-    pub(in crate::tools) view: Vec<NodeInfo>,
+    pub(crate) view: Vec<NodeInfo>,
 }
 
 /// Connects to the nodes of one cluster.
-pub(in crate::tools) struct Finder<'a> {
+pub(crate) struct Finder<'a> {
     named: &'a Address,
     credentials: &'a Credentials,
     /// The node that the first connection to `named` has reached.
@@ -35,23 +35,23 @@ pub(in crate::tools) struct Finder<'a> {
 }
 
 /// An entry of CLUSTER GETSLOTMIGRATIONS.
-pub(in crate::tools) struct Report(Vec<Value>);
+pub(crate) struct Report(Vec<Value>);
 
 impl Report {
-    pub(in crate::tools) fn field(&self, name: &str) -> &str {
+    pub(crate) fn field(&self, name: &str) -> &str {
         let mut pairs = self.0.as_chunks().0.iter();
         let pair = pairs.find(|[found, _]| found.text() == Some(name.as_bytes()));
         pair.and_then(|[_, value]| str::from_utf8(value.text()?).ok())
             .unwrap_or_default()
     }
 
-    pub(in crate::tools) fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         matches!(self.field("state"), "success" | "failed" | "cancelled")
     }
 }
 
 /// All nodes that a node knows.
-pub(in crate::tools) fn nodes(client: &mut Client) -> Result<Vec<NodeInfo>, String> {
+pub(crate) fn nodes(client: &mut Client) -> Result<Vec<NodeInfo>, String> {
     let text = text_of(client.ask(&["CLUSTER", "NODES"])?)?;
     let parsed = NodesFile::parse(text.as_bytes(), false);
     Ok(parsed
@@ -60,7 +60,7 @@ pub(in crate::tools) fn nodes(client: &mut Client) -> Result<Vec<NodeInfo>, Stri
 }
 
 /// ID of the node that a connection has reached.
-pub(in crate::tools) fn own_id(client: &mut Client) -> Result<NodeId, String> {
+pub(crate) fn own_id(client: &mut Client) -> Result<NodeId, String> {
     let me = nodes(client)?.into_iter().find(NodeInfo::is_me);
     me.map(|me| me.id)
         .ok_or_else(|| "CLUSTER NODES does not name the node itself".to_owned())
@@ -68,7 +68,7 @@ pub(in crate::tools) fn own_id(client: &mut Client) -> Result<NodeId, String> {
 
 impl<'a> Finder<'a> {
     /// The finder for the cluster of the node that `client` has reached at `named`.
-    pub(in crate::tools) fn new(
+    pub(crate) fn new(
         client: &mut Client,
         named: &'a Address,
         credentials: &'a Credentials,
@@ -93,7 +93,7 @@ impl<'a> Finder<'a> {
     }
 
     /// Connects to all primaries, except for failed ones without slots.
-    pub(in crate::tools) fn primaries(&mut self) -> Result<Vec<Primary>, String> {
+    pub(crate) fn primaries(&mut self) -> Result<Vec<Primary>, String> {
         let mut all = self.current_nodes()?;
         self.known
             .extend(all.iter().map(|node| (node.id, node.clone())));
@@ -118,7 +118,7 @@ impl<'a> Finder<'a> {
     }
 
     /// Connects to a known node: at its own address, or through the named one, which may be the only one that the tool can reach.
-    pub(in crate::tools) fn connect(&self, id: NodeId) -> Result<Client, String> {
+    pub(crate) fn connect(&self, id: NodeId) -> Result<Client, String> {
         let own = self.known.get(&id).and_then(|node| self.own_address(node));
         let mut addresses: Vec<Address> = own.into_iter().chain([self.named.clone()]).collect();
         addresses.dedup();
@@ -168,7 +168,7 @@ impl Primary {
     }
 
     /// The slots that it claims.
-    pub(in crate::tools) fn slots(&mut self) -> Result<SlotSet, String> {
+    pub(crate) fn slots(&mut self) -> Result<SlotSet, String> {
         let me = self.description()?;
         match me.migrating.is_empty() && me.importing.is_empty() {
             true => Ok(me.slots),
@@ -180,7 +180,7 @@ impl Primary {
     }
 
     /// The slots of which it has all keys, and its config epoch.
-    pub(in crate::tools) fn whole_slots(&mut self) -> Result<(SlotSet, u64), String> {
+    pub(crate) fn whole_slots(&mut self) -> Result<(SlotSet, u64), String> {
         // A node that is cut off may have been replaced.
         if !text_of(self.client.ask(&["CLUSTER", "INFO"])?)?.contains("cluster_state:ok") {
             return Err("the cluster is down".to_owned());
@@ -199,7 +199,7 @@ impl Primary {
     }
 
     /// As [`Primary::reports`], but empty for a node such as Redis, which has no such list.
-    pub(in crate::tools) fn reports_if_any(&mut self) -> Result<Vec<Report>, String> {
+    pub(crate) fn reports_if_any(&mut self) -> Result<Vec<Report>, String> {
         self.reports()
             .or_else(|why| match why.contains("the server refuses") {
                 true => Ok(Vec::new()),
@@ -208,7 +208,7 @@ impl Primary {
     }
 
     /// Its moves, the newest first.
-    pub(in crate::tools) fn reports(&mut self) -> Result<Vec<Report>, String> {
+    pub(crate) fn reports(&mut self) -> Result<Vec<Report>, String> {
         let list = self.client.list(&["CLUSTER", "GETSLOTMIGRATIONS"]);
         let list =
             list.map_err(|why| format!("can't list the atomic moves of {}: {why}", self.address))?;

@@ -19,13 +19,13 @@ use persistence::backup::draft::Draft;
 use persistence::disk::{Disk, RealDisk};
 use persistence::snapshot::reader::{Record, SnapshotReader};
 
-use super::super::client::{Address, Client, Credentials, lost};
-use super::super::identity::{Identity, Role};
-use super::super::progress::ProgressLine;
-use super::super::{UNKNOWN_COMMAND, now};
 use super::recorder::Recorder;
 use super::{Brought, Source, origin};
-use crate::log::json_source::{ANNOTATION, Author};
+use crate::client::{Address, Client, Credentials, lost};
+use crate::identity::{Identity, Role};
+use crate::progress::ProgressLine;
+use crate::{UNKNOWN_COMMAND, now};
+use storage::log::json_source::{ANNOTATION, Author};
 
 /// Length of the mark that ends a snapshot of unknown size.
 const MARK: usize = 40;

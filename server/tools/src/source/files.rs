@@ -19,10 +19,10 @@ use persistence::backup::draft::Draft;
 use persistence::disk::RealDisk;
 use runtime::clock::Instant;
 
-use super::super::client::{Address, Client, text_of};
-use super::super::now;
-use super::super::progress::ProgressLine;
 use super::{Brought, Source, origin};
+use crate::client::{Address, Client, text_of};
+use crate::now;
+use crate::progress::ProgressLine;
 
 /// Interval of polling the server.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
