@@ -95,6 +95,8 @@ impl CoreSnapshots {
             run_delay: RunDelay::new(Instant::now()),
         });
         walk.is_resting = false;
+        // Deleted values add to the memory while a disk that has stopped lets no chunk be sent.
+        walk.transfer.check_memory();
         let is_awaited = context.engine.has_snapshot_reservations();
         if walk.transfer.is_given_up() {
             context.engine.shard().give_up_snapshot();

@@ -220,6 +220,29 @@ pub fn with_slow_writes(folder: &Path, fault: &Path) -> Command {
     with_library(SLOW_WRITES, folder, fault)
 }
 
+/// C library whose large writes to files wait while the file `fault` exists.
+const HANGING_WRITES: &str = r#"
+#define _GNU_SOURCE
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+ssize_t write(int file, const void *bytes, size_t count) {
+    struct stat status;
+    if (count > 4096 && fstat(file, &status) == 0 && S_ISREG(status.st_mode))
+        while (access(getenv("FAULT"), F_OK) == 0) usleep(1000);
+    return syscall(SYS_write, file, bytes, count);
+}
+"#;
+
+/// Command for the binary whose large writes wait while the file `fault` exists. Temporary files are created in `folder`.
+///
+/// # Panics
+/// If there is no C compiler.
+pub fn with_hanging_writes(folder: &Path, fault: &Path) -> Command {
+    with_library(HANGING_WRITES, folder, fault)
+}
+
 /// C program that suspends a thread of another process for an hour. The thread continues when this program ends.
 const SUSPEND: &str = r#"
 #include <stdio.h>

@@ -1,10 +1,12 @@
 //! The real binary with a disk that is slower than its clients: a cache must keep its keys, no write may wait for long, and a
 //! kill must lose nothing.
 
+use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use darter_tests::real::filling::{bytes, say};
-use darter_tests::real::harm::with_slow_writes;
+use darter_tests::real::harm::{with_hanging_writes, with_slow_writes};
 use darter_tests::real::{Client, Reply, Scene, Server};
 
 /// A server whose disk can be slowed down.
@@ -16,8 +18,12 @@ struct SlowServer {
 
 impl SlowServer {
     fn new(name: &str, options: &[&str]) -> SlowServer {
+        SlowServer::on_disk(with_slow_writes, name, options)
+    }
+
+    fn on_disk(disk: fn(&Path, &Path) -> Command, name: &str, options: &[&str]) -> SlowServer {
         let files = Scene::new(name);
-        let command = with_slow_writes(files.folder(), &files.folder().join("slow"));
+        let command = disk(files.folder(), &files.folder().join("slow"));
         let mut server = Server::by(command, 2, options);
         let client = connected(&mut server);
         let slow = SlowServer {
@@ -157,6 +163,34 @@ fn a_snapshot_that_needs_too_much_memory_is_aborted() {
     slow.fill(500, 100_000);
     let after = slow.keys();
     assert!(after > before * 8 / 10, "{before}, then {after}");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn the_memory_limit_of_a_snapshot_holds_on_a_disk_that_has_stopped() {
+    let options = ["--snapshot-memory-limit", "8mb", "--rdbcompression", "no"];
+    let mut slow = SlowServer::on_disk(with_hanging_writes, "stopped-save", &options);
+    slow.fill(60_000, 1000);
+    let reply = say(&mut slow.client, &[b"BGSAVE"]);
+    assert!(matches!(reply, Reply::Simple(_)), "{reply}");
+    // The walks pause when 2 MiB wait for the disk. No chunk is sent after that.
+    let mut saved = 0;
+    loop {
+        std::thread::sleep(Duration::from_millis(200));
+        let now = slow.figure("persistence", "current_save_keys_processed");
+        if now > 0 && now == saved {
+            break;
+        }
+        saved = now;
+    }
+    assert!(say(&mut slow.client, &[b"FLUSHDB"]).is_ok());
+    let end = Instant::now() + Duration::from_secs(60);
+    while slow.figure("memory", "used_memory") > 32 * MEGABYTE {
+        assert!(Instant::now() < end, "the snapshot keeps the deleted keys");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    slow.slow_down(false);
+    slow.wait_for("persistence", "rdb_last_bgsave_status:err");
 }
 
 #[test]

@@ -197,7 +197,8 @@ impl Transfer {
     }
 
     /// Cancels the snapshot if it holds back more memory than `snapshot-memory-limit` allows.
-    fn check_memory(&self) {
+    #[inline]
+    pub fn check_memory(&self) {
         // Each shard needs buffers even on a fast disk. They are not counted, as the buffers of
         // many shards alone would exceed a small limit.
         let of_walks = self.spare.len() * MOST_SPARE * ROOM;
