@@ -126,6 +126,9 @@ fn restore(backup: &Path, inventory: &Inventory, arguments: &Arguments) -> Resul
 fn tell_content(inventory: &Inventory, until: Option<Moment>) {
     let time = until.unwrap_or(inventory.made);
     match &inventory.origin.copied_from {
+        Some(start) if *start == time.to_string() => say(format_args!(
+            "The slots are from different times, between the start and the end of the second {time}"
+        )),
         Some(start) => say(format_args!(
             "The slots are from different times, between {} and {time}",
             start.escape_debug()
@@ -226,9 +229,8 @@ fn upload(
     let keys = keys.map_err(Failed::For)?;
     progress.clear();
     tell_content(inventory, arguments.to);
-    say(format_args!(
-        "{place}: {keys} keys are restored to {server}"
-    ));
+    let noun = if keys == 1 { "key is" } else { "keys are" };
+    say(format_args!("{place}: {keys} {noun} restored to {server}"));
     Ok(())
 }
 

@@ -128,7 +128,7 @@ fn a_primary_is_told_from_its_replica_and_from_a_stranger() {
     expect(&restore(mixed.address), 1, "several primaries");
     expect(&restore(replica.address()), 1, "is a replica");
     let balancer = group();
-    expect(&restore(balancer.address), 0, "1 keys");
+    expect(&restore(balancer.address), 0, "1 key is restored");
     assert_eq!(ask(&mut at_primary, "EXISTS a").number(), Some(1));
 }
 
