@@ -37,7 +37,7 @@ impl Excerpt {
     }
 
     /// Adds the excerpt of a batch that was appended to this one's, at byte `at`.
-    pub(crate) fn append(&mut self, at: usize, mut later: Excerpt) {
+    pub fn append(&mut self, at: usize, mut later: Excerpt) {
         debug_assert_eq!(self.trail, later.trail);
         later.shift(at);
         self.pieces.append(&mut later.pieces);
@@ -52,7 +52,7 @@ impl Excerpt {
     }
 
     /// Adapts the excerpt after the ranges `messages` were cut out of its batch. They must be in order.
-    pub(crate) fn without(mut self, messages: &[Range<usize>]) -> Excerpt {
+    pub fn without(mut self, messages: &[Range<usize>]) -> Excerpt {
         if messages.is_empty() {
             return self;
         }
@@ -82,14 +82,14 @@ impl Excerpt {
     }
 
     /// Adapts the excerpt after `len` bytes that are not part of the stream were put in front of its batch.
-    pub(crate) fn shift(&mut self, len: usize) {
+    pub fn shift(&mut self, len: usize) {
         for piece in &mut self.pieces {
             piece.bytes = piece.bytes.start + len..piece.bytes.end + len;
         }
     }
 
     /// Splits the excerpt where its batch is cut, at byte `at`. Returns the second part, whose positions count from there.
-    pub(crate) fn split_off(&mut self, at: usize) -> Excerpt {
+    pub fn split_off(&mut self, at: usize) -> Excerpt {
         let cut = self.pieces.partition_point(|piece| piece.bytes.start < at);
         let mut rest = self.pieces.split_off(cut);
         for piece in &mut rest {
@@ -108,7 +108,7 @@ impl Excerpt {
     }
 
     /// Returns the entry for the trail after the batch was written at byte `at` of a file.
-    pub(crate) fn written(self, at: u64) -> Passage {
+    pub fn written(self, at: u64) -> Passage {
         let stretch = |piece: Piece| Stretch {
             start: piece.start,
             len: piece.bytes.len() as u64,

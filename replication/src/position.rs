@@ -37,7 +37,7 @@ impl Position {
     }
 
     /// The same position as a member's note. None if it has no origin.
-    pub(crate) fn to_note(&self) -> Option<Note> {
+    pub fn to_note(&self) -> Option<Note> {
         Some(Note {
             origin: self.origin.clone()?,
             offset: self.offset,

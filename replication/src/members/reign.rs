@@ -13,11 +13,11 @@ use engine::order::LogPosition;
 const MOST_BATCHES: usize = 4096;
 
 /// Number of a [`Reign`].
-pub(crate) type ReignNumber = NonZeroU32;
+pub type ReignNumber = NonZeroU32;
 
 /// Fate of a reply that waits for replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub enum Fate {
     /// It may be sent.
     Confirmed,
     /// Acknowledgements may still arrive.
@@ -28,19 +28,20 @@ pub(super) enum Fate {
 
 /// A period in which this server is the primary of its members.
 #[derive(Debug)]
-pub(super) struct Reign {
-    pub(super) number: ReignNumber,
+pub struct Reign {
+    /// Tells this period from earlier and later ones.
+    pub number: ReignNumber,
     /// Unconfirmed batches: the stream up to the offset holds all writes below the log position.
     batches: VecDeque<(ReplicationOffset, LogPosition)>,
     /// Enough replicas have all writes below this position.
     confirmed: Option<LogPosition>,
     /// Fate of replies to all other writes.
-    pub(super) rest: Fate,
+    pub rest: Fate,
 }
 
 impl Reign {
     /// The period that follows `former`.
-    pub(super) fn after(former: Option<&Reign>) -> Reign {
+    pub fn after(former: Option<&Reign>) -> Reign {
         let next = former.and_then(|former| former.number.checked_add(1));
         Reign {
             number: next.unwrap_or(NonZeroU32::MIN),
@@ -51,12 +52,12 @@ impl Reign {
     }
 
     /// True if no position of the log was recorded yet.
-    pub(super) fn is_blank(&self) -> bool {
+    pub fn is_blank(&self) -> bool {
         self.batches.is_empty() && self.confirmed.is_none()
     }
 
     /// Records that the stream up to `offset` holds all writes below the position `below`.
-    pub(super) fn record(&mut self, offset: ReplicationOffset, below: LogPosition) {
+    pub fn record(&mut self, offset: ReplicationOffset, below: LogPosition) {
         let last = self.batches.back().copied();
         debug_assert!(last.is_none_or(|last| last.0 <= offset && last.1 <= below));
         if self.batches.len() == MOST_BATCHES || last.is_some_and(|last| last.0 == offset) {
@@ -67,7 +68,7 @@ impl Reign {
 
     /// Records that enough replicas have the stream up to `offset`; 0 stands for no acknowledgement. Returns true if that confirms
     /// more of the log.
-    pub(super) fn confirm(&mut self, offset: ReplicationOffset) -> bool {
+    pub fn confirm(&mut self, offset: ReplicationOffset) -> bool {
         if offset == ReplicationOffset::default() {
             return false;
         }
@@ -78,7 +79,7 @@ impl Reign {
     }
 
     /// Fate of a reply about writes of the period `number`, up to and including the position `shipped`.
-    pub(super) fn fate(&self, number: ReignNumber, shipped: Option<LogPosition>) -> Fate {
+    pub fn fate(&self, number: ReignNumber, shipped: Option<LogPosition>) -> Fate {
         match self.confirmed {
             _ if number != self.number => Fate::Failed,
             Some(below) if shipped < Some(below) => Fate::Confirmed,

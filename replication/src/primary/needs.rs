@@ -17,7 +17,7 @@ use persistence::rdb::format::{ValueType, Version};
 use persistence::rdb::{functions_payload, payload, values};
 
 /// Name of a command that takes arguments, so that a replica can't run the name alone.
-pub(super) type Witness = &'static str;
+pub type Witness = &'static str;
 
 pub(super) const REDIS_7_0: Witness = "lmpop";
 const REDIS_7_2: Witness = "waitaof";

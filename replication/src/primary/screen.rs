@@ -18,9 +18,11 @@ const KEPT_BYTES: usize = 512 << 10;
 
 /// A command that waits until the replica has shown a feature.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Need {
-    pub(super) command: String,
-    pub(super) witness: Witness,
+pub struct Need {
+    /// Name of the command, in capitals.
+    pub command: String,
+    /// The feature that the command needs.
+    pub witness: Witness,
 }
 
 /// The part of the stream that is about to be sent to one replica.
@@ -36,7 +38,7 @@ pub struct Screen {
 
 impl Screen {
     /// Returns None for a Darter, which stops by itself, and for a tool, which has no port.
-    pub(super) fn new(replica: &Introduction, gets_snapshot: bool) -> Option<Screen> {
+    pub fn new(replica: &Introduction, gets_snapshot: bool) -> Option<Screen> {
         let known = match replica.product {
             _ if replica.port == 0 => return None,
             Product::Darter => return None,
@@ -55,27 +57,24 @@ impl Screen {
         })
     }
 
-    pub(super) fn put(&mut self, bytes: &[u8]) {
+    /// Adds the next bytes of the stream.
+    pub fn put(&mut self, bytes: &[u8]) {
         self.input.extend_from_slice(bytes);
     }
 
     /// True from the return of a [`Need`] until [`Screen::grant`].
-    pub(super) fn is_waiting(&self) -> bool {
+    pub fn is_waiting(&self) -> bool {
         self.is_waiting
     }
 
     /// Records that the replica has a feature.
-    pub(super) fn grant(&mut self, witness: Witness) {
+    pub fn grant(&mut self, witness: Witness) {
         self.known.push(witness);
         self.is_waiting = false;
     }
 
     /// Moves complete commands to `out`, up to the first that needs a further feature.
-    pub(super) fn pass(
-        &mut self,
-        source: Source,
-        out: &mut Outgoing,
-    ) -> Result<Option<Need>, Malformed> {
+    pub fn pass(&mut self, source: Source, out: &mut Outgoing) -> Result<Option<Need>, Malformed> {
         let (ends, mut at) = (
             Ends {
                 source,

@@ -1,6 +1,6 @@
 //! Limit on commands and transactions of the stream that are submitted to shards, but have not run yet.
 //!
-//! Invariant: at most about [`MOST_KIB`] plus one unit wait, even if a core is busy for long. A unit is a command or a
+//! Invariant: at most about `MOST_KIB` plus one unit wait, even if a core is busy for long. A unit is a command or a
 //! transaction.
 
 use engine::command::table::CommandId;
@@ -12,28 +12,31 @@ const MOST_KIB: u64 = 16 << 10;
 
 /// Command and size of a unit. Its bits are the place of the request, which the engine returns with the reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Tag {
-    pub(super) command: u16,
+pub struct Tag {
+    /// Number of the command in the table.
+    pub command: u16,
     kib: u16,
 }
 
 impl Tag {
     /// A tag for a unit of `bytes` bytes.
     #[inline]
-    pub(super) fn new(command: CommandId, bytes: usize) -> Self {
+    pub fn new(command: CommandId, bytes: usize) -> Self {
         Tag {
             command: command.index() as u16,
             kib: u16::try_from(bytes >> 10).unwrap_or(u16::MAX),
         }
     }
 
+    /// The tag as the place of a request.
     #[inline]
-    pub(super) fn to_bits(self) -> u32 {
+    pub fn to_bits(self) -> u32 {
         u32::from(self.kib) << 16 | u32::from(self.command)
     }
 
+    /// The tag that [`Tag::to_bits`] has encoded.
     #[inline]
-    pub(super) fn from_bits(bits: u32) -> Self {
+    pub fn from_bits(bits: u32) -> Self {
         Tag {
             command: bits as u16,
             kib: (bits >> 16) as u16,
@@ -43,40 +46,44 @@ impl Tag {
 
 /// Number and total size of the submitted units.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct UnderWay {
+pub struct UnderWay {
     units: u64,
     kib: u64,
 }
 
 impl UnderWay {
-    pub(super) fn is_empty(self) -> bool {
+    /// True if all submitted units have run.
+    pub fn is_empty(self) -> bool {
         self.units == 0
     }
 
+    /// True if no more units may be submitted.
     #[inline]
-    pub(super) fn is_full(self) -> bool {
+    pub fn is_full(self) -> bool {
         self.units >= MOST_UNITS || self.kib >= MOST_KIB
     }
 
+    /// Counts a unit that is submitted.
     #[inline]
-    pub(super) fn begin(&mut self, tag: Tag) {
+    pub fn begin(&mut self, tag: Tag) {
         self.units += 1;
         self.kib += u64::from(tag.kib);
     }
 
+    /// Ends a unit that has run.
     #[inline]
-    pub(super) fn end(&mut self, tag: Tag) {
+    pub fn end(&mut self, tag: Tag) {
         self.units = self.units.saturating_sub(1);
         self.kib = self.kib.saturating_sub(tag.kib.into());
     }
 
     /// Ends packed commands, which are too short to have a size.
-    pub(super) fn end_packed(&mut self, count: u64) {
+    pub fn end_packed(&mut self, count: u64) {
         self.units = self.units.saturating_sub(count);
     }
 
     /// Adds the units of `other`.
-    pub(super) fn add(&mut self, other: UnderWay) {
+    pub fn add(&mut self, other: UnderWay) {
         self.units += other.units;
         self.kib += other.kib;
     }
@@ -89,7 +96,7 @@ mod tests {
 
     #[test]
     fn few_large_units_are_as_many_as_many_small_ones() {
-        crate::commands::register();
+        engine::command::table::install(&[]);
         let set = table().top(b"set").expect("SET is a command");
         let large = Tag::from_bits(Tag::new(set, 1 << 20).to_bits());
         assert_eq!(usize::from(large.command), set.index());

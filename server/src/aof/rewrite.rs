@@ -11,8 +11,7 @@ use crate::core::process::Process;
 use crate::log::shipping::merge_log;
 use crate::snapshot::save::begin_save;
 use engine::effect::readers::Reader;
-use engine::order::ShardId;
-use engine::order::ShardTask;
+use engine::order::{ShardId, ShardTask};
 use engine::shard::Shard;
 use engine::shard::context::Caller;
 use persistence::aof::translation::translate;
@@ -21,12 +20,9 @@ use runtime::clock::Instant;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
-use storage::aof::load;
-use storage::aof::orders::Order;
-use storage::aof::orders::{Increment, WholeBase};
-use storage::aof::start;
-use storage::aof::state::Phase;
-use storage::aof::state::Report;
+use storage::aof::orders::{Increment, Order, WholeBase};
+use storage::aof::state::{Phase, Report};
+use storage::aof::{load, start};
 use storage::snapshot::job::{AtCut, Destination, Job, Outcome, Purpose, record_from};
 
 /// Result of a request for a rewrite.

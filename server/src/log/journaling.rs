@@ -2,7 +2,7 @@
 //! its output may leave.
 //!
 //! Invariant: output leaves only when a start would restore every write that it may report. These are the writes of this core,
-//! and those that other cores had reported when their last messages arrived. So the [horizon](super::horizon) that covers them
+//! and those that other cores had reported when their last messages arrived. So the [horizon](storage::log::horizon) that covers them
 //! is stored in the journal first. If the journal lacks entries, the append-only file must have those.
 //!
 //! Invariant: a block is counted for the horizon unless a start may leave out its writes without any others. That is so for whole

@@ -24,7 +24,6 @@ use storage::functions::{LibraryChange, Made};
 use storage::log::recorded::Refusal;
 use storage::log::replay::Step;
 pub(crate) use storage::log::replay::queued; // MOVED
-use storage::log::replay::step;
 
 /// Connection number of replayed commands; no connection has it. The place in the pipeline is the number of the command.
 const REPLAY: u64 = u64::MAX - 1;

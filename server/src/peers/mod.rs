@@ -5,9 +5,6 @@ pub(crate) mod links;
 use crate::core::modules::Module;
 use crate::core::output::Output;
 
-// MOVED
-pub(crate) use peers::{blocking, resolve};
-
 /// Gives up addresses that do not answer.
 pub(crate) const MODULE: Module = Module {
     periodic: |core| {

@@ -2,12 +2,10 @@
 
 use crate::sessions::Connection;
 use replication::ReplicationOffset;
-use replication::primary::Introduction;
-use replication::primary::Link;
-use replication::primary::ReplicaId;
+use replication::primary::{Introduction, Link, ReplicaId};
+use storage::replication::primary::link::{Greeted, ReplicaLink, Supply};
 
 use replication::members::reign::ReignNumber;
-use storage::replication::primary::link::{ReplicaLink, Supply};
 
 /// A client's writes as replicas acknowledge them, and its link if the client is a replica itself.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use peers::named_primary::{Answer, Named, leads_here};
 use replication::restart::Standing;
 
 // MOVED
-pub(crate) use peers::named_primary::{Inquiry, Sentinels, choose_role};
+pub(crate) use peers::named_primary::{Inquiry, choose_role};
 
 /// Begins the corrections, after the data is loaded.
 pub(super) fn begin_corrections(context: &mut CoreContext, mut inquiry: Inquiry) {

@@ -21,8 +21,7 @@ use replication::primary::{Introduction, ResyncRequest};
 use replication::replica::LinkState;
 use replication::restart::{Gap, Holding, ReplicaAddress, Restart, Standing};
 use replication::{ReplicationId, ReplicationOffset};
-use storage::replication::guard::Stage;
-use storage::replication::guard::State;
+use storage::replication::guard::{Stage, State};
 
 /// Time in milliseconds after the loss of its link in which a replica is taken to be newer than a snapshot of another history.
 /// Later, the primary may have dropped its backlog, and its offset with it.

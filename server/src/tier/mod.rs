@@ -11,8 +11,8 @@ mod deferred_reads;
 pub(crate) mod gates;
 pub(crate) mod io;
 
-pub(crate) use storage::tier::file::ShardFile as Storage;
-pub(crate) use storage::tier::{file, shared}; // MOVED // MOVED
+// MOVED
+pub(crate) use storage::tier::{file, file::ShardFile as Storage, shared};
 
 use std::sync::Arc;
 

@@ -18,7 +18,7 @@ use config::identity::redis_version;
 use lua::Environment;
 use lua::{Libraries, Library, Restore};
 use runtime::clock::{count_work, nanos};
-use server::info::cpu::CpuTime;
+use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 
 /// A parsed change that can be applied.
@@ -139,7 +139,11 @@ pub fn read_library(source: &[u8]) -> Result<Arc<Library>, CommandError> {
             count_work(Duration::from_millis(1));
             Duration::from_nanos(nanos())
         },
-        cpu_time: || CpuTime::of_thread().total(),
+        cpu_time: || {
+            clock_gettime(ClockId::ThreadCPUTime)
+                .try_into()
+                .unwrap_or_default()
+        },
         random: Arc::default(),
     };
     Library::read(source, environment)

@@ -165,7 +165,7 @@ impl Noting {
 
 impl CoreReplication {
     /// On core 0: the origin of this member's data. None if it lacks a write of its primary.
-    pub(in crate::replication) fn origin(&mut self, context: &CoreContext) -> Option<Arc<Origin>> {
+    pub(crate) fn origin(&mut self, context: &CoreContext) -> Option<Arc<Origin>> {
         let state = context.process.replication.members.lock();
         let membership = state.membership.as_ref()?;
         if !membership.has_origin(self.noting.origin.as_deref()) {

@@ -7,8 +7,7 @@
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use engine::effect::readers::Reader;
-use engine::order::CoreSet;
-use engine::order::ShardId;
+use engine::order::{CoreSet, ShardId};
 use persistence::log::{Batch, Partial};
 use replication::ReplicationOffset;
 use replication::excerpt::Excerpt;

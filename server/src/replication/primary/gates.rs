@@ -6,8 +6,7 @@ use engine::command::table::table;
 
 use crate::core::output::Output;
 use crate::replication::refusals::{lacks_replicas, no_replicas};
-use crate::sessions::gates::flags::KEYSPACE;
-use crate::sessions::gates::flags::may_write;
+use crate::sessions::gates::flags::{KEYSPACE, may_write};
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::{Connection, Hold};
 use engine::command::spec::Run;

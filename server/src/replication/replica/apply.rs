@@ -23,7 +23,7 @@ use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
 use engine::command::id::Known;
 use engine::command::listing::is_script;
-use engine::command::spec::Run;
+
 use engine::command::table::{CommandId, table};
 use engine::order::ExecReply;
 use engine::order::block::Client;
@@ -39,7 +39,7 @@ use runtime::net::{ConnId, PeerAddr};
 use std::collections::VecDeque;
 use storage::log::json_source::warn_of_rounding;
 use storage::log::recorded::{Admitted, Refusal, admit, admit_packable};
-use storage::log::replay::queued;
+use storage::log::replay::{is_session, queued};
 use storage::replication::members::on_replica::learn_members;
 use storage::replication::replica::durable::Durable;
 
@@ -497,7 +497,7 @@ fn exec() -> CommandId {
 
 /// True if a command must wait until all earlier units have run.
 fn runs_alone(id: CommandId) -> bool {
-    matches!(table().row(id).run, Run::Session(_)) || is_script(id)
+    is_session(id) || is_script(id)
 }
 
 /// True if the command can block a client. Applied from the stream it must not block, so it runs as in a transaction.

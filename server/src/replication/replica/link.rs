@@ -21,10 +21,7 @@ use engine::time::SteadyMillis;
 use persistence::snapshot::LoadFault;
 use replication::ReplicationOffset;
 use replication::members;
-use replication::members::Hello;
-use replication::members::MemberId;
-use replication::members::Refusal;
-use replication::members::Welcome;
+use replication::members::{Hello, MemberId, Welcome};
 use replication::position::Position;
 use replication::primary::LogStatus;
 use replication::replica::{Action, Introduction, Known, Link, LinkState};
@@ -32,9 +29,8 @@ use runtime::net::ConnId;
 use std::time::Duration;
 use storage::aof::state::Phase;
 use storage::log::recorded::Refusal;
-use storage::replication::members::on_replica::as_member;
 use storage::replication::members::on_replica::{
-    accept_copy, is_unlisted, join_members, member_hello,
+    accept_copy, as_member, is_unlisted, join_members, member_hello,
 };
 use storage::replication::replica::durable::{Durable, Need, SyncWait};
 use storage::replication::replica::following::{ReplicationRole, Report};

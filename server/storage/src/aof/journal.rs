@@ -12,7 +12,7 @@ use persistence::aof::journal::Journal;
 
 /// The current journal, and the entries that it lacks.
 #[derive(Debug, Default)]
-pub(crate) struct SharedJournal {
+pub struct SharedJournal {
     state: Mutex<State>,
     /// True while `State::gap` is set.
     has_gap: AtomicBool,
@@ -29,7 +29,7 @@ struct State {
 
 impl SharedJournal {
     /// The journal in which cores may begin their lanes.
-    pub(crate) fn current(&self) -> Option<Arc<Journal>> {
+    pub fn current(&self) -> Option<Arc<Journal>> {
         self.state.lock().current.clone()
     }
 
@@ -41,12 +41,12 @@ impl SharedJournal {
 
     /// True while output waits for the writer thread.
     #[inline]
-    pub(crate) fn has_gap(&self) -> bool {
+    pub fn has_gap(&self) -> bool {
         self.has_gap.load(Ordering::Acquire)
     }
 
     /// Records that entries up to the position `last` are not in the journal. They must not be shipped yet.
-    pub(crate) fn note_gap(&self, last: Option<LogPosition>) {
+    pub fn note_gap(&self, last: Option<LogPosition>) {
         let mut state = self.state.lock();
         state.gap = state.gap.max(last);
         self.has_gap.store(state.gap.is_some(), Ordering::Release);
@@ -54,7 +54,7 @@ impl SharedJournal {
 
     /// The position below which the file has all writes.
     #[inline]
-    pub(crate) fn written(&self) -> LogPosition {
+    pub fn written(&self) -> LogPosition {
         self.state.lock().written
     }
 
@@ -78,7 +78,7 @@ impl SharedJournal {
 
     /// True if each recorded write before `horizon` is in the journal or in the file.
     #[inline]
-    pub(crate) fn covers(&self, horizon: Stamp) -> bool {
+    pub fn covers(&self, horizon: Stamp) -> bool {
         !self.has_gap() || LogPosition::after_all_local(horizon) <= self.written()
     }
 }

@@ -25,8 +25,7 @@ use crate::Storage;
 use crate::log::json_source;
 use crate::log::recorded::{Admitted, Refusal, admit, admit_packable};
 use crate::log::replay::{Step, is_session, queued, step};
-use crate::snapshot::load::Loader;
-use crate::snapshot::load::load_front;
+use crate::snapshot::load::{Loader, load_front};
 use crate::snapshot::loading::{Began, Destination};
 use config::Settings;
 use config::topic::general::os_text;
@@ -132,9 +131,8 @@ pub fn load_files(
     manifest: &Manifest,
     end: &mut LogEnd,
 ) -> Result<(), String> {
-    let Loader {
-        storage, settings, ..
-    } = *loader;
+    let storage = loader.storage;
+    let settings = loader.settings;
     let (folder, began) = (folder(settings), Instant::now());
     let sizes = manifest.files().map(|file| {
         let size = storage.disk.size(&folder.file(&file.name));

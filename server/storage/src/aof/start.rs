@@ -118,7 +118,7 @@ pub(super) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Returns the temporary paths of a new base, and the options for writing it.
-pub(crate) fn target(settings: &Settings) -> Target {
+pub fn target(settings: &Settings) -> Target {
     let name = format!("temp-rewriteaof-bg-{}.aof", std::process::id());
     let temp: PathBuf = load::folder(settings).file(&name);
     Target {
@@ -131,7 +131,7 @@ pub(crate) fn target(settings: &Settings) -> Target {
 
 /// Starts the writer thread for a folder with this manifest. Creates the folder if it does not exist. Errors: the message with
 /// which the process exits.
-pub(super) fn open_writer(storage: &Arc<Storage>, manifest: Manifest) -> Result<(), String> {
+pub fn open_writer(storage: &Arc<Storage>, manifest: Manifest) -> Result<(), String> {
     let folder = load::folder(&storage.append_only.settings());
     let path = folder.path().display().to_string();
     let created = folder.create(&*storage.disk);

@@ -3,11 +3,9 @@
 use engine::command::error::CommandError;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::clock::Instant;
-use runtime::thread::Condvar;
-use runtime::thread::Thread;
+use runtime::thread::{Condvar, Thread};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
@@ -35,13 +33,13 @@ pub struct AppendOnlyState {
     /// Log positions up to which writes are reported and durable.
     pub progress: Progress,
     /// The journal, in which writes outlive the process until the file has them.
-    pub(crate) journal: SharedJournal,
+    pub journal: SharedJournal,
     /// Progress of the cores in the journal.
-    pub(crate) horizon: Horizon,
+    pub horizon: Horizon,
     /// Delay before each write to the file, set by DEBUG AOF-FLUSH-SLEEP, in microseconds.
     pub flush_sleep: AtomicU64,
     /// True while a finished rewrite waits until the log reaches its mark.
-    pub(crate) awaits_mark: AtomicBool,
+    pub awaits_mark: AtomicBool,
     /// Back-pressure: limits the bytes of the log that wait for the disk.
     pub pressure: Pressure,
     /// Number of clients that wait in WAITAOF.
@@ -49,7 +47,7 @@ pub struct AppendOnlyState {
     /// True while writes or syncs of the file fail.
     has_failed: AtomicBool,
     /// True while a repair is postponed, and no write has been refused for that.
-    pub(super) is_failure_harmless: AtomicBool,
+    pub is_failure_harmless: AtomicBool,
     report: Mutex<Report>,
     settings: Mutex<Option<Arc<Settings>>>,
     /// Number of log marks handed out so far.
@@ -141,7 +139,7 @@ const MOST_MINUTES: u64 = 60;
 
 impl Report {
     /// True if a due rewrite may begin, and false while automatic rewrites pause. Logs the pause once.
-    pub(super) fn may_retry(&mut self) -> bool {
+    pub fn may_retry(&mut self) -> bool {
         let Some(put_off) = self.put_off.as_mut().filter(|it| it.until > Instant::now()) else {
             return true;
         };
@@ -157,7 +155,7 @@ impl Report {
 
     /// Counts a rewrite that has ended. After the third consecutive failure automatic rewrites pause for a minute, and twice as
     /// long after each further one.
-    pub(super) fn count_end(&mut self, is_good: bool) {
+    pub fn count_end(&mut self, is_good: bool) {
         self.rewrite_failed = !is_good;
         self.failures = if is_good { 0 } else { self.failures + 1 };
         let further = self.failures.checked_sub(MOST_FAILURES);
@@ -195,12 +193,12 @@ impl AppendOnlyState {
     }
 
     /// Blocks while the first base is being written.
-    pub(super) fn wait_for_first_base(&self) {
+    pub fn wait_for_first_base(&self) {
         self.wait_while(|report| report.phase == Phase::Beginning && report.rewriting.is_some());
     }
 
     /// Blocks while a rewrite is under way, which will replace the files that are listed now.
-    pub(super) fn wait_for_rewrite(&self) {
+    pub fn wait_for_rewrite(&self) {
         self.wait_while(|report| report.rewriting.is_some());
     }
 
@@ -231,7 +229,7 @@ impl AppendOnlyState {
     }
 
     /// True if there is a writer thread.
-    pub(super) fn has_writer(&self) -> bool {
+    pub fn has_writer(&self) -> bool {
         self.orders.lock().is_some()
     }
 
@@ -283,7 +281,7 @@ impl AppendOnlyState {
     }
 
     /// Sends an order to the writer thread. Orders are carried out one after the other.
-    pub(crate) fn order(&self, order: Order) {
+    pub fn order(&self, order: Order) {
         match &order {
             Order::Open { .. } | Order::At { .. } => self.take_log(true),
             Order::Close => self.take_log(false),
@@ -300,19 +298,19 @@ impl AppendOnlyState {
     }
 
     /// Sets whether the writer thread receives the log.
-    pub(super) fn take_log(&self, takes: bool) {
+    pub fn take_log(&self, takes: bool) {
         self.takes_log.store(takes, Ordering::Relaxed);
     }
 
     /// True if the writer thread receives the log.
     #[inline]
-    pub(crate) fn takes_log(&self) -> bool {
+    pub fn takes_log(&self) -> bool {
         self.takes_log.load(Ordering::Relaxed)
     }
 
     /// Passes a merged batch of the log to the writer thread. Without a file, counts the batch as durable at once. Returns true
     /// if the cores must be woken because their clients may continue.
-    pub(crate) fn append(
+    pub fn append(
         &self,
         batch: Batch,
         excerpt: Option<Excerpt>,
@@ -343,7 +341,7 @@ impl AppendOnlyState {
     }
 
     /// Returns a new, unique number for a mark in the log.
-    pub(crate) fn next_mark(&self) -> u64 {
+    pub fn next_mark(&self) -> u64 {
         self.marks.fetch_add(1, Ordering::Relaxed)
     }
 
@@ -359,7 +357,7 @@ impl AppendOnlyState {
 
     /// True if core 0 has to begin to record changes. Returns true only once for each request.
     #[inline]
-    pub(super) fn take_start(&self) -> bool {
+    pub fn take_start(&self) -> bool {
         let mut start = self.start.lock();
         let is_asked = matches!(*start, Start::Asked);
         if is_asked {
@@ -384,12 +382,12 @@ impl AppendOnlyState {
 
     /// True while the file fails, once that has affected a write. Until then a server that has started
     /// on a full disk passes health checks, as Redis does, so that clients reach it for their reads.
-    pub(crate) fn has_failed_write(&self) -> bool {
+    pub fn has_failed_write(&self) -> bool {
         self.has_failed() && !self.is_failure_harmless.load(Ordering::Relaxed)
     }
 
     /// Returns the error for commands that write, while their changes would not become durable.
-    pub(crate) fn refusal(&self) -> Option<CommandError> {
+    pub fn refusal(&self) -> Option<CommandError> {
         self.has_failed().then(|| {
             let error = self.report().error.clone().unwrap_or_default();
             CommandError::with(format!("MISCONF Errors writing to the AOF file: {error}"))

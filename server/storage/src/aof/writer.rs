@@ -22,7 +22,7 @@ use persistence::aof::journal::Journal;
 use persistence::aof::repair::Repair;
 use persistence::log::Batch;
 use replication::members::stored::Notes;
-use runtime::clock::Instant;
+use runtime::clock::{Instant, steady_now};
 
 use crate::Storage;
 use crate::aof::orders::{Increment, Order};
@@ -34,7 +34,6 @@ use config::Settings;
 use config::topic::append_only::AppendFsync;
 use replication::excerpt::Excerpt;
 use rewriting::Ending;
-use runtime::clock::steady_now;
 use syncing::SyncUnderWay;
 
 /// Interval of syncs with `everysec`, and delay before a failed write is tried again.

@@ -20,7 +20,7 @@ use engine::order::{CoreSet, ShardId, Stamp};
 
 /// Reports of all cores.
 #[derive(Debug, Default)]
-pub(crate) struct Horizon {
+pub struct Horizon {
     cores: Box<[(Reported, Demanded)]>,
     /// Number of the last active core, plus one. It changes only while all cores are at rest.
     active: AtomicUsize,
@@ -28,13 +28,13 @@ pub(crate) struct Horizon {
 
 /// A core's progress at the end of a tick.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Report {
+pub struct Report {
     /// Horizon that covers all its writes.
-    pub(super) needed: Stamp,
+    pub needed: Stamp,
     /// It has journaled all messages before this time, and all deliveries up to it.
-    pub(super) complete: Stamp,
+    pub complete: Stamp,
     /// Number of counted blocks that it has received, unless some of their operations wait for locks or hold them.
-    pub(super) finished: Option<u64>,
+    pub finished: Option<u64>,
 }
 
 /// The words that a core writes about itself.
@@ -68,7 +68,7 @@ impl Horizon {
     }
 
     /// Ignores the cores after the `active` ones. They have finished all blocks, and get no more.
-    pub(crate) fn expect_only(&self, active: &CoreSet) {
+    pub fn expect_only(&self, active: &CoreSet) {
         self.active.store(
             active.iter().last().map_or(0, |core| core.index() + 1),
             Relaxed,
@@ -82,13 +82,13 @@ impl Horizon {
 
     /// Counts a block that is about to be sent to `receiver`.
     #[inline]
-    pub(super) fn count_block(&self, receiver: ShardId) {
+    pub fn count_block(&self, receiver: ShardId) {
         self.cores[receiver.index()].1.sent.fetch_add(1, Release);
     }
 
     /// Publishes the progress of `core`. [`Horizon::wake_waiting`] must follow.
     #[inline]
-    pub(super) fn report(&self, core: ShardId, report: Report) {
+    pub fn report(&self, core: ShardId, report: Report) {
         let (reported, _) = &self.cores[core.index()];
         reported.needed.store(report.needed.0, Release);
         reported.complete.store(report.complete.0, Release);
@@ -99,20 +99,20 @@ impl Horizon {
 
     /// The horizon that covers all writes which any core has reported.
     #[inline]
-    pub(super) fn needed(&self) -> Stamp {
+    pub fn needed(&self) -> Stamp {
         let needed = self.active().iter().map(|(it, _)| it.needed.load(Acquire));
         Stamp(needed.max().unwrap_or_default())
     }
 
     /// True if `time`, which some core has reported as needed, is a horizon.
     #[inline]
-    pub(super) fn is_reached(&self, time: Stamp) -> bool {
+    pub fn is_reached(&self, time: Stamp) -> bool {
         (0..self.active().len()).all(|core| self.has_passed(core, time))
     }
 
     /// As [`Horizon::is_reached`]. If the result is false, `waiter` is woken when it may have changed.
     #[inline]
-    pub(super) fn is_reached_or_wait(&self, time: Stamp, waiter: ShardId) -> bool {
+    pub fn is_reached_or_wait(&self, time: Stamp, waiter: ShardId) -> bool {
         self.is_reached(time) || {
             self.cores[waiter.index()].0.awaited.store(time.0, Relaxed);
             self.is_reached_or_awaited(time)
@@ -131,14 +131,14 @@ impl Horizon {
 
     /// Ends the wait of `waiter`.
     #[inline]
-    pub(super) fn stop_waiting(&self, waiter: ShardId) {
+    pub fn stop_waiting(&self, waiter: ShardId) {
         self.cores[waiter.index()].0.awaited.store(0, Relaxed);
     }
 
     /// Wakes the cores that wait for a time which has become a horizon with the last report of `core`. If another core still holds
     /// it back, the wait passes on to that one.
     #[inline]
-    pub(super) fn wake_waiting(&self, core: ShardId, mut wake: impl FnMut(ShardId)) {
+    pub fn wake_waiting(&self, core: ShardId, mut wake: impl FnMut(ShardId)) {
         let is_awaited = &self.cores[core.index()].1.is_awaited;
         fence(SeqCst);
         if !is_awaited.load(Relaxed) || !is_awaited.swap(false, SeqCst) {

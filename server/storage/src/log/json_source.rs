@@ -9,11 +9,11 @@ use engine::value::json::{Source, rounding_warning};
 use persistence::rdb::format::Version;
 
 /// Field of an RDB header in which a replica names the source of the stream that it passes on.
-pub(crate) const AUX_FIELD: &str = "darter-json-source";
+pub const AUX_FIELD: &str = "darter-json-source";
 /// Field of INFO for the same purpose.
-pub(crate) const INFO_FIELD: &str = "darter_json_source";
+pub const INFO_FIELD: &str = "darter_json_source";
 /// Start of the line that names the source of the following commands in the AOF of a backup.
-pub(crate) const ANNOTATION: &str = "#JSON-SOURCE:";
+pub const ANNOTATION: &str = "#JSON-SOURCE:";
 
 /// The server that wrote an RDB file, according to its header.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,7 +28,7 @@ pub struct Author {
 
 impl Author {
     /// Reads a field of the header of a file in the format `format`.
-    pub(crate) fn take(&mut self, name: &[u8], text: &str, format: Version) {
+    pub fn take(&mut self, name: &[u8], text: &str, format: Version) {
         match name {
             b"valkey-ver" => {
                 (self.source, self.adopts_dumps) = (Source::ValkeyJson, release(text) >= (9, 1));
@@ -47,12 +47,12 @@ impl Author {
     }
 
     /// The source of the replication stream that follows the file.
-    pub(crate) fn of_stream(self) -> Source {
+    pub fn of_stream(self) -> Source {
         self.source
     }
 
     /// The source of an AOF with this base. If that is a dump, Darter has begun the AOF.
-    pub(crate) fn of_aof(self) -> Source {
+    pub fn of_aof(self) -> Source {
         match !self.is_dump || self.adopts_dumps && self.has_position {
             true => self.source,
             false => Source::Darter,
@@ -86,7 +86,7 @@ fn of_redis(version: &str) -> Source {
 }
 
 /// The source of a server's stream, from its INFO. None if the text does not say.
-pub(crate) fn of_info(info: &str) -> Option<Source> {
+pub fn of_info(info: &str) -> Option<Source> {
     let field = |name: &str| {
         info.lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
@@ -123,7 +123,7 @@ pub(crate) fn is_json(name: &[u8]) -> bool {
 
 /// Logs the keys for which a recorded write has numbers with more digits than Darter keeps.
 #[inline]
-pub(crate) fn warn_of_rounding(source: Source, args: &Args<'_>) {
+pub fn warn_of_rounding(source: Source, args: &Args<'_>) {
     if source != Source::ValkeyJson || !is_json(args.at(0)) {
         return;
     }

@@ -72,7 +72,7 @@ impl Pressure {
     /// Adds bytes that wait for the disk. Holds clients that write if the limit is reached, or if the writer thread takes too
     /// long.
     #[inline]
-    pub(super) fn add(&self, bytes: usize, now: SteadyMillis) {
+    pub fn add(&self, bytes: usize, now: SteadyMillis) {
         let waiting = self.waiting.fetch_add(bytes as u64, Ordering::Relaxed) + bytes as u64;
         let most = self.most.load(Ordering::Relaxed);
         let busy_until = self.busy_until.load(Ordering::Relaxed);
@@ -94,7 +94,7 @@ impl Pressure {
     }
 
     /// Subtracts bytes that no longer wait. Returns true if held clients may continue.
-    pub(crate) fn remove(&self, bytes: usize) -> bool {
+    pub fn remove(&self, bytes: usize) -> bool {
         let waiting = self.waiting.fetch_sub(bytes as u64, Ordering::Relaxed) - bytes as u64;
         let most = self.most.load(Ordering::Relaxed);
         waiting < most - most / PART && self.release()
@@ -127,7 +127,7 @@ impl Pressure {
     }
 
     /// The largest limit, in bytes.
-    pub(crate) fn ceiling(&self) -> u64 {
+    pub fn ceiling(&self) -> u64 {
         self.ceiling.load(Ordering::Relaxed)
     }
 

@@ -70,7 +70,7 @@ impl Progress {
 
     /// Records that a core has reported writes, the highest of them at position `last`.
     #[inline]
-    pub(super) fn note_shipped(&self, last: LogPosition) {
+    pub fn note_shipped(&self, last: LogPosition) {
         self.change(|reach| reach.shipped = reach.shipped.max(Some(last)));
     }
 
@@ -105,7 +105,7 @@ impl Progress {
     /// it sleeps. Returns true if the core has to notify the writer thread, which delays its sync until a core needs it.
     #[must_use]
     #[inline]
-    pub(super) fn await_disk(&self, core: ShardId, place: Option<LogPosition>) -> bool {
+    pub fn await_disk(&self, core: ShardId, place: Option<LogPosition>) -> bool {
         *self.awaited[core.index()].lock() = place;
         // Read after the position was stored above. So either the writer thread sees the position, or this core sees that it
         // has to notify the thread.

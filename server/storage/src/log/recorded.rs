@@ -156,7 +156,7 @@ pub fn admit(args: &Args<'_>, db: DbIndex, limits: &Limits) -> Result<Admitted, 
 
 /// As [`admit`], for a command of `len` bytes that can travel packed; None for others. It is often the same as the `last` one.
 #[inline(always)]
-pub(crate) fn admit_packable(
+pub fn admit_packable(
     last: &mut Option<CommandId>,
     args: &Args<'_>,
     len: usize,

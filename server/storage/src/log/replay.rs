@@ -1,7 +1,6 @@
 //! The queue through which the thread that loads an append-only file passes its commands to core 0.
 
 use crate::log::recorded::Refusal;
-use config::topic::replication::JsonSource;
 use engine::command::args::OwnedArgs;
 use engine::command::flags::Flags;
 use engine::command::listing::is_script;
@@ -159,13 +158,14 @@ impl Replay {
 }
 
 /// True if a command runs on no shard.
-pub(crate) fn is_session(id: CommandId) -> bool {
+#[inline]
+pub fn is_session(id: CommandId) -> bool {
     matches!(table().row(id).run, Run::Session(_))
 }
 
 /// Converts a command to a step. A blocking command runs as in MULTI, where it returns at once. So does a script, which then
 /// has all locks: with fewer it might run again, after later steps.
-pub(crate) fn step(id: CommandId, db: DbIndex, args: OwnedArgs) -> Step {
+pub fn step(id: CommandId, db: DbIndex, args: OwnedArgs) -> Step {
     if is_session(id) {
         return Step::Session(id, args);
     }
@@ -176,7 +176,8 @@ pub(crate) fn step(id: CommandId, db: DbIndex, args: OwnedArgs) -> Step {
 }
 
 /// Converts a command to a part of a transaction.
-pub(crate) fn queued(id: CommandId, db: DbIndex, args: OwnedArgs) -> Queued {
+#[inline]
+pub fn queued(id: CommandId, db: DbIndex, args: OwnedArgs) -> Queued {
     Queued {
         command: Some(id),
         db,

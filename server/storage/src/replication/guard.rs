@@ -88,7 +88,7 @@ impl Guard {
     }
 
     /// Name of the group; None on a server without Sentinels.
-    pub(crate) fn group(&self) -> Option<&Text> {
+    pub fn group(&self) -> Option<&Text> {
         self.group.get().map(|(name, _)| name)
     }
 
@@ -99,7 +99,7 @@ impl Guard {
 
     /// Consequence for clients while this server is a primary.
     #[inline]
-    pub(crate) fn standing(&self) -> Standing {
+    pub fn standing(&self) -> Standing {
         match self.standing.load(Ordering::Acquire) {
             0 => Standing::Trusted,
             1 => Standing::Waiting,
@@ -109,7 +109,7 @@ impl Guard {
     }
 
     /// Replicas that have more data than this primary.
-    pub(crate) fn claimants(&self) -> Vec<ReplicaAddress> {
+    pub fn claimants(&self) -> Vec<ReplicaAddress> {
         match &self.lock().stage {
             Stage::Restarted(restart) => restart.claimants().cloned().collect(),
             Stage::Starting | Stage::Trusted => Vec::new(),
@@ -117,13 +117,13 @@ impl Guard {
     }
 
     /// Data that this replica reports to its primary.
-    pub(super) fn holding(&self) -> Holding {
+    pub fn holding(&self) -> Holding {
         self.lock().holding
     }
 
     /// True if the history `offered` is that of a stranger, and would replace keys. `linked` is the history of this replica if it has
     /// had a link to the same address. Otherwise only the Sentinels can tell a stranger from a primary without the parameter.
-    pub(crate) fn is_foreign(&self, linked: Option<ReplicationId>, offered: ReplicationId) -> bool {
+    pub fn is_foreign(&self, linked: Option<ReplicationId>, offered: ReplicationId) -> bool {
         let Some(mark) = self.mark().filter(|mark| !offered.has_mark(*mark)) else {
             return false;
         };
@@ -133,13 +133,13 @@ impl Guard {
     }
 
     /// Records what the Sentinels say: the number of replicas that are up, and whether the primary is down.
-    pub(super) fn record_answer(&self, replicas: usize, is_primary_failing: bool) {
+    pub fn record_answer(&self, replicas: usize, is_primary_failing: bool) {
         let mut state = self.lock();
         (state.expected, state.is_primary_failing) = (replicas, is_primary_failing);
     }
 
     /// True once a client or a Sentinel has set the role.
-    pub(super) fn is_ordered(&self) -> bool {
+    pub fn is_ordered(&self) -> bool {
         self.lock().is_ordered
     }
 }

@@ -3,8 +3,7 @@
 //! Invariant: code that needs several of the locks takes them in this order: failover, members, guard, primary, history.
 
 use parking_lot::{Mutex, MutexGuard};
-use peers::named_primary::Inquiry;
-use peers::named_primary::Sentinels;
+use peers::named_primary::{Inquiry, Sentinels};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -47,7 +46,7 @@ pub struct ReplicationState {
     /// Number of replicas that `min-replicas-to-write` requires; 0 if the check is off.
     least: AtomicUsize,
     /// Replicas that can't run a write of the stream.
-    pub(super) dropped: Dropped,
+    pub dropped: Dropped,
     /// The primary that this server follows, if any.
     pub following: Following,
     /// State for `replicas-before-reply`.
@@ -127,7 +126,7 @@ impl ReplicationState {
     }
 
     /// Makes this server one of the group that `inquiry` is about. Must be called before the cores start.
-    pub(crate) fn join_group(&self, inquiry: Inquiry) {
+    pub fn join_group(&self, inquiry: Inquiry) {
         self.sentinels.get_or_init(|| inquiry.sentinels.clone());
         self.guard.join(inquiry);
         let id = self.new_id();

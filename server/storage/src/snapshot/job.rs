@@ -43,7 +43,7 @@ impl Purpose {
     }
 
     /// True if no client waits for the snapshot.
-    pub(super) fn is_in_background(self) -> bool {
+    pub fn is_in_background(self) -> bool {
         matches!(
             self,
             Purpose::Background | Purpose::Rewrite | Purpose::Replicas | Purpose::Slots
@@ -51,7 +51,7 @@ impl Purpose {
     }
 
     /// True if the locks of all keys are held until the snapshot is written.
-    pub(super) fn keeps_locks(self) -> bool {
+    pub fn keeps_locks(self) -> bool {
         matches!(self, Purpose::Final | Purpose::Reload)
     }
 }
@@ -98,7 +98,7 @@ pub struct Job {
 
 impl Job {
     /// Version of the format to write. The data may need another.
-    pub(super) fn version(&self, settings: &Settings) -> Version {
+    pub fn version(&self, settings: &Settings) -> Version {
         match self.form.is_for_valkey {
             true => Version::VALKEY,
             false if self.purpose == Purpose::Slots => Version::V10,
@@ -143,7 +143,7 @@ impl Job {
 }
 
 /// Name of a snapshot's file until it is complete and gets renamed.
-pub(crate) fn unfinished_name() -> String {
+pub fn unfinished_name() -> String {
     format!("temp-{}.rdb", std::process::id())
 }
 

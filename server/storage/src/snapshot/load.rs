@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::error::CommandError;
-use engine::key::partition::Partition;
-use engine::key::partition::Partitioning;
+use engine::key::partition::{Partition, Partitioning};
 use engine::search::schema::{self, Catalog, Definition};
 use engine::value::json::Source;
 use persistence::rdb::format::Version;
@@ -107,9 +106,8 @@ pub fn load_keys(
     size: u64,
     duplicates: Duplicates,
 ) -> Result<Brought, LoadFault> {
-    let Loader {
-        storage, settings, ..
-    } = *loader;
+    let storage = loader.storage;
+    let settings = loader.settings;
     storage.loading.expect_keys(duplicates);
     let verifies = settings.snapshot.rdbchecksum;
     let reader = SnapshotReader::new(source, size, settings.general.databases, verifies);

@@ -4,7 +4,7 @@
 //! commands are refused meanwhile, unless clients are served from the old data.
 
 use parking_lot::{Mutex, MutexGuard};
-use runtime::clock::Instant;
+use runtime::clock::{Instant, unix_now};
 use runtime::thread::Condvar;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
@@ -13,8 +13,6 @@ use std::time::Duration;
 use engine::key::partition::Partition;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::{Batch, Duplicates, Loaded};
-
-use runtime::clock::unix_now;
 
 /// Bytes of undecoded batches from which the reader waits: once, and for each core.
 const MAX_WAITING_BYTES: usize = 3 << 20;
@@ -159,7 +157,7 @@ impl Loading {
     }
 
     /// True if loaded keys are stored on the stages.
-    pub(super) fn is_staged(&self) -> bool {
+    pub fn is_staged(&self) -> bool {
         self.is_staged.load(Ordering::Acquire)
     }
 
@@ -184,7 +182,7 @@ impl Loading {
     }
 
     /// Starts a load.
-    pub(crate) fn begin(&self, began: Began, place: Destination) {
+    pub fn begin(&self, began: Began, place: Destination) {
         let is_staged = place != Destination::Data;
         self.is_staged.store(is_staged, Ordering::Release);
         *self.began.lock() = Some(began);
@@ -235,7 +233,7 @@ impl Loading {
     }
 
     /// Handling of loaded keys that exist already.
-    pub(super) fn duplicates(&self) -> Duplicates {
+    pub fn duplicates(&self) -> Duplicates {
         match self.replaces.load(Ordering::Relaxed) {
             true => Duplicates::Replace,
             false => Duplicates::Refuse,
@@ -247,12 +245,12 @@ impl Loading {
     }
 
     /// Bytes of the batches that are queued or being decoded.
-    pub(crate) fn memory(&self) -> usize {
+    pub fn memory(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
     }
 
     /// Value of [`Loading::memory`] from which the reader waits.
-    pub(crate) fn budget(&self) -> usize {
+    pub fn budget(&self) -> usize {
         MAX_WAITING_BYTES + self.queues.len() * WAITING_BYTES_OF_CORE
     }
 
@@ -284,12 +282,13 @@ impl Loading {
     }
 
     /// Removes the next batch from the queue of a partition.
-    pub(super) fn take(&self, partition: Partition) -> Option<Batch> {
+    pub fn take(&self, partition: Partition) -> Option<Batch> {
         self.queue(partition).pop_front()
     }
 
+    /// Counts a key by its result.
     #[inline]
-    pub(super) fn count(&self, loaded: Loaded) {
+    pub fn count(&self, loaded: Loaded) {
         let count = match loaded {
             Loaded::Partial => return,
             Loaded::Kept => &self.counts.kept,
@@ -300,7 +299,7 @@ impl Loading {
     }
 
     /// Notes that a core has decoded a batch, or has failed to.
-    pub(super) fn decoded(&self, batch: &Batch, result: Result<(), LoadFault>) {
+    pub fn decoded(&self, batch: &Batch, result: Result<(), LoadFault>) {
         if let Err(fault) = result {
             let mut first = self.fault.lock();
             first.get_or_insert(fault);

@@ -21,18 +21,16 @@ use persistence::aof::manifest::Manifest;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 use replication::members::stored::{Note, Notes};
-use runtime::clock::Instant;
+use runtime::clock::{Instant, steady_now};
 
 use crate::Storage;
+use crate::aof;
 use crate::aof::load::LogEnd;
 use crate::replication::members::identity::FormerMember;
-use crate::snapshot::leftovers;
-use crate::snapshot::load;
 use crate::snapshot::load::{Loader, load_front};
+use crate::snapshot::{leftovers, load};
 use config::Settings;
 use replication::position::Position;
-use runtime::clock::steady_now;
-use server::aof;
 
 /// Stored data that a start loads.
 #[derive(Debug)]
@@ -184,9 +182,8 @@ fn unread_log(storage: &Storage, settings: &Settings) -> Option<Manifest> {
 }
 
 fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<(), String> {
-    let Loader {
-        storage, settings, ..
-    } = *loader;
+    let storage = loader.storage;
+    let settings = loader.settings;
     let (path, began) = (settings.snapshot.dbfilename.as_path(), Instant::now());
     match load_front(loader, path, Duplicates::Refuse) {
         Ok(brought) => {
@@ -222,9 +219,8 @@ fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<()
 /// Loads the snapshot, which becomes the first base of a new append-only folder. The folder is created after the load, so that
 /// a broken snapshot leaves none behind.
 fn load_first_base(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<(), String> {
-    let Loader {
-        storage, settings, ..
-    } = *loader;
+    let storage = loader.storage;
+    let settings = loader.settings;
     let path = settings.snapshot.dbfilename.as_path().display();
     tracing::info!(
         file = %path, "appendonly is on and there is no append-only file yet: loading {path}, which becomes its first base"
@@ -242,9 +238,8 @@ fn load_log(
     manifest: Manifest,
     member: Option<FormerMember>,
 ) -> Result<(), String> {
-    let Loader {
-        storage, settings, ..
-    } = *loader;
+    let storage = loader.storage;
+    let settings = loader.settings;
     let mut end = apply_journal(storage, settings, &manifest)?;
     aof::load::load_files(loader, &manifest, &mut end)?;
     if storage.threads.are_ending() {
@@ -294,9 +289,8 @@ fn apply_journal(
 }
 
 fn load_log_once(loader: &Loader<'_>, manifest: &Manifest) -> Result<(), String> {
-    let Loader {
-        storage, settings, ..
-    } = *loader;
+    let storage = loader.storage;
+    let settings = loader.settings;
     let folder = aof::load::folder(settings);
     let path = folder.path().display();
     storage.append_only.hold_folder(&*storage.disk, &folder)?;

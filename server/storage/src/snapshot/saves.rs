@@ -55,7 +55,7 @@ pub struct Last {
     /// Time when the last successful snapshot ended.
     pub saved: Option<UnixMillis>,
     /// The same time on the monotonic clock, which save points use.
-    pub(super) ended: Option<SteadyMillis>,
+    pub ended: Option<SteadyMillis>,
     /// Time when the last snapshot was started.
     tried: Option<SteadyMillis>,
     /// True if the last background snapshot failed.
@@ -104,12 +104,7 @@ impl Saves {
 
     /// Registers a new snapshot, unless one is running. `most` is the maximum number of bytes that it may hold back; 0 means no
     /// limit.
-    pub(super) fn claim(
-        &self,
-        purpose: Purpose,
-        now: SteadyMillis,
-        most: u64,
-    ) -> Option<Arc<Transfer>> {
+    pub fn claim(&self, purpose: Purpose, now: SteadyMillis, most: u64) -> Option<Arc<Transfer>> {
         let mut state = self.state.lock();
         if state.running.is_some() {
             return None;
@@ -135,14 +130,14 @@ impl Saves {
     }
 
     /// Sets the number of keys after all shards were cut.
-    pub(super) fn was_cut(&self, keys: u64) {
+    pub fn was_cut(&self, keys: u64) {
         if let Some(running) = &mut self.state.lock().running {
             running.keys = keys;
         }
     }
 
     /// Records the outcome of the running snapshot.
-    pub(super) fn ended(&self, outcome: Outcome, now: UnixMillis, steady: SteadyMillis) {
+    pub fn ended(&self, outcome: Outcome, now: UnixMillis, steady: SteadyMillis) {
         let mut state = self.state.lock();
         let Some(running) = state.running.take() else {
             return;
@@ -186,7 +181,7 @@ impl Saves {
     }
 
     /// Cancels the last snapshot, if it is running. Only its shutdown may do that.
-    pub(crate) fn give_up_final(&self) {
+    pub fn give_up_final(&self) {
         self.give_up_any(|purpose| purpose == Purpose::Final);
     }
 
@@ -224,25 +219,25 @@ impl Saves {
     }
 
     /// True if a snapshot is scheduled and can start.
-    pub(super) fn is_due(&self) -> bool {
+    pub fn is_due(&self) -> bool {
         let state = self.state.lock();
         state.is_scheduled && state.running.is_none()
     }
 
     /// True if a save point may start a snapshot at `now`: none is running, and the last failure is long enough ago.
-    pub(super) fn may_try(&self, now: SteadyMillis) -> bool {
+    pub fn may_try(&self, now: SteadyMillis) -> bool {
         let state = self.state.lock();
         let tried = state.last.tried.filter(|_| state.last.has_failed);
         state.running.is_none() && tried.is_none_or(|at| now.0 - at.0 > RETRY_AFTER)
     }
 
     /// Sets the number of changes on a core since the start.
-    pub(super) fn note_changes(&self, core: ShardId, changes: u64) {
+    pub fn note_changes(&self, core: ShardId, changes: u64) {
         self.changes[core.index()].store(changes, Ordering::Relaxed);
     }
 
     /// Number of changes since the last successful snapshot, as last reported by the cores.
-    pub(super) fn changes(&self) -> u64 {
+    pub fn changes(&self) -> u64 {
         let published = self.changes.iter();
         let all: u64 = published
             .map(|changes| changes.load(Ordering::Relaxed))

@@ -120,7 +120,7 @@ pub struct Transfer {
     /// Number of chunks that each core has sent to the writer thread.
     chunks: Box<[Count]>,
     /// The only slots to save, if it is set.
-    pub(super) slots: OnceLock<SlotSet>,
+    pub slots: OnceLock<SlotSet>,
     cut: Mutex<Cut>,
     outcome: Mutex<Option<Outcome>>,
 }
@@ -149,7 +149,7 @@ impl Transfer {
 
     /// Cuts a shard: adds its totals, and starts its walk.
     #[inline]
-    pub(super) fn begin_on(
+    pub fn begin_on(
         self: &Arc<Self>,
         shard: &mut Shard,
         me: ShardId,
@@ -176,13 +176,14 @@ impl Transfer {
         }
     }
 
-    pub(super) fn cut(&self) -> Cut {
+    /// Totals of the shards that were cut so far.
+    pub fn cut(&self) -> Cut {
         self.cut.lock().clone()
     }
 
     /// True if the core may continue its walk. `is_within_entry` selects the limit for parts of a long entry.
     #[inline]
-    pub(super) fn has_room(&self, core: ShardId, is_within_entry: bool) -> bool {
+    pub fn has_room(&self, core: ShardId, is_within_entry: bool) -> bool {
         if is_within_entry {
             let bytes = self.of_entries[core.index()].0.load(Ordering::Relaxed);
             return bytes < MOST_OF_ENTRY as u64;
@@ -258,7 +259,7 @@ impl Transfer {
     }
 
     /// Cancels the snapshot.
-    pub(super) fn give_up(&self) {
+    pub fn give_up(&self) {
         self.is_given_up.store(true, Ordering::Relaxed);
     }
 
@@ -278,12 +279,14 @@ impl Transfer {
         }
     }
 
+    /// True if the snapshot was cancelled.
     #[inline]
-    pub(super) fn is_given_up(&self) -> bool {
+    pub fn is_given_up(&self) -> bool {
         self.is_given_up.load(Ordering::Relaxed)
     }
 
-    pub(super) fn walker_ended(&self) {
+    /// Records that a shard has finished its walk.
+    pub fn walker_ended(&self) {
         self.walkers.fetch_sub(1, Ordering::Relaxed);
     }
 
@@ -296,13 +299,13 @@ impl Transfer {
     }
 
     /// Number of keys that `core` has sent to the writer thread so far.
-    pub(super) fn keys_of(&self, core: ShardId) -> u64 {
+    pub fn keys_of(&self, core: ShardId) -> u64 {
         self.keys[core.index()].0.load(Ordering::Relaxed)
     }
 
     /// Number of chunks that `core` has sent to the writer thread so far.
     #[inline]
-    pub(super) fn chunks_of(&self, core: ShardId) -> u64 {
+    pub fn chunks_of(&self, core: ShardId) -> u64 {
         self.chunks[core.index()].0.load(Ordering::Relaxed)
     }
 
@@ -311,7 +314,7 @@ impl Transfer {
     }
 
     /// Returns the outcome, or `None` until the writer thread and all walks have ended.
-    pub(super) fn outcome(&self) -> Option<Outcome> {
+    pub fn outcome(&self) -> Option<Outcome> {
         let outcome = *self.outcome.lock();
         outcome.filter(|_| self.walkers.load(Ordering::Relaxed) == 0)
     }

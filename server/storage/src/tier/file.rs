@@ -16,9 +16,10 @@ use config::Settings;
 /// The place of a shard's cold values.
 #[derive(Clone)]
 pub struct ShardFile {
-    pub(super) contents: Arc<dyn TierFile>,
+    /// The bytes, as the threads of the pool read and write them.
+    pub contents: Arc<dyn TierFile>,
     /// The same contents, if the kernel can read them without a thread of ours.
-    pub(super) on_disk: Option<Arc<DiskFile>>,
+    pub on_disk: Option<Arc<DiskFile>>,
 }
 
 impl From<Arc<dyn TierFile>> for ShardFile {
@@ -31,15 +32,16 @@ impl From<Arc<dyn TierFile>> for ShardFile {
 }
 
 /// The file of one shard.
-pub(super) struct DiskFile {
-    pub(super) file: Arc<File>,
+pub struct DiskFile {
+    /// The open file, which has no name.
+    pub file: Arc<File>,
     /// False if the file system refuses direct I/O.
-    pub(super) is_direct: bool,
+    pub is_direct: bool,
     alignment: usize,
 }
 
 /// Creates a file for each core; none without `tier-dir`. Errors: a line for the operator.
-pub(crate) fn create_all(settings: &Settings, cores: u16) -> Result<Vec<ShardFile>, String> {
+pub fn create_all(settings: &Settings, cores: u16) -> Result<Vec<ShardFile>, String> {
     if let Some((_, why)) = settings.conflict_with_tier() {
         return Err(format!("Can't start: {why}"));
     }

@@ -16,17 +16,21 @@ use config::resources::available_threads;
 const USUAL_THREADS: u64 = 12;
 
 /// The file of a core, and the way back for the results of its jobs.
-pub(super) struct Owner {
-    pub(super) file: Arc<dyn TierFile>,
-    pub(super) results: mpsc::Sender<Done>,
-    pub(super) storage: Arc<Storage>,
-    pub(super) core: ShardId,
+pub struct Owner {
+    /// The file on which the jobs run.
+    pub file: Arc<dyn TierFile>,
+    /// Receives the finished jobs.
+    pub results: mpsc::Sender<Done>,
+    /// The state of the server that the core belongs to.
+    pub storage: Arc<Storage>,
+    /// The core to wake after each job.
+    pub core: ShardId,
 }
 
 /// Threads are started as jobs need them, and kept until the process ends. The engine bounds the
 /// jobs of each shard, and so the queues.
 #[derive(Default)]
-pub(super) struct Pool {
+pub struct Pool {
     reads: Arc<Lane>,
     writes: Arc<Lane>,
     computations: Arc<Lane>,
@@ -48,7 +52,7 @@ struct Queue {
 
 impl Pool {
     /// Queues a job. Returns it if the system allows no thread for it.
-    pub(super) fn submit(&self, job: Job, owner: &Arc<Owner>) -> Option<Job> {
+    pub fn submit(&self, job: Job, owner: &Arc<Owner>) -> Option<Job> {
         let max_threads = self.max_threads.get_or_init(|| {
             let wanted = USUAL_THREADS.max(owner.storage.threads.cores.into());
             wanted.min(available_threads() / 4)

@@ -14,15 +14,18 @@ const QUIET: i64 = 60_000;
 
 /// A reason why the tier can't make room in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
+pub enum Trouble {
+    /// The disk takes no writes.
     Failing,
+    /// The files have reached their limit.
     Full,
+    /// Too little of the memory can move to the disk.
     KeysFillMemory,
 }
 
 impl Trouble {
     /// Its value of `tier_status`.
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Trouble::Failing => "failing",
             Trouble::Full => "full",
@@ -31,7 +34,7 @@ impl Trouble {
     }
 
     /// For the log and the status page.
-    pub(crate) const fn description(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
             Trouble::Failing => "The disk of tier-dir takes no writes",
             Trouble::Full => "The values in tier-dir have reached 80 % of tier-max-size",
@@ -44,17 +47,19 @@ impl Trouble {
 
 /// Figures of one core, or their sums.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Figures<T> {
-    pub(super) live_bytes: T,
-    pub(super) used_bytes: T,
+pub struct Figures<T> {
+    /// Bytes of the file that values still need.
+    pub live_bytes: T,
+    /// Bytes of the file that are taken, including dead ones.
+    pub used_bytes: T,
     /// Bytes of memory that offloading may free.
-    pub(super) movable_bytes: T,
+    pub movable_bytes: T,
     /// Bytes of large values that no longer count as data, but are not written yet.
-    pub(super) leaving_bytes: T,
+    pub leaving_bytes: T,
     /// Number of cores whose writes fail.
-    pub(super) failing: T,
+    pub failing: T,
     /// Number of cores whose file will shrink.
-    pub(super) shrinking: T,
+    pub shrinking: T,
 }
 
 impl<T> Figures<T> {
@@ -73,12 +78,13 @@ impl<T> Figures<T> {
 
 /// State shared by all cores.
 #[derive(Default)]
-pub(crate) struct SharedTier {
-    pub(super) pool: super::pool::Pool,
+pub struct SharedTier {
+    /// The threads that run the jobs of all cores.
+    pub pool: super::pool::Pool,
     /// True if the files bypass the system's cache.
-    pub(crate) is_direct: AtomicBool,
+    pub is_direct: AtomicBool,
     /// True if the kernel takes no reads from some core.
-    pub(crate) reads_on_threads: AtomicBool,
+    pub reads_on_threads: AtomicBool,
     sums: Figures<AtomicU64>,
     offloads: AtomicBool,
     holds_writes: AtomicBool,
@@ -87,19 +93,21 @@ pub(crate) struct SharedTier {
 }
 
 impl SharedTier {
+    /// True while writers wait for room in memory.
     #[inline]
-    pub(crate) fn holds_writes(&self) -> bool {
+    pub fn holds_writes(&self) -> bool {
         self.holds_writes.load(Relaxed)
     }
 
+    /// True while cores move values to the disk.
     #[inline]
-    pub(super) fn offloads(&self) -> bool {
+    pub fn offloads(&self) -> bool {
         self.offloads.load(Relaxed)
     }
 
     /// Replaces the figures of a core.
     #[inline]
-    pub(super) fn publish(&self, before: &Figures<u64>, now: &Figures<u64>) {
+    pub fn publish(&self, before: &Figures<u64>, now: &Figures<u64>) {
         for ((sum, before), now) in self
             .sums
             .each()
@@ -113,7 +121,7 @@ impl SharedTier {
 
     /// The use of `max_size` bytes, and the trouble if there is one. The last fifth of the files is left to compaction.
     #[inline]
-    pub(super) fn judge(&self, max_memory: u64, max_size: u64) -> (Fill, Option<Trouble>) {
+    pub fn judge(&self, max_memory: u64, max_size: u64) -> (Fill, Option<Trouble>) {
         let [live, used, movable, _, failing, shrinking] =
             self.sums.each().map(|sum| sum.load(Relaxed));
         let files = Fill::of(used, max_size);
@@ -129,7 +137,7 @@ impl SharedTier {
 
     /// Decides whether cores offload and writers wait. Returns true if the other cores have to be woken for that.
     #[inline]
-    pub(super) fn regulate(&self, used: u64, max_memory: u64, can_help: bool) -> bool {
+    pub fn regulate(&self, used: u64, max_memory: u64, can_help: bool) -> bool {
         // Each ends a percent below its start, so that cores are not woken for every value.
         let switch = |flag: &AtomicBool, used: u64, percent: u64, is_possible: bool| {
             let was_on = flag.load(Relaxed);
@@ -146,7 +154,7 @@ impl SharedTier {
     }
 
     /// Records a trouble for INFO, and logs it.
-    pub(super) fn note(&self, trouble: Trouble, now: SteadyMillis) {
+    pub fn note(&self, trouble: Trouble, now: SteadyMillis) {
         let times = &mut self.troubles.lock()[trouble as usize];
         let logged = times
             .map(|(_, logged)| logged)
@@ -161,7 +169,7 @@ impl SharedTier {
     }
 
     /// The gravest recent trouble.
-    pub(crate) fn trouble(&self, now: SteadyMillis) -> Option<Trouble> {
+    pub fn trouble(&self, now: SteadyMillis) -> Option<Trouble> {
         let times = self.troubles.lock();
         let mut all = [Trouble::Failing, Trouble::Full, Trouble::KeysFillMemory].into_iter();
         all.find(|trouble| times[*trouble as usize].is_some_and(|(seen, _)| now.0 - seen.0 < SHOWN))

@@ -12,8 +12,7 @@ use persistence::backup::inventory::Origin;
 use persistence::moment::Moment;
 use persistence::snapshot::conversion::Target;
 
-use super::client::Credentials;
-use super::client::{Address, Client};
+use super::client::{Address, Client, Credentials};
 use super::progress::ProgressLine;
 
 /// Result of copying a server's data.

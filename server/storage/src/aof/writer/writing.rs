@@ -8,8 +8,7 @@ use std::time::Duration;
 use crate::aof::repair;
 use crate::aof::writer::refusal::Step;
 use crate::aof::writer::{SECOND, Writer};
-use runtime::clock::Instant;
-use runtime::clock::since_epoch;
+use runtime::clock::{Instant, since_epoch};
 
 impl Writer {
     /// Writes all pending bytes, until the disk refuses some.

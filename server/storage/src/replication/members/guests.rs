@@ -8,7 +8,7 @@ const FAREWELL: i64 = 20_000;
 
 /// State of a guest.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Guest {
+pub enum Guest {
     /// It is a replica.
     Following,
     /// It became the primary at this time, and ends the group once the members follow it.
@@ -16,7 +16,7 @@ pub(super) enum Guest {
 }
 
 /// Makes a guest an ordinary replica again. Returns false for all other servers.
-pub(super) fn leave_as_guest(state: &mut State) -> bool {
+pub fn leave_as_guest(state: &mut State) -> bool {
     let is_guest = state
         .guest
         .take_if(|guest| matches!(guest, Guest::Following))
@@ -28,7 +28,7 @@ pub(super) fn leave_as_guest(state: &mut State) -> bool {
 }
 
 /// True if this server is a promoted guest, and need not wait for members any longer.
-pub(super) fn is_farewell_due(state: &State, now: SteadyMillis) -> bool {
+pub fn is_farewell_due(state: &State, now: SteadyMillis) -> bool {
     let (Some(Guest::Promoted(since)), Some(membership)) = (state.guest, &state.membership) else {
         return false;
     };

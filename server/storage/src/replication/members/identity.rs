@@ -90,7 +90,7 @@ fn save_number(storage: &Storage, settings: &Settings) {
 }
 
 /// On core 0: saves the member's number on another thread, if it has changed.
-pub(crate) fn keep_number_saved(storage: &Arc<Storage>, settings: &Arc<Settings>) {
+pub fn keep_number_saved(storage: &Arc<Storage>, settings: &Arc<Settings>) {
     let saved = storage.replication.members.file.0.try_lock();
     let is_outdated = saved.is_some_and(|saved| saved.file != wanted_file(storage, settings));
     if is_outdated && !storage.replication.following.is_starting() {
@@ -125,7 +125,7 @@ fn state_at_stop(
 }
 
 /// Records a clean shutdown, after the cores have ended and the data is saved.
-pub(crate) fn record_stop(storage: &Storage) {
+pub fn record_stop(storage: &Storage) {
     let (state, settings) = (&storage.replication, storage.append_only.settings());
     let membership = state.members.lock().membership.clone();
     let known = membership.and_then(|it| Some((it.origin()?, it.promised())));

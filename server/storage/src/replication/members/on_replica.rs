@@ -16,7 +16,7 @@ pub fn as_member<T>(
 }
 
 /// Introduction to `primary`, with data that ends at `end`. None if this server is no member.
-pub(crate) fn member_hello(
+pub fn member_hello(
     replication: &ReplicationState,
     primary: &Primary,
     end: ReplicationOffset,
@@ -32,7 +32,7 @@ pub(crate) fn member_hello(
 ///
 /// # Errors
 /// Reason not to follow it.
-pub(crate) fn join_members(
+pub fn join_members(
     replication: &ReplicationState,
     welcome: Option<&Welcome>,
 ) -> Result<(), Refusal> {
@@ -47,7 +47,7 @@ pub(crate) fn join_members(
 ///
 /// # Errors
 /// The copy is older than the data here.
-pub(crate) fn accept_copy(
+pub fn accept_copy(
     replication: &ReplicationState,
     welcome: Option<&Welcome>,
     copy: ReplicationOffset,
@@ -61,12 +61,12 @@ pub(crate) fn accept_copy(
 }
 
 /// Records that the data was deleted for a full copy that could not be loaded.
-pub(crate) fn lose_data_as_member(replication: &ReplicationState) {
+pub fn lose_data_as_member(replication: &ReplicationState) {
     as_member(replication, Membership::lose_data);
 }
 
 /// Handles a notice of the primary in the stream.
-pub(crate) fn learn_members(replication: &ReplicationState, notice: Notice) {
+pub fn learn_members(replication: &ReplicationState, notice: Notice) {
     if notice == Notice::End {
         leave_as_guest(&mut replication.members.lock());
     }
@@ -74,6 +74,6 @@ pub(crate) fn learn_members(replication: &ReplicationState, notice: Notice) {
 }
 
 /// True if this server follows a group in which it has no vote yet.
-pub(crate) fn is_unlisted(replication: &ReplicationState) -> bool {
+pub fn is_unlisted(replication: &ReplicationState) -> bool {
     as_member(replication, |it| it.is_unlisted()) == Some(true)
 }

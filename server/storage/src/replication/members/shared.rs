@@ -41,60 +41,60 @@ pub struct Members {
 
 /// The part of [`Members`] that needs the lock.
 #[derive(Debug, Default)]
-pub(crate) struct State {
+pub struct State {
     /// None while `replicas-before-reply` is 0, unless this server is a guest.
-    pub(crate) membership: Option<Membership>,
+    pub membership: Option<Membership>,
     /// State of a member without `replicas-before-reply`.
-    pub(super) guest: Option<Guest>,
+    pub guest: Option<Guest>,
     /// Connected replicas that this primary has invited.
-    pub(super) invited: BTreeSet<u64>,
+    pub invited: BTreeSet<u64>,
     /// The current or last period as primary.
-    pub(super) reign: Option<Reign>,
+    pub reign: Option<Reign>,
     /// Cores that hold replies, and are not woken yet.
-    pub(super) waiting: BTreeSet<ShardId>,
+    pub waiting: BTreeSet<ShardId>,
     /// Time since which this primary has too few members.
-    pub(super) short_since: Option<SteadyMillis>,
+    pub short_since: Option<SteadyMillis>,
     /// The time at which a changed reason for refused writes is logged.
     pub(super) logs_reason_at: Option<SteadyMillis>,
     /// Members with newer data that have tried to follow this primary, until it is elected or they
     /// follow it.
-    pub(super) ahead: Claims,
+    pub ahead: Claims,
     /// Time of the first periodic work of this process as a member.
-    pub(super) started: Option<SteadyMillis>,
+    pub started: Option<SteadyMillis>,
     /// For each note on its way to the AOF: the offset up to which writes can be confirmed without it.
     pub(super) pending_notes: VecDeque<ReplicationOffset>,
     /// True from an election until the note about it is on its way.
-    pub(super) has_unnoted_term: bool,
+    pub has_unnoted_term: bool,
     /// True during CLUSTER FAILOVER. The stream must not grow then, or the successor would lack its end.
-    pub(crate) is_handing_over: bool,
+    pub is_handing_over: bool,
 }
 
 impl Members {
     /// The state. Callers hold the lock only briefly.
     #[inline]
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+    pub fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
 
     /// The current period, if this server is a primary whose replies wait for replicas.
     #[inline]
-    pub(crate) fn reign(&self) -> Option<ReignNumber> {
+    pub fn reign(&self) -> Option<ReignNumber> {
         ReignNumber::new(self.reign.load(Ordering::Acquire))
     }
 
     /// True if writes are refused without running, as their replies would only run into the time limit.
     #[inline]
-    pub(crate) fn is_short(&self) -> bool {
+    pub fn is_short(&self) -> bool {
         self.is_short.load(Ordering::Relaxed)
     }
 
     /// The reason why the group acknowledges no writes, with the remedy. None if it works, or this server can't tell.
-    pub(crate) fn obstacle(&self) -> Option<String> {
+    pub fn obstacle(&self) -> Option<String> {
         self.obstacle.lock().clone()
     }
 
     /// Sets that reason. Returns true if it has changed.
-    pub(crate) fn set_obstacle(&self, obstacle: Option<&str>) -> bool {
+    pub fn set_obstacle(&self, obstacle: Option<&str>) -> bool {
         let mut known = self.obstacle.lock();
         let is_changed = known.as_deref() != obstacle;
         if is_changed {
@@ -132,12 +132,12 @@ impl Members {
 
     /// True if this primary lacks data of its group, so that Sentinels should replace it.
     #[inline]
-    pub(crate) fn is_outdated(&self) -> bool {
+    pub fn is_outdated(&self) -> bool {
         self.is_outdated.load(Ordering::Relaxed)
     }
 
     /// Members that can't follow this primary at present, because their data is newer.
-    pub(crate) fn ahead(&self) -> BTreeSet<ReplicaAddress> {
+    pub fn ahead(&self) -> BTreeSet<ReplicaAddress> {
         match self.is_outdated() {
             true => self.lock().ahead.replicas().cloned().collect(),
             false => BTreeSet::new(),
@@ -145,7 +145,7 @@ impl Members {
     }
 
     /// True if this member knows the age of its data, so that elections protect newer data.
-    pub(crate) fn knows_origin(&self) -> bool {
+    pub fn knows_origin(&self) -> bool {
         self.lock()
             .membership
             .as_ref()
@@ -153,13 +153,13 @@ impl Members {
     }
 
     /// Sets the values that gates read without the lock.
-    pub(super) fn publish(&self, is_short: bool, is_outdated: bool) {
+    pub fn publish(&self, is_short: bool, is_outdated: bool) {
         self.is_short.store(is_short, Ordering::Relaxed);
         self.is_outdated.store(is_outdated, Ordering::Relaxed);
     }
 
     /// Begins a period as primary, of which `begin` informs the membership. Does nothing if this server is no member.
-    pub(super) fn lead(&self, state: &mut State, begin: impl FnOnce(&mut Membership)) {
+    pub fn lead(&self, state: &mut State, begin: impl FnOnce(&mut Membership)) {
         let Some(membership) = &mut state.membership else {
             return;
         };
@@ -171,7 +171,7 @@ impl Members {
     }
 
     /// Ends the period as primary, if there is one. `rest` is the fate of unconfirmed replies.
-    pub(super) fn resign(&self, state: &mut State, rest: Fate) {
+    pub fn resign(&self, state: &mut State, rest: Fate) {
         if self.reign.swap(0, Ordering::AcqRel) == 0 {
             return;
         }
@@ -187,18 +187,18 @@ impl Members {
 
 impl State {
     /// True if this server is a member without `replicas-before-reply`.
-    pub(crate) fn is_guest(&self) -> bool {
+    pub fn is_guest(&self) -> bool {
         self.guest.is_some()
     }
 
     /// Records that a member with newer data has tried to follow this primary.
-    pub(super) fn note_ahead(&mut self, member: ReplicaAddress, now: SteadyMillis) {
+    pub fn note_ahead(&mut self, member: ReplicaAddress, now: SteadyMillis) {
         self.ahead
             .insert(member, SteadyMillis(now.0 + OUTDATED_FOR));
     }
 
     /// Applies the acknowledgements so far to the log. Returns true if more replies may leave.
-    pub(super) fn confirm(&mut self) -> bool {
+    pub(crate) fn confirm(&mut self) -> bool {
         let leading = self.membership.as_ref().and_then(Membership::leading);
         let office = leading.zip(self.reign.as_mut());
         let limits = self.pending_notes.iter().copied();
@@ -209,7 +209,7 @@ impl State {
     }
 
     /// Number of replicas whose acknowledgements count. None unless this server is an elected primary.
-    pub(crate) fn counted(&self) -> Option<usize> {
+    pub fn counted(&self) -> Option<usize> {
         let membership = self.membership.as_ref()?;
         let leading = membership.leading().filter(|it| it.is_elected())?;
         Some(leading.counted(membership.roster()?))

@@ -9,7 +9,7 @@ const MAX_DROPPED: usize = 256;
 
 /// The dropped replicas by their addresses, each with what it lacks and the reason in words.
 #[derive(Debug, Default)]
-pub(crate) struct Dropped(Mutex<BTreeMap<String, (Need, String)>>);
+pub struct Dropped(Mutex<BTreeMap<String, (Need, String)>>);
 
 impl Dropped {
     /// Forgets another replica if there are too many. That one is dropped again if it returns.

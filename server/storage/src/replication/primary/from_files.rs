@@ -4,8 +4,7 @@ use crate::replication::primary::pipe::PipeWriter;
 use persistence::disk::Disk;
 use replication::trail::Older;
 use std::io;
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 
 /// Bytes read from the file at once.
 const BLOCK: usize = 256 << 10;
@@ -52,7 +51,7 @@ pub fn copy_file(size: u64, file: Box<dyn Read + Send>, mut pipe: PipeWriter) {
         }
         match copied == size {
             true => Ok(()),
-            false => Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof)),
+            false => Err(io::Error::from(io::ErrorKind::UnexpectedEof)),
         }
     };
     let result = copy();

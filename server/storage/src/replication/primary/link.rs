@@ -54,7 +54,7 @@ pub struct Greeted {
 
 impl Greeted {
     /// Number under which its acknowledgements count.
-    pub(crate) fn member(&self) -> MemberId {
+    pub fn member(&self) -> MemberId {
         match self.is_copied {
             true => self.hello.spare,
             false => self.hello.member,

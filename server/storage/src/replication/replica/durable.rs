@@ -20,7 +20,7 @@ const MOST_MARKS: usize = 1024;
 
 /// Urgency of the next mark.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Need {
+pub enum Need {
     /// No mark is needed.
     #[default]
     None,
@@ -31,10 +31,11 @@ pub(super) enum Need {
 }
 
 /// Counts as a client in WAITAOF while it exists, so that the writer thread wakes the cores after a sync.
-pub(super) struct SyncWait(Arc<Storage>);
+pub struct SyncWait(Arc<Storage>);
 
 impl SyncWait {
-    pub(super) fn begin(storage: &Arc<Storage>) -> SyncWait {
+    /// Begins to count as a waiting client.
+    pub fn begin(storage: &Arc<Storage>) -> SyncWait {
         storage.append_only.waiting.fetch_add(1, Ordering::AcqRel);
         SyncWait(storage.clone())
     }
@@ -56,7 +57,7 @@ struct Mark {
 
 /// Progress of the stream in the append-only file, on one connection to the primary.
 #[derive(Default)]
-pub(super) struct Durable {
+pub struct Durable {
     need: Need,
     marks: VecDeque<Mark>,
     offset: Option<ReplicationOffset>,
@@ -65,33 +66,33 @@ pub(super) struct Durable {
 impl Durable {
     /// The durable offset. None if there is no file, or until the first mark is reached.
     #[inline]
-    pub(super) fn offset(&self) -> Option<ReplicationOffset> {
+    pub fn offset(&self) -> Option<ReplicationOffset> {
         self.offset
     }
 
     /// Notes a request of the primary for an acknowledgement.
-    pub(super) fn request(&mut self) {
+    pub fn request(&mut self) {
         self.need = Need::Requested;
     }
 
     /// Notes a periodic acknowledgement.
-    pub(super) fn refresh(&mut self) {
+    pub fn refresh(&mut self) {
         self.need = self.need.max(Need::Periodic);
     }
 
     /// True if there is neither a mark nor the need for one.
     #[inline]
-    pub(super) fn is_idle(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         self.need == Need::None && self.marks.is_empty()
     }
 
     /// Returns the need for a mark, and resets it.
-    pub(super) fn take_need(&mut self) -> Need {
+    pub fn take_need(&mut self) -> Need {
         std::mem::take(&mut self.need)
     }
 
     /// Adds a mark.
-    pub(super) fn mark(
+    pub fn mark(
         &mut self,
         offset: ReplicationOffset,
         below: LogPosition,
@@ -108,7 +109,7 @@ impl Durable {
     }
 
     /// Passes the marks up to `safe`, below which the log is durable. Returns true if the primary waits for one of them.
-    pub(super) fn advance(&mut self, safe: LogPosition) -> bool {
+    pub fn advance(&mut self, safe: LogPosition) -> bool {
         let mut is_awaited = false;
         let reached = self.marks.partition_point(|mark| mark.below <= safe);
         for mark in self.marks.drain(..reached) {

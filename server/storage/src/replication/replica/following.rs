@@ -28,7 +28,7 @@ pub enum ReplicationRole {
 #[derive(Debug)]
 pub struct Following {
     /// Id of this server in its cluster, which it reports to its primary.
-    pub(crate) node_id: Mutex<Option<Vec<u8>>>,
+    pub node_id: Mutex<Option<Vec<u8>>>,
     role: AtomicU8,
     report: Mutex<Option<Report>>,
     /// Value of the parameter `replica-read-only`.
@@ -84,7 +84,7 @@ pub struct Report {
 impl Report {
     /// The state that clients see. They take a link that is up as the sign that the next server may stop, so the handshake of a
     /// member lasts until it can vote for a new primary.
-    pub(crate) fn shown_state(&self) -> LinkState {
+    pub fn shown_state(&self) -> LinkState {
         match self.awaits_listing {
             true => LinkState::Handshake,
             false => self.state,
@@ -92,7 +92,7 @@ impl Report {
     }
 
     /// A report for a primary that is followed from `now` on.
-    pub(crate) fn begun(primary: Primary, now: SteadyMillis) -> Report {
+    pub fn begun(primary: Primary, now: SteadyMillis) -> Report {
         Report {
             primary,
             state: LinkState::Connect,
@@ -133,18 +133,18 @@ impl Following {
 
     /// The implementation whose meaning the JSON writes in the replication stream have.
     #[inline]
-    pub(crate) fn json_source(&self, settings: &Settings) -> Source {
+    pub fn json_source(&self, settings: &Settings) -> Source {
         let detected = Source::ALL[usize::from(self.json_source.load(Ordering::Relaxed))];
         settings.replication.json_source.or(detected)
     }
 
     /// Records the source that the primary's RDB or INFO has shown.
-    pub(crate) fn set_json_source(&self, source: Source) {
+    pub fn set_json_source(&self, source: Source) {
         self.json_source.store(source as u8, Ordering::Relaxed);
     }
 
     /// Sets the value of `replica-read-only`.
-    pub(crate) fn set_read_only(&self, is_read_only: bool) {
+    pub fn set_read_only(&self, is_read_only: bool) {
         self.is_read_only.store(is_read_only, Ordering::Relaxed);
     }
 
@@ -155,7 +155,7 @@ impl Following {
 
     /// True until the data on disk is loaded at the start.
     #[inline]
-    pub(crate) fn is_starting(&self) -> bool {
+    pub fn is_starting(&self) -> bool {
         self.is_starting.load(Ordering::Acquire)
     }
 
@@ -164,7 +164,8 @@ impl Following {
         *self.restored.lock() = Some(position);
     }
 
-    pub(super) fn take_restored(&self) -> Option<Position> {
+    /// Returns the position from [`Following::restore`], once.
+    pub fn take_restored(&self) -> Option<Position> {
         self.restored.lock().take()
     }
 
@@ -178,7 +179,7 @@ impl Following {
     }
 
     /// Sets the role and the state of the link.
-    pub(super) fn set(&self, role: ReplicationRole, report: Option<Report>) {
+    pub fn set(&self, role: ReplicationRole, report: Option<Report>) {
         *self.lock() = report;
         self.role.store(role as u8, Ordering::Relaxed);
     }

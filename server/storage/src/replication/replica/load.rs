@@ -1,8 +1,7 @@
 //! Loads the snapshot of a full resync from its file, which then becomes the base of the AOF if there is one.
 
 use crate::aof::rebase::NextBase;
-use crate::snapshot::load::Loader;
-use crate::snapshot::load::{Brought, load_front};
+use crate::snapshot::load::{Brought, Loader, load_front};
 use crate::snapshot::loading::{Began, Destination};
 use config::Settings;
 use persistence::snapshot::LoadFault;
@@ -11,7 +10,7 @@ use std::path::Path;
 
 /// True if snapshots made for replication are deleted after use: `rdb-del-sync-files` is on, and nothing else is stored on
 /// disk.
-pub(crate) fn deletes_sync_files(settings: &Settings) -> bool {
+pub fn deletes_sync_files(settings: &Settings) -> bool {
     let is_kept = !settings.snapshot.save.0.is_empty() || settings.append_only.appendonly;
     settings.snapshot.rdb_del_sync_files && !is_kept
 }
@@ -26,9 +25,8 @@ pub struct Loaded {
 
 /// Loads the snapshot in `path`. Blocks. The caller ends the load.
 pub fn load_stored(loader: &Loader<'_>, path: &Path) -> Loaded {
-    let Loader {
-        storage, settings, ..
-    } = *loader;
+    let storage = loader.storage;
+    let settings = loader.settings;
     let size = storage.disk.size(path).unwrap_or(0);
     storage.loading.begin(Began::now(size), Destination::Data);
     let base = NextBase::of(storage, settings, path);

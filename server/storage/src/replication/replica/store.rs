@@ -28,19 +28,19 @@ enum Part {
 }
 
 /// Sending end of the queue, on core 0.
-pub(super) struct Store {
+pub struct Store {
     parts: Sender<Part>,
     waiting: Arc<AtomicUsize>,
 }
 
 /// Receiving end of the queue, on the thread.
-pub(super) struct Incoming {
+pub struct Incoming {
     parts: Receiver<Part>,
     waiting: Arc<AtomicUsize>,
 }
 
 /// Result of writing a snapshot to a file.
-pub(super) enum Stored {
+pub enum Stored {
     /// The snapshot is complete, in this file.
     Whole(PathBuf),
     /// The sync ended before the snapshot was complete.
@@ -53,7 +53,7 @@ pub(super) enum Stored {
 
 impl Store {
     /// Creates both ends of the queue for a new snapshot.
-    pub(super) fn begin() -> (Store, Incoming) {
+    pub fn begin() -> (Store, Incoming) {
         let (parts, receiver) = channel();
         let waiting = Arc::new(AtomicUsize::new(0));
         let incoming = Incoming {
@@ -64,24 +64,24 @@ impl Store {
     }
 
     /// Adds received bytes.
-    pub(super) fn put(&self, bytes: Vec<u8>) {
+    pub fn put(&self, bytes: Vec<u8>) {
         self.waiting.fetch_add(bytes.len(), Ordering::Relaxed);
         // If the thread has ended, it has already reported the reason.
         let _ = self.parts.send(Part::Bytes(bytes));
     }
 
     /// Marks the snapshot as complete.
-    pub(super) fn end(&self) {
+    pub fn end(&self) {
         let _ = self.parts.send(Part::End);
     }
 
     /// True if core 0 should stop reading from the primary.
-    pub(super) fn is_full(&self) -> bool {
+    pub fn is_full(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > MOST_WAITING
     }
 
     /// True if core 0 may read from the primary again, as half of the limit is free.
-    pub(super) fn has_room(&self) -> bool {
+    pub fn has_room(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) <= MOST_WAITING / 2
     }
 }
@@ -109,7 +109,7 @@ impl Incoming {
 
     /// Writes the snapshot to a temporary file, and renames that to `path` once it is complete. With `has_data` it checks all
     /// records before: this server's data may only be deleted for a snapshot that can be loaded.
-    pub(super) fn write_to(
+    pub fn write_to(
         self,
         storage: &Storage,
         path: &Path,
@@ -165,7 +165,7 @@ impl Incoming {
     }
 
     /// Returns a reader of the snapshot, for loading it without a file.
-    pub(super) fn reader(self, threads: &Threads) -> IncomingReader<'_> {
+    pub fn reader(self, threads: &Threads) -> IncomingReader<'_> {
         IncomingReader {
             incoming: self,
             threads,
@@ -176,7 +176,7 @@ impl Incoming {
 }
 
 /// Reader of a snapshot that is still arriving.
-pub(super) struct IncomingReader<'p> {
+pub struct IncomingReader<'p> {
     incoming: Incoming,
     threads: &'p Threads,
     bytes: Vec<u8>,
