@@ -2,11 +2,13 @@
 
 pub mod arguments;
 pub mod backlog;
+pub mod excerpt;
 pub mod failover;
 pub mod history;
 pub mod id;
 pub mod members;
 pub mod offset;
+pub mod position;
 pub mod primary;
 pub mod replica;
 pub mod restart;

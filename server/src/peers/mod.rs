@@ -8,9 +8,6 @@ use crate::pubsub::directory::Directory;
 use peers::migrate::IdleLinks;
 use std::sync::atomic::AtomicUsize;
 
-// MOVED
-pub(crate) use peers::{blocking, resolve};
-
 /// The state of links to and from other servers that all cores share.
 #[derive(Default)]
 pub(crate) struct SharedLinks {

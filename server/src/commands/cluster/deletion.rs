@@ -14,8 +14,7 @@ use super::{Done, require_cluster, served_slots};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::row;
 
-// MOVED
-pub(crate) use cluster::commands::deletion::{deletion_of, flushed_slot, trimmed_slots};
+use cluster::commands::deletion::{deletion_of, flushed_slot, trimmed_slots};
 
 /// The deletion is a unit of its own, so it could not keep its place in a transaction or script.
 const FLAGS: Flags = Flags::WRITE.union(Flags::NO_MULTI).union(Flags::NOSCRIPT);

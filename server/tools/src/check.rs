@@ -1,0 +1,337 @@
+//! `darter check`: reports one line for each file.
+
+use std::cell::RefCell;
+use std::ffi::OsStr;
+use std::fmt::{self, Write};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use engine::command::args::Args;
+use persistence::aof::folder::Folder;
+use persistence::aof::journal::needed_repair;
+use persistence::backup::restoration::backups;
+use persistence::check::{
+    Checked, Contents, Found, Inspector, LogFacts, Progress, SnapshotFacts, Verdict,
+};
+use persistence::disk::{Disk, FilesLock, RealDisk, folder_of};
+use persistence::moment::Moment;
+
+use super::client::Address;
+use super::login::LoginArguments;
+use super::progress::ProgressLine;
+use super::{complain, say};
+use storage::log::recorded::{Refusal, admit_anywhere};
+
+const DETAILS: &str = "\
+Reports for each file whether it is intact and what it contains, or the first error with its position in bytes and a remedy.
+Needs no server, changes nothing without --fix or --truncate-to-timestamp, and holds one value at a time in memory.
+
+Exit status: 0 all files are intact, 1 an error was found, 2 a file can't be read. With --from: 0 nothing is lacking, 1 something is,
+2 a part could not be checked.";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = DETAILS)]
+pub(super) struct Arguments {
+    /// A snapshot, an append-only file, a manifest with the files that it lists, a folder of these, or a backup
+    #[arg(value_name = "FILE", required_unless_present = "from")]
+    paths: Vec<PathBuf>,
+    /// Truncates an append-only file after its last complete command. Asks before, and refuses a file that a server uses
+    #[arg(long)]
+    fix: bool,
+    /// Removes the writes after this second from an append-only file with timestamps, and keeps them in a side file. Does not ask
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["fix", "from"])]
+    truncate_to_timestamp: Option<Moment>,
+    /// Lists the types, commands and settings of this running Redis or Valkey that Darter lacks: HOST, HOST:PORT, or a socket
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["paths", "fix"])]
+    from: Option<Address>,
+    #[command(flatten)]
+    login: LoginArguments,
+}
+
+/// Result of a check, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Outcome {
+    Whole = 0,
+    Broken = 1,
+    Unreadable = 2,
+}
+
+pub(super) fn run(
+    Arguments {
+        paths,
+        fix,
+        truncate_to_timestamp,
+        from,
+        login,
+    }: &Arguments,
+) -> ExitCode {
+    if let Some(address) = from {
+        return super::check_server::run(address, login);
+    }
+    let outcomes = paths.iter().map(|path| match truncate_to_timestamp {
+        Some(until) => super::truncate::run(path, *until),
+        None => check(path, *fix),
+    });
+    ExitCode::from(outcomes.max().unwrap_or(Outcome::Whole) as u8)
+}
+
+/// Checks that the server can run this command of a log.
+fn admits(args: &Args<'_>) -> Result<(), String> {
+    admit_anywhere(args).map_err(|Refusal { command, error }| match error {
+        None => format!("unknown command {command}"),
+        Some(error) => format!("unsupported command {command} ({error})"),
+    })
+}
+
+/// Checks a path and reports the results. With `fixes`, truncates append-only files that are cut short.
+fn check(path: &Path, fixes: bool) -> Outcome {
+    let (line, mut worst) = (RefCell::new(ProgressLine::new()), None);
+    let mut progress = |path: &Path, done, all| line.borrow_mut().show(path.display(), done, all);
+    inspect(path, &mut progress, &mut |checked| {
+        line.borrow_mut().clear();
+        let outcome = match (tell(&checked), whole_part(&checked)) {
+            (Outcome::Broken, Some(whole)) if fixes => cut_off(&checked.path, whole),
+            (Outcome::Broken, Some(whole)) => {
+                say(format_args!(
+                    "{}: `darter check --fix` truncates it to its first {whole} bytes",
+                    checked.path.display()
+                ));
+                Outcome::Broken
+            }
+            (outcome, _) => outcome,
+        };
+        worst = worst.max(Some(outcome));
+        tell_journal(&checked.path);
+    });
+    let worst = worst.or_else(|| {
+        let found = backups(&RealDisk, path).ok()?;
+        found
+            .iter()
+            .filter(|it| *it != path)
+            .map(|it| check(it, fixes))
+            .max()
+    });
+    worst.unwrap_or_else(|| {
+        complain(format_args!(
+            "{}: there is no data in this folder",
+            path.display()
+        ));
+        Outcome::Unreadable
+    })
+}
+
+/// First error of the data in a folder, as one line.
+pub(super) fn first_fault(folder: &Path, line: &mut ProgressLine) -> Option<String> {
+    let (mut first, mut is_empty) = (None, true);
+    let name = |path: &Path| {
+        path.strip_prefix(folder)
+            .unwrap_or(path)
+            .display()
+            .to_string()
+    };
+    let mut progress =
+        |path: &Path, done, all| line.show(format_args!("checking {}", name(path)), done, all);
+    inspect(folder, &mut progress, &mut |Checked { path, verdict }| {
+        is_empty = false;
+        let fault = match verdict {
+            Verdict::Whole { .. } => return,
+            Verdict::Broken(finding) => format!("at byte {}: {finding}", finding.offset),
+            Verdict::Unreadable(error) => error.to_string(),
+        };
+        first.get_or_insert_with(|| format!("{} can't be loaded {fault}", name(&path)));
+    });
+    match is_empty {
+        true => Some("there is no data".to_owned()),
+        false => first,
+    }
+}
+
+fn inspect<'i>(path: &Path, progress: &'i mut Progress<'i>, found: &mut Found<'_>) {
+    let mut inspector = Inspector {
+        disk: &RealDisk,
+        admits,
+        progress,
+    };
+    inspector.path(path, found);
+}
+
+fn tell(Checked { path, verdict }: &Checked) -> Outcome {
+    let path = path.display();
+    match verdict {
+        Verdict::Whole { contents, bytes } => {
+            say(format_args!(
+                "{path}: OK, {}, {bytes} bytes",
+                described(contents)
+            ));
+            if let Contents::Backup(inventory) = contents {
+                for gap in inventory.origin.gaps() {
+                    say(format_args!("{path}: the backup lacks {gap}"));
+                }
+            }
+            Outcome::Whole
+        }
+        Verdict::Broken(finding) => {
+            let (offset, remedy) = (finding.offset, finding.remedy());
+            say(format_args!(
+                "{path}: FAULT at byte {offset}: {finding}. {remedy}"
+            ));
+            Outcome::Broken
+        }
+        Verdict::Unreadable(error) => {
+            complain(format_args!("{path}: can't be read: {error}"));
+            Outcome::Unreadable
+        }
+    }
+}
+
+/// If `path` is a manifest, reports the writes that a killed server has left in the journal beside it.
+fn tell_journal(path: &Path) -> Option<()> {
+    let name = path.file_name()?.to_str()?.strip_suffix(".manifest")?;
+    let folder = Folder::new(folder_of(path), name);
+    // The journal of a running server changes while it is read.
+    let _lock = folder.lock(&RealDisk).ok()??;
+    let manifest = folder.read_manifest(&RealDisk).ok()??;
+    let path = folder.journal_path();
+    let path = path.display();
+    match needed_repair(&RealDisk, &folder, &manifest).map(|it| Some(it?.missing_bytes())) {
+        Ok(None) => {}
+        Ok(Some(bytes)) => say(format_args!(
+            "{path}: has the last {bytes} bytes of commands of a killed server. Darter appends them at its next start; Redis does not"
+        )),
+        Err(fault) => say(format_args!("{path}: can't be applied: {fault}")),
+    }
+    Some(())
+}
+
+/// Length of the intact part of a damaged append-only file.
+fn whole_part(checked: &Checked) -> Option<u64> {
+    match &checked.verdict {
+        Verdict::Broken(finding) => finding.whole,
+        _ => None,
+    }
+}
+
+/// Truncates an append-only file to its intact part, if the operator agrees.
+fn cut_off(path: &Path, whole: u64) -> Outcome {
+    let shown = path.display();
+    let lock = lock(path);
+    if let Ok(None) = lock {
+        complain(format_args!("{shown}: a server uses this file"));
+        return Outcome::Broken;
+    }
+    let cut = RealDisk.size(path).and_then(|size| {
+        let lost = size.saturating_sub(whole);
+        say(format_args!(
+            "This will shrink {shown} from {size} bytes, with {lost} bytes, to {whole} bytes\nContinue? [y/N]: "
+        ));
+        let mut answer = String::new();
+        io::stdin().read_line(&mut answer)?;
+        if !answer.trim_start().starts_with(['y', 'Y']) {
+            return Ok(false);
+        }
+        RealDisk.truncate(path, whole).map(|()| true)
+    });
+    match cut {
+        Ok(true) => {
+            say(format_args!("{shown}: truncated, and whole now"));
+            Outcome::Whole
+        }
+        Ok(false) => Outcome::Broken,
+        Err(error) => {
+            complain(format_args!("{shown}: can't be truncated: {error}"));
+            Outcome::Unreadable
+        }
+    }
+}
+
+/// Locks the files of an append-only folder against servers. Returns `None` if a server uses them.
+///
+/// # Errors
+/// It is another kind of file, or the file system has no locks.
+fn lock(path: &Path) -> io::Result<Option<FilesLock>> {
+    let name = path.file_name().and_then(OsStr::to_str);
+    let numbered = name.and_then(|name| name.strip_suffix(".incr.aof"));
+    let (name, _) = numbered
+        .and_then(|name| name.rsplit_once('.'))
+        .ok_or(io::ErrorKind::NotFound)?;
+    RealDisk.lock_files(folder_of(path), name)
+}
+
+/// Contents of a file, as one line.
+fn described(contents: &Contents) -> String {
+    let mut text = String::new();
+    // Writing to a string can't fail.
+    let _ = match contents {
+        Contents::Snapshot(facts) => snapshot(facts, &mut text),
+        Contents::Log(None, facts) => log(facts, &mut text),
+        Contents::Log(Some(base), facts) => snapshot(base, &mut text)
+            .and_then(|()| text.write_str(", then "))
+            .and_then(|()| log(facts, &mut text)),
+        Contents::Backup(inventory) => {
+            let (files, source) = (
+                count(inventory.files.len() as u64, "file"),
+                &inventory.origin.source,
+            );
+            write!(
+                text,
+                "backup of {}, {}: {files}",
+                source.escape_debug(),
+                inventory.made
+            )
+        }
+        Contents::Manifest(bases, increments) => {
+            let (bases, increments) = (
+                count(*bases as u64, "base"),
+                count(*increments as u64, "increment"),
+            );
+            write!(text, "manifest: {bases}, {increments}")
+        }
+    };
+    text
+}
+
+fn snapshot(facts: &SnapshotFacts, text: &mut String) -> fmt::Result {
+    write!(text, "snapshot of version {}", facts.version)?;
+    if let Some(writer) = &facts.writer {
+        write!(text, " by {}", writer.escape_debug())?;
+    }
+    if let Some(made) = facts.made {
+        write!(text, ", {made}")?;
+    }
+    write!(text, ": {}", count(facts.keys, "key"))?;
+    if facts.expiring > 0 {
+        write!(text, " ({} of them expire)", facts.expiring)?;
+    }
+    for what in &facts.dropped {
+        write!(text, ", {what} (which Darter drops)")?;
+    }
+    match facts.indexes {
+        0 => {}
+        1 => write!(text, ", 1 search index")?,
+        number => write!(text, ", {number} search indexes")?,
+    }
+    match facts.functions {
+        0 => Ok(()),
+        number => write!(
+            text,
+            ", {}",
+            match number {
+                1 => "1 library of functions".to_owned(),
+                _ => format!("{number} libraries of functions"),
+            }
+        ),
+    }
+}
+
+fn log(facts: &LogFacts, text: &mut String) -> fmt::Result {
+    write!(text, "log: {}", count(facts.commands, "command"))?;
+    match facts.times {
+        Some((first, last)) => write!(text, " from {first} to {last}"),
+        None => Ok(()),
+    }
+}
+
+fn count(number: u64, what: &str) -> String {
+    format!("{number} {what}{}", if number == 1 { "" } else { "s" })
+}

@@ -1,0 +1,332 @@
+//! `darter restore`: creates a data directory from a backup, or writes its keys to a server.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use cluster::slots::SlotSet;
+use persistence::backup::draft::Draft;
+use persistence::backup::inventory::Inventory;
+use persistence::backup::restoration::{Restoration, RestoreFault, backups};
+use persistence::disk::{Disk, RealDisk, folder_of};
+use persistence::moment::Moment;
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::reader::SnapshotReader;
+
+use super::client::Address;
+use super::coverage::lacking_slots;
+use super::leftovers::{remove_leftovers, scratch};
+use super::login::LoginArguments;
+use super::progress::ProgressLine;
+use super::replay::add_snapshot;
+use super::upload::Upload;
+use super::{look_at, say};
+
+const DETAILS: &str = "\
+Checksums are verified first. Nothing is overwritten without --replace.
+
+--to needs a backup whose log has timestamps: backup --for, or backup --files of a server with aof-timestamp-enabled yes.
+It fails for a time that no backup covers, and names the newest earlier one.
+To make the snapshot from a log, the data is loaded into memory; --appendonly yes avoids that.
+
+Exit status: 0 the data was restored, 1 it was not.";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = DETAILS)]
+pub(super) struct Arguments {
+    /// A backup, or a folder of backups, of which the latest that covers TIME is used
+    backup: PathBuf,
+    /// Restores the state at the end of this second: 2026-11-21T21:06:43Z, or seconds since 1970
+    #[arg(long, value_name = "TIME")]
+    to: Option<Moment>,
+    /// A new or empty folder; ./restored-DATE-TIME by default
+    #[arg(long, value_name = "FOLDER", allow_hyphen_values = true)]
+    into: Option<PathBuf>,
+    /// Prepares the data only for a server with or without an append-only file; by default for both
+    #[arg(long, value_name = "yes|no", value_parser = ["yes", "no"], hide_possible_values = true)]
+    appendonly: Option<String>,
+    /// Writes the keys to this running server instead, or to its whole cluster, which may have any size
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["into", "appendonly"])]
+    server: Option<Address>,
+    /// Accepts a server that has keys, and overwrites those that are in the backup
+    #[arg(long, requires = "server")]
+    replace: bool,
+    /// Restores only the keys of these slots, such as 0-5460,9000, and neither functions nor indexes. Other slots may have keys
+    #[arg(long, value_name = "RANGES", requires = "server", value_parser = parse_slots)]
+    slots: Option<Box<SlotSet>>,
+    #[command(flatten)]
+    login: LoginArguments,
+}
+
+/// Newest version of snapshots that Redis 7.0 loads.
+const NEWEST_OF_REDIS_7_0: u32 = 10;
+
+fn parse_slots(text: &str) -> Result<Box<SlotSet>, &'static str> {
+    let slots = SlotSet::parse(text).filter(|slots| !slots.is_empty());
+    slots
+        .map(Box::new)
+        .ok_or("slots have the form 0-5460,9000, with numbers up to 16383")
+}
+
+pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
+    let folder = &arguments.backup;
+    let found = backups(&RealDisk, folder);
+    let found = found.map_err(|error| format!("can't read {}: {error}", folder.display()))?;
+    remove_leftovers(&std::env::temp_dir());
+    let mut reasons = Vec::new();
+    let mut newest_earlier = None;
+    for backup in found {
+        let place = backup.display();
+        let inventory =
+            Inventory::read(&RealDisk, &backup).map_err(|fault| format!("{place}: {fault}"))?;
+        let lacking = arguments
+            .slots
+            .as_ref()
+            .map(|slots| slots.intersection(&lacking_slots(&inventory.origin)));
+        if let Some(lacking) = lacking.filter(|slots| !slots.is_empty()) {
+            reasons.push(format!("{place}: it lacks the slots {}", lacking.text(",")));
+        } else if arguments.to.is_some_and(|time| time > inventory.made) {
+            newest_earlier = newest_earlier.max(Some(inventory.made));
+        } else {
+            match restore(&backup, &inventory, arguments) {
+                Ok(()) => return Ok(()),
+                Err(Failed::Without(why)) => reasons.push(why),
+                Err(Failed::For(why)) => return Err(why),
+            }
+        }
+    }
+    // The last reason is that of the oldest backup that ends after the time.
+    let reason = reasons.pop();
+    Err(match (arguments.to.zip(newest_earlier), reason) {
+        (Some((time, made)), reason) => format!(
+            "no backup covers {time}. {}The newest backup before it ends at {made}: restore that state with --to {made}",
+            reason.map(|reason| reason + ". ").unwrap_or_default()
+        ),
+        (None, Some(reason)) => reason,
+        (None, None) => format!("{}: there is no backup here", folder.display()),
+    })
+}
+
+fn restore(backup: &Path, inventory: &Inventory, arguments: &Arguments) -> Result<(), Failed> {
+    if let Some(server) = &arguments.server {
+        return upload(backup, inventory, server, arguments);
+    }
+    let target = arguments
+        .into
+        .clone()
+        .unwrap_or_else(|| default_target(backup));
+    let appendonly = arguments.appendonly.as_ref().map(|word| word == "yes");
+    remove_leftovers(folder_of(&target));
+    let restored = rebuild(backup, inventory, &target, arguments.to, appendonly)?;
+    tell_content(inventory, arguments.to);
+    tell(&target, &restored);
+    Ok(())
+}
+
+/// Prints the time of the restored data, and what it lacks.
+fn tell_content(inventory: &Inventory, until: Option<Moment>) {
+    let time = until.unwrap_or(inventory.made);
+    match &inventory.origin.copied_from {
+        Some(start) if *start == time.to_string() => say(format_args!(
+            "The slots are from different times, between the start and the end of the second {time}"
+        )),
+        Some(start) => say(format_args!(
+            "The slots are from different times, between {} and {time}",
+            start.escape_debug()
+        )),
+        None => say(format_args!("The data is from {time}")),
+    }
+    for gap in inventory.origin.gaps() {
+        say(format_args!("The backup lacks {gap}"));
+    }
+}
+
+fn default_target(backup: &Path) -> PathBuf {
+    let name = backup.file_name().unwrap_or_default().to_string_lossy();
+    PathBuf::from(format!("restored-{name}"))
+}
+
+fn tell(target: &Path, Restored { options, version }: &Restored) {
+    if let Some(version) = version.filter(|version| *version > NEWEST_OF_REDIS_7_0) {
+        say(format_args!(
+            "The snapshot has version {version}: Darter loads it, but Redis 7.0 reads only versions up to {NEWEST_OF_REDIS_7_0}"
+        ));
+    }
+    let path = std::path::absolute(target).unwrap_or_else(|_| target.to_owned());
+    let path = path.display();
+    say(format_args!(
+        "{path}: the data is there. Start a server on it: darter --dir {path} {options}"
+    ));
+}
+
+/// A data folder that was created.
+struct Restored {
+    /// Options for a server on it.
+    options: String,
+    /// Highest version of its snapshots; None if it has only a log of commands.
+    version: Option<u32>,
+}
+
+/// Reason why a backup was not restored.
+enum Failed {
+    /// It does not contain the requested state. An earlier backup may do.
+    Without(String),
+    /// An error that occurs with any other backup, too.
+    For(String),
+}
+
+/// Fails if a file of the backup has changed.
+fn verify(backup: &Path, inventory: &Inventory, progress: &mut ProgressLine) -> Result<(), Failed> {
+    let all = inventory.bytes();
+    let verified = inventory.verify(&RealDisk, backup, &mut |name, done| {
+        progress.show(format_args!("verifying {name}"), done, all);
+    });
+    verified.map_err(|fault| {
+        Failed::For(format!(
+            "{}: {fault}; take another backup",
+            backup.display()
+        ))
+    })
+}
+
+/// Writes the keys of a backup to a server. A log first becomes a snapshot in a temporary directory.
+fn upload(
+    backup: &Path,
+    inventory: &Inventory,
+    server: &Address,
+    arguments: &Arguments,
+) -> Result<(), Failed> {
+    let place = backup.display();
+    let credentials = arguments.login.credentials().map_err(Failed::For)?;
+    let slots = arguments.slots.as_deref();
+    let upload =
+        Upload::begin(server, &credentials, arguments.replace, slots).map_err(Failed::For)?;
+    if inventory.origin.missing_slots.is_some() && backup != arguments.backup && slots.is_none() {
+        return Err(Failed::For(format!(
+            "{place} has only a part of a cluster. Name the directory of the backup that you want"
+        )));
+    }
+    let mut progress = ProgressLine::new();
+    let keys = match (&inventory.files[..], arguments.to) {
+        ([_], Some(time)) if time < inventory.made => {
+            return Err(Failed::Without(format!(
+                "{place}: it is from {}",
+                inventory.made
+            )));
+        }
+        ([snapshot], _) => {
+            verify(backup, inventory, &mut progress)?;
+            upload.run(&backup.join(&snapshot.name), &mut progress)
+        }
+        _ => {
+            let scratch = scratch().map_err(|error| {
+                Failed::For(format!("can't make a temporary directory: {error}"))
+            })?;
+            let data = scratch.folder().join("data");
+            rebuild(backup, inventory, &data, arguments.to, Some(false))?;
+            upload.run(&data.join("dump.rdb"), &mut progress)
+        }
+    };
+    let keys = keys.map_err(Failed::For)?;
+    progress.clear();
+    tell_content(inventory, arguments.to);
+    let noun = if keys == 1 { "key is" } else { "keys are" };
+    say(format_args!("{place}: {keys} {noun} restored to {server}"));
+    Ok(())
+}
+
+/// Creates the data folder.
+fn rebuild(
+    backup: &Path,
+    inventory: &Inventory,
+    target: &Path,
+    until: Option<Moment>,
+    appendonly: Option<bool>,
+) -> Result<Restored, Failed> {
+    let place = backup.display();
+    let (mut progress, disk) = (ProgressLine::new(), &RealDisk);
+    verify(backup, inventory, &mut progress)?;
+    let all = inventory.bytes();
+    let mut draft =
+        Draft::claim(target).map_err(|error| Failed::For(cannot_begin(target, &error)))?;
+    let mut restoration = Restoration {
+        disk,
+        folder: backup,
+        inventory,
+        appendonly,
+        until,
+        progress: &mut |name, done| progress.show(format_args!("copying {name}"), done, all),
+    };
+    let only_log = restoration.fill(&mut draft).map_err(|fault| match fault {
+        // After these an older backup must not take this one's place unnoticed.
+        RestoreFault::Backup(_) | RestoreFault::Disk(..) => {
+            Failed::For(format!("{place}: {fault}"))
+        }
+        RestoreFault::TooEarly(_) | RestoreFault::Unrecorded { .. } | RestoreFault::NoTimes => {
+            Failed::Without(format!("{place}: {fault}"))
+        }
+    })?;
+    look_at(draft.folder(), &mut progress).map_err(Failed::For)?;
+    if let Some(manifest) = only_log.filter(|_| appendonly != Some(true)) {
+        add_snapshot(&mut draft, &manifest, &mut progress).map_err(|why| {
+            Failed::For(format!(
+                "can't make a snapshot from the log: {why}. --appendonly yes restores only the log"
+            ))
+        })?;
+    }
+    let options = options_for(&draft, appendonly.unwrap_or(inventory.origin.appendonly));
+    let version = snapshot_version(&draft)
+        .map_err(|fault| Failed::For(format!("can't read {}: {fault}", target.display())))?;
+    let finished = draft.finish();
+    finished.map_err(|error| Failed::For(format!("can't write {}: {error}", target.display())))?;
+    Ok(Restored { options, version })
+}
+
+/// Highest version of the snapshots in `draft`, including one at the start of a log.
+fn snapshot_version(draft: &Draft<'_>) -> Result<Option<u32>, LoadFault> {
+    let mut highest = None;
+    for file in draft.files() {
+        let source = RealDisk.open(&draft.folder().join(&file.name))?;
+        match SnapshotReader::new(source, file.bytes, u32::MAX, false) {
+            Ok(reader) => highest = highest.max(Some(u32::from(reader.version().0))),
+            Err(fault @ LoadFault::Disk(_)) => return Err(fault),
+            // The files are checked, so this one is a manifest or a log.
+            Err(_) => {}
+        }
+    }
+    Ok(highest)
+}
+
+/// Options with which a server finds the files of `draft`.
+fn options_for(draft: &Draft<'_>, appendonly: bool) -> String {
+    let mut options = format!("--appendonly {}", if appendonly { "yes" } else { "no" });
+    let mut add = |option: &str, name: &str, default: &str| {
+        if name != default {
+            options += &format!(" --{option} {name}");
+        }
+    };
+    for file in draft.files() {
+        let log = file.name.strip_suffix(".manifest");
+        match log.and_then(|log| log.split_once('/')) {
+            Some((folder, name)) => {
+                add("appenddirname", folder, "appendonlydir");
+                add("appendfilename", name, "appendonly.aof");
+            }
+            None if !file.name.contains('/') => add("dbfilename", &file.name, "dump.rdb"),
+            None => {}
+        }
+    }
+    options
+}
+
+fn cannot_begin(target: &Path, error: &std::io::Error) -> String {
+    let path = target.display();
+    match error.kind() {
+        ErrorKind::AlreadyExists => {
+            format!(
+                "{path} is there already and not empty, and nothing is overwritten: give another folder with --into"
+            )
+        }
+        ErrorKind::ResourceBusy => format!("another restore is writing to {path}"),
+        _ => format!("can't write {path}: {error}"),
+    }
+}

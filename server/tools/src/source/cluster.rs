@@ -1,0 +1,292 @@
+//! Backup source: all primaries of a cluster. Their snapshots become one, which any server loads.
+//!
+//! Invariant: the keys of a slot come from one snapshot, of a node that had the whole slot from
+//! before that snapshot's start until after it, and to which no primary knew a successor. Slots for which that is
+//! not certain are fetched in another round.
+
+use std::fs::File;
+use std::io::{self, Seek};
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::sleep;
+use std::time::Duration;
+
+use cluster::nodes::NodeInfo;
+use cluster::slots::{Slot, SlotSet};
+use persistence::backup::draft::Draft;
+use persistence::backup::inventory::Origin;
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::merge::Merge;
+use persistence::snapshot::reader::SnapshotReader;
+
+use super::stream::{Request, full_sync, receive_into, unwritten};
+use super::{Brought, Source, origin};
+use crate::client::{Address, Client, Credentials, text_of};
+use crate::cluster::primaries::{self, Finder, Primary};
+use crate::coverage::unowned_gap;
+use crate::progress::ProgressLine;
+use crate::{complain, now};
+use runtime::clock::unix_now;
+
+/// Number of rounds in a row that may bring nothing. Their pauses add up to a minute, for a failover.
+const MAX_EMPTY_ROUNDS: u32 = 6;
+const POLL: Duration = Duration::from_millis(50);
+
+/// Backup source for the cluster of a node.
+pub(super) struct Cluster<'a> {
+    pub(super) node: &'a Address,
+    pub(super) credentials: &'a Credentials,
+}
+
+/// The snapshot of one primary, in a file without a name, and the slots to take from it.
+struct Part {
+    file: File,
+    slots: SlotSet,
+}
+
+impl Source for Cluster<'_> {
+    fn pour(
+        &mut self,
+        client: &mut Client,
+        draft: &mut Draft<'_>,
+        progress: &mut ProgressLine,
+    ) -> Result<Brought, String> {
+        let mut origin = origin(client)?;
+        origin.copied_from = Some(now().to_string());
+        let mut copying = Copying {
+            finder: Finder::new(client, self.node, self.credentials)?,
+            owned: slots_of(&primaries::nodes(client)?),
+            copied: SlotSet::default(),
+            parts: Vec::new(),
+        };
+        if copying.owned.is_empty() {
+            return Err(format!("{} knows no owner of any slot", self.node));
+        }
+        let mut empty_rounds = 0;
+        while !copying.missing().is_empty() {
+            let Err(why) = copying.round(draft.folder(), progress) else {
+                empty_rounds = 0;
+                continue;
+            };
+            empty_rounds += 1;
+            let failure = format!(
+                "can't copy the slots {}: {why}",
+                copying.missing().text(",")
+            );
+            if empty_rounds > MAX_EMPTY_ROUNDS {
+                return Err(failure);
+            }
+            progress.clear();
+            complain(format_args!("{failure}. Trying again"));
+            sleep(Duration::from_millis(500 << empty_rounds));
+        }
+        let made = now();
+        let mut left_out = merge(&copying.parts, draft, progress)
+            .map_err(|fault| format!("can't join the snapshots: {fault}"))?;
+        let unowned = SlotSet::all().difference(&copying.owned);
+        if !unowned.is_empty() {
+            left_out.push(unowned_gap(&unowned));
+        }
+        Ok(Brought {
+            origin: Origin { left_out, ..origin },
+            made,
+            fault: None,
+        })
+    }
+}
+
+fn slots_of<'n>(nodes: impl IntoIterator<Item = &'n NodeInfo>) -> SlotSet {
+    nodes
+        .into_iter()
+        .fold(SlotSet::default(), |all, node| all.union(&node.slots))
+}
+
+/// Progress of a backup.
+struct Copying<'a> {
+    finder: Finder<'a>,
+    /// The slots for which any node has named an owner. A single node may not know them all.
+    owned: SlotSet,
+    /// The slots of `parts`, each of which is in one of them.
+    copied: SlotSet,
+    parts: Vec<Part>,
+}
+
+impl Copying<'_> {
+    fn missing(&self) -> SlotSet {
+        self.owned.difference(&self.copied)
+    }
+
+    /// Copies all owners of missing slots at once, so that their snapshots are of about the same time.
+    ///
+    /// # Errors
+    /// No slot was copied.
+    fn round(&mut self, folder: &Path, progress: &mut ProgressLine) -> Result<(), String> {
+        let all = self.finder.primaries()?;
+        let claims: Vec<NodeInfo> = all
+            .iter()
+            .flat_map(|primary| primary.view.clone())
+            .collect();
+        self.owned = self.owned.union(&slots_of(&claims));
+        let round = &Round {
+            finder: &self.finder,
+            missing: self.missing(),
+            claims,
+            folder,
+            received: AtomicU64::new(0),
+        };
+        let results: Vec<_> = std::thread::scope(|scope| {
+            let copy = |mut primary: Primary| {
+                scope.spawn(move || {
+                    round
+                        .copy(&mut primary)
+                        .map_err(|why| format!("{}: {why}", primary.address))
+                })
+            };
+            let copies = Vec::from_iter(all.into_iter().map(copy));
+            while copies.iter().any(|copy| !copy.is_finished()) {
+                let mebibytes = round.received.load(Ordering::Relaxed) >> 20;
+                progress.show_server(&format!("snapshots, {mebibytes} MiB"));
+                sleep(POLL);
+            }
+            copies
+                .into_iter()
+                .filter_map(|copy| copy.join().ok()?.transpose())
+                .collect()
+        });
+        let earlier_parts = self.parts.len();
+        let mut why =
+            "they are moving. redis-cli --cluster fix ends an interrupted move".to_owned();
+        for result in results {
+            match result {
+                Ok(Part { file, slots }) if !slots.is_subset(&self.copied) => {
+                    let slots = slots.difference(&self.copied);
+                    self.copied = self.copied.union(&slots);
+                    self.parts.push(Part { file, slots });
+                }
+                Ok(_) => {}
+                Err(error) => why = error,
+            }
+        }
+        (self.parts.len() > earlier_parts).then_some(()).ok_or(why)
+    }
+}
+
+/// State shared by the threads that fetch snapshots in one attempt to get the missing slots.
+struct Round<'r> {
+    finder: &'r Finder<'r>,
+    missing: SlotSet,
+    /// The nodes as each primary saw them at the start of the round.
+    claims: Vec<NodeInfo>,
+    folder: &'r Path,
+    /// Number of bytes of all snapshots so far.
+    received: AtomicU64,
+}
+
+impl Round<'_> {
+    /// Copies the missing slots of a primary. None if it has none for certain.
+    fn copy(&self, primary: &mut Primary) -> Result<Option<Part>, String> {
+        let mut link = self.finder.connect(primary.id)?;
+        let ended = primary.reports_if_any()?;
+        let migrations = Migrations::of(&mut primary.client)?;
+        let (before, epoch) = primary.whole_slots()?;
+        // A primary that was replaced may not know it yet.
+        let is_successor = |node: &&NodeInfo| node.id != primary.id && node.config_epoch > epoch;
+        let superseded = slots_of(self.claims.iter().filter(is_successor));
+        let wanted = before.intersection(&self.missing).difference(&superseded);
+        if wanted.is_empty() {
+            return Ok(None);
+        }
+        full_sync(&mut link, Request::SnapshotOnly)?;
+        let (after, later_epoch) = primary.whole_slots()?;
+        let mut moves = primary.reports_if_any()?;
+        moves.retain(|new| {
+            !ended
+                .iter()
+                .any(|old| old.is_over() && old.field("name") == new.field("name"))
+        });
+        // A slot may also have left and returned: by an atomic move, key by key, or in another way that takes a new epoch.
+        let given = moves
+            .iter()
+            .filter(|report| matches!(report.field("state"), "failover-granted" | "success"));
+        let ranges = given
+            .flat_map(|report| report.field("slot_ranges").split(' '))
+            .filter_map(SlotSet::parse);
+        let slots = ranges.fold(wanted.intersection(&after), |rest, range| {
+            rest.difference(&range)
+        });
+        let later = Migrations::of(&mut primary.client)?;
+        let keys_may_have_returned =
+            later.sent != migrations.sent && later.received != migrations.received;
+        if slots.is_empty() || keys_may_have_returned || later_epoch != epoch && moves.is_empty() {
+            return Ok(None);
+        }
+        let path = self.folder.join(primary.id.to_string());
+        let mut file = File::create_new(&path).map_err(unwritten)?;
+        std::fs::remove_file(path).map_err(unwritten)?;
+        let mut counted = 0;
+        receive_into(&mut link, &mut file, &mut |done, _| {
+            self.received.fetch_add(done - counted, Ordering::Relaxed);
+            counted = done;
+        })?;
+        Ok(Some(Part { file, slots }))
+    }
+}
+
+/// A node's statistics of the commands that move single keys. Only their changes matter.
+struct Migrations {
+    sent: Option<String>,
+    received: Option<String>,
+}
+
+impl Migrations {
+    fn of(client: &mut Client) -> Result<Migrations, String> {
+        let info = text_of(client.ask(&["INFO", "commandstats"])?)?;
+        let line = |start: &str| {
+            info.lines()
+                .find(|line| line.starts_with(start))
+                .map(str::to_owned)
+        };
+        Ok(Migrations {
+            sent: line("cmdstat_migrate:"),
+            received: line("cmdstat_restore-asking:"),
+        })
+    }
+}
+
+impl Part {
+    fn size(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.len())
+    }
+
+    fn reader(&self) -> Result<SnapshotReader<&File>, LoadFault> {
+        (&self.file).rewind()?;
+        SnapshotReader::new(&self.file, self.size()?, 1, true)
+    }
+}
+
+/// Writes the snapshot of the backup. Returns what it lacks.
+fn merge(
+    parts: &[Part],
+    draft: &mut Draft<'_>,
+    progress: &mut ProgressLine,
+) -> Result<Vec<String>, LoadFault> {
+    let versions = parts
+        .iter()
+        .map(|it| Ok(it.reader()?.version()))
+        .collect::<Result<Vec<_>, LoadFault>>()?;
+    let (mut done, all) = (0, parts.iter().map(Part::size).sum::<io::Result<u64>>()?);
+    let mut file = draft.create("dump.rdb")?;
+    let mut merge = Merge::begin(&mut file, &versions, unix_now())?;
+    for part in parts {
+        merge.add(
+            part.reader()?,
+            |key| part.slots.contains(Slot::of(key)),
+            |read| progress.show("joining", done + read, all),
+        )?;
+        done += part.size()?;
+        part.file.set_len(0)?;
+    }
+    let left_out = merge.finish()?;
+    draft.keep(file)?;
+    Ok(left_out)
+}

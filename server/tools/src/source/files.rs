@@ -1,0 +1,277 @@
+//! Backup source: the files of a server on this machine. An append-only folder is copied with its whole history. A server
+//! without one is asked for a snapshot.
+//!
+//! Invariant: the manifest is read again after all files were opened, and must not have changed. Open files stay readable even
+//! if the server deletes them, and every prefix of a log is a state that the server had.
+
+use std::fs::File;
+use std::io::{Read, Seek};
+use std::net::{IpAddr, ToSocketAddrs};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use data::resp::value::Value;
+use persistence::aof::folder::{Folder, FolderFault};
+use persistence::aof::manifest::{Listed, Manifest};
+use persistence::aof::scanner::{LogFault, LogScanner, Unit};
+use persistence::backup::draft::Draft;
+use persistence::disk::RealDisk;
+use runtime::clock::Instant;
+
+use super::{Brought, Source, origin};
+use crate::client::{Address, Client, text_of};
+use crate::now;
+use crate::progress::ProgressLine;
+
+/// Interval of polling the server.
+const ASK_AGAIN: Duration = Duration::from_millis(100);
+/// Time limit for a snapshot or a rewrite.
+const TIMEOUT: Duration = Duration::from_secs(3600);
+/// Time limit for written commands to reach the file.
+const LOG_TIMEOUT: Duration = Duration::from_secs(5);
+/// Number of attempts to open files that the server is changing.
+const TRIES: usize = 20;
+
+/// Backup source that copies the files of a server on this machine.
+pub(super) struct Files {
+    is_local: bool,
+}
+
+/// An open file, and the size of its valid part. It stays readable if it is renamed or deleted.
+struct Pinned {
+    name: String,
+    file: File,
+    size: u64,
+}
+
+impl Files {
+    /// Source for the server at `address`.
+    pub(super) fn of(address: &Address) -> Self {
+        Files {
+            is_local: is_local(address),
+        }
+    }
+}
+
+fn is_local(address: &Address) -> bool {
+    let Address::Tcp(host, port) = address else {
+        return true;
+    };
+    let places = (host.as_str(), *port).to_socket_addrs();
+    places.is_ok_and(|mut places| places.all(|place| IpAddr::is_loopback(&place.ip())))
+}
+
+impl Source for Files {
+    fn pour(
+        &mut self,
+        client: &mut Client,
+        draft: &mut Draft<'_>,
+        progress: &mut ProgressLine,
+    ) -> Result<Brought, String> {
+        if !self.is_local {
+            return Err(
+                "the files of a server on another machine can't be copied: leave out --files"
+                    .to_owned(),
+            );
+        }
+        let folder = PathBuf::from(client.parameter("dir")?);
+        if !folder.is_dir() {
+            let folder = folder.display();
+            return Err(format!(
+                "the server's folder {folder} is not on this machine: leave out --files"
+            ));
+        }
+        let mut origin = origin(client)?;
+        if client.info("replication", "master_link_status")?.as_deref() == Some("down") {
+            let gap = "the writes since this replica lost the link to its primary";
+            origin.left_out.push(gap.to_owned());
+        }
+        let made = match origin.appendonly {
+            true => copy_log(client, &folder, draft, progress)?,
+            false => copy_snapshot(client, &folder, draft, progress)?,
+        };
+        Ok(Brought {
+            origin,
+            made,
+            fault: None,
+        })
+    }
+}
+
+/// Waits until `is_done` returns true.
+///
+/// # Errors
+/// It takes too long, or the connection is lost.
+fn wait(
+    client: &mut Client,
+    timeout: Duration,
+    mut is_done: impl FnMut(&mut Client) -> Result<bool, String>,
+) -> Result<(), String> {
+    let end = Instant::now() + timeout;
+    while !is_done(client)? {
+        if Instant::now() > end {
+            return Err("the server takes too long".to_owned());
+        }
+        std::thread::sleep(ASK_AGAIN);
+    }
+    Ok(())
+}
+
+/// True if a field of `INFO persistence` is 0 or missing.
+fn is_zero(client: &mut Client, field: &str) -> Result<bool, String> {
+    let value = client.info("persistence", field)?;
+    Ok(value.is_none_or(|value| value == "0"))
+}
+
+/// A local address may lead to a container or through a tunnel, and this machine may have other files at the server's path.
+fn of_another_server(path: &Path) -> String {
+    format!(
+        "the server does not write to {} on this machine: leave out --files",
+        path.display()
+    )
+}
+
+fn copy_snapshot(
+    client: &mut Client,
+    folder: &Path,
+    draft: &mut Draft<'_>,
+    progress: &mut ProgressLine,
+) -> Result<persistence::moment::Moment, String> {
+    let name = client.parameter("dbfilename")?;
+    let path = folder.join(&name);
+    let version = || {
+        path.metadata()
+            .ok()
+            .map(|file| (file.ino(), file.mtime(), file.mtime_nsec()))
+    };
+    let former = version();
+    wait(client, TIMEOUT, |client| match client.ask(&["BGSAVE"])? {
+        Value::Error(why) if String::from_utf8_lossy(&why).contains("in progress") => Ok(false),
+        reply => text_of(reply).map(|_| true),
+    })?;
+    let made = now();
+    wait(client, TIMEOUT, |client| {
+        progress.show_server("the server writes a snapshot");
+        is_zero(client, "rdb_bgsave_in_progress")
+    })?;
+    let status = client.info("persistence", "rdb_last_bgsave_status")?;
+    if status.as_deref() != Some("ok") {
+        return Err("the server can't write a snapshot: its log says why".to_owned());
+    }
+    if version() == former {
+        return Err(of_another_server(&path));
+    }
+    let pinned = Pinned::open(&path, name)?;
+    pinned.copy(draft, progress)?;
+    Ok(made)
+}
+
+fn copy_log(
+    client: &mut Client,
+    folder: &Path,
+    draft: &mut Draft<'_>,
+    progress: &mut ProgressLine,
+) -> Result<persistence::moment::Moment, String> {
+    let (inner, name) = (
+        client.parameter("appenddirname")?,
+        client.parameter("appendfilename")?,
+    );
+    // Until the first rewrite has ended, the manifest lists no files or outdated ones.
+    for field in ["aof_rewrite_scheduled", "aof_rewrite_in_progress"] {
+        wait(client, TIMEOUT, |client| {
+            progress.show_server("the server rewrites its log");
+            is_zero(client, field)
+        })?;
+    }
+    // Commands answered before now should be in the file, unless the disk is too slow.
+    let _ = wait(client, LOG_TIMEOUT, |client| {
+        is_zero(client, "aof_buffer_length")
+    });
+    let (made, aof) = (now(), Folder::new(folder.join(&inner), &name));
+    // Darter holds this lock while it uses the files. Redis has none.
+    if client.info("server", "darter_version")?.is_some()
+        && matches!(aof.lock(&RealDisk), Ok(Some(_)))
+    {
+        return Err(of_another_server(aof.path()));
+    }
+    let (manifest, mut files) = pin(&aof)?;
+    if let (Some(last), false) = (files.last_mut(), manifest.increments.is_empty()) {
+        last.cut_to_whole_units()?;
+    }
+    for mut file in files {
+        file.name = format!("{inner}/{}", file.name);
+        file.copy(draft, progress)?;
+    }
+    let name = format!("{inner}/{name}.manifest");
+    let written = draft.write(&name, manifest.text().as_bytes());
+    written.map_err(|error| format!("can't write {name}: {error}"))?;
+    Ok(made)
+}
+
+/// Opens all files that the manifest lists, in a consistent state.
+fn pin(folder: &Folder) -> Result<(Manifest, Vec<Pinned>), String> {
+    let read = || match folder.read_manifest(&RealDisk) {
+        Ok(Some(mut manifest)) => {
+            manifest.history.clear();
+            Ok(manifest)
+        }
+        Ok(None) => Err(format!("{} is missing", folder.manifest_path().display())),
+        Err(FolderFault::Disk(path, error)) => {
+            Err(format!("can't read {}: {error}", path.display()))
+        }
+        Err(FolderFault::Manifest(fault)) => Err(format!(
+            "{}: {}",
+            folder.manifest_path().display(),
+            fault.what
+        )),
+    };
+    let open = |file: &Listed| Pinned::open(&folder.file(&file.name), file.name.clone());
+    let mut last = String::new();
+    for _ in 0..TRIES {
+        let manifest = read()?;
+        match manifest.files().map(open).collect() {
+            Ok(files) if read()? == manifest => return Ok((manifest, files)),
+            Ok(_) => {}
+            Err(why) => last = why,
+        }
+    }
+    Err(format!("the files change all the time; {last}"))
+}
+
+impl Pinned {
+    fn open(path: &Path, name: String) -> Result<Pinned, String> {
+        let opened = File::open(path).and_then(|file| {
+            let size = file.metadata()?.len();
+            Ok(Pinned { name, file, size })
+        });
+        opened.map_err(|error| format!("can't read {}: {error}", path.display()))
+    }
+
+    /// Excludes an incomplete command at the end, which the server is still writing.
+    fn cut_to_whole_units(&mut self) -> Result<(), String> {
+        let fault = |what: String| format!("{}: {what}", self.name);
+        let mut scanner = LogScanner::new((&self.file).take(self.size), 0);
+        let end = loop {
+            match scanner.next_unit() {
+                Ok(Unit::End) => break scanner.end(),
+                Ok(_) => {}
+                Err(LogFault::CutShort) => break scanner.whole(),
+                Err(LogFault::Disk(error)) => return Err(fault(error.to_string())),
+                Err(LogFault::Damaged(damage)) => {
+                    return Err(fault(format!("at byte {}: {damage}", scanner.offset())));
+                }
+            }
+        };
+        self.size = end;
+        self.file.rewind().map_err(|error| fault(error.to_string()))
+    }
+
+    fn copy(&self, draft: &mut Draft<'_>, progress: &mut ProgressLine) -> Result<(), String> {
+        let mut source = (&self.file).take(self.size);
+        let copied = draft.copy(&self.name, &mut source, &mut |done| {
+            progress.show(&self.name, done, self.size);
+        });
+        copied.map_err(|error| format!("can't copy {}: {error}", self.name))
+    }
+}

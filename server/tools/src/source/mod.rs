@@ -1,0 +1,87 @@
+//! Sources of a backup: the replication stream from any host, the files of a server on this machine, or a whole cluster.
+
+mod cluster;
+mod files;
+mod recorder;
+mod stream;
+
+use std::time::Duration;
+
+use persistence::backup::draft::Draft;
+use persistence::backup::inventory::Origin;
+use persistence::moment::Moment;
+use persistence::snapshot::conversion::Target;
+
+use super::client::{Address, Client, Credentials};
+use super::progress::ProgressLine;
+
+/// Result of copying a server's data.
+pub(super) struct Brought {
+    /// Server from which the data comes.
+    pub(super) origin: Origin,
+    /// Time of the data.
+    pub(super) made: Moment,
+    /// The command or damage before which the log ends early, if there is any.
+    pub(super) fault: Option<String>,
+}
+
+/// Source of a backup.
+pub(super) trait Source {
+    /// Writes a consistent state of the server into the draft: a snapshot, or a base file and the log after it.
+    ///
+    /// # Errors
+    /// The final message for the user.
+    fn pour(
+        &mut self,
+        client: &mut Client,
+        draft: &mut Draft<'_>,
+        progress: &mut ProgressLine,
+    ) -> Result<Brought, String>;
+}
+
+/// Options of a backup.
+#[derive(Clone, Debug, Default)]
+pub(super) struct BackupOptions {
+    pub(super) address: Address,
+    /// True to copy the server's files instead of replicating.
+    pub(super) from_files: bool,
+    /// True to copy all primaries of the server's cluster.
+    pub(super) whole_cluster: bool,
+    /// Time for which the log is recorded, too.
+    pub(super) follow: Duration,
+    /// The server for which the snapshot is converted.
+    pub(super) target: Option<Target>,
+}
+
+/// Source that fits the options.
+pub(super) fn source<'a>(
+    wanted: &'a BackupOptions,
+    credentials: &'a Credentials,
+) -> Box<dyn Source + 'a> {
+    match wanted.from_files {
+        _ if wanted.whole_cluster => Box::new(cluster::Cluster {
+            node: &wanted.address,
+            credentials,
+        }),
+        true => Box::new(files::Files::of(&wanted.address)),
+        false => Box::new(stream::Stream {
+            address: &wanted.address,
+            credentials,
+            follow: wanted.follow,
+        }),
+    }
+}
+
+/// Properties of the server, from INFO.
+fn origin(client: &mut Client) -> Result<Origin, String> {
+    let mut info = |section, field| client.info(section, field);
+    let darter = info("server", "darter_version")?.map(|version| format!("Darter {version}"));
+    let version = info("server", "redis_version")?.map(|version| format!("Redis {version}"));
+    let shards = info("server", "darter_cores")?;
+    Ok(Origin {
+        version: darter.or(version).unwrap_or_else(|| "unknown".to_owned()),
+        shards: shards.and_then(|shards| shards.parse().ok()),
+        appendonly: info("persistence", "aof_enabled")?.as_deref() == Some("1"),
+        ..Origin::default()
+    })
+}
