@@ -14,7 +14,6 @@ pub(crate) mod reads;
 pub(crate) mod record;
 pub(crate) mod segments;
 pub(crate) mod store;
-pub mod trouble;
 
 pub(crate) use jobs::Ended;
 pub use jobs::{Buffer, Done, Job, Read, TierFile};

@@ -3,6 +3,7 @@
 use std::sync::atomic::AtomicUsize;
 
 use config::load::Source;
+use engine::time::UnixMillis;
 use runtime::clock::Instant;
 use runtime::stopwatch::Rate;
 
@@ -33,6 +34,14 @@ impl Instance {
             source,
             rate: Rate::begin(),
             on_epoll: AtomicUsize::new(0),
+        }
+    }
+
+    /// Time of the last successful snapshot, in seconds since 1970. As in Redis, the start of the server counts as one.
+    pub fn last_save(&self, saved: Option<UnixMillis>, now: UnixMillis) -> i64 {
+        match saved {
+            Some(at) => at.seconds(),
+            None => now.seconds() - self.started.elapsed().as_secs() as i64,
         }
     }
 

@@ -5,8 +5,8 @@
 //!     │                                 └──> http: metrics, warnings, page, on the thread `darter-http`
 //!     └── slow commands, hot keys ──> records ──> commands: SLOWLOG, HOTKEYS ..
 //! ```
-//! The only thread is that of [`http`]. This crate knows no cores, clients or files, and not the state of other features: the
-//! server copies their figures into plain structs.
+//! The only thread is that of [`http`]. This crate knows no cores or clients. It reads the shared state of `storage` and `tls`;
+//! the server copies all other figures into plain structs.
 
 pub mod commands;
 pub mod http;

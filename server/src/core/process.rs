@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 use engine::key::partition::Partitioning;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
-use engine::time::UnixMillis;
 
 use super::defrag::Rounds;
 use crate::core::hanging::Turns;
@@ -172,14 +171,6 @@ impl Process {
         self.storage.append_only.replay.give_up();
         self.storage.append_only.note_started();
         self.threads.wake_parked();
-    }
-
-    /// Time of the last successful snapshot, in seconds since 1970. As in Redis, the start of the server counts as one.
-    pub fn last_save(&self, now: UnixMillis) -> i64 {
-        match self.storage.saves.last().saved {
-            Some(at) => at.seconds(),
-            None => now.seconds() - self.instance.started.elapsed().as_secs() as i64,
-        }
     }
 
     /// `used_memory`: all allocated bytes, but at least those that count towards `maxmemory`, whose reserve may be partly unused.

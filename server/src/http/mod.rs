@@ -1,7 +1,7 @@
 //! The cores' side of `http-port`, whose thread is in the crate `reports`.
 
-mod conditions;
 mod requests;
+mod vitals;
 mod walk;
 
 use std::os::fd::OwnedFd;
@@ -12,8 +12,6 @@ use crate::core::process::Process;
 use crate::listeners::sockets::open_for_thread;
 use config::Settings;
 use reports::http::{Sources, spawn};
-use runtime::tls::Session;
-use std::io;
 
 pub(crate) use requests::configure;
 
@@ -43,21 +41,15 @@ pub(crate) fn start(process: &Arc<Process>, settings: &Arc<Settings>) -> Result<
 }
 
 fn sources(process: &Arc<Process>) -> Sources {
-    let certificates = process.tls.certificates.clone();
-    let (observed, reporter) = (process.clone(), process.clone());
+    let observed = process.clone();
     Sources {
         threads: process.threads.clone(),
         instance: process.instance.clone(),
         acl: process.acl.clone(),
         ledger: process.ledger.clone(),
-        vitals: Box::new(move |settings| conditions::vitals(&observed, settings)),
-        begin_session: Box::new(move || {
-            Session::server(certificates.contexts()?.for_http.clone()).map_err(io::Error::other)
-        }),
-        report_tls_failure: Box::new(move |ip, why| {
-            let failures = &reporter.tls.failures;
-            failures.report("accepting a connection on http-port from", ip, why);
-        }),
+        storage: process.storage.clone(),
+        tls: process.tls.clone(),
+        vitals: Box::new(move |settings| vitals::vitals(&observed, settings)),
     }
 }
 

@@ -10,10 +10,8 @@ use reports::http::{
 use reports::info::metrics::Metrics;
 use runtime::net::PeerAddr;
 
-use super::conditions::conditions;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::info::Moment;
 use crate::info::collect::{core_metrics, info_report};
 use crate::monitoring::set_slow_threshold;
 use bus::emulated;
@@ -70,12 +68,11 @@ fn collect(exchange: &Exchange, context: &mut CoreContext) {
             },
             move |core, cores| {
                 let process = &core.context.process;
-                answers.send(Answer::Readings(Box::new(Readings {
+                answers.send(Answer::Readings(Readings {
                     cores,
                     totals: process.balance.totals(),
                     used_memory: process.used_memory(),
-                    replication: Moment::of(&core.context).on_demand(Moment::replication),
-                })));
+                }));
             },
         );
     }
@@ -86,8 +83,7 @@ fn send_report(core: &ServerCore, cores: Vec<Metrics>, answers: Answers) {
         process, settings, ..
     } = &core.context;
     let report = Box::new(info_report(core, cores));
-    let conditions = Moment::of(&core.context).on_demand(conditions);
-    answers.send(Answer::Report(report, conditions));
+    answers.send(Answer::Report(report));
     if let Some(bus) = &process.cluster {
         let send = move |overview| answers.send_cluster(overview);
         bus.tell_bus(ToBus::Inspect(Box::new(send)));

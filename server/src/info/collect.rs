@@ -1,6 +1,6 @@
 //! Collection of a core's figures for INFO, and the report about all cores.
 
-use super::Moment;
+use super::process_figures::Moment;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
@@ -35,6 +35,7 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
         instance: process.instance.clone(),
         records: process.records.clone(),
         threads: process.threads.clone(),
+        storage: process.storage.clone(),
         settings: context.settings.clone(),
         now: context.now,
         steady: context.steady,
@@ -44,10 +45,7 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
         server: moment.on_demand(Moment::server),
         clients: moment.on_demand(Moment::clients),
         memory: moment.on_demand(move |moment| moment.memory(&gauges)),
-        tier: moment.on_demand(Moment::tier),
-        persistence: moment.on_demand(Moment::persistence),
         stats: moment.on_demand(Moment::stats),
-        replication: moment.on_demand(Moment::replication),
         search_cursors: moment.on_demand(Moment::search_cursors),
         sentinel: core
             .sentinel

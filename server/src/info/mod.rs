@@ -3,5 +3,4 @@
 pub(crate) mod collect;
 mod process_figures;
 
-pub(crate) use process_figures::Moment;
 pub(crate) use reports::info::{budgets, cpu, statistics, stats}; // MOVED

@@ -1,6 +1,6 @@
 //! State of MONITOR and of the reports of progress on one core.
 
-use super::progress::ProgressLog;
+use reports::info::progress::ProgressLog;
 use runtime::net::ConnId;
 
 /// Monitoring clients of one core.

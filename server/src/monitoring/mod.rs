@@ -7,7 +7,6 @@ pub(crate) mod gates;
 pub(crate) mod hot_keys;
 pub mod latency;
 pub mod monitor;
-pub(crate) mod progress;
 
 pub(crate) use reports::records::secrets; // MOVED
 
@@ -22,6 +21,7 @@ use engine::command::flags::Flags;
 use engine::command::table::CommandId;
 use engine::command::table::table;
 use engine::key::slot::Slot;
+use engine::order::ShardId;
 use engine::order::slow::Measured;
 use engine::profile::{Costs, request_len};
 use latency::note_latency_of;
@@ -33,7 +33,9 @@ pub(crate) const MODULE: Module = Module {
     start: |core| set_slow_threshold(&mut core.context),
     periodic: |core| {
         core.monitoring.hot_keys.follow(&mut core.context);
-        core.monitoring.progress.run(&core.context);
+        if core.context.me() == ShardId(0) {
+            core.monitoring.progress.run(&core.context.process.storage);
+        }
     },
     client_closed: |core, client| core.monitoring.end_monitoring(&mut core.context, client),
     activate: |core, _| core.monitoring.hot_keys.follow(&mut core.context),

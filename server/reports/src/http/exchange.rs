@@ -13,8 +13,7 @@ use runtime::net::EventFd;
 use super::analysis::traffic::CoreTraffic;
 use super::analysis::walk::{SharedWalk, Walk};
 use super::history::Readings;
-use super::warnings::Conditions;
-use crate::info::{OnDemand, Report};
+use crate::info::Report;
 use config::Settings;
 use runtime::threads::Threads;
 use std::sync::atomic::AtomicBool;
@@ -35,9 +34,9 @@ pub enum Figures {
 /// Message for the HTTP thread.
 pub enum Answer {
     /// For [`Figures::Report`]. If the server answers as a cluster, [`Answer::Cluster`] follows.
-    Report(Box<Report>, OnDemand<Conditions>),
+    Report(Box<Report>),
     /// For [`Figures::Readings`].
-    Readings(Box<Readings>),
+    Readings(Readings),
     /// The state of the cluster.
     Cluster(Box<Overview>),
     /// For [`Figures::Traffic`] and [`Figures::TrafficEnd`].

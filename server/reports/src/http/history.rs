@@ -9,13 +9,10 @@ use runtime::allocator;
 use runtime::clock::Instant;
 use runtime::load::ThreadTimes;
 
-use super::Exchange;
 use super::incidents::{Incidents, Refusals};
-use crate::info::OnDemand;
+use super::{Exchange, Sources};
 use crate::info::metrics::CoreTotals;
-use crate::info::replication::ReplicationFigures;
 use crate::info::statistics::Statistics;
-use crate::instance::Instance;
 
 /// Time between two readings.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);
@@ -30,8 +27,6 @@ pub struct Readings {
     pub totals: Vec<CoreTotals>,
     /// The field of INFO.
     pub used_memory: u64,
-    /// For the warning about a missing replica.
-    pub replication: OnDemand<ReplicationFigures>,
 }
 
 /// Counters of one core.
@@ -105,7 +100,7 @@ impl History {
     pub(super) fn add(
         &mut self,
         exchange: &Exchange,
-        instance: &Instance,
+        sources: &Sources,
         at: Instant,
         readings: Readings,
     ) {
@@ -115,7 +110,7 @@ impl History {
             .iter()
             .for_each(|core| refusals.add(core.refusals));
         self.incidents
-            .note(exchange, &readings.replication, refusals, at);
+            .note(exchange, &sources.storage.replication, refusals, at);
         let before = std::mem::replace(&mut self.readings, readings.cores);
         let totals = std::mem::replace(&mut self.totals, readings.totals);
         let Some(then) = self.read_at.replace(at) else {
@@ -124,7 +119,7 @@ impl History {
         let seconds = (at - then).as_secs_f64().max(0.001);
         let pairs = totals.iter().zip(&self.totals);
         self.loads = pairs.map(|(old, new)| load(old, new, seconds)).collect();
-        let micros = instance.rate.nanos_per_unit() / 1000.0;
+        let micros = sources.instance.rate.nanos_per_unit() / 1000.0;
         let latency = latency(&before, &self.readings);
         if self.points.len() == MOST_POINTS {
             self.points.pop_front();

@@ -6,8 +6,8 @@ use std::time::Duration;
 use runtime::clock::Instant;
 
 use super::Exchange;
-use crate::info::replication::ReplicationFigures;
 use crate::info::stats::Counts;
+use storage::replication::state::ReplicationState;
 
 /// Time for which a refusal is reported. Two scrapes at Prometheus's default interval see it.
 const REFUSAL_KEPT: Duration = Duration::from_secs(120);
@@ -70,7 +70,7 @@ impl Incidents {
     pub(super) fn note(
         &mut self,
         exchange: &Exchange,
-        replication: &ReplicationFigures,
+        replication: &ReplicationState,
         refusals: Refusals,
         now: Instant,
     ) {
@@ -78,11 +78,13 @@ impl Incidents {
         self.unconfirmed.note(refusals.unconfirmed, now);
         self.connections.note(refusals.connections, now);
         // A cluster knows which nodes it should have.
-        let is_compared = !exchange.settings().cluster.enabled && replication.link.is_none();
+        let is_compared =
+            !exchange.settings().cluster.enabled && !replication.following.is_replica();
         let was_reset = exchange.take_reset();
+        let primary = replication.primary();
         // Backups connect as replicas without a port.
-        let online = replication
-            .replicas
+        let online = primary
+            .replicas()
             .iter()
             .filter(|it| it.is_online() && it.introduction.port != 0)
             .count();

@@ -30,4 +30,3 @@ pub use exchange::{Answer, Answers, Exchange, Figures};
 pub use history::{CoreReading, Readings};
 pub use probes::{Turn, Vitals};
 pub use service::{Sources, spawn};
-pub use warnings::Conditions;

@@ -35,6 +35,8 @@ pub struct Vitals {
     pub awaits_cluster: bool,
     /// The error that clients get because of the disk or a lost primary.
     pub refusal: Option<CommandError>,
+    /// True on a primary that refuses writes for lack of replicas. It stays ready, and warns.
+    pub lacks_replicas: bool,
     /// True on a replica that has not joined its primary yet.
     pub is_syncing: bool,
 }

@@ -5,10 +5,10 @@ use cluster::describe::Overview;
 use super::access::Access;
 use super::analysis::Viewer;
 use super::history::History;
-use super::probes::Probes;
+use super::probes::{Probes, Vitals};
 use super::response::{Response, Status};
 use super::service::Sources;
-use super::warnings::{Conditions, Severity, WARNINGS};
+use super::warnings::{Severity, WARNINGS};
 use super::{page, status};
 use crate::info::Report;
 use crate::info::families::{Family, counter, gauge};
@@ -44,7 +44,8 @@ pub(super) enum Route {
 /// All that the documents show.
 pub(super) struct Facts<'a> {
     pub(super) report: &'a Report,
-    pub(super) conditions: &'a Conditions,
+    pub(super) sources: &'a Sources,
+    pub(super) vitals: &'a Vitals,
     pub(super) cluster: Option<&'a Overview>,
     pub(super) history: &'a History,
     pub(super) readiness: Result<(), String>,

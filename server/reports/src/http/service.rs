@@ -8,7 +8,6 @@
 use config::topic::http::MOST_CONNECTIONS;
 use std::collections::VecDeque;
 use std::io;
-use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
@@ -30,15 +29,15 @@ use super::probes::{Probes, Vitals};
 use super::request::Request;
 use super::response::{Response, Status};
 use super::routes::{Document, Facts, Route, route};
-use super::warnings::Conditions;
-use crate::info::{OnDemand, Report};
+use crate::info::Report;
 use crate::instance::Instance;
 use acl::shared::SharedAcl;
 use config::Settings;
 use engine::shard::eviction::Ledger;
 use runtime::clock::steady_now;
 use runtime::threads::Threads;
-use tls::explain;
+use storage::Storage;
+use tls::{SharedTls, explain};
 
 /// Longest time of a connection in each stage. Prometheus gives up after 10 s, and should get the reason before.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -74,8 +73,6 @@ impl Connection {
     }
 }
 
-type ReportFailure = dyn Fn(IpAddr, &str) + Send;
-
 /// All that the thread uses without asking a core.
 pub struct Sources {
     /// To wake cores, and to learn that they end.
@@ -88,10 +85,10 @@ pub struct Sources {
     pub ledger: Arc<Ledger>,
     /// Reads the states that decide the probes.
     pub vitals: Box<dyn Fn(&Settings) -> Vitals + Send>,
-    /// Begins TLS on a new connection, with the current certificate.
-    pub begin_session: Box<dyn Fn() -> io::Result<Box<Session>> + Send>,
-    /// Logs why TLS has failed with a peer.
-    pub report_tls_failure: Box<ReportFailure>,
+    /// For the warning about a missing replica.
+    pub storage: Arc<Storage>,
+    /// For `http-tls`, and the warnings about certificates.
+    pub tls: Arc<SharedTls>,
 }
 
 struct Service {
@@ -109,7 +106,7 @@ struct Service {
     /// Number of the latest report that was requested.
     reports: u64,
     /// A report that waits for the state of the cluster.
-    incomplete: Option<(Box<Report>, OnDemand<Conditions>)>,
+    incomplete: Option<Box<Report>>,
     analysis: Option<Analysis>,
 }
 
@@ -281,14 +278,18 @@ impl Service {
 
     /// Begins the session of a new connection, with `http-tls`. Its handshake is a part of the stage `Reading`.
     fn session(&self) -> io::Result<Option<Box<Session>>> {
-        let begin = &self.sources.begin_session;
+        let begin = || {
+            let contexts = self.sources.tls.certificates.contexts()?;
+            Session::server(contexts.for_http.clone()).map_err(io::Error::other)
+        };
         self.exchange.settings().tls.http.then(begin).transpose()
     }
 
     fn report_tls_failure(&self, peer: &PeerAddr, why: &str) {
         // The port is left out, so that the log recognizes repetitions.
         if let Some(ip) = peer.ip() {
-            (self.sources.report_tls_failure)(ip, why);
+            let failures = &self.sources.tls.failures;
+            failures.report("accepting a connection on http-port from", ip, why);
         }
     }
 
@@ -352,15 +353,13 @@ impl Service {
             Answer::Readings(readings) => {
                 let now = Instant::now();
                 self.history
-                    .add(&self.exchange, &self.sources.instance, now, *readings);
+                    .add(&self.exchange, &self.sources, now, readings);
                 self.next_readings = Some(now + history::PERIOD);
             }
-            Answer::Report(report, conditions) => {
-                match report.settings.cluster.answers_as_cluster() {
-                    true => self.incomplete = Some((report, conditions)),
-                    false => self.send_documents(ops, &report, &conditions, None),
-                }
-            }
+            Answer::Report(report) => match report.settings.cluster.answers_as_cluster() {
+                true => self.incomplete = Some(report),
+                false => self.send_documents(ops, &report, None),
+            },
             Answer::Walk(walk) => self.analysis.iter_mut().for_each(|it| it.take_walk(&walk)),
             Answer::Traffic(cores) => {
                 if let Some(analysis) = &mut self.analysis {
@@ -368,35 +367,29 @@ impl Service {
                 }
             }
             Answer::Cluster(overview) => {
-                if let Some((report, conditions)) = self.incomplete.take() {
-                    self.send_documents(ops, &report, &conditions, Some(&overview));
+                if let Some(report) = self.incomplete.take() {
+                    self.send_documents(ops, &report, Some(&overview));
                 }
             }
         }
     }
 
-    fn send_documents(
-        &mut self,
-        ops: &mut NetOps,
-        report: &Report,
-        conditions: &Conditions,
-        cluster: Option<&Overview>,
-    ) {
+    fn send_documents(&mut self, ops: &mut NetOps, report: &Report, cluster: Option<&Overview>) {
         self.next_report = Some(Instant::now() + REPORT_PAUSE);
         self.history.incidents.note(
             &self.exchange,
-            &report.replication,
+            &report.storage.replication,
             Refusals::of(&report.sum.counts, &report.sum.errors),
             Instant::now(),
         );
+        let vitals = &(self.sources.vitals)(&report.settings);
         let facts = Facts {
             report,
-            conditions,
+            sources: &self.sources,
+            vitals,
             cluster,
             history: &self.history,
-            readiness: self
-                .probes
-                .readiness(&(self.sources.vitals)(&report.settings)),
+            readiness: self.probes.readiness(vitals),
         };
         let (mut metrics, mut status) = (None, None);
         for connection in &mut self.connections {

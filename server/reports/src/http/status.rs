@@ -17,6 +17,7 @@ use crate::info::metrics::CoreFigures;
 use crate::records::slow_log::{Entry, LogKind};
 use cluster::nodes::NodeId;
 use config::identity;
+use storage::aof::state::Phase;
 
 const MOST_SLOW_COMMANDS: usize = 20;
 const MOST_COSTLY_COMMANDS: usize = 8;
@@ -46,8 +47,8 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
         "blocked": report.sum.gauges.blocked,
         "memory": report.usage.used,
         "maxmemory": settings.memory.maxmemory.bytes(),
-        "saved": report.persistence.saved_at.map(|at| report.now.seconds() - at.seconds()),
-        "appendOnly": report.persistence.aof.is_on,
+        "saved": report.storage.saves.last().saved.map(|at| report.now.seconds() - at.seconds()),
+        "appendOnly": report.storage.append_only.phase() != Phase::Off,
         "history": history(facts.history),
         "cores": cores(facts),
         "search": search(report),
@@ -196,7 +197,7 @@ fn primary(
     }: &Facts<'_>,
 ) -> Option<Value> {
     let node = cluster.and_then(|it| it.node(&it.nodes.iter().find(|it| it.is_me())?.primary?));
-    let link = report.replication.link.as_ref()?;
+    let link = report.storage.replication.following.report()?;
     Some(json!({
         "name": node.and_then(name_of),
         "address": format!("{}:{}", readable(link.primary.host.as_bytes()), link.primary.port),
@@ -215,8 +216,8 @@ fn replicas(
         report, cluster, ..
     }: &Facts<'_>,
 ) -> Vec<Value> {
-    let state = &*report.replication;
-    let offset = state.history.offset().0;
+    let state = &report.storage.replication;
+    let offset = state.history().offset().0;
     let replica = |replica: &Replica| {
         let node = cluster.and_then(|it| {
             it.node(&NodeId::parse(
@@ -231,7 +232,7 @@ fn replicas(
             "silent": replica.lag(report.steady).max(0),
         })
     };
-    state.replicas.iter().map(replica).collect()
+    state.primary().replicas().iter().map(replica).collect()
 }
 
 fn nodes(cluster: &Overview) -> Value {

@@ -11,32 +11,12 @@ use cluster::nodes::NodeFlags;
 use config::resources::available_memory;
 use config::topic::memory::EvictionPolicy;
 use config::topic::threads::IoBackend;
-use engine::tier::trouble::Trouble;
+use storage::replication::replica::following::ReplicationRole;
+use storage::tier::shared::Trouble;
+use tls::WARNING_DAYS;
 
 /// Time in seconds without an acknowledgement from which a replica lags. Replicas send one every second.
 const LAG: i64 = 5;
-
-/// States of the server's features that warnings show, but INFO does not.
-pub struct Conditions {
-    /// True while the append-only file can't be written.
-    pub aof_failed: bool,
-    /// True if the disk refused the last background snapshot.
-    pub snapshot_failed: bool,
-    /// True on a replica without a working link to its primary.
-    pub is_disconnected: bool,
-    /// True on a primary that refuses writes for lack of replicas.
-    pub lacks_replicas: bool,
-    /// The reason why `replicas-before-reply` holds something up, with the remedy.
-    pub members_obstacle: Option<String>,
-    /// Bytes that count towards `maxmemory`.
-    pub counted_memory: u64,
-    /// True if a certificate expires soon, or has expired.
-    pub certificate_expires: bool,
-    /// True if the certificate files have changed, but can't be used.
-    pub renewal_failed: bool,
-    /// True if the default user needs no password.
-    pub is_open: bool,
-}
 
 /// The urgency of a warning.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,7 +54,7 @@ const MEMBERS_MISSING: &str = "members_missing";
 impl Warning {
     /// The remedy in the present state of the server.
     pub(super) fn present_remedy(&self, facts: &Facts<'_>) -> String {
-        let obstacle = facts.conditions.members_obstacle.clone();
+        let obstacle = facts.report.storage.replication.members.obstacle();
         let obstacle = obstacle.filter(|_| self.name == MEMBERS_MISSING);
         obstacle.unwrap_or_else(|| self.remedy.to_owned())
     }
@@ -87,14 +67,14 @@ pub(super) const WARNINGS: &[Warning] = &[
         severity: Severity::Critical,
         problem: "The append-only file can't be written",
         remedy: "Free space on its disk. The log has the error; writes continue once it is gone.",
-        applies: |facts| facts.conditions.aof_failed,
+        applies: |facts| facts.report.storage.append_only.has_failed(),
     },
     Warning {
         name: "snapshot_failed",
         severity: Severity::Critical,
         problem: "The last snapshot failed",
         remedy: "Check the free space and the permissions of dir, then run BGSAVE.",
-        applies: |facts| facts.conditions.snapshot_failed,
+        applies: |facts| facts.report.storage.saves.has_failed(),
     },
     Warning {
         name: "cluster_down",
@@ -109,9 +89,9 @@ pub(super) const WARNINGS: &[Warning] = &[
         problem: "The primary can't be reached",
         remedy: "Check that it runs, and its address and password. The log has the reason.",
         applies: |facts| {
-            let link = facts.report.replication.link.as_ref();
-            let is_copying = link.is_some_and(|link| link.arriving.is_some());
-            facts.conditions.is_disconnected && !is_copying
+            let following = &facts.report.storage.replication.following;
+            let is_copying = following.report().is_some_and(|it| it.arriving.is_some());
+            following.role() == ReplicationRole::Disconnected && !is_copying
                 || any_group(facts, |group| group.status != "ok")
         },
     },
@@ -127,14 +107,22 @@ pub(super) const WARNINGS: &[Warning] = &[
         severity: Severity::Critical,
         problem: "Writes are refused for lack of replicas",
         remedy: "Start the missing replicas, lower min-replicas-to-write, or set replicas-before-reply to 0.",
-        applies: |facts| facts.conditions.lacks_replicas,
+        applies: |facts| facts.vitals.lacks_replicas,
     },
     Warning {
         name: MEMBERS_MISSING,
         severity: Severity::Critical,
         problem: "replicas-before-reply holds up writes or a failover",
         remedy: "The log names the missing members, and the commands that give them up.",
-        applies: |facts| facts.conditions.members_obstacle.is_some(),
+        applies: |facts| {
+            facts
+                .report
+                .storage
+                .replication
+                .members
+                .obstacle()
+                .is_some()
+        },
     },
     Warning {
         name: "out_of_memory",
@@ -180,11 +168,8 @@ pub(super) const WARNINGS: &[Warning] = &[
         problem: "A replica has stopped acknowledging writes",
         remedy: "Check its load and its network. It is disconnected after repl-timeout.",
         applies: |Facts { report, .. }| {
-            let mut online = report
-                .replication
-                .replicas
-                .iter()
-                .filter(|it| it.is_online());
+            let primary = report.storage.replication.primary();
+            let mut online = primary.replicas().iter().filter(|it| it.is_online());
             online.any(|it| !it.introduction.is_mute && it.lag(report.steady) >= LAG)
         },
     },
@@ -193,21 +178,21 @@ pub(super) const WARNINGS: &[Warning] = &[
         severity: Severity::Critical,
         problem: Trouble::Failing.description(),
         remedy: "Free space on it, or fail over to a replica. The log has the error.",
-        applies: |facts| facts.report.tier.trouble == Some(Trouble::Failing),
+        applies: |facts| facts.report.tier_trouble() == Some(Trouble::Failing),
     },
     Warning {
         name: "tier_full",
         severity: Severity::Warning,
         problem: Trouble::Full.description(),
         remedy: "Raise tier-max-size, or delete keys. Until then maxmemory-policy applies.",
-        applies: |facts| facts.report.tier.trouble == Some(Trouble::Full),
+        applies: |facts| facts.report.tier_trouble() == Some(Trouble::Full),
     },
     Warning {
         name: "keys_fill_memory",
         severity: Severity::Warning,
         problem: Trouble::KeysFillMemory.description(),
         remedy: "Raise maxmemory, or lower tier-min-value. Until then maxmemory-policy applies.",
-        applies: |facts| facts.report.tier.trouble == Some(Trouble::KeysFillMemory),
+        applies: |facts| facts.report.tier_trouble() == Some(Trouble::KeysFillMemory),
     },
     Warning {
         name: "memory_full",
@@ -215,9 +200,9 @@ pub(super) const WARNINGS: &[Warning] = &[
         problem: "Over 90 % of maxmemory is used, and no keys are evicted",
         remedy: "Writes fail at the limit. Raise maxmemory, delete keys, or choose a maxmemory-policy.",
         applies: |Facts {
-                      report, conditions, ..
+                      report, sources, ..
                   }| {
-            let (memory, used) = (&report.settings.memory, conditions.counted_memory);
+            let (memory, used) = (&report.settings.memory, sources.ledger.used());
             let evicts = match memory.maxmemory_policy {
                 EvictionPolicy::Noeviction => false,
                 policy => {
@@ -252,14 +237,17 @@ pub(super) const WARNINGS: &[Warning] = &[
         severity: Severity::Warning,
         problem: "A certificate expires soon, or has expired",
         remedy: "Replace its files; no restart is needed. INFO server shows which one it is.",
-        applies: |facts| facts.conditions.certificate_expires,
+        applies: |facts| {
+            let mut remaining = facts.sources.tls.certificates.remaining().into_iter();
+            remaining.any(|(_, seconds)| seconds < WARNING_DAYS * 86_400)
+        },
     },
     Warning {
         name: "renewal_failed",
         severity: Severity::Warning,
         problem: "The new certificate can't be used, so the former one stays",
         remedy: "Check that certificate and key belong together. The log has the reason.",
-        applies: |facts| facts.conditions.renewal_failed,
+        applies: |facts| facts.sources.tls.certificates.has_renewal_failed(),
     },
     Warning {
         name: "no_password",
@@ -267,11 +255,12 @@ pub(super) const WARNINGS: &[Warning] = &[
         problem: "Anyone who reaches the port can run commands",
         remedy: "Set requirepass, or turn protected-mode on.",
         applies: |Facts {
-                      report, conditions, ..
+                      report, sources, ..
                   }| {
+            let users = sources.acl.users(&report.settings);
             has_open_port(&report.settings)
                 && !report.settings.network.protected_mode
-                && conditions.is_open
+                && users.look(|it| it.default_user().is_open())
         },
     },
     Warning {

@@ -6,8 +6,6 @@ use super::{Report, Text};
 pub struct ClientFigures {
     /// Number of clients, including replicas.
     pub connected: usize,
-    /// Number of replicas.
-    pub replicas: usize,
     /// Number of clients that track keys.
     pub tracking: usize,
     /// Number of connections of the cluster bus.
@@ -16,7 +14,8 @@ pub struct ClientFigures {
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let figures = &*report.clients;
-    let clients = figures.connected.saturating_sub(figures.replicas);
+    let replicas = report.storage.replication.primary().replicas().len();
+    let clients = figures.connected.saturating_sub(replicas);
     text.line("connected_clients", clients)
         .gauge("redis_connected_clients");
     text.line("cluster_connections", figures.cluster_links)

@@ -15,10 +15,6 @@ pub struct MemoryFigures {
     pub uncounted: u64,
     /// The part of the replication stream that is kept.
     pub stream: u64,
-    /// The bytes of `stream` that are kept for slow replicas beyond the size of the backlog.
-    pub stream_excess: u64,
-    /// Writes that wait for the append-only file.
-    pub aof_waiting: u64,
     /// Percentage of processor time that defragmentation may take now.
     pub defrag_effort: u8,
     /// Number of cached scripts.
@@ -76,7 +72,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         String::from_utf8_lossy(&memory.maxmemory_policy.show()),
     );
     ratios(report, text);
-    let (kept, excess) = (figures.stream, figures.stream_excess);
+    let (kept, excess) = (figures.stream, report.storage.replication.excess());
     text.line("mem_not_counted_for_evict", figures.uncounted)
         .gauge("redis_mem_not_counted_for_eviction_bytes");
     text.line("mem_replication_backlog", kept - excess.min(kept))
@@ -89,7 +85,8 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         .gauge("redis_mem_clients_normal");
     text.line("mem_cluster_links", report.usage.bus)
         .gauge("redis_mem_cluster_links_bytes");
-    text.line("mem_aof_buffer", figures.aof_waiting)
+    let waiting = report.storage.append_only.pressure.waiting();
+    text.line("mem_aof_buffer", waiting)
         .gauge("redis_mem_aof_buffer_bytes");
     text.line("mem_allocator", runtime::allocator::name());
     text.line("active_defrag_running", figures.defrag_effort)

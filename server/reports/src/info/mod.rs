@@ -15,10 +15,10 @@ pub mod memory;
 pub mod metrics;
 mod modules;
 mod other_sources;
-pub mod persistence;
+mod persistence;
 pub mod progress;
 pub(crate) mod ratio;
-pub mod replication;
+mod replication;
 mod search;
 pub mod section;
 mod sentinel;
@@ -26,7 +26,7 @@ pub mod server;
 pub mod statistics;
 pub mod stats;
 mod text;
-pub mod tiering;
+mod tiering;
 pub mod usage;
 
 use std::cell::LazyCell;
@@ -43,6 +43,7 @@ use families::Families;
 use metrics::{CommandMetrics, CoreFigures, Metrics};
 use runtime::threads::Threads;
 use section::{SECTIONS, SENTINEL_SECTIONS, Section, Wanted};
+use storage::Storage;
 use text::Text;
 use usage::Usage;
 
@@ -57,6 +58,8 @@ pub struct Report {
     pub records: Arc<Records>,
     /// For the number of cores and the events of LATENCY.
     pub threads: Arc<Threads>,
+    /// State of files, the tier and replication.
+    pub storage: Arc<Storage>,
     /// The configuration.
     pub settings: Arc<Settings>,
     /// Time of the report.
@@ -77,14 +80,8 @@ pub struct Report {
     pub clients: OnDemand<clients::ClientFigures>,
     /// For the section Memory.
     pub memory: OnDemand<memory::MemoryFigures>,
-    /// For the section Tiering.
-    pub tier: OnDemand<tiering::TierState>,
-    /// For the section Persistence.
-    pub persistence: OnDemand<persistence::PersistenceFigures>,
     /// For the section Stats.
     pub stats: OnDemand<stats::ProcessCounts>,
-    /// For the section Replication.
-    pub replication: OnDemand<replication::ReplicationFigures>,
     /// Number of open cursors of FT.AGGREGATE.
     pub search_cursors: OnDemand<usize>,
 }

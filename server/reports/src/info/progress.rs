@@ -3,22 +3,55 @@
 use std::fmt;
 use std::time::Duration;
 
+use runtime::clock::Instant;
+use storage::Storage;
+use storage::snapshot::job::Purpose;
+
+/// Time before the first line in the log, and between the next ones.
+const PERIOD: Duration = Duration::from_secs(3);
+
 /// State of some work.
 #[derive(Clone, Copy, Debug)]
-pub struct Progress {
-    /// Beginning of the line in the log.
-    pub activity: &'static str,
-    /// The things that are counted, in the plural.
-    pub unit: &'static str,
-    /// Number of them so far.
-    pub done: u64,
+pub(crate) struct Progress {
+    activity: &'static str,
+    unit: &'static str,
+    done: u64,
     /// 0 if it is unknown.
-    pub total: u64,
-    /// Time since the start of the work.
-    pub elapsed: Duration,
+    total: u64,
+    elapsed: Duration,
 }
 
 impl Progress {
+    /// The running load.
+    pub(crate) fn of_load(storage: &Storage) -> Option<Progress> {
+        let began = storage.loading.began()?;
+        Some(Progress {
+            activity: "Loading",
+            unit: "bytes",
+            done: storage.loading.progress(),
+            total: began.size,
+            elapsed: began.since.elapsed(),
+        })
+    }
+
+    /// The running snapshot.
+    pub(crate) fn of_snapshot(storage: &Storage) -> Option<Progress> {
+        let running = storage.saves.running()?;
+        let activity = match running.purpose {
+            Purpose::Rewrite => "Rewriting the append-only file",
+            Purpose::Slots => "Sending slots to another node",
+            Purpose::Replicas => "Sending a snapshot to replicas",
+            _ => "Writing a snapshot",
+        };
+        Some(Progress {
+            activity,
+            unit: "keys",
+            done: running.transfer.keys(),
+            total: running.keys,
+            elapsed: running.since.elapsed(),
+        })
+    }
+
     /// The share that is done; 0 if the total is unknown.
     pub(crate) fn percent(self) -> f64 {
         self.done.min(self.total) as f64 * 100.0 / self.total.max(1) as f64
@@ -48,6 +81,48 @@ impl fmt::Display for Progress {
             ),
             None => write!(f, "{activity}: {done} {unit} in {} s", elapsed.as_secs()),
         }
+    }
+}
+
+/// Writes the progress to the log, on core 0.
+#[derive(Default)]
+pub struct ProgressLog {
+    next_line: Option<Instant>,
+    /// Time since which a snapshot of the primary arrives.
+    receives_since: Option<Instant>,
+}
+
+impl ProgressLog {
+    /// Logs a line for each long work, if that is due.
+    pub fn run(&mut self, storage: &Storage) {
+        let now = Instant::now();
+        let received = self.of_sync(storage);
+        let all = [
+            Progress::of_load(storage).or(received),
+            Progress::of_snapshot(storage),
+        ];
+        if self.next_line.is_none_or(|at| now >= at) {
+            for progress in all.iter().flatten().filter(|it| it.elapsed >= PERIOD) {
+                tracing::info!("{progress}");
+                // An hour of work takes some sixty lines.
+                self.next_line = Some(now + (progress.elapsed / 10).clamp(PERIOD, 40 * PERIOD));
+            }
+        } else if all.iter().all(Option::is_none) {
+            self.next_line = None;
+        }
+    }
+
+    fn of_sync(&mut self, storage: &Storage) -> Option<Progress> {
+        let since = self.receives_since.take().unwrap_or_else(Instant::now);
+        let (done, total) = storage.replication.following.report()?.arriving?;
+        self.receives_since = Some(since);
+        Some(Progress {
+            activity: "Receiving the primary's snapshot",
+            unit: "bytes",
+            done,
+            total: total.unwrap_or(0),
+            elapsed: since.elapsed(),
+        })
     }
 }
 

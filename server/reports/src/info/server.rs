@@ -5,6 +5,7 @@ use super::{Report, Text};
 use config::identity;
 use runtime::clock::since_epoch;
 use std::sync::atomic::Ordering;
+use storage::log::json_source::INFO_FIELD;
 
 const START: Family = gauge("redis_start_time_seconds", "Unix time of the start.");
 const IO_CORES: Family = gauge("darter_io_cores", "Cores by their interface for sockets.");
@@ -19,8 +20,6 @@ pub struct ServerFigures {
     pub listeners: Vec<String>,
     /// Fields about certificates and handshakes; none without TLS.
     pub tls: Vec<(String, i64)>,
-    /// The implementation whose meaning the JSON writes in the replication stream have.
-    pub json_source: &'static str,
     /// Number of cores that are not parked.
     pub active_cores: usize,
     /// Number of cores to which clients move.
@@ -110,7 +109,8 @@ fn write_own(report: &Report, on_epoll: usize, text: &mut Text) {
         }
     }
     text.line("darter_version", identity::VERSION);
-    text.line("darter_json_source", server.json_source);
+    let following = &report.storage.replication.following;
+    text.line(INFO_FIELD, following.json_source(&report.settings).name());
     text.line("darter_cores", cores).gauge("darter_cores");
     text.line("darter_active_cores", server.active_cores)
         .gauge("darter_active_cores");

@@ -18,8 +18,6 @@ use engine::resp::fixed_point::FixedPoint;
 
 /// Figures of the section that belong to no core.
 pub struct ProcessCounts {
-    /// Requests of replicas for data, by their outcome.
-    pub syncs: replication::primary::Counts,
     /// Scripts of EVAL that have left the cache.
     pub evicted_scripts: u64,
     /// Channels with subscribers.
@@ -77,10 +75,10 @@ stats! {
     "instantaneous_output_repl_kbps" = kib(report.sum.rates.replica_bytes_sent),
     /// Connections refused.
     rejected_connections: "rejected_connections" => counter "redis_rejected_connections_total",
-    "sync_full" = report.stats.syncs.full => gauge "redis_replica_resyncs_full",
-    "sync_partial_ok" = report.stats.syncs.partial
+    "sync_full" = report.storage.replication.primary().counts.full => gauge "redis_replica_resyncs_full",
+    "sync_partial_ok" = report.storage.replication.primary().counts.partial
         => gauge "redis_replica_partial_resync_accepted",
-    "sync_partial_err" = report.stats.syncs.refused => gauge "redis_replica_partial_resync_denied",
+    "sync_partial_err" = report.storage.replication.primary().counts.refused => gauge "redis_replica_partial_resync_denied",
     "expired_keys" = report.sum.shard.expired => counter "redis_expired_keys_total",
     "expired_subkeys" = report.sum.shard.expired_fields => counter "redis_expired_subkeys_total",
     "expired_stale_perc" = FixedPoint::new(report.sum.overdue_percent(), 2) => gauge "redis_expired_stale_percentage",

@@ -4,31 +4,28 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::Report;
 use super::text::Text;
-use engine::tier::trouble::Trouble;
+use storage::tier::shared::Trouble;
 
-/// State of all tiers together.
-pub struct TierState {
+impl Report {
     /// The reason why the tier can't make room, if there is one.
-    pub trouble: Option<Trouble>,
-    /// True if the kernel takes no reads from some core.
-    pub reads_on_threads: bool,
-    /// True if the files bypass the system's cache.
-    pub is_direct: bool,
+    pub(crate) fn tier_trouble(&self) -> Option<Trouble> {
+        self.storage.tier.trouble(self.steady)
+    }
 }
 
 pub(super) fn write(report: &Report, text: &mut Text) {
-    let tier = &report.sum.tier;
+    let (storage, tier) = (&report.storage, &report.sum.tier);
     if report.settings.tier.dir.is_none() {
         text.line("tier_status", "off");
         return;
     }
     text.line(
         "tier_status",
-        report.tier.trouble.map_or("ok", Trouble::name),
+        report.tier_trouble().map_or("ok", Trouble::name),
     );
     text.line(
         "tier_io",
-        if report.tier.reads_on_threads {
+        if storage.tier.reads_on_threads.load(Relaxed) {
             "threads"
         } else if report.instance.on_epoll.load(Relaxed) > 0 {
             "aio"
@@ -36,7 +33,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
             "io_uring"
         },
     );
-    text.switch("tier_direct", report.tier.is_direct);
+    text.switch("tier_direct", storage.tier.is_direct.load(Relaxed));
     for (name, value) in [
         ("tier_keys", tier.keys),
         ("tier_live_bytes", tier.live_bytes),

@@ -26,6 +26,8 @@ pub(super) const LASTSAVE: Command = Command {
 };
 
 fn last_save(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    reply.integer(call.core.context.process.last_save(call.core.context.now));
+    let context = &call.core.context;
+    let saved = context.process.storage.saves.last().saved;
+    reply.integer(context.process.instance.last_save(saved, context.now));
     Ok(Answered::Now)
 }

@@ -71,7 +71,7 @@ pub(super) fn stats(report: &Report, _: &Args<'_>, reply: &mut ReplyWriter<'_>) 
 /// Writes Redis's entries for memory other than data.
 fn write_buffers(report: &Report, reply: &mut ReplyWriter<'_>) {
     let memory = &*report.memory;
-    let (kept, excess) = (memory.stream, memory.stream_excess);
+    let (kept, excess) = (memory.stream, report.storage.replication.excess());
     count(
         "replication.backlog",
         kept.saturating_sub(excess) as usize,
@@ -80,7 +80,8 @@ fn write_buffers(report: &Report, reply: &mut ReplyWriter<'_>) {
     count("clients.slaves", excess as usize, reply);
     count("clients.normal", report.usage.clients, reply);
     count("cluster.links", report.usage.bus, reply);
-    count("aof.buffer", memory.aof_waiting as usize, reply);
+    let waiting = report.storage.append_only.pressure.waiting();
+    count("aof.buffer", waiting as usize, reply);
     count("lua.caches", memory.script_bytes, reply);
     count("functions.caches", memory.library_bytes, reply);
 }
