@@ -36,6 +36,7 @@ pub(crate) fn text(old: &[u8], settings: &Settings, extras: &Extras) -> Result<S
         };
         page.put(
             "user",
+            "user",
             (!users.is_empty()).then(|| array(users)).transpose()?,
         );
     }
@@ -72,7 +73,7 @@ impl Page {
         } else {
             Some(value(row, settings, default)?)
         };
-        self.put(row, value);
+        self.put(row.name, row.first_released_name(), value);
         Ok(())
     }
 
@@ -102,8 +103,8 @@ impl Page {
     }
 
     /// Replaces all values of the parameter by this one; None removes them.
-    fn put(&mut self, row: &Parameter, value: Option<Value>) {
-        let mut places = self.places(row.name).into_iter();
+    fn put(&mut self, name: &str, appended_as: &str, value: Option<Value>) {
+        let mut places = self.places(name).into_iter();
         let mut value = value;
         for place in &mut places {
             let Some((table, key)) = table_of(self.document.as_table_mut(), &place) else {
@@ -121,7 +122,7 @@ impl Page {
             }
         }
         if let Some(value) = value {
-            self.append(row.first_released_name(), value);
+            self.append(appended_as, value);
         }
     }
 
