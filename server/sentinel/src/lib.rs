@@ -16,5 +16,5 @@ mod state_place;
 
 pub use child::{ChildSentinel, end_with_parent};
 pub use orphans::reap_orphans;
-pub use runner::{Runner, SentinelInfo};
+pub use runner::Runner;
 pub use start::{Prepared, core_settings, prepare};

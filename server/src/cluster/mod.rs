@@ -25,8 +25,6 @@ pub(crate) mod source;
 pub(crate) mod transfer;
 
 // MOVED
-pub(crate) use bus::{emulated, exchange};
-// MOVED
 pub(crate) use cluster::{client_modes as client_state, routing, script_slots};
 
 use crate::core::modules::Module;

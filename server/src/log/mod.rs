@@ -14,7 +14,7 @@ pub(crate) mod journaling;
 pub mod replay;
 pub mod shipping;
 
-pub(crate) use storage::log::{json_source, recorded}; // MOVED
+pub(crate) use storage::log::recorded; // MOVED
 
 use crate::core::modules::Module;
 

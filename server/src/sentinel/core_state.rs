@@ -20,9 +20,6 @@ use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-// MOVED
-pub(crate) use sentinel::SentinelInfo;
-
 /// Limits of a reply of a monitored server. INFO, the longest one, has some KiB, or some hundred with many replicas.
 const REPLY_LIMITS: ValueLimits = ValueLimits {
     depth: 8,

@@ -18,7 +18,7 @@ pub(crate) mod save_points;
 mod short_load;
 pub mod walk;
 
-pub(crate) use storage::snapshot::{job, recovery, saves}; // MOVED
+pub(crate) use storage::snapshot::{job, recovery}; // MOVED
 
 use crate::core::limits::limits;
 use crate::core::modules::Module;

@@ -12,7 +12,7 @@ pub(crate) mod gates;
 pub(crate) mod io;
 
 // MOVED
-pub(crate) use storage::tier::{file, file::ShardFile as Storage, shared};
+pub(crate) use storage::tier::{file, file::ShardFile as Storage};
 
 use std::sync::Arc;
 

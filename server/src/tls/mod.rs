@@ -9,9 +9,6 @@ use tls::Destination;
 use crate::core::context::CoreContext;
 use crate::core::modules::Module;
 
-// MOVED
-pub(crate) use tls as renewal;
-
 /// Renews the certificates when their files change, and limits the waiting handshakes.
 pub(crate) const MODULE: Module = Module {
     start: |core| update_room(&core.context),

@@ -19,9 +19,6 @@ use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
 use cluster::client_modes::ClientCluster;
 
-// MOVED
-pub(super) use cluster::commands::read_slot;
-
 /// Commands of this module.
 pub const FAMILY: &[&Command] = &[
     &CLUSTER,
