@@ -28,7 +28,7 @@
 //! not depend on clocks, nor, but for rule 9, on the program that orders the change of roles.
 //!
 //! An acknowledged write is lost only if all members that had it have lost it from memory and files, or if more than
-//! N members have lost theirs before the rest has learned of a new member. `tests/src/members` simulates these
+//! N members have lost theirs before the rest has learned of a new member. `tests/protocols/src/members` simulates these
 //! rules, and shows that each of them is necessary.
 
 mod advice;

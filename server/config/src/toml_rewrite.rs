@@ -72,7 +72,7 @@ impl Page {
         } else {
             Some(value(row, settings, default)?)
         };
-        self.put(row, value);
+        self.put(row.name, value);
         Ok(())
     }
 
@@ -102,8 +102,8 @@ impl Page {
     }
 
     /// Replaces all values of the parameter by this one; None removes them.
-    fn put(&mut self, row: &Parameter, value: Option<Value>) {
-        let mut places = self.places(row.name).into_iter();
+    fn put(&mut self, name: &str, value: Option<Value>) {
+        let mut places = self.places(name).into_iter();
         let mut value = value;
         for place in &mut places {
             let Some((table, key)) = table_of(self.document.as_table_mut(), &place) else {
@@ -121,7 +121,8 @@ impl Page {
             }
         }
         if let Some(value) = value {
-            self.append(row.first_released_name(), value);
+            let row = catalogue::find(name.as_bytes());
+            self.append(row.map_or(name, |row| row.first_released_name()), value);
         }
     }
 

@@ -5,6 +5,7 @@ mod client;
 pub mod crowd;
 pub mod filling;
 pub mod harm;
+pub mod live_node;
 mod ports;
 mod program;
 pub mod replicas;

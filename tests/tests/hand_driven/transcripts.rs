@@ -1,4 +1,4 @@
-//! Runs all transcripts in `tests/transcripts` on servers with 1, 2 and 7 shards. `TRANSCRIPT=word` selects the files with this
+//! Runs all transcripts in `tests/transcripts` on servers with 1, 2 and 7 cores. `TRANSCRIPT=word` selects the files with this
 //! word in their path.
 //!
 //! `tests/transcripts/waiting.tsv`, if it exists, lists transcripts of missing features: path and feature, separated by a tab.
@@ -33,16 +33,22 @@ fn name<'t>(transcript: &'t Transcript, folder: &Path) -> std::borrow::Cow<'t, s
         .to_string_lossy()
 }
 
+/// The transcripts that `TRANSCRIPT` selects, and the word that it has.
+fn picked(folder: &Path) -> (Vec<Transcript>, String) {
+    let word = std::env::var("TRANSCRIPT").unwrap_or_default();
+    let mut transcripts = read_all(folder).unwrap_or_else(|errors| panic!("{}", errors.join("\n")));
+    transcripts.retain(|transcript| name(transcript, folder).contains(&word));
+    assert!(
+        !transcripts.is_empty(),
+        "no transcript has {word:?} in its path"
+    );
+    (transcripts, word)
+}
+
 #[test]
 fn every_transcript_succeeds() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
-    let transcripts = read_all(&folder).unwrap_or_else(|errors| panic!("{}", errors.join("\n")));
-    let word = std::env::var("TRANSCRIPT").unwrap_or_default();
-    let picked: Vec<_> = transcripts
-        .iter()
-        .filter(|one| name(one, &folder).contains(&word))
-        .collect();
-    assert!(!picked.is_empty(), "no transcript has {word:?} in its path");
+    let (picked, word) = picked(&folder);
     let mut waiting = waiting(&folder);
     let mut wrong = String::new();
     for transcript in &picked {
@@ -81,7 +87,7 @@ fn every_transcript_succeeds() {
 #[test]
 fn every_transcript_succeeds_with_cold_values() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
-    let transcripts = read_all(&folder).unwrap_or_else(|errors| panic!("{}", errors.join("\n")));
+    let (transcripts, _) = picked(&folder);
     let mismatch = |transcript| {
         [1, 3]
             .iter()

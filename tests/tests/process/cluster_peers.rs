@@ -11,7 +11,7 @@ use cluster::describe;
 use cluster::file::NodesFile;
 use cluster::machine::{Order, Settings};
 use cluster::nodes::{Address, Endpoint};
-use darter_tests::cluster::LiveNode;
+use darter_tests::real::live_node::LiveNode;
 use darter_tests::real::{Client, Reply, Scene, Server, free_address};
 
 const PATIENCE: Duration = Duration::from_secs(30);

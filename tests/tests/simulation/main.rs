@@ -1,11 +1,4 @@
-//! Simulations of protocols, with random schedules and faults. They need only processor time, and a seed repeats a run.
+//! Simulations of the cores of one server, with random schedules and faults. They need only processor time, and a seed repeats a run.
 
-mod acknowledged;
-mod cluster;
-mod forwarding;
-mod members;
-mod moves;
 mod order;
-mod replication;
-mod sentinel;
 mod whole_server;

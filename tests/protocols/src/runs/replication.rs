@@ -10,8 +10,8 @@
 
 use std::ops::Range;
 
-use darter_tests::replication::{Failure, Fault, Figures, STEPS, run, shortest};
-use darter_tests::seeds;
+use crate::replication::{Failure, Fault, Figures, STEPS, run, shortest};
+use crate::seeds;
 
 /// Default number of seeds for each test.
 const SEEDS: u64 = 300;

@@ -10,8 +10,8 @@
 
 use std::ops::Range;
 
-use darter_tests::seeds::{self, number};
-use darter_tests::sentinel::{Failure, Fault, Figures, GUARDED_SEEDS, log, run, shortest};
+use crate::seeds::{self, number};
+use crate::sentinel::{Failure, Fault, Figures, GUARDED_SEEDS, log, run, shortest};
 
 /// Default number of seeds.
 const SEEDS: u64 = 1000;

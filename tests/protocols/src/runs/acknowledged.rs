@@ -4,11 +4,11 @@
     reason = "figures are for whoever runs it by hand"
 )]
 
-use darter_tests::cluster::acknowledged::{run, run_without_definitions};
-use darter_tests::cluster::{Failure, Fault};
-use darter_tests::seeds;
+use crate::cluster::acknowledged::{run, run_without_definitions};
+use crate::cluster::{Failure, Fault};
+use crate::seeds;
 
-use crate::moves::add;
+use super::moves::add;
 
 /// Default number of seeds.
 const SEEDS: u64 = 300;

@@ -10,10 +10,8 @@
 
 use std::ops::Range;
 
-use darter_tests::cluster::{
-    Failure, Fault, Figures, TROUBLES, of_darter, of_redis, run, shortest,
-};
-use darter_tests::seeds::{self, number};
+use crate::cluster::{Failure, Fault, Figures, TROUBLES, of_darter, of_redis, run, shortest};
+use crate::seeds::{self, number};
 
 /// Default number of seeds for each test.
 const SEEDS: u64 = 24;

@@ -22,7 +22,6 @@ mod failure;
 mod fault;
 mod healing;
 mod incidents;
-mod live;
 mod members;
 pub mod moves;
 mod operators;
@@ -39,7 +38,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub use failure::Failure;
 pub use fault::Fault;
-pub use live::LiveNode;
 pub use traffic::{Traffic, of_darter, of_redis};
 use world::World;
 

@@ -10,8 +10,8 @@
 
 use std::ops::Range;
 
-use darter_tests::members::{Fault, Figures, STEPS, run, run_rejoin, shortest};
-use darter_tests::seeds;
+use crate::members::{Fault, Figures, STEPS, run, run_rejoin, shortest};
+use crate::seeds;
 
 /// Default number of seeds.
 const SEEDS: u64 = 3000;

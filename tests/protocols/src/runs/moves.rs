@@ -6,9 +6,9 @@
 
 use std::ops::Range;
 
-use darter_tests::cluster::moves::{STATES, Tally, run};
-use darter_tests::cluster::{Failure, Fault};
-use darter_tests::seeds;
+use crate::cluster::moves::{STATES, Tally, run};
+use crate::cluster::{Failure, Fault};
+use crate::seeds;
 
 /// Default number of seeds.
 const SEEDS: u64 = 300;

@@ -8,8 +8,8 @@
     reason = "figures are for whoever runs it by hand"
 )]
 
-use darter_tests::forwarding::{Fault, Figure, Figures, run};
-use darter_tests::seeds;
+use crate::forwarding::{Fault, Figure, Figures, run};
+use crate::seeds;
 
 /// Default number of seeds.
 const SEEDS: u64 = 100;
