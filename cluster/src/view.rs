@@ -80,6 +80,12 @@ impl View {
         }
     }
 
+    /// True if this node is not the only primary, or not the owner of all served slots.
+    pub fn has_other_primaries(&self) -> bool {
+        let primaries = self.members.iter().filter(|(_, is_primary)| *is_primary);
+        primaries.count() > 1 || self.mine.len() < self.owned()
+    }
+
     /// True if a node with slots has failed.
     pub fn has_failed_owner(&self) -> bool {
         self.targets
@@ -104,6 +110,12 @@ impl View {
         for (first, last) in slots.ranges() {
             self.owners[first.index()..=last.index()].fill(index);
         }
+    }
+
+    /// True if the slot is being moved by hand, from or to this node.
+    #[inline]
+    pub fn is_open(&self, slot: Slot) -> bool {
+        self.migrating.contains_key(&slot) || self.importing.contains_key(&slot)
     }
 
     /// True if subscribers of a slot's channels may stay on this node.

@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use cluster::commands::scan::slot_of_cursor;
 use cluster::forwarding::owner::{Owner, Request, Role, Verdict};
 use cluster::forwarding::wire::{RESUMED, Refusal, welcome};
 use cluster::slots::Slot;
@@ -20,12 +21,9 @@ use runtime::net::{ConnId, PeerAddr};
 
 use super::class::Class;
 use super::core_state::address_of_primary;
-use super::login::{Grant, may_run};
 use super::subscribers;
-use crate::cluster::routing::each_key;
-use crate::cluster::settings::tls_between_servers;
 use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::cluster::scan::{scan_by_slots, slot_of_cursor};
+use crate::commands::cluster::scan::scan_by_slots;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
@@ -36,8 +34,11 @@ use crate::sessions::database_number::database_number;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::transaction::watch::end_watch;
 use crate::sessions::users::{admit_command, note_wrong_password};
+use bus::settings::tls_between_servers;
+use cluster::routing::each_key;
 use engine::command::listing::{is_script, listed};
 use lua::Sha;
+use peers::link_login::{Grant, may_run};
 
 /// FORWARD request [argument ..]; see [`cluster::forwarding::wire`].
 pub(crate) const FORWARD: Command = Command {
@@ -100,7 +101,8 @@ pub(super) fn forget_link(context: &CoreContext, client: &Connection) {
     if is_from_other_server(client) {
         context
             .process
-            .incoming_links
+            .links
+            .incoming
             .fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -109,7 +111,7 @@ pub(super) fn forget_link(context: &CoreContext, client: &Connection) {
 /// process ended before, they could not know that it has refused their last writes.
 pub(crate) fn await_end_of_links(process: &Process) {
     let end = Instant::now() + Duration::from_secs(3);
-    while process.incoming_links.load(Ordering::Relaxed) > 0 && Instant::now() < end {
+    while process.links.incoming.load(Ordering::Relaxed) > 0 && Instant::now() < end {
         runtime::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -156,7 +158,7 @@ fn forward(
     }
 }
 
-/// FORWARD OPEN; see [`super::login`].
+/// FORWARD OPEN; see [`peers::link_login`].
 fn open(
     call: &mut Call<'_>,
     args: &Args<'_>,
@@ -187,7 +189,8 @@ fn open(
     if is_from_other_server(client) {
         context
             .process
-            .incoming_links
+            .links
+            .incoming
             .fetch_add(1, Ordering::Relaxed);
     }
     client.set_user(user, true);

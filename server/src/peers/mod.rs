@@ -1,19 +1,35 @@
-//! Every outgoing connection of the server.
-//!
-//! | User | Connection |
-//! |---|---|
-//! | the link of a replica to its primary, those of a Sentinel and of `plain-port` | `links`: driven by the core's sockets, never blocks |
-//! | MIGRATE, `darter backup`, questions to Sentinels at the start | `blocking`: for threads that may wait |
+//! The cores' side of outgoing connections. The crate `peers` has the rest.
 
-pub(crate) mod blocking;
-mod encrypted;
 pub(crate) mod links;
-pub(crate) mod resolve;
 
 use crate::core::modules::Module;
+use crate::core::output::Output;
+use crate::pubsub::directory::Directory;
+use peers::migrate::IdleLinks;
+use std::sync::atomic::AtomicUsize;
+
+// MOVED
+pub(crate) use peers::{blocking, resolve};
+
+/// The state of links to and from other servers that all cores share.
+#[derive(Default)]
+pub(crate) struct SharedLinks {
+    /// Open connections to the target servers of MIGRATE.
+    pub(crate) idle: IdleLinks,
+    /// Number of links by which other servers forward commands to this one.
+    pub(crate) incoming: AtomicUsize,
+    /// Number of links by which this server forwards commands.
+    pub(crate) outgoing: AtomicUsize,
+    /// Number of subscribers of `plain-port` on other servers, by the core of their feed.
+    pub(crate) subscribers: Directory,
+}
 
 /// Gives up addresses that do not answer.
 pub(crate) const MODULE: Module = Module {
-    periodic: |core| core.peers.skip_slow_addresses(&mut core.context),
+    periodic: |core| {
+        let now = core.context.steady;
+        let close = |conn| core.context.act(Output::Close(conn));
+        core.peers.table.skip_slow_addresses(now, close);
+    },
     ..Module::IDLE
 };
