@@ -36,7 +36,6 @@ pub(crate) fn text(old: &[u8], settings: &Settings, extras: &Extras) -> Result<S
         };
         page.put(
             "user",
-            "user",
             (!users.is_empty()).then(|| array(users)).transpose()?,
         );
     }
@@ -73,7 +72,7 @@ impl Page {
         } else {
             Some(value(row, settings, default)?)
         };
-        self.put(row.name, row.first_released_name(), value);
+        self.put(row.name, value);
         Ok(())
     }
 
@@ -103,7 +102,7 @@ impl Page {
     }
 
     /// Replaces all values of the parameter by this one; None removes them.
-    fn put(&mut self, name: &str, appended_as: &str, value: Option<Value>) {
+    fn put(&mut self, name: &str, value: Option<Value>) {
         let mut places = self.places(name).into_iter();
         let mut value = value;
         for place in &mut places {
@@ -122,7 +121,8 @@ impl Page {
             }
         }
         if let Some(value) = value {
-            self.append(appended_as, value);
+            let row = catalogue::find(name.as_bytes());
+            self.append(row.map_or(name, |row| row.first_released_name()), value);
         }
     }
 
