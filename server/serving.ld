@@ -20,7 +20,7 @@ SECTIONS {
         *(.text.*obey_signals* .text.*6server5serve3run* .text.*12RunningCores4join* .text.*3std6thread* .text.*catch_unwind*)
         *(.text.*4sync4mpmc*4recv* .text.*4sync4mpmc5waker*)
         /* INFO */
-        *(.text.*6server4info* .text.*6server8commands4info* .text.*EvictionPolicy*)
+        *(.text.*6server4info* .text.*7reports4info* .text.*6server8commands4info* .text.*EvictionPolicy*)
         /* The standard library */
         *(.text.*4core3fmt* .text.*4core3num* .text.*4core3str* .text.*Display* .text.*itoa*)
         *(.text.*5alloc3fmt* .text.*5alloc3str* .text.*5alloc6string* .text.*7raw_vec* .text.*9vec_deque* .text.*___rust_*)

@@ -26,13 +26,8 @@ pub const fn help_row(
     }
 }
 
-/// The text of a HELP subcommand, which takes the place of a handler in the row of a session command.
-pub struct Help {
-    /// Name of the command, in capitals.
-    pub container: &'static str,
-    /// The lines for [`help`].
-    pub lines: &'static [&'static str],
-}
+/// The lines of a HELP subcommand for [`help`], which take the place of a handler in the row of a session command.
+pub struct Help(pub &'static [&'static str]);
 
 impl SessionHandler for Help {}
 

@@ -25,13 +25,10 @@ pub const MODULE: Command = container(
 const HELP: Command = session_help_row(
     "server",
     "5.0.0",
-    &Help {
-        container: "MODULE",
-        lines: &[
-            "LIST",
-            "    Lists the built-in modules. Others can't be loaded.",
-        ],
-    },
+    &Help(&[
+        "LIST",
+        "    Lists the built-in modules. Others can't be loaded.",
+    ]),
 );
 const LIST: Command = Command {
     tips: &["nondeterministic_output_order"],

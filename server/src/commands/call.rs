@@ -91,7 +91,7 @@ impl Call<'_> {
         let handler: &dyn Any = handler;
         match handler.downcast_ref() {
             Some(Handler(run)) => run(self, args, reply),
-            None => self.run_without_core(handler, args, reply),
+            None => self.run_without_core(command, handler, args, reply),
         }
     }
 
@@ -99,14 +99,16 @@ impl Call<'_> {
     #[cold]
     fn run_without_core(
         &mut self,
+        command: CommandId,
         handler: &dyn Any,
         args: &Args<'_>,
         reply: &mut ReplyWriter<'_>,
     ) -> Done {
         let context = &self.core.context;
         let (process, settings, now) = (&context.process, &context.settings, context.now);
-        if let Some(Help { container, lines }) = handler.downcast_ref() {
-            help(container, lines, reply);
+        if let Some(Help(lines)) = handler.downcast_ref() {
+            let container = table().row(table().parent(command).unwrap_or(command));
+            help(&container.name().to_string().to_uppercase(), lines, reply);
         } else if let Some(Stateless(run)) = handler.downcast_ref() {
             run(args, reply)?;
         } else if let Some(OnOptions(run)) = handler.downcast_ref() {

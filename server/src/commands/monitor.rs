@@ -5,30 +5,27 @@ use crate::core::waiting::Waiting;
 use crate::monitoring::monitor::begin_monitoring;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::flags::{Acl, Flags};
+use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
-use engine::command::spec::{Arity, Command, Docs, Run};
+use engine::command::row::row;
+use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
-pub(super) const MONITOR: Command = Command {
-    head: Head::server("monitor", Route::Refused),
-    arity: Arity::Exactly(1),
-    flags: Flags::ADMIN
+pub(super) const MONITOR: Command = row(
+    Head::server("monitor", Route::Refused),
+    &Handler(monitor),
+    Arity::Exactly(1),
+    Flags::ADMIN
         .union(Flags::NOSCRIPT)
         .union(Flags::LOADING)
         .union(Flags::STALE),
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
-    docs: Docs::new(
+    Docs::new(
         "server",
         "1.0.0",
         "",
         "Streams every command that the server runs to this connection",
     ),
-    run: Run::Session(&Handler(monitor)),
-    subcommands: &[],
-};
+);
 
 fn monitor(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     if matches!(call.waiting, Waiting::Piece(..)) {

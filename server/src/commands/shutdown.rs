@@ -6,27 +6,26 @@ use config::commands::shutdown::{Request, read};
 use config::topic::general::SaveOnSignal;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::flags::{Acl, Flags};
+use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
-use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::command::row::row;
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 
 /// `SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT]`
-pub(super) const SHUTDOWN: Command = Command {
-    head: Head::server("shutdown", Route::Local),
-    arity: Arity::AtLeast(1),
-    flags: Flags::ADMIN
+pub(super) const SHUTDOWN: Command = row(
+    Head::server("shutdown", Route::Local),
+    &Handler(shutdown),
+    Arity::AtLeast(1),
+    Flags::ADMIN
         .union(Flags::NOSCRIPT)
         .union(Flags::LOADING)
         .union(Flags::STALE)
         .union(Flags::NO_MULTI)
         .union(Flags::SENTINEL)
         .union(Flags::ALLOW_BUSY),
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
-    docs: Docs::new(
+    Docs::new(
         "server",
         "1.0.0",
         "O(N) for N keys in all databases if a snapshot is saved, otherwise O(1)",
@@ -46,9 +45,7 @@ pub(super) const SHUTDOWN: Command = Command {
         Argument::word("abort", "ABORT").optional().since("7.0.0"),
     ])
     .history(&[("7.0.0", "Takes the options `NOW`, `FORCE` and `ABORT`.")]),
-    run: Run::Session(&Handler(shutdown)),
-    subcommands: &[],
-};
+);
 
 fn shutdown(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     match read(args)? {

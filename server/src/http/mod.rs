@@ -11,7 +11,7 @@ use crate::core::modules::Module;
 use crate::core::process::Process;
 use crate::listeners::sockets::open_for_thread;
 use config::Settings;
-use reports::http::{Sources, spawn};
+use reports::http::Sources;
 
 pub(crate) use requests::configure;
 
@@ -33,7 +33,7 @@ pub(crate) fn start(process: &Arc<Process>, settings: &Arc<Settings>) -> Result<
     if settings.http.port == 0 {
         return Ok(());
     }
-    let exchange = spawn(sources(process), settings, open(settings)?)
+    let exchange = reports::http::start(sources(process), settings, open(settings)?)
         .map_err(|error| format!("Can't serve http-port: {error}"))?;
     process.http.get_or_init(|| exchange);
     tracing::info!("Serving HTTP on port {}", settings.http.port);

@@ -75,7 +75,7 @@ impl Moment {
     }
 
     pub(super) fn memory(&self, gauges: &Gauges) -> MemoryFigures {
-        let Moment { process, .. } = self;
+        let process = &self.process;
         let (scripts, script_bytes) = process.scripts.size();
         let (libraries, functions) = process.libraries.size();
         let stream = process

@@ -9,10 +9,7 @@ use crate::command::spec::{Arity, Command, Docs};
 /// CLIENT HELP
 pub const HELP: Command = row(
     Head::server("help", Route::Local),
-    &Help {
-        container: "CLIENT",
-        lines: LINES,
-    },
+    &Help(LINES),
     Arity::Exactly(2),
     Flags::LOADING.union(Flags::STALE).union(Flags::SENTINEL),
     Docs::new("connection", "5.0.0", "O(1)", "Lists the subcommands"),

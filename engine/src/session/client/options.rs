@@ -16,7 +16,7 @@ pub enum ReplyMode {
 #[derive(Clone, Debug, Default)]
 pub struct ClientOptions {
     /// Name set by CLIENT SETNAME.
-    pub name: Box<[u8]>,
+    pub(super) name: Box<[u8]>,
     /// Name of the client library, set by CLIENT SETINFO.
     pub lib_name: Box<[u8]>,
     /// Version of the client library, set by CLIENT SETINFO.

@@ -149,7 +149,7 @@ fn kind(name: &str, pairs: usize, reply: &mut ReplyWriter<'_>) {
     reply.map(pairs);
 }
 
-fn text(name: &str, value: &str, reply: &mut ReplyWriter<'_>) {
+pub(super) fn text(name: &str, value: &str, reply: &mut ReplyWriter<'_>) {
     reply.bulk(name.as_bytes());
     reply.bulk(value.as_bytes());
 }

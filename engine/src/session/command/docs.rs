@@ -1,6 +1,6 @@
 //! COMMAND DOCS: documentation of commands as maps.
 
-use super::describe::statuses;
+use super::describe::{statuses, text};
 use crate::command::args::Args;
 use crate::command::listing::{listed, subcommands};
 use crate::command::spec::{Argument, ArgumentKind, Docs};
@@ -169,9 +169,4 @@ fn kind_of(kind: ArgumentKind) -> (&'static str, Option<usize>, Option<&'static 
         ArgumentKind::OneOf(parts) => ("oneof", None, Some(parts)),
         ArgumentKind::Block(parts) => ("block", None, Some(parts)),
     }
-}
-
-fn text(name: &str, value: &str, reply: &mut ReplyWriter<'_>) {
-    reply.bulk(name.as_bytes());
-    reply.bulk(value.as_bytes());
 }

@@ -9,10 +9,12 @@ use engine::command::spec::Command;
 use engine::key::glob;
 use engine::resp::reply::ReplyWriter;
 use engine::session::Done;
-use engine::shard::context::ShardContext;
 
 /// FUNCTION HELP
-pub const HELP: Command = help_row("scripting", "7.0.0", Acl::SCRIPTING, show_help);
+pub const HELP: Command = help_row("scripting", "7.0.0", Acl::SCRIPTING, |_, _, reply| {
+    help("FUNCTION", LINES, reply);
+    Ok(())
+});
 
 /// Writes the reply of FUNCTION LIST.
 pub fn list(libraries: &Libraries, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
@@ -73,29 +75,21 @@ fn write_library(library: &Library, has_code: bool, reply: &mut ReplyWriter<'_>)
     }
 }
 
-fn show_help(
-    _: &mut ShardContext<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<(), CommandError> {
-    const LINES: [&str; 16] = [
-        "LOAD [REPLACE] <FUNCTION CODE>",
-        "    Adds a library.",
-        "DELETE <LIBRARY NAME>",
-        "    Deletes a library.",
-        "LIST [LIBRARYNAME PATTERN] [WITHCODE]",
-        "    Lists libraries with their functions.",
-        "STATS",
-        "    Tells which function runs, and how many there are.",
-        "KILL",
-        "    Ends the function that runs, unless it has written.",
-        "FLUSH [ASYNC|SYNC]",
-        "    Deletes all libraries.",
-        "DUMP",
-        "    Hands out all libraries in one string.",
-        "RESTORE <PAYLOAD> [FLUSH|APPEND|REPLACE]",
-        "    Adds the libraries that were dumped.",
-    ];
-    help("FUNCTION", &LINES, reply);
-    Ok(())
-}
+const LINES: &[&str] = &[
+    "LOAD [REPLACE] <FUNCTION CODE>",
+    "    Adds a library.",
+    "DELETE <LIBRARY NAME>",
+    "    Deletes a library.",
+    "LIST [LIBRARYNAME PATTERN] [WITHCODE]",
+    "    Lists libraries with their functions.",
+    "STATS",
+    "    Tells which function runs, and how many there are.",
+    "KILL",
+    "    Ends the function that runs, unless it has written.",
+    "FLUSH [ASYNC|SYNC]",
+    "    Deletes all libraries.",
+    "DUMP",
+    "    Hands out all libraries in one string.",
+    "RESTORE <PAYLOAD> [FLUSH|APPEND|REPLACE]",
+    "    Adds the libraries that were dumped.",
+];

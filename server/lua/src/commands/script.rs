@@ -9,7 +9,6 @@ use engine::command::help::{help, help_row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use engine::session::{Done, Stateless};
-use engine::shard::context::ShardContext;
 
 /// SCRIPT DEBUG <YES | SYNC | NO>
 pub const DEBUG: Command = row(
@@ -44,27 +43,22 @@ fn debug(args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
 }
 
 /// SCRIPT HELP
-pub const HELP: Command = help_row("scripting", "5.0.0", Acl::SCRIPTING, show_help);
-
-fn show_help(
-    _: &mut ShardContext<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<(), CommandError> {
-    const LINES: [&str; 12] = [
-        "DEBUG (YES|SYNC|NO)",
-        "    Debugs scripts from now on, or not.",
-        "EXISTS <sha1> [<sha1> ...]",
-        "    Tells which of these scripts are known.",
-        "FLUSH [ASYNC|SYNC]",
-        "    Forgets all scripts.",
-        "KILL",
-        "    Ends the script that runs, unless it has written.",
-        "LOAD <script>",
-        "    Keeps a script for those who name it.",
-        "SHOW <sha1>",
-        "    Returns the source of a script.",
-    ];
-    help("SCRIPT", &LINES, reply);
+pub const HELP: Command = help_row("scripting", "5.0.0", Acl::SCRIPTING, |_, _, reply| {
+    help("SCRIPT", LINES, reply);
     Ok(())
-}
+});
+
+const LINES: &[&str] = &[
+    "DEBUG (YES|SYNC|NO)",
+    "    Debugs scripts from now on, or not.",
+    "EXISTS <sha1> [<sha1> ...]",
+    "    Tells which of these scripts are known.",
+    "FLUSH [ASYNC|SYNC]",
+    "    Forgets all scripts.",
+    "KILL",
+    "    Ends the script that runs, unless it has written.",
+    "LOAD <script>",
+    "    Keeps a script for those who name it.",
+    "SHOW <sha1>",
+    "    Returns the source of a script.",
+];

@@ -2,24 +2,23 @@
 
 use config::identity;
 use engine::command::args::Args;
-use engine::command::flags::{Acl, Flags};
+use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::number::integer;
-use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::command::row::row;
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::random::Random;
 use engine::resp::reply::ReplyWriter;
 use engine::session::{Done, Stateless};
 use runtime::clock::since_epoch;
 
 /// `LOLWUT [VERSION version]`
-pub const LOLWUT: Command = Command {
-    head: Head::server("lolwut", Route::Local),
-    arity: Arity::AtLeast(1),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
-    docs: Docs::new(
+pub const LOLWUT: Command = row(
+    Head::server("lolwut", Route::Local),
+    &Stateless(lolwut),
+    Arity::AtLeast(1),
+    Flags::READONLY.union(Flags::FAST),
+    Docs::new(
         "server",
         "5.0.0",
         "O(1)",
@@ -28,9 +27,7 @@ pub const LOLWUT: Command = Command {
     .arguments(&[Argument::new("version", ArgumentKind::Integer)
         .token("VERSION")
         .optional()]),
-    run: Run::Session(&Stateless(lolwut)),
-    subcommands: &[],
-};
+);
 
 const WIDTH: usize = 64;
 const HEIGHT: usize = 7;

@@ -84,19 +84,16 @@ const RESET: Command = row(
 const HELP: Command = session_help_row(
     "server",
     "6.2.0",
-    &Help {
-        container: "SLOWLOG",
-        lines: &[
-            "GET [<count>]",
-            "    Shows the newest entries, 10 if no count is given, all for -1. Each has",
-            "    number, Unix time, microseconds, the words of the command, the client's address",
-            "    and its name.",
-            "LEN",
-            "    Counts the entries.",
-            "RESET",
-            "    Removes all entries.",
-        ],
-    },
+    &Help(&[
+        "GET [<count>]",
+        "    Shows the newest entries, 10 if no count is given, all for -1. Each has",
+        "    number, Unix time, microseconds, the words of the command, the client's address",
+        "    and its name.",
+        "LEN",
+        "    Counts the entries.",
+        "RESET",
+        "    Removes all entries.",
+    ]),
 );
 
 /// COMMANDLOG
@@ -125,17 +122,14 @@ pub const COMMANDLOG: Command = container(
             .arguments(&[Argument::new("count", ArgumentKind::Integer), KIND]),
         ),
         &Command {
-            run: Run::Session(&Help {
-                container: "COMMANDLOG",
-                lines: &[
-                    "GET <count> <type>",
-                    "    Shows the newest entries, all for -1. The type is SLOW, LARGE-REQUEST or LARGE-REPLY.",
-                    "LEN <type>",
-                    "    Counts the entries.",
-                    "RESET <type>",
-                    "    Removes all entries.",
-                ],
-            }),
+            run: Run::Session(&Help(&[
+                "GET <count> <type>",
+                "    Shows the newest entries, all for -1. The type is SLOW, LARGE-REQUEST or LARGE-REPLY.",
+                "LEN <type>",
+                "    Counts the entries.",
+                "RESET <type>",
+                "    Removes all entries.",
+            ])),
             ..HELP
         },
         &Command {

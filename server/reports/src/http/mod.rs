@@ -29,4 +29,4 @@ pub use analysis::traffic::{ClientTraffic, CoreTraffic, Description};
 pub use exchange::{Answer, Answers, Exchange, Figures};
 pub use history::{CoreReading, Readings};
 pub use probes::{Turn, Vitals};
-pub use service::{Sources, spawn};
+pub use service::{Sources, start};

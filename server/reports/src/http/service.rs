@@ -114,7 +114,7 @@ struct Service {
 ///
 /// # Errors
 /// The system refuses the thread or a descriptor.
-pub fn spawn(
+pub fn start(
     sources: Sources,
     settings: &Arc<Settings>,
     sockets: Vec<OwnedFd>,

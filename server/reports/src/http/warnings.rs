@@ -54,8 +54,7 @@ const MEMBERS_MISSING: &str = "members_missing";
 impl Warning {
     /// The remedy in the present state of the server.
     pub(super) fn present_remedy(&self, facts: &Facts<'_>) -> String {
-        let obstacle = facts.report.storage.replication.members.obstacle();
-        let obstacle = obstacle.filter(|_| self.name == MEMBERS_MISSING);
+        let obstacle = obstacle(facts).filter(|_| self.name == MEMBERS_MISSING);
         obstacle.unwrap_or_else(|| self.remedy.to_owned())
     }
 }
@@ -114,15 +113,7 @@ pub(super) const WARNINGS: &[Warning] = &[
         severity: Severity::Critical,
         problem: "replicas-before-reply holds up writes or a failover",
         remedy: "The log names the missing members, and the commands that give them up.",
-        applies: |facts| {
-            facts
-                .report
-                .storage
-                .replication
-                .members
-                .obstacle()
-                .is_some()
-        },
+        applies: |facts| obstacle(facts).is_some(),
     },
     Warning {
         name: "out_of_memory",
@@ -274,6 +265,10 @@ pub(super) const WARNINGS: &[Warning] = &[
         },
     },
 ];
+
+fn obstacle(facts: &Facts<'_>) -> Option<String> {
+    facts.report.storage.replication.members.obstacle()
+}
 
 fn any_group(facts: &Facts<'_>, is_so: fn(&GroupSummary) -> bool) -> bool {
     let sentinel = facts.report.sentinel.iter();

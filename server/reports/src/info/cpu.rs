@@ -55,10 +55,14 @@ impl CpuTime {
 
 /// Writes the processor times. The threads of all cores together are reported as Redis's main thread.
 pub(super) fn write(report: &Report, text: &mut Text) {
+    let mut of_cores = CpuTime::default();
+    for core in &report.cores {
+        of_cores.add(core.totals.cpu);
+    }
     let times = [
         ("", CpuTime::of(libc::RUSAGE_SELF)),
         ("_children", CpuTime::of(libc::RUSAGE_CHILDREN)),
-        ("_main_thread", of_cores(report)),
+        ("_main_thread", of_cores),
     ];
     for (whose, time) in times {
         text.line(
@@ -72,15 +76,6 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         )
         .counter(format_args!("redis_cpu_user{whose}_seconds_total"));
     }
-}
-
-fn of_cores(report: &Report) -> CpuTime {
-    let mut sum = CpuTime::default();
-    report
-        .cores
-        .iter()
-        .for_each(|core| sum.add(core.totals.cpu));
-    sum
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ pub struct MemoryFigures {
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let (usage, figures) = (&report.usage, &*report.memory);
-    text.bytes("used_memory", usage.used())
+    text.bytes("used_memory", usage.used)
         .gauge("redis_memory_used_bytes");
     text.bytes("used_memory_rss", usage.rss)
         .gauge("redis_memory_used_rss_bytes");
@@ -156,7 +156,7 @@ fn ratios(report: &Report, text: &mut Text) {
         ("allocator_frag", figures.active, figures.allocated),
         ("allocator_rss", figures.resident, figures.active),
         ("rss_overhead", usage.rss, figures.resident),
-        ("mem_fragmentation", usage.rss, usage.used()),
+        ("mem_fragmentation", usage.rss, usage.used),
     ];
     for (name, more, less) in stages {
         // redis_exporter has no metric for this stage.

@@ -1,8 +1,8 @@
 //! The sections of INFO and the selection of them by a client.
 
 use super::{
-    Report, Text, clients, commands, cores, cpu, key_sizes, keyspace, memory, persistence,
-    replication, sentinel, server, stats,
+    Report, Text, clients, commands, cores, cpu, key_sizes, keyspace, memcached, memory, modules,
+    persistence, replication, search, sentinel, server, stats, tiering,
 };
 use engine::command::args::Args;
 
@@ -24,23 +24,16 @@ enum Shown {
     ByName,
 }
 
-/// A section of INFO.
+/// A section of INFO. Clients select it by its title, in any case.
 pub(crate) struct Section {
     pub(super) title: &'static str,
-    names: &'static [&'static str],
     shown: Shown,
     pub(super) write: Write,
 }
 
-const fn section(
-    title: &'static str,
-    names: &'static [&'static str],
-    shown: Shown,
-    write: Write,
-) -> Section {
+const fn section(title: &'static str, shown: Shown, write: Write) -> Section {
     Section {
         title,
-        names,
         shown,
         write,
     }
@@ -48,87 +41,37 @@ const fn section(
 
 /// All sections in the order of INFO.
 pub(super) const SECTIONS: &[Section] = &[
-    section("Server", &["server"], Shown::Default, server::write),
-    section("Clients", &["clients"], Shown::Default, clients::write),
-    section("Memory", &["memory"], Shown::Default, memory::write),
-    section(
-        "Tiering",
-        &["tiering"],
-        Shown::Default,
-        super::tiering::write,
-    ),
-    section(
-        "Persistence",
-        &["persistence"],
-        Shown::Default,
-        persistence::write,
-    ),
-    section("Stats", &["stats"], Shown::Default, stats::write),
-    section(
-        "Replication",
-        &["replication"],
-        Shown::Default,
-        replication::write,
-    ),
-    section("CPU", &["cpu"], Shown::Default, cpu::write),
-    section(
-        "Modules",
-        &["modules", "module_list"],
-        Shown::Default,
-        super::modules::write,
-    ),
-    section(
-        "Commandstats",
-        &["commandstats"],
-        Shown::All,
-        commands::write_counts,
-    ),
-    section(
-        "Errorstats",
-        &["errorstats"],
-        Shown::Default,
-        commands::write_errors,
-    ),
-    section(
-        "Latencystats",
-        &["latencystats"],
-        Shown::All,
-        commands::write_latencies,
-    ),
-    section("Cluster", &["cluster"], Shown::Default, |report, text| {
+    section("Server", Shown::Default, server::write),
+    section("Clients", Shown::Default, clients::write),
+    section("Memory", Shown::Default, memory::write),
+    section("Tiering", Shown::Default, tiering::write),
+    section("Persistence", Shown::Default, persistence::write),
+    section("Stats", Shown::Default, stats::write),
+    section("Replication", Shown::Default, replication::write),
+    section("CPU", Shown::Default, cpu::write),
+    section("Modules", Shown::Default, modules::write),
+    section("Commandstats", Shown::All, commands::write_counts),
+    section("Errorstats", Shown::Default, commands::write_errors),
+    section("Latencystats", Shown::All, commands::write_latencies),
+    section("Cluster", Shown::Default, |report, text| {
         text.switch(
             "cluster_enabled",
             report.settings.cluster.answers_as_cluster(),
         )
         .gauge("redis_cluster_enabled");
     }),
-    section("Keyspace", &["keyspace"], Shown::Default, keyspace::write),
-    section(
-        "Keysizes",
-        &["keysizes"],
-        Shown::SinceRedis8,
-        key_sizes::write,
-    ),
-    section(
-        "Memcached",
-        &["memcached"],
-        Shown::ByName,
-        super::memcached::write,
-    ),
-    section(
-        "Search",
-        &["search"],
-        Shown::Everything,
-        super::search::write,
-    ),
-    section("Cores", &["cores"], Shown::Everything, cores::write),
+    section("Keyspace", Shown::Default, keyspace::write),
+    section("Keysizes", Shown::SinceRedis8, key_sizes::write),
+    section("Memcached", Shown::ByName, memcached::write),
+    section("Search", Shown::Everything, search::write),
+    section("Cores", Shown::Everything, cores::write),
 ];
 
 /// Sections of a Sentinel. `default`, `all` and `everything` select all of them.
 pub(super) const SENTINEL_SECTIONS: &[Section] = &[
-    section("Server", &["server"], Shown::Default, server::write),
-    section("Clients", &["clients"], Shown::Default, clients::write),
-    section("Stats", &["stats"], Shown::Default, |report, text| {
+    section("Server", Shown::Default, server::write),
+    section("Clients", Shown::Default, clients::write),
+    section("Stats", Shown::Default, |report, text| {
         stats::write(report, text);
         // Scripts search the section `Sentinel` for the word `status` to find the primary.
         let fails = report.sentinel.iter().any(|it| it.is_save_failing);
@@ -138,8 +81,8 @@ pub(super) const SENTINEL_SECTIONS: &[Section] = &[
         )
         .gauge("darter_sentinel_last_save_status");
     }),
-    section("CPU", &["cpu"], Shown::Default, cpu::write),
-    section("Sentinel", &["sentinel"], Shown::Default, sentinel::write),
+    section("CPU", Shown::Default, cpu::write),
+    section("Sentinel", Shown::Default, sentinel::write),
 ];
 
 /// Sections selected by a client.
@@ -153,7 +96,7 @@ impl Wanted {
         let words = args.skip(1);
         let mut names: Vec<String> = words
             .iter()
-            .map(|word| String::from_utf8_lossy(word).to_ascii_lowercase())
+            .map(|word| String::from_utf8_lossy(word).into_owned())
             .collect();
         if names.is_empty() {
             names.push("default".to_owned());
@@ -162,7 +105,9 @@ impl Wanted {
     }
 
     fn has(&self, name: &str) -> bool {
-        self.names.iter().any(|wanted| wanted == name)
+        self.names
+            .iter()
+            .any(|wanted| wanted.eq_ignore_ascii_case(name))
     }
 
     pub(super) fn holds(&self, section: &Section) -> bool {
@@ -175,7 +120,7 @@ impl Wanted {
             Shown::Everything => self.has("everything"),
             Shown::ByName => false,
         };
-        shown || section.names.iter().any(|name| self.has(name))
+        shown || self.has(section.title) || section.title == "Modules" && self.has("module_list")
     }
 
     /// True if section Replication is selected.

@@ -103,28 +103,23 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// Allocated memory.
-    pub(crate) fn used(&self) -> usize {
-        self.used
-    }
-
     /// Allocated memory that is not data: start-up, clients and hash tables.
     pub(crate) fn overhead(&self) -> usize {
-        (self.start + self.clients + self.tables).min(self.used())
+        (self.start + self.clients + self.tables).min(self.used)
     }
 
     /// Allocated memory for data.
     pub(crate) fn dataset(&self) -> usize {
-        self.used() - self.overhead()
+        self.used - self.overhead()
     }
 
     /// Data as a percentage of the memory allocated since the start-up.
     pub(crate) fn dataset_percent(&self) -> f64 {
-        (part(self.dataset(), self.used().saturating_sub(self.start)) * 100.0).min(100.0)
+        (part(self.dataset(), self.used.saturating_sub(self.start)) * 100.0).min(100.0)
     }
 
     /// Allocated memory as a percentage of the peak.
     pub(crate) fn peak_percent(&self) -> f64 {
-        part(self.used(), self.peak) * 100.0
+        part(self.used, self.peak) * 100.0
     }
 }

@@ -70,7 +70,7 @@ fn add_session(client: &Connection, now: SteadyMillis, line: &mut Line) {
     line.address(" addr=", &client.socket.peer);
     line.address(" laddr=", &client.socket.local);
     line.number(" fd=", client.socket.descriptor);
-    line.text(" name=", &client.options.name);
+    line.text(" name=", client.options.name());
     line.number(" age=", now.since(client.socket.since).as_secs());
     line.number(" idle=", client.idle(now).as_secs());
     line.text(" flags=", flags(client).as_bytes());
@@ -168,8 +168,8 @@ pub(super) fn flags(client: &Connection) -> String {
         (client.output.closes(), 'c'),
         (matches!(client.socket.peer, PeerAddr::Unix(_)), 'U'),
         (client.cluster.reads_replicas, 'r'),
-        (client.options.no_evict, 'e'),
-        (client.options.no_touch, 'T'),
+        (client.options.no_evict(), 'e'),
+        (client.options.no_touch(), 'T'),
     ];
     let flags: String = all
         .into_iter()

@@ -23,7 +23,7 @@ fn holds(condition: &Condition, client: &Connection, now: SteadyMillis) -> bool 
         Condition::Peer(address) => address.as_ref() == Some(&socket.peer),
         Condition::Local(address) => address.as_ref() == Some(&socket.local),
         Condition::Ip(ip) => ip.is_some() && *ip == socket.peer.ip(),
-        Condition::Name(name) => *name == options.name,
+        Condition::Name(name) => **name == *options.name(),
         Condition::Library(name) => *name == options.lib_name,
         Condition::LibraryVersion(version) => *version == options.lib_version,
         Condition::Flags(wanted) => {

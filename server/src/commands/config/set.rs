@@ -7,7 +7,7 @@ use config::commands::ADMIN;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Known, Route};
-use engine::command::row::row;
+use engine::command::row::{ON_ALL_NODES, row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
 use engine::order::ShardId;
@@ -16,7 +16,7 @@ use reports::records::secrets;
 
 /// CONFIG SET parameter value ..
 pub(super) const SET: Command = Command {
-    tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
+    tips: ON_ALL_NODES,
     ..row(
         Head::server("set", Route::Local)
             .known_as(Known::ConfigSet)

@@ -1,9 +1,9 @@
-//! DEBUG PANIC and DEBUG SEGFAULT: crash the server to test the crash report, see [`crate::launch::crash`].
+//! DEBUG PANIC and DEBUG SEGFAULT: crash the server to test the crash report, see [`launch::crash`].
 
 use crate::commands::call::{Call, Done};
-use crate::launch::crash;
 use engine::command::args::Args;
 use engine::resp::reply::ReplyWriter;
+use launch::crash;
 
 /// DEBUG PANIC
 pub(super) fn panic(_: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {

@@ -6,31 +6,28 @@ use crate::core::ServerCore;
 use crate::core::waiting::Waiting;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::flags::{Acl, Flags};
+use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
-use engine::command::spec::{Arity, Command, Docs, Run};
+use engine::command::row::row;
+use engine::command::spec::{Arity, Command, Docs};
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 
 /// BGREWRITEAOF
-pub(super) const BGREWRITEAOF: Command = Command {
-    head: Head::server("bgrewriteaof", Route::Local),
-    arity: Arity::Exactly(1),
-    flags: Flags::ADMIN
+pub(super) const BGREWRITEAOF: Command = row(
+    Head::server("bgrewriteaof", Route::Local),
+    &Handler(bgrewriteaof),
+    Arity::Exactly(1),
+    Flags::ADMIN
         .union(Flags::NOSCRIPT)
         .union(Flags::NO_ASYNC_LOADING),
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
-    docs: Docs::new(
+    Docs::new(
         "server",
         "1.0.0",
         "O(1)",
         "Starts to rewrite the append-only file in the background",
     ),
-    run: Run::Session(&Handler(bgrewriteaof)),
-    subcommands: &[],
-};
+);
 
 const UNDER_WAY: CommandError =
     CommandError::new("ERR Background append only file rewriting already in progress");

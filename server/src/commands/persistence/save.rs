@@ -9,8 +9,9 @@ use crate::snapshot::save::begin_save;
 use crate::snapshot::save_points::save_in_background;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::flags::{Acl, Flags};
+use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
@@ -19,22 +20,18 @@ const FLAGS: Flags = Flags::ADMIN
     .union(Flags::NO_ASYNC_LOADING);
 
 /// SAVE
-pub(super) const SAVE: Command = Command {
-    head: Head::server("save", Route::Local),
-    arity: Arity::Exactly(1),
-    flags: FLAGS.union(Flags::NO_MULTI),
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
-    docs: Docs::new(
+pub(super) const SAVE: Command = row(
+    Head::server("save", Route::Local),
+    &Handler(save),
+    Arity::Exactly(1),
+    FLAGS.union(Flags::NO_MULTI),
+    Docs::new(
         "server",
         "1.0.0",
         "O(N) with N keys in all databases",
         "Writes a snapshot and replies when it is complete",
     ),
-    run: Run::Session(&Handler(save)),
-    subcommands: &[],
-};
+);
 
 /// `BGSAVE [SCHEDULE | CANCEL]`
 pub(super) const BGSAVE: Command = Command {

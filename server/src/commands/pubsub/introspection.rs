@@ -111,24 +111,19 @@ const NUMPAT: Command = row(
 const HELP: Command = session_help_row(
     "pubsub",
     "6.2.0",
-    &Help {
-        container: "PUBSUB",
-        lines: LINES,
-    },
+    &Help(&[
+        "CHANNELS [<pattern>]",
+        "    Lists the channels that somebody listens to, all or those that match the pattern.",
+        "NUMPAT",
+        "    Counts the patterns that somebody listens by.",
+        "NUMSUB [<channel> ...]",
+        "    Counts who listens to each channel, patterns left out.",
+        "SHARDCHANNELS [<pattern>]",
+        "    Lists the shard channels that somebody listens to, all or those that match the pattern.",
+        "SHARDNUMSUB [<shardchannel> ...]",
+        "    Counts who listens to each shard channel.",
+    ]),
 );
-
-const LINES: &[&str] = &[
-    "CHANNELS [<pattern>]",
-    "    Lists the channels that somebody listens to, all or those that match the pattern.",
-    "NUMPAT",
-    "    Counts the patterns that somebody listens by.",
-    "NUMSUB [<channel> ...]",
-    "    Counts who listens to each channel, patterns left out.",
-    "SHARDCHANNELS [<pattern>]",
-    "    Lists the shard channels that somebody listens to, all or those that match the pattern.",
-    "SHARDNUMSUB [<shardchannel> ...]",
-    "    Counts who listens to each shard channel.",
-];
 
 fn channels(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     list(call, args, reply, Kind::Channel)

@@ -1,23 +1,200 @@
 //! FUNCTION: manages libraries of functions.
 
+use super::FLUSH_MODE;
 use super::script::end_busy;
-use crate::commands::call::{Answered, Call, Done};
+use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::waiting::Waiting;
 use crate::scripting::busy::Origin;
 use crate::scripting::library_change::LibraryChange;
 use crate::scripting::library_changes::change_libraries;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use engine::command::head::{Head, Known, Merge, Needs, Removes, Route, Undo, WriteEffect};
+use engine::command::row::container;
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::table;
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
+use lua::commands::function::HELP;
+use lua::commands::row;
 use persistence::rdb::format::Version;
 use persistence::rdb::functions_payload;
 
-type Context<'c, 's> = &'c mut Call<'s>;
+const ON_ALL: &[&str] = &["request_policy:all_shards", "response_policy:all_succeeded"];
+const NEW: Flags = Flags::NOSCRIPT.union(Flags::WRITE).union(Flags::DENYOOM);
+
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::Impossible,
+    removes: Removes::Anything,
+    check: None,
+};
+
+const fn docs(complexity: &'static str, summary: &'static str) -> Docs {
+    Docs::new("scripting", "7.0.0", complexity, summary)
+}
+
+pub(super) const FUNCTION: Command = container(
+    Head::server("function", Route::Local),
+    docs(
+        "Depends on the subcommand",
+        "Manages libraries of functions",
+    ),
+    &[
+        &DELETE, &DUMP, &FLUSH, &HELP, &KILL, &LIST, &LOAD, &RESTORE, &STATS,
+    ],
+);
+
+/// FUNCTION DELETE library-name
+const DELETE: Command = Command {
+    tips: ON_ALL,
+    ..row(
+        Head::write("delete", Needs::Nothing, Route::Everywhere(Merge::First))
+            .effect(EFFECT)
+            .known_as(Known::FunctionDelete)
+            .with(Traits::REPLAYED),
+        &Handler(change),
+        Arity::Exactly(3),
+        Flags::NOSCRIPT.union(Flags::WRITE),
+        docs("O(1)", "Deletes a library and its functions")
+            .arguments(&[Argument::new("library-name", ArgumentKind::String)]),
+    )
+};
+
+/// FUNCTION DUMP
+const DUMP: Command = row(
+    Head::server("dump", Route::ByKey),
+    &Handler(dump),
+    Arity::Exactly(2),
+    Flags::NOSCRIPT,
+    docs(
+        "O(N) for N functions",
+        "Returns all libraries in the format that FUNCTION RESTORE reads",
+    ),
+);
+
+/// FUNCTION FLUSH [ASYNC | SYNC]
+const FLUSH: Command = Command {
+    tips: ON_ALL,
+    ..row(
+        Head::write("flush", Needs::Nothing, Route::Everywhere(Merge::First))
+            .effect(EFFECT)
+            .known_as(Known::FunctionFlush)
+            .with(Traits::REPLAYED),
+        &Handler(change),
+        Arity::AtLeast(2),
+        Flags::NOSCRIPT.union(Flags::WRITE),
+        docs("O(N) for N functions deleted", "Deletes all libraries").arguments(&[FLUSH_MODE]),
+    )
+};
+
+/// FUNCTION KILL
+const KILL: Command = Command {
+    tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
+    ..row(
+        Head::server("kill", Route::Everywhere(Merge::Success)),
+        &Handler(kill),
+        Arity::Exactly(2),
+        Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),
+        docs("O(1)", "Stops the running function"),
+    )
+};
+
+/// `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`
+const LIST: Command = Command {
+    tips: &["nondeterministic_output_order"],
+    ..row(
+        Head::server("list", Route::ByKey),
+        &Handler(list),
+        Arity::AtLeast(2),
+        Flags::NOSCRIPT,
+        docs(
+            "O(N) for N functions",
+            "Lists libraries with their functions",
+        )
+        .arguments(&[
+            Argument::new("library-name-pattern", ArgumentKind::String)
+                .token("LIBRARYNAME")
+                .optional(),
+            Argument::word("withcode", "WITHCODE").optional(),
+        ]),
+    )
+};
+
+/// `FUNCTION LOAD [REPLACE] function-code`
+const LOAD: Command = Command {
+    tips: ON_ALL,
+    ..row(
+        Head::write("load", Needs::Nothing, Route::Everywhere(Merge::First))
+            .effect(EFFECT)
+            .known_as(Known::FunctionLoad)
+            .with(Traits::REPLAYED),
+        &Handler(change),
+        Arity::AtLeast(3),
+        NEW,
+        docs(
+            "O(N) for N bytes of the library, which is compiled",
+            "Creates a library of functions",
+        )
+        .arguments(&[
+            Argument::word("replace", "REPLACE").optional(),
+            Argument::new("function-code", ArgumentKind::String),
+        ]),
+    )
+};
+
+/// FUNCTION RESTORE serialized-value [FLUSH | APPEND | REPLACE]
+const RESTORE: Command = Command {
+    tips: ON_ALL,
+    ..row(
+        Head::write("restore", Needs::Nothing, Route::Everywhere(Merge::First))
+            .effect(EFFECT)
+            .known_as(Known::FunctionRestore)
+            .with(Traits::REPLAYED),
+        &Handler(change),
+        Arity::AtLeast(3),
+        NEW,
+        docs(
+            "O(N) for N functions restored",
+            "Restores libraries from the output of FUNCTION DUMP",
+        )
+        .arguments(&[
+            Argument::new("serialized-value", ArgumentKind::String),
+            Argument::new(
+                "policy",
+                ArgumentKind::OneOf(&[
+                    Argument::word("flush", "FLUSH"),
+                    Argument::word("append", "APPEND"),
+                    Argument::word("replace", "REPLACE"),
+                ]),
+            )
+            .optional(),
+        ]),
+    )
+};
+
+/// FUNCTION STATS
+const STATS: Command = Command {
+    tips: &[
+        "nondeterministic_output",
+        "request_policy:all_shards",
+        "response_policy:special",
+    ],
+    ..row(
+        Head::server("stats", Route::Local),
+        &Handler(stats),
+        Arity::Exactly(2),
+        Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),
+        docs(
+            "O(1)",
+            "Returns the running function and the number of functions",
+        ),
+    )
+};
 
 /// FUNCTION LOAD, DELETE, FLUSH and RESTORE. The change is applied under all locks, so that it has a definite position in the
 /// log.
-pub(super) fn change(call: Context<'_, '_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn change(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     if matches!(call.waiting, Waiting::Script(..)) {
         return Err(CommandError::new(
             "ERR This Redis command is not allowed from script",
@@ -39,7 +216,7 @@ pub(super) fn change(call: Context<'_, '_>, args: &Args<'_>, _: &mut ReplyWriter
     Ok(Answered::Later)
 }
 
-pub(super) fn dump(call: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn dump(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let libraries = call.core.context.process.libraries.list();
     let sources = libraries.iter().map(|library| &library.source[..]);
     let version =
@@ -48,11 +225,11 @@ pub(super) fn dump(call: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter<
     Ok(Answered::Now)
 }
 
-pub(super) fn kill(call: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn kill(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     end_busy(call, Origin::Function, reply)
 }
 
-pub(super) fn stats(call: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn stats(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let process = &call.core.context.process;
     reply.map(2);
     reply.bulk(b"running_script");
@@ -82,7 +259,7 @@ pub(super) fn stats(call: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter
     Ok(Answered::Now)
 }
 
-pub(super) fn list(call: Context<'_, '_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn list(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     lua::commands::function::list(&call.core.context.process.libraries, args, reply)?;
     Ok(Answered::Now)
 }

@@ -1,7 +1,6 @@
 //! EVAL, FCALL, SCRIPT, FUNCTION and their variants.
 
 mod function;
-mod function_rows;
 mod script;
 
 use engine::command::args::Args;
@@ -17,7 +16,7 @@ pub const FAMILY: &[&Command] = &[
     &eval::EVALSHA_RO,
     &fcall::FCALL,
     &fcall::FCALL_RO,
-    &function_rows::FUNCTION,
+    &function::FUNCTION,
     &script::SCRIPT,
 ];
 

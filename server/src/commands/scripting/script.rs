@@ -8,7 +8,7 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Merge, Route};
-use engine::command::row::container;
+use engine::command::row::{ON_ALL_NODES, container};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
@@ -50,7 +50,7 @@ const EXISTS: Command = Command {
 
 /// SCRIPT FLUSH [ASYNC | SYNC]
 const FLUSH: Command = Command {
-    tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
+    tips: ON_ALL_NODES,
     ..row(
         Head::server("flush", Route::Everywhere(Merge::First))
             .known_as(Known::ScriptFlush)
@@ -83,7 +83,7 @@ const KILL: Command = Command {
 
 /// SCRIPT LOAD script
 const LOAD: Command = Command {
-    tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
+    tips: ON_ALL_NODES,
     ..row(
         Head::server("load", Route::Everywhere(Merge::First))
             .known_as(Known::ScriptLoad)

@@ -72,23 +72,20 @@ const GRAPH: Command = row(
 const HELP: Command = session_help_row(
     "server",
     "2.8.13",
-    &Help {
-        container: "LATENCY",
-        lines: &[
-            "DOCTOR",
-            "    Explains in words what took long.",
-            "GRAPH <event>",
-            "    Draws how long an event took, each time.",
-            "HISTORY <event>",
-            "    Lists Unix times and milliseconds of an event.",
-            "LATEST",
-            "    Shows name, Unix time, last and longest milliseconds of each event.",
-            "RESET [<event> ...]",
-            "    Forgets these events, or all.",
-            "HISTOGRAM [COMMAND ...]",
-            "    Counts runs of these commands, or of all, by microseconds: each number holds those before it.",
-        ],
-    },
+    &Help(&[
+        "DOCTOR",
+        "    Explains in words what took long.",
+        "GRAPH <event>",
+        "    Draws how long an event took, each time.",
+        "HISTORY <event>",
+        "    Lists Unix times and milliseconds of an event.",
+        "LATEST",
+        "    Shows name, Unix time, last and longest milliseconds of each event.",
+        "RESET [<event> ...]",
+        "    Forgets these events, or all.",
+        "HISTOGRAM [COMMAND ...]",
+        "    Counts runs of these commands, or of all, by microseconds: each number holds those before it.",
+    ]),
 );
 const HISTOGRAM: Command = row(
     Head::server("histogram", Route::Local),

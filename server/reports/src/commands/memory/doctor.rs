@@ -19,10 +19,10 @@ pub(super) fn doctor(report: &Report, _: &Args<'_>, reply: &mut ReplyWriter<'_>)
 }
 
 fn findings(usage: &Usage, clients: usize) -> String {
-    if usage.used() < TOO_LITTLE {
+    if usage.used < TOO_LITTLE {
         return format!(
             "Only {} are in use: too little to judge.\n",
-            human(usage.used() as u64)
+            human(usage.used as u64)
         );
     }
     let figures = usage.figures;
@@ -30,12 +30,12 @@ fn findings(usage: &Usage, clients: usize) -> String {
         |more: usize, less: usize, most: f64| more > less + SMALL_GAP && part(more, less) > most;
     let size = |bytes: usize| human(bytes as u64);
     let mut found = Vec::new();
-    if gap(usage.peak, usage.used(), 1.5) {
+    if gap(usage.peak, usage.used, 1.5) {
         found.push(format!(
             "Peak: {} were in use at most and {} are now. The process may still look as large as it was; MEMORY PURGE \
              returns what can be returned.",
             size(usage.peak),
-            size(usage.used())
+            size(usage.used)
         ));
     }
     if gap(figures.active, figures.allocated, 1.1) {

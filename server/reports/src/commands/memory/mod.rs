@@ -58,21 +58,18 @@ const DOCTOR: Command = row(
 const HELP: Command = session_help_row(
     "server",
     "4.0.0",
-    &Help {
-        container: "MEMORY",
-        lines: &[
-            "DOCTOR",
-            "    Looks for problems with memory and names them.",
-            "MALLOC-STATS",
-            "    Shows the allocator's own report.",
-            "PURGE",
-            "    Returns unused memory to the system.",
-            "STATS",
-            "    Shows what takes how much memory.",
-            "USAGE <key> [SAMPLES <count>]",
-            "    Tells the bytes that a key takes with its value. Nothing is estimated, so samples change nothing.",
-        ],
-    },
+    &Help(&[
+        "DOCTOR",
+        "    Looks for problems with memory and names them.",
+        "MALLOC-STATS",
+        "    Shows the allocator's own report.",
+        "PURGE",
+        "    Returns unused memory to the system.",
+        "STATS",
+        "    Shows what takes how much memory.",
+        "USAGE <key> [SAMPLES <count>]",
+        "    Tells the bytes that a key takes with its value. Nothing is estimated, so samples change nothing.",
+    ]),
 );
 const MALLOC_STATS: Command = row(
     Head::server("malloc-stats", Route::Local),

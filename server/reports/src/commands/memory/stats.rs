@@ -18,7 +18,7 @@ pub(super) fn stats(report: &Report, _: &Args<'_>, reply: &mut ReplyWriter<'_>) 
         .filter(|(_, database)| database.keys > 0);
     reply.map(PAIRS + 2 * report.memory.budgets.len() + databases.clone().count());
     count("peak.allocated", usage.peak, reply);
-    count("total.allocated", usage.used(), reply);
+    count("total.allocated", usage.used, reply);
     count("startup.allocated", usage.start, reply);
     write_buffers(report, reply);
     databases.for_each(|(number, database)| write_database(number, database, reply));
@@ -26,7 +26,7 @@ pub(super) fn stats(report: &Report, _: &Args<'_>, reply: &mut ReplyWriter<'_>) 
     let keys = sum.all_databases().keys as usize;
     count("keys.count", keys, reply);
     let per_key = usage
-        .used()
+        .used
         .saturating_sub(usage.start)
         .checked_div(keys)
         .unwrap_or(0);
@@ -38,33 +38,16 @@ pub(super) fn stats(report: &Report, _: &Args<'_>, reply: &mut ReplyWriter<'_>) 
     count("allocator.allocated", figures.allocated, reply);
     count("allocator.active", figures.active, reply);
     count("allocator.resident", figures.resident, reply);
-    stage(
-        [
-            "allocator-fragmentation.ratio",
-            "allocator-fragmentation.bytes",
-        ],
-        figures.active,
-        figures.allocated,
-        reply,
-    );
-    stage(
-        ["allocator-rss.ratio", "allocator-rss.bytes"],
-        figures.resident,
-        figures.active,
-        reply,
-    );
-    stage(
-        ["rss-overhead.ratio", "rss-overhead.bytes"],
-        usage.rss,
-        figures.resident,
-        reply,
-    );
-    stage(
-        ["fragmentation", "fragmentation.bytes"],
-        usage.rss,
-        usage.used(),
-        reply,
-    );
+    for (name, more, less) in [
+        ("allocator-fragmentation", figures.active, figures.allocated),
+        ("allocator-rss", figures.resident, figures.active),
+        ("rss-overhead", usage.rss, figures.resident),
+    ] {
+        ratio(&format!("{name}.ratio"), part(more, less), reply);
+        difference(name, more, less, reply);
+    }
+    ratio("fragmentation", part(usage.rss, usage.used), reply);
+    difference("fragmentation", usage.rss, usage.used, reply);
     write_budgets(report, reply);
 }
 
@@ -109,9 +92,8 @@ fn write_database(number: usize, database: &DatabaseMetrics, reply: &mut ReplyWr
     count("overhead.hashtable.slot-to-keys", 0, reply);
 }
 
-fn stage([name, bytes]: [&str; 2], more: usize, less: usize, reply: &mut ReplyWriter<'_>) {
-    ratio(name, part(more, less), reply);
-    reply.bulk(bytes.as_bytes());
+fn difference(name: &str, more: usize, less: usize, reply: &mut ReplyWriter<'_>) {
+    reply.bulk(format!("{name}.bytes").as_bytes());
     reply.integer(more as i64 - less as i64);
 }
 
