@@ -16,24 +16,22 @@ mod bursts;
 mod loans;
 mod reassignment;
 
-use crate::core::ServerCore;
-use crate::core::borrowing;
 use crate::core::mail::{Answer, Mail, Request};
 use crate::core::output::Output;
-use crate::listeners::sockets::Opened;
-use crate::listeners::{Accept, LISTENERS, accept_for};
+use crate::core::{ServerCore, borrowing};
+use crate::listeners::{Accept, accept_for};
 use crate::log::shipping::waits_for_disk;
 use crate::peers::links::{link_closed, link_connected, open_links};
 use crate::sessions::input::Awaited;
 use crate::sessions::users::log_in_by_certificate;
-use crate::tier::Storage;
 use crate::tier::io::TierIo;
 use crate::tls::begin_handshake;
 use bursts::Bursts;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
-use runtime::clock::Instant;
-use runtime::clock::{steady_now, unix_now};
+use launch::listeners::LISTENERS;
+use launch::listeners::sockets::Opened;
+use runtime::clock::{Instant, steady_now, unix_now};
 use runtime::event_loop::{CoreTask, Next};
 use runtime::lending::Peers;
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
@@ -42,8 +40,8 @@ use runtime::threads::WakeCore;
 use std::os::fd::AsRawFd;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tls::Arrival;
-use tls::explain;
+use storage::tier::file::ShardFile;
+use tls::{Arrival, explain};
 
 /// A core's port to the mesh.
 pub(crate) type ServerPort = Port<Request, Answer, MonotonicClock, WakeCore>;
@@ -127,7 +125,7 @@ impl Driver {
     }
 
     /// The same driver, whose shard has a tier if there is a file.
-    pub(crate) fn with_tier(mut self, file: Option<Storage>) -> Self {
+    pub(crate) fn with_tier(mut self, file: Option<ShardFile>) -> Self {
         self.tier = file.map(|file| TierIo::open(&mut self.core, file));
         self
     }

@@ -1,6 +1,5 @@
 //! The binary `darter`: cores, sockets, sessions, configuration. See README.md.
 
-pub(crate) use ::launch; // MOVED
 pub mod aof;
 pub mod balance;
 pub mod cluster;

@@ -1,12 +1,8 @@
 //! The functions by which core 0 takes over the connections of [`launch::listeners`].
 
+use crate::core::ServerCore;
 use launch::listeners::Clients;
 use runtime::net::{ConnId, PeerAddr};
-
-use crate::core::ServerCore;
-
-// MOVED
-pub use launch::listeners::{LISTENERS, describe, moves_listener, open, reopen, sockets};
 
 /// Takes over a new connection: its ID, the addresses of the client and of this side, and the file descriptor.
 pub(crate) type Accept = fn(&mut ServerCore, ConnId, PeerAddr, PeerAddr, Option<i32>);

@@ -4,31 +4,31 @@ mod cores;
 
 use crate::aof;
 use crate::core::process::Process;
-use crate::listeners::sockets;
-use crate::listeners::{self, LISTENERS};
-use crate::replication::named_primary;
-use crate::sentinel::{self, ChildSentinel};
-use crate::snapshot::job::unfinished_name;
 use crate::start::Launched;
 use acl::start;
 use bus::Node;
 use bus::exchange::Exchange;
 use config::Settings;
 use config::resources::automatic_cores;
+pub use cores::{Parts, RunningCores, StoredData};
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
-use launch::logging::{self, Role};
-use launch::{Ended, banner, open_files};
+use launch::listeners::{LISTENERS, sockets};
+use launch::logging::{
+    Role, {self},
+};
+use launch::{Ended, banner, listeners, open_files};
+use peers::named_primary;
 use runtime::event_loop::available_cores;
 use runtime::random::random_bytes;
 use runtime::{allocator, code};
+use sentinel::ChildSentinel;
 use std::ffi::CString;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use storage::snapshot::job::unfinished_name;
 use tls::{Certificates, SharedTls};
-
-pub use cores::{Parts, RunningCores, StoredData};
 
 /// Runs the server until shutdown. Returns the exit status.
 pub fn serve(mut launched: Launched) -> ExitCode {
@@ -57,10 +57,11 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         0 => automatic_cores(available_cores()),
         cores => cores,
     };
-    crate::info::budgets::warn_of_low_limit(&settings, cores);
+    reports::info::budgets::warn_of_low_limit(&settings, cores);
     let certificates = Certificates::load(&settings)?;
     open_files::prepare(&mut settings, cores)?;
-    let tier_files = crate::tier::file::create_all(&settings, if is_sentinel { 0 } else { cores })?;
+    let tier_files =
+        storage::tier::file::create_all(&settings, if is_sentinel { 0 } else { cores })?;
     let lists = vec![listeners::open(&settings).map_err(|why| why.0)?];
     sentinel::reap_orphans()?;
     let child = launched.child.take();
@@ -96,7 +97,10 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     }
     let signalled = process.clone();
     launched.prepared.signals.forward(move |signal| {
-        tracing::warn!("{}", signal.message(signalled.loading.is_under_way()));
+        tracing::warn!(
+            "{}",
+            signal.message(signalled.storage.loading.is_under_way())
+        );
         signalled.receive_signal(signal);
     })?;
     if let Some(node) = node {
@@ -145,7 +149,7 @@ fn remove_unfinished(process: &Process, settings: &Settings) {
     let files = [unfinished_name().into(), aof::start::target(settings).temp];
     for file in files {
         // Usually there are none.
-        let _ = process.disk.remove(&file);
+        let _ = process.storage.disk.remove(&file);
     }
 }
 

@@ -7,11 +7,14 @@
 //! io_uring instances created before it would stay with the parent.
 
 use crate::commands;
-use crate::sentinel;
 use acl::start;
-use config::command_line::{self, Request};
+use config::command_line::{
+    Request, {self},
+};
 use config::directive::Fatal;
-use config::load::{self, Loaded};
+use config::load::{
+    Loaded, {self},
+};
 use config::{Settings, help};
 use engine::command::table::Mode;
 use launch::{Ended, Prepared, banner, logging, oom_score, title, version_line};

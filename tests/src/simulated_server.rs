@@ -13,6 +13,7 @@ use engine::keyspace::key::HashSeed;
 use engine::shard::tiering::TierFigures;
 use engine::tier::TierFile;
 use engine::time::UnixMillis;
+use launch::listeners::sockets::Opened;
 use persistence::disk::MemoryDisk;
 use runtime::event_loop::CoreId;
 use runtime::lending::{Peers, Taking};
@@ -21,7 +22,6 @@ use runtime::simulation::{ClientSocket, Conditions, Simulation};
 use server::core::ServerCore;
 use server::core::process::Process;
 use server::driver::Driver;
-use server::listeners::sockets::Opened;
 use server::serve::{Parts, RunningCores};
 
 use crate::memory_tier::MemoryTier;
@@ -143,8 +143,8 @@ impl SimulatedServer {
             if machine.step() || machine.skip_wait(Duration::ZERO) {
                 continue;
             }
-            let has_file_work =
-                self.process.saves.is_running() || self.process.loading.is_under_way();
+            let has_file_work = self.process.storage.saves.is_running()
+                || self.process.storage.loading.is_under_way();
             short_waits += usize::from(!has_file_work);
             if short_waits > MAX_SHORT_WAITS || !machine.skip_wait(SHORT_WAIT) {
                 return;

@@ -1,17 +1,15 @@
 //! Reads the search indexes and function libraries of another primary. [`cluster::definitions`] says when.
 
-use std::io;
-use std::time::Duration;
-
+use crate::peer::connect_and_log_in;
 use cluster::definitions::{Fetch, Version};
 use config::Settings;
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use peers::blocking::{BlockingPeer, PeerOptions};
 use persistence::rdb::functions_payload;
+use std::io;
+use std::time::Duration;
 use tls::Certificates;
-
-use crate::peer::connect_and_log_in;
 
 /// An operator's command may wait for a fetch, so a silent node is given up soon.
 const TIMEOUT: Duration = Duration::from_secs(2);

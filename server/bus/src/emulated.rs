@@ -1,16 +1,14 @@
 //! `cluster-emulated`: a single server describes itself as a cluster of one primary that owns all slots.
 
-use std::collections::HashMap;
-
+use crate::settings::BusSettings;
+use cluster::commands::question::Description;
 use cluster::describe::Overview;
 use cluster::nodes::{Address, Endpoint, NodeFlags, NodeId, NodeInfo};
 use cluster::slots::SlotSet;
+use config::Settings;
 use engine::time::UnixMillis;
 use runtime::net::PeerAddr;
-
-use crate::settings::BusSettings;
-use cluster::commands::question::Description;
-use config::Settings;
+use std::collections::HashMap;
 
 /// Describes this server to a client that is connected to its address `local`. That address is known to work for the client, so
 /// it is used unless another one is announced. `offset` is that of the replication.

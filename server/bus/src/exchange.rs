@@ -1,26 +1,24 @@
 //! The queues between the cores and the bus thread, and the few values that both read.
 
+use crate::settings::BusSettings;
+use cluster::bus::{LinkId, Publication};
+use cluster::commands::question::{Description, Question};
+use cluster::describe::Overview;
+use cluster::machine::{Facts, Order, Progress, SaveId, Source, Stored, Task};
+use cluster::slots::{JobName, SlotSet};
+use cluster::view::View;
+use config::Settings;
+use config::topic::replication::Primary;
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
 use parking_lot::Mutex;
+use runtime::net::EventFd;
+use runtime::waiting::Waiting;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
-
-use cluster::bus::{LinkId, Publication};
-use cluster::describe::Overview;
-use cluster::machine::{Facts, Order, Progress, SaveId, Source, Stored, Task};
-use cluster::slots::{JobName, SlotSet};
-use cluster::view::View;
-use engine::order::ShardId;
-use engine::time::SteadyMillis;
-use runtime::net::EventFd;
-
-use crate::settings::BusSettings;
-use cluster::commands::question::{Description, Question};
-use config::Settings;
-use config::topic::replication::Primary;
-use runtime::waiting::Waiting;
 use tls::Arrival;
 
 /// Bytes of published messages in a queue from which on their source has to wait.

@@ -23,7 +23,6 @@ pub mod transfer;
 
 use cluster::machine::{self, Machine, Member};
 use engine::time::SteadyMillis;
-
 pub use source::read_source;
 pub use start::Node;
 

@@ -4,13 +4,12 @@
 //! - The file under the configured name is always complete, and locked by this process.
 //! - A damaged file is never overwritten, and never becomes the copy.
 
+use cluster::file::{Found, choose};
+use cluster::machine::Start;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-
-use cluster::file::{Found, choose};
-use cluster::machine::Start;
 
 /// The locked file.
 #[derive(Debug)]

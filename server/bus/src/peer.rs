@@ -1,14 +1,12 @@
 //! A blocking connection to the client port of another node.
 
-use std::io;
-
+use crate::settings::tls_between_servers;
 use cluster::nodes::Endpoint;
 use config::Settings;
 use peers::blocking::{BlockingPeer, PeerOptions};
 use peers::login::Login;
+use std::io;
 use tls::Certificates;
-
-use crate::settings::tls_between_servers;
 
 /// Connects and logs in as a replica does.
 pub(crate) fn connect_and_log_in(

@@ -1,17 +1,15 @@
 //! Translates parameters for the bus thread, and for the crate `cluster`.
 
-use std::net::IpAddr;
-
 use cluster::describe::EndpointKind;
 use cluster::forwarding::Tls;
 use cluster::machine;
 use cluster::nodes::{Address, ClientEndpoint, HostName, NodeName};
 use cluster::redirect::Service;
 use cluster::script_slots::Rules;
-
 use config::Settings;
 use config::topic::cluster::EndpointType;
 use config::value::Text;
+use std::net::IpAddr;
 
 /// Longest time in milliseconds that is passed on, some decades. Multiples of it don't overflow.
 const LONGEST: i64 = 1 << 40;

@@ -1,20 +1,18 @@
 //! Start and end of a node.
 
-use std::sync::{Arc, mpsc};
-use std::time::Duration;
-
-use cluster::machine::{Action, ClientId, Event, Facts, Machine, Order, Start};
-use cluster::nodes::Endpoint;
-use engine::order::ShardId;
-
 use crate::LocalServer;
 use crate::exchange::{Duty, Exchange, ToBus, ToCore};
 use crate::nodes_file::NodesFile;
 use crate::settings::BusSettings;
 use crate::thread::{self, Parts};
+use cluster::machine::{Action, ClientId, Event, Facts, Machine, Order, Start};
+use cluster::nodes::Endpoint;
 use config::Settings;
+use engine::order::ShardId;
 use launch::listeners::sockets::open_for_thread;
 use runtime::threads::Threads;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
 use tls::SharedTls;
 
 /// Longest wait for the last save of nodes.conf. Everything that other nodes rely on is durable without it.

@@ -15,6 +15,9 @@
 //!
 //! Invariant: before it starts that thread, the handler only accesses existing memory and makes system calls.
 
+use crate::logging::{self, Target};
+use corosensei::stack::DefaultStack;
+use rustix::fs::{Mode, OFlags, open};
 use std::ffi::{CString, c_int, c_void};
 use std::fmt::{self, Write as _};
 use std::io;
@@ -22,11 +25,6 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-
-use corosensei::stack::DefaultStack;
-use rustix::fs::{Mode, OFlags, open};
-
-use crate::logging::{self, Target};
 
 /// Largest number of stack frames in a report.
 const MOST: usize = 100;

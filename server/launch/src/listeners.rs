@@ -2,13 +2,11 @@
 
 pub mod sockets;
 
+use config::Settings;
+use runtime::net::ListenerKind;
+use sockets::{Address, CannotListen, Opened, Port};
 use std::path::Path;
 use std::sync::Arc;
-
-use runtime::net::ListenerKind;
-
-use config::Settings;
-use sockets::{Address, CannotListen, Opened, Port};
 
 /// The kind of clients that a listener accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,14 +7,12 @@
 //! ```
 //! Invariant: nothing here allocates memory, as crash reports use it.
 
-use std::fmt::{self, Display, Write};
-
+use crate::logging::Role;
 use config::topic::general::{LogFormat, LogTimestampFormat};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use std::fmt::{self, Display, Write};
 use tracing::Level;
-
-use crate::logging::Role;
 
 /// The settings that decide how a line looks.
 pub(crate) struct Style {

@@ -145,7 +145,8 @@ fn filter() -> LevelFilter {
 }
 
 fn style() -> Style {
-    use {LogFormat as Format, LogTimestampFormat as Time};
+    use LogFormat as Format;
+    use LogTimestampFormat as Time;
     Style {
         format: variant(&FORMAT, [Format::Legacy, Format::Logfmt, Format::Json]),
         timestamp: variant(

@@ -1,11 +1,9 @@
 //! The kernel's out-of-memory score of this process, as set by `oom-score-adj`.
 
-use parking_lot::Mutex;
-use std::fs;
-use std::io;
-
 use config::Settings;
 use config::topic::memory::OomScoreAdj;
+use parking_lot::Mutex;
+use std::{fs, io};
 
 const FILE: &str = "/proc/self/oom_score_adj";
 

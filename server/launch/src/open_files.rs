@@ -1,10 +1,8 @@
 //! The limit of open files. Each client needs a file descriptor, and so do cores, sockets and files.
 
-use std::io;
-
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
 use config::Settings;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::io;
 
 /// Descriptors reserved for files, replicas, pipes and libraries.
 const RESERVED: u64 = 32;

@@ -1,9 +1,8 @@
 //! The PID file, which contains the process ID while the server runs.
 
 use config::topic::general::General;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// Default path for servers in the background. It is that of Redis, so that existing scripts keep working.
 const DEFAULT_PATH: &str = "/var/run/redis.pid";

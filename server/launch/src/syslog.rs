@@ -1,8 +1,7 @@
 //! Log messages for syslog, in addition to the log file.
 
-use std::ffi::CString;
-
 use config::topic::general::{General, SyslogFacility};
+use std::ffi::CString;
 use tracing::Level;
 
 /// Opens the connection to syslog with the configured name and facility. To be called once.

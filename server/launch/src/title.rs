@@ -7,10 +7,9 @@
 //! The kernel shows the memory in which the arguments began. If their last byte is not zero, the kernel expects a title, which
 //! ends at its first zero.
 
+use config::Settings;
 use std::ops::Range;
 use std::sync::OnceLock;
-
-use config::Settings;
 
 /// Memory for the process title: that of the command line and the environment.
 #[derive(Debug)]

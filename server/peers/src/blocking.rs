@@ -1,16 +1,15 @@
 //! A blocking connection to another server, for threads that may wait: command-line tools and MIGRATE.
 
-use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::os::unix::net::UnixStream;
-use std::path::Path;
-use std::time::Duration;
-
 use crate::encrypted::Encrypted;
 use data::resp::value::Value;
 use data::resp::value_reader::{ValueLimits, ValueReader};
 use persistence::snapshot::commands::encode;
 use runtime::tls::Session;
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
 
 /// Longest line accepted by [`BlockingPeer::line`], in bytes.
 const LONGEST_LINE: u64 = 64 << 10;

@@ -1,10 +1,8 @@
 //! TLS on a blocking socket.
 
+use runtime::tls::Session;
 use std::io::{self, Cursor, ErrorKind, Read, Write};
 use std::net::TcpStream;
-
-use runtime::tls::Session;
-
 use tls::io_error;
 
 /// Largest number of bytes in one read or write of the socket.

@@ -8,16 +8,14 @@
 //! Invariant: a link runs commands only while the owner accepts that account and that password.
 //! Unlike a client's connection it can't outlast them, because later clients share it.
 
-use std::sync::Arc;
-
-use engine::command::args::{Args, OwnedArgs};
-use engine::shard::DbIndex;
-
 use acl::check::{Occasion, admit};
 use acl::password::PasswordHash;
 use acl::published::Version;
 use acl::user::User;
+use engine::command::args::{Args, OwnedArgs};
 use engine::command::listing::listed;
+use engine::shard::DbIndex;
+use std::sync::Arc;
 
 /// The last arguments of FORWARD OPEN for a client of `user`: `[hash ..] [PASSWORD password]`.
 ///

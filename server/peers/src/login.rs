@@ -1,19 +1,17 @@
 //! Blocking connections to Sentinels and to other servers of the group or cluster, with `masteruser` and `masterauth`.
 
-use std::io::{self, ErrorKind, Write};
-use std::net::SocketAddr;
-use std::time::Duration;
-
+use crate::blocking::{BlockingPeer, PeerOptions};
+use crate::resolve::resolve;
 use config::Settings;
 use config::topic::replication::Primary;
 use config::value::Text;
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use persistence::snapshot::commands::encode;
+use std::io::{self, ErrorKind, Write};
+use std::net::SocketAddr;
+use std::time::Duration;
 use tls::Certificates;
-
-use crate::blocking::{BlockingPeer, PeerOptions};
-use crate::resolve::resolve;
 
 /// Longest wait for a connection, and for each reply.
 pub(crate) const REPLY: Duration = Duration::from_secs(1);

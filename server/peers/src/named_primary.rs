@@ -17,19 +17,16 @@
 
 mod watch;
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
-use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::time::Duration;
-
-use data::resp::value::Value;
-use runtime::clock::Instant;
-
 use crate::login::{Login, Peer, addresses, shown};
 use config::Settings;
 use config::topic::replication::{Primary, SentinelGroup};
 use config::value::Text;
+use data::resp::value::Value;
+use runtime::clock::Instant;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::Duration;
 use tls::Certificates;
-
 pub use watch::{Answer, leads_here};
 
 /// Longest wait for an answer. Sentinels may start at the same time as this server, so they are asked again until then.

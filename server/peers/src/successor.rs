@@ -3,16 +3,14 @@
 //! The server sends what an operator would: `SENTINEL FAILOVER` to a Sentinel, or `CLUSTER FAILOVER` to a replica. Both pause writes
 //! until the replica has all of them, so there is no further protocol, and a cluster's replica may be a redis-server.
 
-use runtime::thread::sleep;
-use std::time::Duration;
-
-use data::resp::value::Value;
-
 use crate::login::{Login, Peer, shown};
 use crate::named_primary::{Sentinels, field, has_flag};
 use config::Settings;
 use config::topic::replication::Primary as Address;
+use data::resp::value::Value;
 use runtime::clock::Instant;
+use runtime::thread::sleep;
+use std::time::Duration;
 
 /// Pause between two checks of the progress.
 const POLL: Duration = Duration::from_millis(20);

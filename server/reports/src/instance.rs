@@ -1,11 +1,10 @@
 //! Facts about this run of the server, which are settled when its cores have started.
 
-use std::sync::atomic::AtomicUsize;
-
 use config::load::Source;
 use engine::time::UnixMillis;
 use runtime::clock::Instant;
 use runtime::stopwatch::Rate;
+use std::sync::atomic::AtomicUsize;
 
 /// One run of the server.
 pub struct Instance {

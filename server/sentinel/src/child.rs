@@ -7,14 +7,6 @@
 //! - The Sentinel ends with its server, also after kill -9: the kernel sends it SIGTERM.
 //! - A Sentinel that fails is started again. One that was shut down is not.
 
-use std::io;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::time::Duration;
-
-use runtime::clock::Instant;
-use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
-
 use crate::orphans;
 use crate::start::prepare;
 use acl::start::password;
@@ -27,6 +19,12 @@ use config::value::Text;
 use launch::listeners;
 use peers::login::Login;
 use peers::named_primary::Sentinels;
+use runtime::clock::Instant;
+use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
 use tls::Certificates;
 
 /// Environment variable by which a Sentinel learns the process ID of its server.

@@ -3,11 +3,10 @@
 //! Invariant: a process that was started by [`spawn`] is left to the thread that waits for it.
 
 use parking_lot::{Mutex, MutexGuard};
+use rustix::process::{Pid, WaitOptions, getpid, waitpid};
 use std::io;
 use std::process::{Child, Command};
 use std::time::Duration;
-
-use rustix::process::{Pid, WaitOptions, getpid, waitpid};
 
 /// Pause while no orphan has ended.
 const PAUSE: Duration = Duration::from_millis(500);

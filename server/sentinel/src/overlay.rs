@@ -10,13 +10,11 @@
 //! A change counts only as long as the operator's value is the one that it has replaced, so later edits win. Files without `port`
 //! come from versions that copied all lines: their options count where the operator has none.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use sha2::{Digest, Sha256};
-
 use config::directive::{Directive, Origin};
 use config::rewrite::{OF_SENTINEL, sentinel_option};
 use data::resp::words;
+use sha2::{Digest, Sha256};
+use std::collections::{BTreeMap, BTreeSet};
 
 type Words = Vec<Vec<u8>>;
 /// Values by their keys. A key is an option with its group, if it has one. `monitor` has two: `monitor` and `quorum`.

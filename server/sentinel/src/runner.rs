@@ -2,11 +2,12 @@
 //!
 //! Invariant: one save runs at a time. Of those requested meanwhile only the last follows, as it contains the others.
 
-use std::collections::{HashMap, VecDeque};
-use std::net::SocketAddr;
-use std::sync::Arc;
-
-use cluster::sentinel::{Action, Event, Level, SaveId, ScriptEnd, ScriptId, Sentinel};
+use crate::scripts::{self, Running};
+use crate::start::Prepared;
+use crate::state_file::StateFile;
+use cluster::sentinel::{
+    Action, Event, Level, SaveId, ScriptEnd, ScriptId, Sentinel, SentinelInfo,
+};
 use config::Settings;
 use config::change::{self, Access};
 use engine::order::ShardId;
@@ -14,11 +15,9 @@ use engine::time::SteadyMillis;
 use parking_lot::Mutex;
 use peers::resolve::resolve;
 use runtime::threads::Threads;
-
-use crate::scripts::{self, Running};
-use crate::start::Prepared;
-use crate::state_file::StateFile;
-use cluster::sentinel::SentinelInfo;
+use std::collections::{HashMap, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
 
 /// The state machine of a Sentinel, with its scripts and file.
 pub struct Runner {

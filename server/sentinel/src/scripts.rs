@@ -4,19 +4,17 @@
 //! closed. Its standard error goes to a file in memory, which can't fill up like a pipe, and which a process that outlives the
 //! script may keep open. It is copied to the Sentinel's standard error afterwards.
 
+use crate::orphans::{self, Awaited};
+use cluster::sentinel::ScriptEnd;
 use parking_lot::Mutex;
+use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command};
 use std::sync::Arc;
-
-use cluster::sentinel::ScriptEnd;
-use rustix::fs::{MemfdFlags, memfd_create};
-use rustix::io::Errno;
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
-
-use crate::orphans::{self, Awaited};
 
 /// Number of bytes of standard error that are kept.
 const KEPT_ERRORS: u64 = 64 << 10;

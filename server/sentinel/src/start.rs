@@ -1,19 +1,17 @@
 //! Prepares a Sentinel before its core starts, so that errors in the configuration end the start with a clear message.
 
-use std::path::Path;
-
-use cluster::sentinel::{Sentinel, Setup};
-use rustix::fs::{Access, access};
-
 use crate::overlay;
 use crate::state_file::StateFile;
 use acl::start::password;
+use cluster::sentinel::{Sentinel, Setup};
 use config::Settings;
 use config::directive::Directive;
 use config::load::{Loaded, Source};
 use config::value::Value;
 use runtime::clock::steady_now;
 use runtime::random::random_bytes;
+use rustix::fs::{Access, access};
+use std::path::Path;
 
 /// A Sentinel that is ready to run.
 #[derive(Debug)]

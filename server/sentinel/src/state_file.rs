@@ -3,17 +3,15 @@
 //! Containers often mount the configuration file alone, or read-only. Then what the Sentinel has learned is saved in a
 //! separate file ([`overlay`]) in the folder `dir` ([`ClaimedFile`]).
 
-use parking_lot::Mutex;
-use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
-
-use rustix::fs::{Access, access};
-
 use crate::overlay;
 use crate::state_place::ClaimedFile;
 use config::Settings;
 use config::directive::Directive;
 use config::rewrite::{replace, replace_private, sentinel_text};
+use parking_lot::Mutex;
+use rustix::fs::{Access, access};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 
 /// The files in which a Sentinel saves its state.
 #[derive(Debug)]

@@ -3,14 +3,13 @@
 //! The files are `NAME.state`, `NAME.2.state` and so on. A Sentinel holds the lock of `FILE.lock` while it uses one. The ID and the
 //! votes are in the same file, so it is safe for a Sentinel to continue with the file of another one that has ended.
 
+use crate::overlay;
+use config::directive::{Directive, Origin};
+use config::redis_file;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-use crate::overlay;
-use config::directive::{Directive, Origin};
-use config::redis_file;
 
 /// Most Sentinels that share a folder.
 const MOST: usize = 64;

@@ -1,10 +1,8 @@
 //! Gate that refuses writes while the append-only file can't be written.
 
-use std::sync::atomic::Ordering;
-
-use engine::command::id::Known;
-
 use crate::sessions::gates::{Gate, When};
+use engine::command::id::Known;
+use std::sync::atomic::Ordering;
 
 /// Refuses writes while the append-only file can't be written, as they would not become durable. PING reports the fault, too.
 pub(crate) const LOG_FAILED: Gate = Gate {

@@ -12,9 +12,8 @@ pub(crate) mod rebase;
 pub(crate) mod reload;
 pub mod rewrite;
 
-pub(crate) use storage::aof::{start, state}; // MOVED
-
 use crate::core::modules::Module;
+pub(crate) use storage::aof::start;
 
 /// Starts rewrites, and follows the setting `appendonly`.
 pub(crate) const MODULE: Module = Module {

@@ -8,13 +8,13 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
-use crate::core::waiting::Waiting;
 use crate::log::shipping::complete_log;
 use crate::snapshot::reload::answer_loaded;
 use engine::command::error::CommandError;
 use engine::order::{Exclusive, ShardId, ShardTask};
 use engine::shard::Shard;
 use engine::shard::context::Caller;
+use runtime::waiting::Waiting;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use storage::aof::load;
@@ -96,7 +96,7 @@ fn empty_and_replay(
             shard.flush_all(now);
         }))
     };
-    context.process.libraries.flush();
+    context.process.scripting.libraries.flush();
     context.unlock_everything(locks, empty, move |core| {
         if let Err(error) = core.context.on_thread(work, then) {
             tracing::warn!("Can't start a thread: {error}");

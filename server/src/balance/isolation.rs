@@ -1,10 +1,9 @@
 //! Finds the partitions whose long commands delay other clients. Each gets a core of its own.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use engine::key::partition::Partition;
 use engine::time::SteadyMillis;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// Duration from which a command is long.
 pub(crate) const LONG_COMMAND: Duration = Duration::from_millis(1);

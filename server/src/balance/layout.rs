@@ -1,11 +1,10 @@
 //! A layout says which cores hold the partitions, and which serve the clients.
 
-use std::ops::Range;
-
 use config::Settings;
 use engine::key::partition::Partitioning;
 use engine::key::placement::Placement;
 use engine::order::{CoreSet, ShardId};
+use std::ops::Range;
 
 /// The tasks of the cores.
 #[derive(Clone, Debug)]

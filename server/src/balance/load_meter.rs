@@ -1,20 +1,19 @@
 //! Measures the load of one core, and reports it to core 0.
 
-use std::mem::take;
-use std::time::Duration;
-
+use super::policy::Load;
+use crate::core::context::CoreContext;
+use crate::monitoring::to_micros;
 use engine::command::args::Args;
 use engine::command::execute::key_positions;
 use engine::command::table::table;
 use engine::key::partition::Partition;
 use engine::time::SteadyMillis;
+use reports::info::cpu::CpuTime;
+use reports::info::metrics::CoreTotals;
 use runtime::clock::Instant;
 use runtime::load::ThreadTimes;
-
-use super::policy::Load;
-use crate::core::context::CoreContext;
-use crate::info::cpu::CpuTime;
-use crate::monitoring::to_micros;
+use std::mem::take;
+use std::time::Duration;
 
 /// Time between two reports of a busy core, in milliseconds.
 pub(super) const PERIOD: i64 = 20;
@@ -36,8 +35,6 @@ impl Reports {
         }
     }
 }
-
-pub(crate) use reports::info::metrics::CoreTotals; // MOVED
 
 /// Measures the load of one core.
 #[derive(Debug, Default)]

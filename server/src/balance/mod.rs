@@ -19,24 +19,22 @@ mod planner;
 mod policy;
 pub(crate) mod reassignment;
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
-use config::Settings;
-use engine::key::partition::Partition;
-use engine::order::ShardId;
-use parking_lot::{Mutex, MutexGuard};
-use runtime::event_loop::available_cores;
-use runtime::load::OwnProcessors;
-
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::modules::Module;
 use crate::core::process::Process;
+use config::Settings;
+use engine::key::partition::Partition;
+use engine::order::ShardId;
 pub(crate) use isolation::LONG_COMMAND;
 use layout::Layout;
-pub(crate) use load_meter::CoreTotals;
 use load_meter::{LoadMeter, Reports};
+use parking_lot::{Mutex, MutexGuard};
 use planner::Planner;
+use reports::info::metrics::CoreTotals;
+use runtime::event_loop::available_cores;
+use runtime::load::OwnProcessors;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Bytes of data for which a snapshot uses one more core.
 const SNAPSHOT_SHARE: u64 = 32 << 20;
@@ -111,7 +109,11 @@ impl Balance {
     fn publish(&self, process: &Process, layout: Layout) {
         process.threads.set_active(&layout.active);
         process.turns.expect_only(&layout.active);
-        process.append_only.horizon.expect_only(&layout.active);
+        process
+            .storage
+            .append_only
+            .horizon
+            .expect_only(&layout.active);
         let mut current = self.layout();
         if current.round != layout.round {
             self.dealt.lock().clear();

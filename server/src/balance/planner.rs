@@ -1,23 +1,20 @@
 //! Chooses the next layout on core 0, and times the attempts to put it into force.
 
-use std::mem::take;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-
+use super::isolation::Isolation;
+use super::layout::Layout;
+use super::load_meter::PERIOD;
+use super::policy::{Load, Others, Policy};
+use super::{Balance, cores_for_snapshot};
+use crate::core::context::CoreContext;
+use crate::core::process::Process;
 use engine::key::partition::Partition;
 use engine::key::placement::Placement;
 use engine::random::Random;
 use engine::time::SteadyMillis;
 use runtime::clock::Instant;
-
-use super::Balance;
-use super::cores_for_snapshot;
-use super::isolation::Isolation;
-use super::layout::Layout;
-use super::load_meter::PERIOD;
-use super::policy::{Load, Others, Policy};
-use crate::core::context::CoreContext;
-use crate::core::process::Process;
+use std::mem::take;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// Shortest and longest time for which input is paused until all cores are at rest. It doubles with
 /// each failure, so that it comes to outlast long commands.
@@ -117,7 +114,9 @@ impl Planner {
             true => shuffled(current, context.engine.shard().random()),
             false => self.choose(context, is_for_snapshot),
         };
-        if context.settings.tier.dir.is_some() || process.saves.is_running() && !is_for_snapshot {
+        if context.settings.tier.dir.is_some()
+            || process.storage.saves.is_running() && !is_for_snapshot
+        {
             layout = Layout::new(current.placement.clone(), layout.serving);
         }
         layout.round = current
@@ -190,6 +189,7 @@ impl Planner {
             self.serving.min(others)
         };
         let for_files = if process
+            .storage
             .loading
             .has_lasted(Duration::from_millis(PERIOD as u64))
         {

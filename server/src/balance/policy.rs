@@ -9,9 +9,8 @@
 //! | all processors serve, and other programs need one | one fewer |
 //! | the serving cores run at most half of the time | as many as that needs |
 
-use std::time::Duration;
-
 use engine::time::SteadyMillis;
+use std::time::Duration;
 
 /// Time in milliseconds for which a measurement runs, and for which added cores are kept at least.
 /// The kernel counts the time of other programs coarsely.

@@ -1,11 +1,10 @@
 //! The server's part in a [reassignment](engine::order::reassignment).
 
-use engine::order::ShardId;
-
 use super::layout::Layout;
 use crate::core::{ServerCore, modules};
 use crate::log::shipping::collect_log;
 use crate::sessions::relocation::relocate_clients;
+use engine::order::ShardId;
 
 /// True if `core` allows a change to `layout` now.
 pub(crate) fn is_ready(core: &ServerCore, layout: &Layout) -> bool {

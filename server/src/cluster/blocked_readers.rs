@@ -2,14 +2,13 @@
 //!
 //! MIGRATE deletes the stream, which ends the wait with NOGROUP. At that error consumers stop, or create the group anew.
 
-use cluster::slots::Slot;
-use engine::command::error::CommandError;
-
 use super::core_state::CoreCluster;
 use crate::sessions::Connection;
 use bus::settings::endpoint_kind;
 use cluster::routing::Spread;
+use cluster::slots::Slot;
 use config::Settings;
+use engine::command::error::CommandError;
 
 impl CoreCluster {
     /// The redirection that replaces the reply to a blocked command, if its keys may be on another node now. If they were deleted

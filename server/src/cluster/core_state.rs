@@ -1,15 +1,16 @@
 //! State of cluster mode on one core.
 
-use super::definitions::{self, CoreDefinitions};
+use super::definitions::{
+    CoreDefinitions, {self},
+};
 use super::lost_slots::delete_lost_keys;
 use super::open_slots::{OpenSlots, use_turns};
 use super::slot_keys::count_in_slot;
 use super::transfer::{Export, Import, begin_task, continue_transfer};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::pubsub::Ports;
 use crate::pubsub::delivery::Message;
-use crate::pubsub::{Kind, Scope};
+use crate::pubsub::{Kind, Ports, Scope};
 use crate::replication::replica::link::{kill_link, take_verdict};
 use crate::sessions::Hold;
 use bus::exchange::{Asker, Duty, ToBus, ToCore};

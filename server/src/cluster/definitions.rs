@@ -1,10 +1,14 @@
 //! Copies the search indexes and function libraries of another primary.
 //! [`cluster::definitions`] says when.
 
-use std::io;
-use std::sync::Arc;
-
+use super::core_state::{node, tell_bus};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
+use crate::core::own_units::own_command;
+use crate::core::process::Process;
 use bus::definitions::read_definitions;
+use bus::exchange::ToBus;
 use cluster::definitions::{Fetch, Summary, Version};
 use config::Settings;
 use engine::command::args::OwnedArgs;
@@ -13,15 +17,9 @@ use engine::resp::elements::integer;
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use lua::Library;
-
-use super::core_state::{node, tell_bus};
-use crate::core::ServerCore;
-use crate::core::context::CoreContext;
-use crate::core::exclusive::NO_CLIENT;
-use crate::core::own_units::own_command;
-use crate::core::process::Process;
-use crate::scripting::pool::read_library;
-use bus::exchange::ToBus;
+use std::io;
+use std::sync::Arc;
+use storage::functions::read_library;
 
 /// State of a core. Only core 0 reports and catches up.
 #[derive(Default)]
@@ -49,7 +47,7 @@ fn own_version(context: &CoreContext) -> Version {
 /// True if the server may write by itself now: it is a primary, and writes are not paused.
 fn may_write(context: &CoreContext) -> bool {
     !context.engine.shard_ref().keeps_expired(context.now)
-        && !context.process.loading.is_under_way()
+        && !context.process.storage.loading.is_under_way()
 }
 
 /// Tells the bus thread of a change of this node's definitions.
@@ -58,10 +56,10 @@ pub(super) fn report(core: &mut ServerCore) {
     let Some(cluster) = core.cluster.as_mut().filter(|_| context.me() == ShardId(0)) else {
         return;
     };
-    if cluster.is_starting || context.process.loading.is_under_way() {
+    if cluster.is_starting || context.process.storage.loading.is_under_way() {
         return;
     }
-    let (libraries, _) = context.process.libraries.size();
+    let (libraries, _) = context.process.scripting.libraries.size();
     let summary = Summary {
         version: own_version(context),
         has_libraries: libraries > 0,
@@ -122,7 +120,7 @@ fn read(
     own: Version,
 ) -> io::Result<Fetched> {
     let found = read_definitions(&process.tls.certificates, settings, request, own)?;
-    let known = process.libraries.sources();
+    let known = process.scripting.libraries.sources();
     let missing = found
         .libraries
         .iter()
@@ -177,7 +175,12 @@ fn add_libraries(
             let context = &mut core.context;
             for library in libraries {
                 let name = library.name.escape_ascii();
-                match context.process.libraries.add(library.clone(), true) {
+                match context
+                    .process
+                    .scripting
+                    .libraries
+                    .add(library.clone(), true)
+                {
                     Ok(()) => {
                         let words = [&b"FUNCTION"[..], b"LOAD", b"REPLACE", &library.source];
                         let words = OwnedArgs::from_iter(words);

@@ -1,12 +1,11 @@
 //! Tells the bus thread the state of the cores and of the replication.
 
+use crate::core::process::Process;
 use bus::LocalServer;
 use cluster::machine::{Machine, Member, Sync};
 use engine::time::SteadyMillis;
 use replication::replica::LinkState;
-
-use crate::core::process::Process;
-use crate::replication::replica::following::Report;
+use storage::replication::replica::following::Report;
 
 impl LocalServer for Process {
     fn last_turn(&self) -> SteadyMillis {
@@ -18,7 +17,7 @@ impl LocalServer for Process {
     }
 
     fn sync(&self) -> Sync {
-        let sync = |report| sync_of(&report, self.loading.keeps_clients());
+        let sync = |report| sync_of(&report, self.storage.loading.keeps_clients());
         self.replication
             .following
             .report()
@@ -78,8 +77,8 @@ fn sync_of(report: &Report, is_replacing: bool) -> Sync {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::recorded::Refusal;
     use config::topic::replication::Primary;
+    use storage::log::recorded::Refusal;
 
     #[test]
     fn a_replica_that_has_refused_a_command_has_no_data_for_an_election() {

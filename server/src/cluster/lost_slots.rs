@@ -50,7 +50,7 @@ pub(super) fn delete_lost_keys(core: &mut ServerCore) {
 fn slots_to_clear(core: &mut ServerCore) -> Option<SlotSet> {
     node(&mut core.cluster).lost.as_ref()?;
     let is_paused = core.sessions.pause.what(core.context.steady).is_some();
-    let is_loading = core.context.process.loading.is_under_way();
+    let is_loading = core.context.process.storage.loading.is_under_way();
     let cluster = node(&mut core.cluster);
     if is_paused || is_loading || cluster.is_on_duty || cluster.spreading > 0 {
         return None;

@@ -24,9 +24,6 @@ pub(crate) mod slot_keys;
 pub(crate) mod source;
 pub(crate) mod transfer;
 
-// MOVED
-pub(crate) use cluster::{client_modes as client_state, routing, script_slots};
-
 use crate::core::modules::Module;
 
 /// Handles the messages of the bus thread, and turns on open slots, in cluster mode.

@@ -1,9 +1,6 @@
 //! Handlers of session commands, and the context in which they run: connection, core and ways to answer.
 
-use std::any::Any;
-
 use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
 use crate::info::collect::{core_metrics, info_report};
 use crate::sessions::Connection;
 use acl::commands::{AclCall, OnUsers};
@@ -17,6 +14,8 @@ use engine::resp::reply::ReplyWriter;
 use engine::session::Stateless;
 use engine::session::client::OnOptions;
 use reports::commands::{OnRecords, OnReport, RecordsCall};
+use runtime::waiting::Waiting;
+use std::any::Any;
 
 /// Way in which a session command is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,6 @@
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use crate::forwarding::as_single_server;
 use crate::info::collect::{core_metrics, info_report};
 use crate::log::shipping::{ask_all_and_merge_log, may_lag_in_offset};
@@ -15,6 +14,7 @@ use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use reports::commands::OF_ALL_SHARDS;
 use reports::info::section::Wanted;
+use runtime::waiting::Waiting;
 
 pub(super) const INFO: Command = Command {
     head: Head::server("info", Route::Local).with(Traits::ANY_SERVER),

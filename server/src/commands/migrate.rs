@@ -1,5 +1,6 @@
 //! MIGRATE: see `crate::migration`.
 
+use crate::commands::call::{Answered, Call, Handler};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -9,9 +10,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
 use peers::migrate::{MOVED, MigrateOptions, find_keys};
-
-use crate::commands::call::{Answered, Call, Handler};
-use crate::monitoring::secrets;
+use reports::records::secrets;
 use runtime::waiting::Waiting;
 
 const PASSWORD: Argument = Argument::new("password", ArgumentKind::String);

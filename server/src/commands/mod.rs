@@ -24,15 +24,12 @@ pub mod shutdown;
 mod tests;
 pub mod transaction;
 
+use ::config::directive::{Directive, Fatal};
 use engine::command::head::checked;
 use engine::command::spec::Command;
 use engine::command::table::{CommandTable, Mode, RenameError, install, install_changed};
-
-use engine::command::row; // MOVED
 use engine::session::{command, module};
 use reports::commands::{latency, memory, slow_log};
-
-use ::config::directive::{Directive, Fatal};
 
 /// All commands of the server. DUMP, RESTORE and others that run on shards are defined in the persistence crate.
 pub const FAMILIES: &[&[&Command]] = checked(&[

@@ -1,7 +1,6 @@
 //! MONITOR.
 
 use crate::commands::call::{Answered, Call, Done, Handler};
-use crate::core::waiting::Waiting;
 use crate::monitoring::monitor::begin_monitoring;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -10,6 +9,7 @@ use engine::command::head::{Head, Route};
 use engine::command::row::row;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
+use runtime::waiting::Waiting;
 
 pub(super) const MONITOR: Command = row(
     Head::server("monitor", Route::Refused),

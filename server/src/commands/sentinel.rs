@@ -1,15 +1,14 @@
 //! SENTINEL, which only exists in Sentinel mode. The state machine runs all subcommands; these rows describe them.
 
+use crate::commands::call::{Answered, Call, Handler};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
+use engine::command::row::{container, row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
-
-use super::row::{container, row};
-use crate::commands::call::{Answered, Call, Handler};
 
 const ADMIN: Flags = Flags::ADMIN
     .union(Flags::SENTINEL)

@@ -51,7 +51,7 @@ fn shutdown(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Do
     match read(args)? {
         Request::End(options) => {
             // The final snapshot would have to wait for the running script, which may never end.
-            if let Some(origin) = call.core.context.process.busy.origin()
+            if let Some(origin) = call.core.context.process.scripting.busy.origin()
                 && options.save != SaveOnSignal::Nosave
             {
                 return Err(CommandError::new(origin.busy()));

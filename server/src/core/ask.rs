@@ -7,7 +7,6 @@
 use super::ServerCore;
 use super::context::CoreContext;
 use super::mail::{Mail, Request, TaskResult};
-use super::waiting::Waiting;
 use crate::monitoring::note_time;
 use crate::scripting::cross_shard::take_script_reply;
 use crate::sessions::Hold;
@@ -15,6 +14,7 @@ use engine::command::error::CommandError;
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 use runtime::net::ConnId;
+use runtime::waiting::Waiting;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 

@@ -103,7 +103,7 @@ impl ServerCore {
                 None => true,
             });
         done.into_iter().for_each(|then| then(self));
-        while self.context.process.saves.running().is_none()
+        while self.context.process.storage.saves.running().is_none()
             && let Some(work) = self.context.tasks.background.when_free.pop_front()
         {
             work(self);

@@ -10,7 +10,6 @@ use super::output::Output;
 use super::process::Process;
 use super::tasks::Tasks;
 use super::tick_time::TickTime;
-use crate::info::statistics::Statistics;
 use crate::sessions::Connection;
 use crate::sessions::registry::Registry;
 use acl::published::Version;
@@ -24,6 +23,7 @@ use engine::shard::Shard;
 use engine::shard::meter::Meter;
 use engine::shard::stats::ShardStats;
 use engine::time::{SteadyMillis, UnixMillis};
+use reports::info::statistics::Statistics;
 use runtime::allocator::Retention;
 use runtime::net::ConnId;
 use runtime::stopwatch::clock;
@@ -131,7 +131,7 @@ impl CoreContext {
         if self.me() == ShardId(0) {
             self.process.replication.primary().counts = Default::default();
             self.process.defrag.reset_time();
-            self.process.scripts.reset_evicted();
+            self.process.scripting.cache.reset_evicted();
         }
         let shard = self.engine.shard();
         shard.stats = ShardStats::default();

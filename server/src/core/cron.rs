@@ -5,7 +5,9 @@ use super::{ServerCore, modules};
 use crate::monitoring::latency::{end_timing, start_timing};
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
-use runtime::allocator::{self, Retention};
+use runtime::allocator::{
+    Retention, {self},
+};
 use runtime::clock::Instant;
 use std::time::Duration;
 
@@ -51,7 +53,7 @@ impl Cron {
         let end = began + slice;
         let now = context.now;
         self.more = loop {
-            let expired = match context.process.append_only.replay.is_under_way() {
+            let expired = match context.process.storage.append_only.replay.is_under_way() {
                 true => 0,
                 false => context.engine.expire_some(now, BATCH),
             };

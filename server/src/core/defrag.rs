@@ -10,7 +10,9 @@ use engine::defrag::Mover;
 use engine::order::ShardId;
 use engine::shard::defrag::ShardPass;
 use engine::time::SteadyMillis;
-use runtime::allocator::{self, Compaction};
+use runtime::allocator::{
+    Compaction, {self},
+};
 use runtime::clock::Instant;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
@@ -198,8 +200,8 @@ impl CoreDefrag {
     #[inline]
     fn running_pass(&self, context: &CoreContext) -> Option<&Pass> {
         let pass = self.pass.as_ref()?;
-        let is_busy =
-            context.engine.shard_ref().is_walking() || context.process.loading.is_under_way();
+        let is_busy = context.engine.shard_ref().is_walking()
+            || context.process.storage.loading.is_under_way();
         (!is_busy).then_some(pass)
     }
 

@@ -1,18 +1,16 @@
 //! Keeps `maxmemory`: at the end of a tick, a core requests turns of all shards, takes its own, and has the others take theirs.
 //! [`engine::shard::eviction`] chooses the shards and the keys.
 
-use std::time::Duration;
-
+use super::ServerCore;
+use super::context::CoreContext;
+use crate::monitoring::latency::{end_timing, start_timing};
+use crate::sessions::Hold;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
 use engine::shard::eviction::Room;
 use engine::time::SteadyMillis;
 use runtime::clock::Instant;
-
-use super::ServerCore;
-use super::context::CoreContext;
-use crate::monitoring::latency::{end_timing, start_timing};
-use crate::sessions::Hold;
+use std::time::Duration;
 
 /// The command may need memory, and eviction could not free enough.
 pub(crate) const OUT_OF_MEMORY: CommandError =
@@ -153,6 +151,6 @@ impl ServerCore {
     /// the value.
     fn may_evict(&self) -> bool {
         self.sessions.pause.what(self.context.steady).is_none()
-            && !self.context.process.loading.is_under_way()
+            && !self.context.process.storage.loading.is_under_way()
     }
 }

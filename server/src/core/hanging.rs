@@ -166,7 +166,7 @@ impl ServerCore {
             _ => {}
         }
         // After a while a slow script makes PING fail with BUSY.
-        let is_busy = || context.process.busy.origin().is_some();
+        let is_busy = || context.process.scripting.busy.origin().is_some();
         if before.is_some() && (self.checks.hanging().is_none() || is_busy()) {
             context.release_all(Hold::HangingCore);
         }

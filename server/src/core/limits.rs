@@ -2,8 +2,7 @@
 
 use config::Settings;
 use config::topic::memory::EvictionPolicy;
-use engine::limits::BloomDefaults;
-use engine::limits::{AccessPolicy, Limits};
+use engine::limits::{AccessPolicy, BloomDefaults, Limits};
 use engine::shard::eviction::{Among, Policy};
 use engine::value::stream::producers::Retention;
 

@@ -2,14 +2,12 @@
 //!
 //! Requests are handled in the order of their timestamps. Answers need no order and are handled on arrival.
 
-use std::any::Any;
-
+use super::ServerCore;
+use crate::sessions::handover::Handover;
 use engine::order::ShardId;
 use engine::order::block::Block;
 use persistence::log::Shipment;
-
-use super::ServerCore;
-use crate::sessions::handover::Handover;
+use std::any::Any;
 
 /// Closure that another core runs without an answer.
 pub type Word = Box<dyn FnOnce(&mut ServerCore) + Send>;

@@ -30,8 +30,6 @@ pub(crate) mod tasks;
 pub(crate) mod testing;
 pub(crate) mod tick_time;
 
-pub use runtime::waiting; // MOVED
-
 use crate::balance::CoreBalance;
 use crate::cluster::core_state::CoreCluster;
 use crate::forwarding::core_state::CoreForwarding;
@@ -55,11 +53,10 @@ use engine::order::block::Block;
 use engine::order::{ShardId, Stamp, Tag};
 use engine::time::{SteadyMillis, UnixMillis};
 use mail::{Answer, Mail, Request};
+pub use output::Output;
 use process::Process;
 use runtime::net::{ConnId, Stream};
 use std::sync::Arc;
-
-pub use output::Output;
 
 /// Smallest step back of the wall clock, in milliseconds, that counts as a change by hand. Smaller steps are corrections by
 /// time synchronization.
@@ -102,7 +99,7 @@ pub struct ServerCore {
 impl ServerCore {
     /// Creates the core of shard `me`.
     pub(crate) fn new(me: ShardId, process: Arc<Process>, settings: Arc<Settings>) -> Self {
-        process.append_only.set_settings(&settings);
+        process.storage.append_only.set_settings(&settings);
         process.replication.set_settings(&settings.replication);
         let mut context = CoreContext::new(me, process, settings);
         let mut core = ServerCore {
@@ -253,7 +250,7 @@ impl ServerCore {
         for warning in self.context.engine.shard().take_warnings() {
             tracing::warn!("{warning}");
         }
-        let state = &self.context.process.append_only;
+        let state = &self.context.process.storage.append_only;
         self.log
             .journaling
             .end_tick(&mut self.context.engine, state);
@@ -266,7 +263,7 @@ impl ServerCore {
         borrowing::note_flush(context);
         let (log, state) = (
             &context.engine.shard_ref().log,
-            &context.process.append_only,
+            &context.process.storage.append_only,
         );
         let is_replica = self.replication.is_following();
         let count = self.log.journaling.begin_flush(log, is_replica, state);

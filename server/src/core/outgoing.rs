@@ -1,15 +1,13 @@
 //! Output collected during a tick: messages to other cores, and bytes for sockets.
 
-use std::collections::VecDeque;
-
-use engine::order::ShardId;
-
 use super::mail::Mail;
 use super::reply_buffers::ReplyBuffers;
 use crate::core::output::Output;
 use crate::sessions::Hold;
 use crate::sessions::reply_coalescing::DelayedReplies;
+use engine::order::ShardId;
 use runtime::net::ConnId;
+use std::collections::VecDeque;
 
 /// Pending output of a core.
 #[derive(Default)]

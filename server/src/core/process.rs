@@ -1,36 +1,32 @@
 //! State shared by all cores: constants of the process, shared counters, and the shared state of the server's features.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
-
-use engine::key::partition::Partitioning;
-use engine::keyspace::key::HashSeed;
-use engine::order::ShardId;
-
 use super::defrag::Rounds;
+use crate::balance::Balance;
 use crate::core::hanging::Turns;
-use crate::core::shutdown::{self, Shutdown};
+use crate::core::shutdown::{
+    Shutdown, {self},
+};
+use crate::peers::SharedLinks;
+use crate::pubsub::directory::Directory;
+use crate::scripting::SharedScripting;
+use crate::sessions::client_memory::SharedClientSizes;
+use crate::tracking::shared::SharedTracking;
 use acl::shared::SharedAcl;
 use bus::exchange::Exchange;
 use config::load::Source;
+use engine::key::partition::Partitioning;
+use engine::keyspace::key::HashSeed;
+use engine::order::ShardId;
 use engine::shard::eviction::Ledger;
 use launch::shutdown_signals::Signal;
 use reports::instance::Instance;
 use reports::records::Records;
 use runtime::threads::Threads;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use storage::Storage;
-use tls::{Certificates, SharedTls};
-
-use crate::balance::Balance;
-use crate::peers::SharedLinks;
-use crate::pubsub::directory::Directory;
-use crate::scripting::busy::Busy;
-use crate::scripting::cache::ScriptCache;
-use crate::sessions::client_memory::SharedClientSizes;
-use crate::tracking::shared::SharedTracking;
-use lua::Libraries;
-use lua::ScriptRandom;
 use storage::replication::state::ReplicationState;
+use tls::{Certificates, SharedTls};
 
 /// State shared by all cores.
 pub struct Process {
@@ -58,7 +54,6 @@ pub struct Process {
     pub tracking: SharedTracking,
     /// The memory that counts towards `maxmemory`.
     pub ledger: Arc<Ledger>,
-
     /// Rounds of active defragmentation.
     pub defrag: Rounds,
     /// Links of MIGRATE and `plain-port`.
@@ -71,31 +66,14 @@ pub struct Process {
     pub balance: Balance,
     /// The files, and the state of the threads that write and read them.
     pub storage: Arc<Storage>,
-    /// Cache of the scripts that clients have loaded or run.
-    pub scripts: ScriptCache,
-    /// Random number generator of scripts.
-    pub script_random: Arc<ScriptRandom>,
-    /// True if scripts may call commands that are denied to scripts (DEBUG SET-DISABLE-DENY-SCRIPTS).
-    pub scripts_call_all: AtomicBool,
-    /// What the shards share for search.
+    /// Scripts and function libraries.
+    pub scripting: SharedScripting,
+    /// State of search that the shards share.
     pub(crate) search: crate::search::Shared,
-    /// Function libraries.
-    pub libraries: Libraries,
-    /// Slow scripts. While one runs, other clients get BUSY errors.
-    pub busy: Busy,
     next_client: AtomicU64,
     clients: AtomicUsize,
     /// The state of the shutdown.
     pub shutdown: Shutdown,
-}
-
-// MOVED: `process.saves` is `process.storage.saves`, and so are `disk`, `append_only`, `loading` and `tier`.
-impl std::ops::Deref for Process {
-    type Target = Storage;
-
-    fn deref(&self) -> &Storage {
-        &self.storage
-    }
 }
 
 impl Process {
@@ -122,12 +100,8 @@ impl Process {
             client_sizes: SharedClientSizes::new(cores),
             balance: Balance::new(cores),
             storage,
-            scripts: ScriptCache::default(),
-            script_random: Arc::default(),
-            scripts_call_all: AtomicBool::new(false),
+            scripting: SharedScripting::new(cores),
             search: Default::default(),
-            libraries: Libraries::default(),
-            busy: Busy::new(cores),
             next_client: AtomicU64::new(1),
             clients: AtomicUsize::new(0),
             shutdown: Shutdown::default(),

@@ -8,8 +8,6 @@ use super::ServerCore;
 use super::context::CoreContext;
 use crate::aof::rewrite::switch_log;
 use crate::cluster::core_state::configure_bus;
-use crate::listeners;
-use crate::listeners::sockets::Opened;
 use crate::monitoring::set_slow_threshold;
 use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::update_membership;
@@ -18,12 +16,15 @@ use crate::sessions::users::published_users;
 use acl::published::Version;
 use acl::start::password;
 use acl::users::Users;
-use config::change::{self, Access, Changed, Fault};
+use config::change::{
+    Access, Changed, Fault, {self},
+};
 use config::topic::general::os_text;
 use config::{Settings, query};
 use engine::limits::Limits;
 use engine::order::ShardId;
-use launch::{crash, logging, oom_score, open_files, title};
+use launch::listeners::sockets::Opened;
+use launch::{crash, listeners, logging, oom_score, open_files, title};
 use std::sync::Arc;
 use std::time::Duration;
 use tls::Contexts;
@@ -179,7 +180,7 @@ impl ServerCore {
         self.scripting.pool.borrow_mut().set_settings(settings);
         self.balance.reconsider(&self.context);
         if self.context.me() == ShardId(0) {
-            let append_only = &self.context.process.append_only;
+            let append_only = &self.context.process.storage.append_only;
             append_only.set_settings(&self.context.settings);
             let replication = &self.context.process.replication;
             replication.set_settings(&self.context.settings.replication);

@@ -3,7 +3,7 @@
 //! While replies wait for the disk, a core ignores clients that send single commands: waking up for each costs more than
 //! running them later. Pipelined commands are worth a wake-up, and they keep the core busy while the disk writes.
 
-use crate::info::stats::Counts;
+use reports::info::stats::Counts;
 
 /// Number of receptions evaluated together.
 const SAMPLE: u64 = 32;

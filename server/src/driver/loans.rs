@@ -7,8 +7,8 @@
 //!
 //! Invariant: all lenders are given back, and have flushed, before the borrower flushes or replies.
 
-use std::time::Duration;
-
+use super::Driver;
+use crate::core::borrowing;
 use engine::order::ShardId;
 use engine::order::borrowing::{Borrowed, Errand, LoanRole};
 use engine::order::core::Core;
@@ -16,9 +16,7 @@ use runtime::clock::Instant;
 use runtime::event_loop::CoreId;
 use runtime::lending::{Lent, Peers, Taking};
 use runtime::net::NetOps;
-
-use super::Driver;
-use crate::core::borrowing;
+use std::time::Duration;
 
 /// Time after which a tick takes no further commands. Its replies and its lenders wait meanwhile.
 const INTAKE: Duration = Duration::from_micros(500);

@@ -1,12 +1,11 @@
 //! Borrows all cores for a [reassignment](crate::balance::reassignment).
 
-use engine::order::ShardId;
-use runtime::event_loop::CoreId;
-use runtime::lending::{Lent, Peers, Taking};
-
 use super::Driver;
 use crate::balance::layout::Layout;
 use crate::balance::reassignment::{is_ready, reassign};
+use engine::order::ShardId;
+use runtime::event_loop::CoreId;
+use runtime::lending::{Lent, Peers, Taking};
 
 /// On core 0, at the end of a tick: changes the layout if that is wanted and possible. Returns true
 /// if it has to be tried again soon.

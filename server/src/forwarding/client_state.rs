@@ -1,18 +1,15 @@
 //! State of a client of `plain-port`, and of a link at the owner's end.
 
-use std::sync::Arc;
-
-use cluster::forwarding::owner::IncomingLink;
-use cluster::forwarding::{ClientId, Event, Identity, Load, Password, Sender, Writes};
-use engine::resp::reply::Protocol;
-use engine::time::SteadyMillis;
-use runtime::net::ConnId;
-
 use super::core_state::{CoreForwarding, current};
 use crate::core::context::CoreContext;
 use crate::sessions::{Connection, Hold};
-use cluster::forwarding::Tracking;
+use cluster::forwarding::owner::IncomingLink;
+use cluster::forwarding::{ClientId, Event, Identity, Load, Password, Sender, Tracking, Writes};
+use engine::resp::reply::Protocol;
+use engine::time::SteadyMillis;
 use peers::link_login::Grant;
+use runtime::net::ConnId;
+use std::sync::Arc;
 
 /// The part that a connection has in forwarding; none for a client of the main port.
 #[derive(Debug, Default)]

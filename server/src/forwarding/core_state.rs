@@ -1,18 +1,6 @@
 //! The [`Forwarder`] of a core, its inputs and its actions. It exists once a client of `plain-port`
 //! has sent a command.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use cluster::forwarding::{
-    Action, Address, ClientId, Counter, Event, Forwarder, Frame, LinkId, Node, OPENING, Owners,
-};
-use cluster::view::View;
-use engine::order::UnblockReason;
-use engine::order::block::Client;
-use engine::resp::reply::Protocol;
-use runtime::net::ConnId;
-
 use super::client_state::{client_id, conn_of};
 use super::subscribers;
 use crate::core::ServerCore;
@@ -22,13 +10,21 @@ use crate::peers::links::{Links, Owner};
 use crate::sessions::Hold;
 use crate::tracking::delivery::pass_on_invalidation;
 use bus::settings::tls_between_servers;
+use cluster::forwarding::{
+    Action, Address, ClientId, Counter, Event, Forwarder, Frame, LinkId, Node, OPENING, Owners,
+};
+use cluster::view::View;
+use config::Settings;
+use engine::order::UnblockReason;
+use engine::order::block::Client;
+use engine::resp::reply::{Protocol, ReplyWriter};
 use launch::open_files::room_for_links;
 use peers::links::{PeerEvent, PeerId, Route};
+use runtime::net::ConnId;
 use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-
-use config::Settings;
-use engine::resp::reply::ReplyWriter;
 
 /// Number of actions for which room is kept between events.
 const ACTIONS_KEPT: usize = 4096;

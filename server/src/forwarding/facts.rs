@@ -1,15 +1,13 @@
 //! The state of the server that the machine may read.
 
-use std::collections::BTreeSet;
-
+use crate::core::context::CoreContext;
 use cluster::forwarding::wire::write_words;
 use cluster::forwarding::{Facts, Identity};
 use engine::resp::elements::{array_elements, bulk, element_len};
-use replication::{ReplicationId, ReplicationOffset};
-
-use crate::core::context::CoreContext;
 use lua::Sha;
 use peers::link_login::credentials;
+use replication::{ReplicationId, ReplicationOffset};
+use std::collections::BTreeSet;
 
 impl Facts for CoreContext {
     fn account(&self) -> Option<(&[u8], &[u8])> {
@@ -50,7 +48,7 @@ impl Facts for CoreContext {
             names.extend(words.get(1).and_then(|word| Sha::parse(bulk(word)?)));
             requests = &requests[len..];
         }
-        let cache = &self.process.scripts;
+        let cache = &self.process.scripting.cache;
         let scripts: Vec<_> = names.into_iter().filter_map(|sha| cache.get(sha)).collect();
         let mut words: Vec<&[u8]> = vec![b"FORWARD", b"SCRIPTS"];
         words.extend(scripts.iter().map(|script| &*script.text));

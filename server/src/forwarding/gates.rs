@@ -1,8 +1,18 @@
 //! Gate of `plain-port`: decides whether a command runs here, becomes a job, or waits for earlier jobs.
 
+use super::class::Class;
+use super::client_state::{client_id, sender};
+use super::core_state::current;
+use super::{owner, parts, subscribers, transaction};
+use crate::core::ServerCore;
+use crate::scripting::cache::Retention;
+use crate::sessions::Hold;
+use crate::sessions::gates::flags::WRITES;
+use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use cluster::forwarding::owner::is_transient;
 use cluster::forwarding::wire::{long_cursor, write_args, write_control, write_words};
 use cluster::forwarding::{Command, Decision, Event, Goal, JobKind, LocalRead, Sender};
+use cluster::routing::{Kind, each_key};
 use cluster::slots::Slot;
 use config::identity::reports_redis_8;
 use engine::command::args::Args;
@@ -15,19 +25,7 @@ use engine::command::table::{CommandId, table};
 use engine::command::timeout::Timeout;
 use engine::commands::generic::scan_options;
 use runtime::net::ConnId;
-
-use super::class::Class;
-use super::client_state::{client_id, sender};
-use super::core_state::current;
-use super::{owner, parts, subscribers, transaction};
-use cluster::routing::{Kind, each_key};
-
-use crate::core::ServerCore;
-use crate::replication::replica::following::ReplicationRole;
-use crate::scripting::cache::Retention;
-use crate::sessions::Hold;
-use crate::sessions::gates::flags::WRITES;
-use crate::sessions::gates::{Candidate, Gate, Stop, When};
+use storage::replication::replica::following::ReplicationRole;
 
 /// Forwards the commands whose data this server does not own.
 pub(crate) const PLAIN: Gate = Gate {
@@ -236,7 +234,7 @@ pub(super) fn keep_script(core: &ServerCore, command: CommandId, args: &Args<'_>
     let (text, retention) = match row.known() {
         _ if row.script_by() == Some(ScriptBy::Text) => (args.at(1), Retention::Evictable),
         Some(Known::ScriptLoad) => (args.at(2), Retention::Permanent),
-        Some(Known::ScriptFlush) => return core.context.process.scripts.flush(),
+        Some(Known::ScriptFlush) => return core.context.process.scripting.cache.flush(),
         _ => return,
     };
     // The owner reports a script that does not compile.

@@ -14,13 +14,12 @@ mod parts;
 mod subscribers;
 pub(crate) mod transaction;
 
-use cluster::forwarding::Event;
-use runtime::net::{ConnId, PeerAddr};
-
 use crate::core::ServerCore;
 use crate::core::modules::Module;
 use client_state::client_id;
+use cluster::forwarding::Event;
 use core_state::step;
+use runtime::net::{ConnId, PeerAddr};
 
 /// Sends the commands that have waited, and watches the links.
 pub(crate) const MODULE: Module = Module {

@@ -1,18 +1,16 @@
 //! Commands that the server itself sends to all primaries of its cluster. Each is a client of the
 //! machine for as long as it runs, and logs in as a replica does.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
+use super::core_state::current;
+use crate::core::ServerCore;
 use cluster::forwarding::wire::write_args;
 use cluster::forwarding::{
     ClientId, Command, Event, Facts, Goal, Identity, JobKind, Password, Reach, Sender, Writes,
 };
 use engine::command::args::Args;
 use engine::command::route::Merge;
-
-use super::core_state::current;
-use crate::core::ServerCore;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 type Then = Box<dyn FnOnce(&mut ServerCore, &[u8])>;
 

@@ -1,24 +1,6 @@
 //! The owner's end of a link: the command FORWARD, and the gate that applies
 //! [`cluster::forwarding::owner`].
 
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-
-use cluster::commands::scan::slot_of_cursor;
-use cluster::forwarding::owner::{Owner, Request, Role, Verdict};
-use cluster::forwarding::wire::{RESUMED, Refusal, welcome};
-use cluster::slots::Slot;
-use engine::command::args::Args;
-use engine::command::error::{CommandError, printed};
-use engine::command::flags::{Acl, Flags};
-use engine::command::head::{Head, Known, Route, ScriptBy};
-use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use engine::command::table::{CommandId, table};
-use engine::resp::reply::{Protocol, ReplyWriter};
-use replication::restart::Standing;
-use runtime::clock::Instant;
-use runtime::net::{ConnId, PeerAddr};
-
 use super::class::Class;
 use super::core_state::address_of_primary;
 use super::subscribers;
@@ -35,10 +17,26 @@ use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::transaction::watch::end_watch;
 use crate::sessions::users::{admit_command, note_wrong_password};
 use bus::settings::tls_between_servers;
+use cluster::commands::scan::slot_of_cursor;
+use cluster::forwarding::owner::{Owner, Request, Role, Verdict};
+use cluster::forwarding::wire::{RESUMED, Refusal, welcome};
 use cluster::routing::each_key;
+use cluster::slots::Slot;
+use engine::command::args::Args;
+use engine::command::error::{CommandError, printed};
+use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Route, ScriptBy};
 use engine::command::listing::{is_script, listed};
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::command::table::{CommandId, table};
+use engine::resp::reply::{Protocol, ReplyWriter};
 use lua::Sha;
 use peers::link_login::{Grant, may_run};
+use replication::restart::Standing;
+use runtime::clock::Instant;
+use runtime::net::{ConnId, PeerAddr};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// FORWARD request [argument ..]; see [`cluster::forwarding::wire`].
 pub(crate) const FORWARD: Command = Command {
@@ -295,7 +293,7 @@ fn control(candidate: &mut Candidate<'_>) -> Stop {
             let slot = args.get(2).and_then(|cursor| slot_of_cursor(cursor).ok());
             let process = &core.context.process;
             let has_data = process.replication.guard.standing() == Standing::Trusted
-                && !process.loading.is_under_way();
+                && !process.storage.loading.is_under_way();
             let refusal = state_of(core).obstacle_for_all_keys(slot, has_data);
             return refusal.map_or(Stop::Admitted, |refusal| refuse(candidate, &refusal));
         }
@@ -306,7 +304,8 @@ fn control(candidate: &mut Candidate<'_>) -> Stop {
 
 fn lacks_script(core: &ServerCore, command: CommandId, args: &Args<'_>) -> bool {
     table().row(command).script_by() == Some(ScriptBy::Digest)
-        && Sha::parse(args.at(1)).is_some_and(|sha| core.context.process.scripts.get(sha).is_none())
+        && Sha::parse(args.at(1))
+            .is_some_and(|sha| core.context.process.scripting.cache.get(sha).is_none())
 }
 
 /// True if a command, or one of a transaction, has to run at the owner of the data.

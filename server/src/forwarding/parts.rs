@@ -1,21 +1,18 @@
 //! Gates of the commands that need several servers.
 
+use super::class::Merge;
+use super::core_state::current;
+use super::gates::{job_for, keep_script, preface, route, submit};
+use crate::sessions::gates::flags::WRITES;
+use crate::sessions::gates::{Candidate, Stop};
 use cluster::forwarding::wire::write_args;
-use cluster::forwarding::{Command, Event, Goal, JobKind, SEVERAL_NODES, Split};
+use cluster::forwarding::{Command, Division, Event, Goal, JobKind, Reach, SEVERAL_NODES, Split};
 use engine::command::error::CommandError;
 use engine::command::id::Known;
 use engine::command::number;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::command::timeout::Timeout;
-
-use super::class::Merge;
-use super::core_state::current;
-use super::gates::preface;
-use super::gates::{job_for, keep_script, route, submit};
-use crate::sessions::gates::flags::WRITES;
-use crate::sessions::gates::{Candidate, Stop};
-use cluster::forwarding::{Division, Reach};
 
 const NOT_SPLIT: CommandError = CommandError::new(
     "CROSSSLOT Keys in request are on several nodes, so it can't be atomic. With plain-split it runs in parts",

@@ -1,17 +1,15 @@
 //! Subscribers of `plain-port`: the adapter for both ends of `cluster/src/forwarding/feeds.rs`.
 
-use cluster::forwarding::wire::{PONG, write_words};
-use cluster::forwarding::{Event, Sender, Topic, TopicKind};
-
-use engine::command::number::integer;
-use engine::order::block::Client;
-
 use super::client_state::client_id;
 use super::core_state::current;
 use super::owner::{NO_REPLY, forget_link, refuse, state_of};
 use crate::core::ServerCore;
 use crate::sessions::gates::{Candidate, Stop};
 use crate::sessions::{Connection, Hold};
+use cluster::forwarding::wire::{PONG, write_words};
+use cluster::forwarding::{Event, Sender, Topic, TopicKind};
+use engine::command::number::integer;
+use engine::order::block::Client;
 use peers::link_login::may_run;
 use runtime::net::ConnId;
 

@@ -1,10 +1,5 @@
 //! MULTI and WATCH on `plain-port`. Commands are queued here, and EXEC sends them in one piece.
 
-use cluster::forwarding::wire::null_array;
-use cluster::forwarding::{Event, Goal, SEVERAL_NODES, WatchError, WatchRoute};
-use engine::command::error::CommandError;
-use engine::command::id::Known;
-
 use super::class::{Class, can_travel};
 use super::client_state::{client_id, sender};
 use super::core_state::current;
@@ -14,6 +9,10 @@ use crate::sessions::Connection;
 use crate::sessions::gates::{Candidate, Stop};
 use crate::sessions::transaction::watch::end_watch;
 use acl::check::{Occasion, admit};
+use cluster::forwarding::wire::null_array;
+use cluster::forwarding::{Event, Goal, SEVERAL_NODES, WatchError, WatchRoute};
+use engine::command::error::CommandError;
+use engine::command::id::Known;
 
 const STATE_CHANGED: CommandError = CommandError::new(
     "ERR On plain-port, user, database and protocol must not change between WATCH and EXEC",

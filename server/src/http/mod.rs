@@ -4,16 +4,14 @@ mod requests;
 mod vitals;
 mod walk;
 
-use std::os::fd::OwnedFd;
-use std::sync::Arc;
-
 use crate::core::modules::Module;
 use crate::core::process::Process;
-use crate::listeners::sockets::open_for_thread;
 use config::Settings;
+use launch::listeners::sockets::open_for_thread;
 use reports::http::Sources;
-
 pub(crate) use requests::configure;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
 
 /// Collects figures for the HTTP thread.
 pub(crate) const MODULE: Module = Module {

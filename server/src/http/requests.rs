@@ -1,21 +1,19 @@
 //! Collects the figures for which the HTTP thread has asked core 0.
 
-use std::time::Duration;
-
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::info::collect::{core_metrics, info_report};
+use crate::monitoring::set_slow_threshold;
 use acl::log::Reason;
+use bus::emulated;
+use bus::exchange::ToBus;
 use engine::order::ShardId;
 use reports::http::{
     Answer, Answers, ClientTraffic, CoreReading, CoreTraffic, Exchange, Figures, Readings,
 };
 use reports::info::metrics::Metrics;
 use runtime::net::PeerAddr;
-
-use crate::core::ServerCore;
-use crate::core::context::CoreContext;
-use crate::info::collect::{core_metrics, info_report};
-use crate::monitoring::set_slow_threshold;
-use bus::emulated;
-use bus::exchange::ToBus;
+use std::time::Duration;
 
 /// Clients that have been idle for this time are not described: they have no part in the result.
 const IDLE: Duration = Duration::from_secs(3);

@@ -24,7 +24,7 @@ pub(super) fn vitals(process: &Process, settings: &Settings) -> Vitals {
         hanging_millis: SILENCE,
         is_shutting_down: process.shutdown.state() != shutdown::State::Running,
         is_loading,
-        busy: process.busy.origin().map(|script| script.busy()),
+        busy: process.scripting.busy.origin().map(|script| script.busy()),
         awaits_cluster: process
             .cluster
             .as_ref()

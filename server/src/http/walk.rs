@@ -1,9 +1,8 @@
 //! Lets the walk of `/analysis.json` run between the commands of the core that has its next keys.
 
+use crate::core::ServerCore;
 use reports::http::Exchange;
 use runtime::clock::Instant;
-
-use crate::core::ServerCore;
 
 /// The exchange, if this core has to continue a walk.
 #[inline]

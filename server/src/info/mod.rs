@@ -2,5 +2,3 @@
 
 pub(crate) mod collect;
 mod process_figures;
-
-pub(crate) use reports::info::{budgets, cpu, statistics, stats}; // MOVED

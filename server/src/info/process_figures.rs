@@ -1,7 +1,5 @@
 //! Copies the figures that belong to no core from the shared state of the server's features.
 
-use std::sync::Arc;
-
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::pubsub::Kind;
@@ -17,6 +15,7 @@ use reports::info::memory::MemoryFigures;
 use reports::info::metrics::Gauges;
 use reports::info::server::ServerFigures;
 use reports::info::stats::ProcessCounts;
+use std::sync::Arc;
 
 /// Approximate bytes for a tracked key with one reader.
 const TRACKED_KEY: u64 = 128;
@@ -58,7 +57,7 @@ impl Moment {
                 Supervisor::Systemd(_) => "systemd",
             },
             shutdown_millis: process.shutdown.remaining(self.steady),
-            listeners: crate::listeners::describe(settings),
+            listeners: launch::listeners::describe(settings),
             tls: process.tls.figures(),
             active_cores: layout.active.len(),
             serving_cores: layout.serving.len(),
@@ -76,8 +75,8 @@ impl Moment {
 
     pub(super) fn memory(&self, gauges: &Gauges) -> MemoryFigures {
         let process = &self.process;
-        let (scripts, script_bytes) = process.scripts.size();
-        let (libraries, functions) = process.libraries.size();
+        let (scripts, script_bytes) = process.scripting.cache.size();
+        let (libraries, functions) = process.scripting.libraries.size();
         let stream = process
             .replication
             .primary()
@@ -92,7 +91,7 @@ impl Moment {
             script_bytes,
             libraries,
             functions,
-            library_bytes: process.libraries.bytes(),
+            library_bytes: process.scripting.libraries.bytes(),
             budgets: self.budgets(gauges, stream),
         }
     }
@@ -121,8 +120,8 @@ impl Moment {
             budget("loading", process.storage.loading.memory() as u64, process.storage.loading.budget() as u64),
             budget("slot_moves", gauges.move_bytes, replica_limit),
             budget("tier", gauges.tier_bytes, cores * engine::shard::tiering::QUEUE_BYTES as u64),
-            budget("eval_scripts", process.scripts.evictable_bytes() as u64, MAX_EVICTABLE_BYTES as u64),
-            budget("loaded_scripts", process.scripts.loaded_bytes(), loaded_budget(settings)),
+            budget("eval_scripts", process.scripting.cache.evictable_bytes() as u64, MAX_EVICTABLE_BYTES as u64),
+            budget("loaded_scripts", process.scripting.cache.loaded_bytes(), loaded_budget(settings)),
             budget("search_cursors", process.search.cursors.bytes() as u64, engine::search::Cursors::budget(maxmemory) as u64),
             budget("lua", gauges.lua_bytes, cores * lua::MAX_MACHINE_BYTES as u64),
             budget("tracking", gauges.tracked_keys * TRACKED_KEY, memory.tracking_table_max_keys.saturating_mul(TRACKED_KEY)),
@@ -132,7 +131,7 @@ impl Moment {
     pub(super) fn stats(&self) -> ProcessCounts {
         let process = &self.process;
         ProcessCounts {
-            evicted_scripts: process.scripts.evicted(),
+            evicted_scripts: process.scripting.cache.evicted(),
             channels: process.directory.len(Kind::Channel),
             patterns: process.directory.len(Kind::Pattern),
             shard_channels: process.directory.len(Kind::ShardChannel),

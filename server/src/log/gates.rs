@@ -19,7 +19,7 @@ pub(crate) const SLOW_DISK: Gate = Gate {
 /// Lets the replies during a slow script leave at once. Other output may wait for the script's end, as its writes come before
 /// all later ones in the log. But BUSY and the commands that are allowed meanwhile report no data.
 pub(crate) const DURING_SLOW_SCRIPT: Gate = Gate {
-    when: When::Server(|process, _| process.busy.origin().is_some()),
+    when: When::Server(|process, _| process.scripting.busy.origin().is_some()),
     check: |candidate| {
         let connection = &candidate.connection;
         if connection.pipeline.is_idle() && connection.out.is_empty() {

@@ -82,7 +82,7 @@ impl CoreLog {
         let sync = waits_for_disk(context).then(|| state.progress.reach());
         let horizon = self.journaling.needed();
         let mut exempt = std::mem::take(&mut self.held.exempt);
-        exempt.retain(|_| context.process.busy.origin().is_some());
+        exempt.retain(|_| context.process.scripting.busy.origin().is_some());
         let is_safe = self.held.ticks.is_empty()
             && sync.is_none_or(|reach| reach.is_safe())
             && self.journaling.may_release(horizon, state);

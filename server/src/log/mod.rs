@@ -14,8 +14,6 @@ pub(crate) mod journaling;
 pub mod replay;
 pub mod shipping;
 
-pub(crate) use storage::log::recorded; // MOVED
-
 use crate::core::modules::Module;
 
 /// Releases clients that wait for the disk, and replays a file that is being loaded.

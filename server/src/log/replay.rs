@@ -22,8 +22,7 @@ use engine::value::json::Source;
 use std::iter::Peekable;
 use storage::functions::{LibraryChange, Made};
 use storage::log::recorded::Refusal;
-use storage::log::replay::Step;
-pub(crate) use storage::log::replay::queued; // MOVED
+use storage::log::replay::{Step, queued};
 
 /// Connection number of replayed commands; no connection has it. The place in the pipeline is the number of the command.
 const REPLAY: u64 = u64::MAX - 1;
@@ -199,7 +198,7 @@ fn replay_session(core: &mut ServerCore, id: CommandId, args: &Args<'_>) {
             .map(|_| None),
         _ => LibraryChange::of(id, args),
     };
-    let libraries = &core.context.process.libraries;
+    let libraries = &core.context.process.scripting.libraries;
     let made =
         change.and_then(|change| change.map_or(Ok(Made::Done), |change| change.make(libraries)));
     if let Err(error) = made {

@@ -10,7 +10,6 @@ use crate::cluster::transfer::tap_log;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::mail::{Answer, Mail, Request};
-use crate::core::waiting::Waiting;
 use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::record_fed;
 use config::topic::append_only::AppendFsync;
@@ -21,6 +20,7 @@ use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 use persistence::log::{Keeper, Shipment};
+use runtime::waiting::Waiting;
 use std::sync::atomic::Ordering;
 use storage::aof::state::Phase;
 

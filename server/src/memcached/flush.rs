@@ -1,5 +1,8 @@
 //! `flush_all`, at once or after a delay. It needs all shards, so the client's core runs it.
 
+use crate::commands::call::{Answered, Call, Handler};
+use crate::core::ServerCore;
+use crate::core::own_units::own_command;
 use acl::check::may_run;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -11,10 +14,6 @@ use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use memcached::flush_time;
-
-use crate::commands::call::{Answered, Call, Handler};
-use crate::core::ServerCore;
-use crate::core::own_units::own_command;
 
 pub(crate) const FLUSH: Command = Command {
     head: Head::write("mc.flush", Needs::Nothing, Route::Refused).effect(WriteEffect {

@@ -9,12 +9,11 @@
 
 pub(crate) mod flush;
 
+use crate::core::ServerCore;
+use crate::core::modules::Module;
 use engine::resp::outgoing::Outgoing;
 use memcached::Codec;
 use runtime::net::{ConnId, PeerAddr};
-
-use crate::core::ServerCore;
-use crate::core::modules::Module;
 
 /// Runs a delayed `flush_all`.
 pub(crate) const MODULE: Module = Module {

@@ -1,16 +1,15 @@
 //! Gates of MIGRATE: the command itself, and writes to the keys that it moves.
 
-use engine::command::args::Args;
-use engine::command::id::Known;
-use engine::command::table::{CommandId, table};
-
 use crate::commands::migrate::ALONE;
 use crate::core::ServerCore;
 use crate::sessions::Hold;
 use crate::sessions::gates::flags::may_write;
 use crate::sessions::gates::{Gate, Stop, When};
+use engine::command::args::Args;
+use engine::command::id::Known;
 use engine::command::key_arguments::found_at_all;
 use engine::command::listing::is_script;
+use engine::command::table::{CommandId, table};
 
 /// Refuses MIGRATE in a transaction.
 pub(crate) const MIGRATE_ALONE: Gate = Gate {

@@ -1,9 +1,8 @@
 //! Gate for clients in MONITOR mode.
 
-use engine::command::error::CommandError;
-
 use crate::sessions::gates::flags::KEYSPACE;
 use crate::sessions::gates::{Gate, When};
+use engine::command::error::CommandError;
 
 /// Refuses commands on data from clients in MONITOR mode, as Redis treats these clients as replicas.
 pub(crate) const MONITOR: Gate = Gate {

@@ -1,10 +1,9 @@
 //! A core's part of a search for hot keys.
 
-use engine::profile::HotKeys;
-use engine::random::Random;
-
 use super::set_slow_threshold;
 use crate::core::context::CoreContext;
+use engine::profile::HotKeys;
+use engine::random::Random;
 use reports::records::hot_keys::{Clocks, Search};
 
 /// A core's part of the last search. While that runs, its counts are in the engine's profile.

@@ -8,8 +8,6 @@ pub(crate) mod hot_keys;
 pub mod latency;
 pub mod monitor;
 
-pub(crate) use reports::records::secrets; // MOVED
-
 use crate::balance::LONG_COMMAND;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -18,8 +16,7 @@ use crate::core::own_units::is_own;
 use crate::sessions::Connection;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
-use engine::command::table::CommandId;
-use engine::command::table::table;
+use engine::command::table::{CommandId, table};
 use engine::key::slot::Slot;
 use engine::order::ShardId;
 use engine::order::slow::Measured;

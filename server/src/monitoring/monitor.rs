@@ -19,8 +19,6 @@ use engine::command::table::{CommandId, table};
 use reports::records::monitor::line_of_client;
 use runtime::net::ConnId;
 
-pub(crate) use reports::records::monitor::line_of_script; // MOVED
-
 impl CoreMonitoring {
     /// Ends MONITOR for a connection, if it was active.
     pub(crate) fn end_monitoring(

@@ -10,13 +10,10 @@ use crate::replication::primary::probes::probe_event;
 use crate::replication::replica::link::primary_event;
 use crate::sentinel::core_state::sentinel_event;
 use cluster::sentinel::LinkId;
-use peers::links::{LinkTable, Opening};
+use peers::links::{LinkTable, Opening, PeerEvent, PeerId, Route};
 use peers::resolve::{literal, resolve};
 use runtime::net::{CloseReason, ConnId, Stream};
 use std::io;
-
-// MOVED
-pub(crate) use peers::links::{Ends, PeerEvent, PeerId, Route};
 
 /// Module that uses a link and receives its events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

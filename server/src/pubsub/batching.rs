@@ -5,11 +5,10 @@
 //! - A client's output is delayed only if it consists of messages alone, and for at most `pubsub-gather-ms`.
 //! - Nothing is delayed while the core spends less than 1/[`PARTS`] of its time on sending messages.
 
-use std::time::Duration;
-
 use crate::sessions::Connection;
 use runtime::clock::Instant;
 use runtime::net::ConnId;
+use std::time::Duration;
 
 /// Minimum number of receiving clients for which the sending time is measured.
 const SOME: usize = 2;

@@ -1,8 +1,7 @@
 //! Delivers published messages to subscribers.
 
 use super::core_state::CorePubsub;
-use super::directory::Audience;
-use super::directory::Name;
+use super::directory::{Audience, Name};
 use super::subscriptions::Subscriptions;
 use super::{Kind, Ports, Scope};
 use crate::core::context::CoreContext;

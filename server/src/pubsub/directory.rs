@@ -4,14 +4,14 @@
 //! Invariant: a core enters a subscription here before the client gets its confirmation. A message published because of that
 //! confirmation therefore reaches the client.
 
+use super::{Kind, Scope};
+use engine::key::glob::{
+    Case, {self},
+};
+use engine::order::{CoreSet, ShardId};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::HashMap;
 use std::sync::Arc;
-
-use engine::key::glob::{self, Case};
-use engine::order::{CoreSet, ShardId};
-
-use super::{Kind, Scope};
 
 /// A channel or a pattern.
 pub type Name = Arc<[u8]>;

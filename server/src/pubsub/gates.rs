@@ -1,11 +1,10 @@
 //! Gate for subscribed clients that speak RESP2.
 
+use crate::sessions::Connection;
+use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use engine::command::error::CommandError;
 use engine::command::table::table;
 use engine::command::traits::Traits;
-
-use crate::sessions::Connection;
-use crate::sessions::gates::{Candidate, Gate, Stop, When};
 
 /// Allows a subscribed RESP2 client only a few commands, as it can't tell replies from messages.
 pub(crate) const SUBSCRIBER: Gate = Gate {

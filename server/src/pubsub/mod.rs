@@ -18,9 +18,8 @@ mod notices;
 pub(crate) mod remote;
 pub mod subscriptions;
 
-pub use cluster::forwarding::TopicKind as Kind;
-
 use crate::core::modules::Module;
+pub use cluster::forwarding::TopicKind as Kind;
 
 /// Publishes keyspace notifications, and ends the delay of batched messages.
 pub(crate) const MODULE: Module = Module {

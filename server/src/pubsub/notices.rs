@@ -3,14 +3,12 @@
 //! A core publishes the notifications of its shard at the end of each tick, in the order of the changes. They are sent together
 //! with the replies, so no subscriber learns of a change before it is visible.
 
-use super::Ports;
-use super::Scope;
 use super::core_state::CorePubsub;
 use super::delivery::Message;
+use super::{Ports, Scope};
 use crate::core::context::CoreContext;
 use config::topic::events::EventClasses;
-use engine::effect::notice::Notice;
-use engine::effect::notice::Notified;
+use engine::effect::notice::{Notice, Notified};
 
 impl CorePubsub {
     /// Publishes the pending notifications of this shard.

@@ -2,13 +2,11 @@
 //! `cluster/src/forwarding/feeds.rs`. They have a directory of their own, as clients of the main
 //! port don't count them.
 
-use std::collections::BTreeMap;
-
-use cluster::forwarding::Topic;
-use runtime::net::ConnId;
-
 use super::subscriptions::Subscriptions;
 use crate::core::context::CoreContext;
+use cluster::forwarding::Topic;
+use runtime::net::ConnId;
+use std::collections::BTreeMap;
 
 /// The feeds that end at one core.
 #[derive(Default)]

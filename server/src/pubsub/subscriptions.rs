@@ -2,10 +2,9 @@
 //!
 //! Invariant: both agree. A client is in the set of a channel exactly if the channel is in the set of the client.
 
-use std::collections::{HashMap, HashSet};
-
 use super::Kind;
 use runtime::net::ConnId;
+use std::collections::{HashMap, HashSet};
 
 type Names = HashMap<Box<[u8]>, HashSet<ConnId>>;
 

@@ -2,10 +2,9 @@
 
 use crate::sessions::Connection;
 use replication::ReplicationOffset;
+use replication::members::reign::ReignNumber;
 use replication::primary::{Introduction, Link, ReplicaId};
 use storage::replication::primary::link::{Greeted, ReplicaLink, Supply};
-
-use replication::members::reign::ReignNumber;
 
 /// A client's writes as replicas acknowledge them, and its link if the client is a replica itself.
 #[derive(Debug)]

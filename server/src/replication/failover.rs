@@ -13,7 +13,6 @@ use super::pause_writes::{pause_writes, resume_writes};
 use super::replica::role::{begin_role_change, spread_role};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use crate::sessions::pause::Reason;
 use config::topic::replication::Primary;
 use config::value::Text;
@@ -21,6 +20,7 @@ use engine::command::error::CommandError;
 use engine::order::ShardId;
 use replication::Failover;
 use replication::failover::{Cause, Order, Refusal, Step, Target};
+use runtime::waiting::Waiting;
 
 const NONE: CommandError = CommandError::new("ERR No failover in progress.");
 

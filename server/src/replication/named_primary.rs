@@ -6,12 +6,9 @@ use crate::core::process::Process;
 use crate::replication::replica::role::change_role;
 use config::topic::replication::Primary;
 use peers::login::{Login, shown};
-use peers::named_primary::{Answer, Named, leads_here};
+use peers::named_primary::{Answer, Inquiry, Named, leads_here};
 use replication::restart::Standing;
 use runtime::waiting::Waiting;
-
-// MOVED
-pub(crate) use peers::named_primary::{Inquiry, choose_role};
 
 /// Begins the corrections, after the data is loaded.
 pub(super) fn begin_corrections(context: &mut CoreContext, mut inquiry: Inquiry) {

@@ -5,13 +5,13 @@ use super::primary::feed::GET_ACK;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
-use crate::core::waiting::Waiting;
 use crate::log::shipping::complete_log;
 use crate::sessions::pause::{Paused, Reason};
 use engine::order::ShardId;
 use engine::shard::context::Caller;
 use engine::time::SteadyMillis;
 use replication::primary::LogStatus;
+use runtime::waiting::Waiting;
 
 impl CoreReplication {
     /// On core 0: requests acknowledgements from all replicas (REPLCONF GETACK). Does nothing on a replica, whose stream must

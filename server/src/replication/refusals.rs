@@ -1,9 +1,8 @@
 //! Reasons why a replica, or a primary without replicas, refuses commands. Gates and scripts use them.
 
-use engine::command::error::CommandError;
-
 use crate::core::process::Process;
 use config::Settings;
+use engine::command::error::CommandError;
 use storage::replication::replica::following::ReplicationRole;
 
 /// Error for writes on a read-only replica.

@@ -1,13 +1,11 @@
 //! Tells the search for a successor, [`peers::successor`], the role of this server.
 
-use std::cmp::Reverse;
-
+use crate::core::process::Process;
 use config::Settings;
 use config::topic::replication::Primary as Address;
 use peers::login::Login;
 use peers::successor::{Role, Search};
-
-use crate::core::process::Process;
+use std::cmp::Reverse;
 
 /// Runs the search: see [`Search::run`].
 pub(crate) fn find_successor(

@@ -3,11 +3,10 @@
 //! Each core publishes the state of its slow script in an atomic byte. Any core can set the flag there that asks for its
 //! termination.
 
+use engine::command::args::OwnedArgs;
 use parking_lot::Mutex;
 use runtime::clock::Instant;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
-
-use engine::command::args::OwnedArgs;
 
 /// Kind of command that runs Lua code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

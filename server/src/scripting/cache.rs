@@ -4,13 +4,12 @@
 //! older generation are discarded with their compiled scripts. A script that is still in use is
 //! therefore fetched in each generation, which marks it as recent at no cost for its other calls.
 
+use config::Settings;
+use lua::{Script, Sha};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-use config::Settings;
-use lua::{Script, Sha};
 
 /// Budget of evictable scripts. A generation adds a quarter of it, and its uses are in no exact
 /// order. So the most recent half always stays: 500 scripts, as in Redis.

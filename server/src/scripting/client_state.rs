@@ -4,12 +4,11 @@
 //! commands on keys. But the client's core runs session commands at once: a PUBLISH would overtake
 //! one in the script, and FUNCTION DELETE would remove a function before its call.
 
+use crate::sessions::gates::{Gate, Stop, When};
+use crate::sessions::{Connection, Hold};
 use engine::command::flags::Acl;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
-
-use crate::sessions::gates::{Gate, Stop, When};
-use crate::sessions::{Connection, Hold};
 
 /// The scripts of one client.
 #[derive(Default)]

@@ -18,7 +18,6 @@ use crate::commands::call::Answered;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::shutdown::end_under_all_locks;
-use crate::core::waiting::Waiting;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::listing::is_script;
 use engine::command::spec::Run;
@@ -35,6 +34,7 @@ use engine::time::UnixMillis;
 use lua::Pause;
 use runtime::clock::Instant;
 use runtime::net::ConnId;
+use runtime::waiting::Waiting;
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
@@ -374,7 +374,7 @@ fn resume_cross_shard_run(
         return;
     };
     let context = &mut core.context;
-    if run.command().is_some() && context.process.busy.is_abandoned() {
+    if run.command().is_some() && context.process.scripting.busy.is_abandoned() {
         let is_undoable = run.is_undoable;
         core.scripting.cross_shard.open.insert(exclusive, run);
         return match is_undoable {

@@ -1,10 +1,9 @@
 //! Flags that a command's script or function declares, read before it runs.
 
+use crate::core::process::Process;
 use engine::command::args::Args;
 use engine::command::head::ScriptBy;
 use engine::command::table::{CommandId, table};
-
-use crate::core::process::Process;
 use lua::{Script, ScriptFlags, Sha};
 
 /// True for EVALSHA and EVALSHA_RO, which name a cached script.
@@ -21,12 +20,12 @@ pub(super) fn names_function(command: CommandId) -> bool {
 pub fn declared(process: &Process, command: CommandId, args: &Args<'_>) -> Option<ScriptFlags> {
     let named = args.get(1)?;
     if names_function(command) {
-        let (_, function) = process.libraries.find(named)?;
+        let (_, function) = process.scripting.libraries.find(named)?;
         return Some(function.flags);
     }
     let sha = match names_script(command) {
         true => Sha::parse(named)?,
         false => return Some(Script::declaration(named).ok()?.1),
     };
-    Some(process.scripts.get(sha)?.flags)
+    Some(process.scripting.cache.get(sha)?.flags)
 }

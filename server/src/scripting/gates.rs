@@ -19,8 +19,8 @@ use lua::ScriptFlags;
 
 /// Refuses most commands while a script runs that has exceeded `busy-reply-threshold`.
 pub(crate) const SLOW_SCRIPT: Gate = Gate {
-    when: When::Server(|process, _| process.busy.origin().is_some()),
-    check: |candidate| match candidate.core.context.process.busy.origin() {
+    when: When::Server(|process, _| process.scripting.busy.origin().is_some()),
+    check: |candidate| match candidate.core.context.process.scripting.busy.origin() {
         Some(origin) if !candidate.row().flags.contains(Flags::ALLOW_BUSY) => {
             match awaits_script(candidate.connection) {
                 true => Err(Stop::Hold(Hold::Earlier)),

@@ -2,9 +2,16 @@
 //!
 //! Invariant: commands that scripts may not run are refused before they have any effect.
 
-use std::sync::Arc;
-use std::time::Duration;
-
+use super::busy::{Origin, RunningFunction};
+use super::gates::ScriptCall;
+use super::learned_keys::KeyRecorder;
+use super::permissions::Permissions;
+use super::restrictions::Restrictions;
+use super::traces::Traces;
+use crate::commands::about::time::write_time;
+use crate::sessions::database_number::database_number;
+use crate::sessions::gates::pass_script_gates;
+use config::identity::redis_version;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::id::Known;
@@ -14,19 +21,10 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use lua::{Answer, Call, Environment, Host, ScriptFlags, ScriptRandom};
-
-use super::busy::{Origin, RunningFunction};
-use super::gates::ScriptCall;
-use super::learned_keys::KeyRecorder;
-use super::permissions::Permissions;
-use super::restrictions::Restrictions;
-use super::traces::Traces;
-use crate::commands::about::time::write_time;
-use crate::info::cpu::CpuTime;
-use crate::sessions::database_number::database_number;
-use crate::sessions::gates::pass_script_gates;
-use config::identity::redis_version;
+use reports::info::cpu::CpuTime;
 use runtime::clock::since_epoch;
+use std::sync::Arc;
+use std::time::Duration;
 
 /// The clock of time slices.
 pub(super) fn uptime() -> Duration {

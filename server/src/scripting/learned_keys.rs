@@ -9,14 +9,13 @@
 //!
 //! This is only a prediction: a script that accesses other keys is rolled back and runs again under all locks.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::execute::key_positions;
 use engine::command::spec::Command;
 use engine::order::exclusive::meets_keys_alone;
 use engine::order::script::Needs;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Index of the first argument after the command's name, the script and the number of keys.
 const FIRST: usize = 3;

@@ -1,15 +1,15 @@
 //! Applies changes of the function libraries while all locks of all shards are held, so that each has a definite position in
 //! the global order.
 
-use super::library_change::{LibraryChange, Made};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
-use crate::core::waiting::Waiting;
 use engine::command::args::OwnedArgs;
 use engine::order::Exclusive;
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
+use runtime::waiting::Waiting;
+use storage::functions::{LibraryChange, Made};
 
 /// Applies a change, logs the client's command `words`, and replies to `waiting`.
 pub(crate) fn change_libraries(
@@ -31,7 +31,7 @@ fn change_libraries_under(
     (db, words): (DbIndex, OwnedArgs),
     waiting: Waiting,
 ) {
-    let made = change.make(&context.process.libraries);
+    let made = change.make(&context.process.scripting.libraries);
     if made.is_ok() {
         context.engine.log_under(locks, db, &words.as_args());
     }

@@ -26,9 +26,36 @@ pub mod restrictions;
 pub(crate) mod trace_report;
 pub mod traces;
 
-pub(crate) use storage::functions as library_change; // MOVED
-
 use crate::core::modules::Module;
+use lua::{Libraries, ScriptRandom};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+/// The state of scripts and functions that all cores share.
+pub struct SharedScripting {
+    /// The scripts that clients have loaded or run.
+    pub cache: cache::ScriptCache,
+    /// Function libraries.
+    pub libraries: Libraries,
+    /// Random number generator of scripts.
+    pub random: Arc<ScriptRandom>,
+    /// True if scripts may call commands that are denied to scripts (DEBUG SET-DISABLE-DENY-SCRIPTS).
+    pub may_call_all: AtomicBool,
+    /// Slow scripts. While one runs, other clients get BUSY errors.
+    pub busy: busy::Busy,
+}
+
+impl SharedScripting {
+    pub(crate) fn new(cores: u16) -> Self {
+        SharedScripting {
+            cache: Default::default(),
+            libraries: Libraries::default(),
+            random: Arc::default(),
+            may_call_all: AtomicBool::new(false),
+            busy: busy::Busy::new(cores),
+        }
+    }
+}
 
 /// Resumes scripts that wait for a time slice or for other shards.
 pub(crate) const MODULE: Module = Module {

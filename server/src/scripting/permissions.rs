@@ -2,17 +2,15 @@
 //!
 //! A script keeps the permissions its user had when it began; `User` values are immutable, see `acl`.
 
-use std::sync::Arc;
-
+use acl::check::{Occasion, Refusal, admit, may_run};
+use acl::user::User;
+use acl::users::Users;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::table::CommandId;
 use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;
-
-use acl::check::{Occasion, Refusal, admit, may_run};
-use acl::user::User;
-use acl::users::Users;
+use std::sync::Arc;
 
 /// Permissions of a script.
 #[derive(Default)]

@@ -4,13 +4,20 @@
 //! shards, see `crate::scripting::cross_shard`. Both take machines from the same pool; a machine is missing there while a script runs or
 //! is suspended on it.
 
-use std::cell::RefCell;
-use std::collections::HashMap;
-use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-
+use super::busy::RunningFunction;
+use super::cache::Retention;
+use super::declared::{names_function, names_script};
+use super::host::{RunContext, environment, uptime};
+use super::learned_keys::{KeyRecorder, LearnedKeys};
+use super::permissions::Permissions;
+use super::restrictions::Restrictions;
+use super::traces::Traces;
+use crate::core::process::Process;
+use crate::scripting::busy::Origin;
+use acl::users::Users;
+use cluster::routing::LocalView;
+use cluster::script_slots::ScriptSlots;
+use config::Settings;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -24,23 +31,12 @@ use lua::{
     Entry, Invocation, Library, LuaRef, Machine, Pause, Running, Script, ScriptFlags, Sha, Turn,
 };
 use runtime::clock::Instant;
-
-use super::busy::RunningFunction;
-use super::cache::Retention;
-use super::declared::{names_function, names_script};
-use super::host::{RunContext, environment, uptime};
-use super::learned_keys::{KeyRecorder, LearnedKeys};
-use super::permissions::Permissions;
-use super::restrictions::Restrictions;
-use super::traces::Traces;
-use crate::cluster::routing::LocalView;
-use crate::cluster::script_slots::ScriptSlots;
-use crate::core::process::Process;
-use crate::scripting::busy::Origin;
-use acl::users::Users;
-use config::Settings;
-
-pub(crate) use storage::functions::read_library; // MOVED
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// Idle machines that are always kept.
 const KEPT: usize = 4;
@@ -226,7 +222,7 @@ impl Pool {
         script_shard: &mut ScriptShard<'_>,
     ) -> Step {
         let (mut context, reply) = (waits.context, reply.unwrap_or_default());
-        if self.process.busy.is_to_end(self.core) && !context.has_written {
+        if self.process.scripting.busy.is_to_end(self.core) && !context.has_written {
             let machine = waits.running.end(KILLED, &mut context.host(None));
             return self.end(machine, context.traces);
         }
@@ -252,7 +248,7 @@ impl Pool {
                 let threshold = self.busy_threshold();
                 if threshold.is_some_and(|threshold| context.elapsed() >= threshold) {
                     context.time = None;
-                    let busy = &self.process.busy;
+                    let busy = &self.process.scripting.busy;
                     if busy.show(self.core, context.origin, context.has_written) {
                         log_slow_script(&context, sha);
                     }
@@ -271,7 +267,7 @@ impl Pool {
     }
 
     fn end(&mut self, mut machine: Machine, mut traces: Traces) -> Step {
-        self.process.busy.clear(self.core);
+        self.process.scripting.busy.clear(self.core);
         let reply = machine.take_reply();
         self.traces.append(&mut traces);
         self.keep(machine, traces);
@@ -279,7 +275,7 @@ impl Pool {
     }
 
     fn keep(&mut self, machine: Machine, traces: Traces) {
-        let is_fit = machine.generation() == self.process.scripts.generation()
+        let is_fit = machine.generation() == self.process.scripting.cache.generation()
             && machine.has_deprecated_api() == self.settings.scripting.deprecated_api
             && machine.used_memory() <= KEPT_BYTES;
         if is_fit {
@@ -296,12 +292,12 @@ impl Pool {
 
     /// Rolls back a script that needs more than its declared keys. It runs again under all locks.
     pub fn undo(&mut self, waits: SuspendedScript) {
-        self.process.busy.clear(self.core);
+        self.process.scripting.busy.clear(self.core);
         let mut context = waits.context;
         let machine = waits.running.end(UNDONE, &mut context.host(None));
         context.traces.clear();
         // The second run gets the same sequence of random numbers.
-        self.process.script_random.restore(context.random_before);
+        self.process.scripting.random.restore(context.random_before);
         self.keep(machine, context.traces);
     }
 
@@ -322,8 +318,8 @@ impl Pool {
             }
         };
         let mut restrictions = self.restrictions(start, flags);
-        restrictions.is_out_of_memory =
-            script_shard.shard().room() == Room::Exhausted && !self.process.loading.is_under_way();
+        restrictions.is_out_of_memory = script_shard.shard().room() == Room::Exhausted
+            && !self.process.storage.loading.is_under_way();
         if let Err(error) = restrictions.admit(flags, wanted.is_read_only) {
             self.keep(machine, traces);
             return Err(error);
@@ -337,12 +333,12 @@ impl Pool {
             flags,
             origin: wanted.origin(),
             command: wanted.shown(start.args),
-            calls_all: self.process.scripts_call_all.load(Ordering::Relaxed),
+            calls_all: self.process.scripting.may_call_all.load(Ordering::Relaxed),
             is_read_only: wanted.is_read_only || flags.contains(ScriptFlags::NO_WRITES),
             restrictions,
             has_written: false,
             time: None,
-            random_before: self.process.script_random.state(),
+            random_before: self.process.scripting.random.state(),
             key_recorder: learns.then(|| KeyRecorder::of(&OwnedArgs::copy(&words))),
             began: uptime(),
             traces,
@@ -368,7 +364,7 @@ impl Pool {
 
     fn machine(&mut self) -> Result<(Machine, Traces), CommandError> {
         const NO_MEMORY: CommandError = CommandError::new("ERR not enough memory");
-        let generation = self.process.scripts.generation();
+        let generation = self.process.scripting.cache.generation();
         if self
             .idle
             .last()
@@ -381,7 +377,7 @@ impl Pool {
         if let Some(idle) = idle {
             return Ok(idle);
         }
-        let mut environment = environment(self.process.script_random.clone());
+        let mut environment = environment(self.process.scripting.random.clone());
         environment.has_deprecated_api = self.settings.scripting.deprecated_api;
         let machine = Machine::new(generation, environment);
         Ok((machine.ok_or(NO_MEMORY)?, Traces::default()))
@@ -395,7 +391,7 @@ impl Pool {
         start: Start<'_>,
     ) -> Result<(LuaRef, ScriptFlags), CommandError> {
         if let Some(name) = &wanted.function {
-            let libraries = &self.process.libraries;
+            let libraries = &self.process.scripting.libraries;
             let generation = libraries.generation();
             let (library, function) = libraries.find(name).ok_or(NO_FUNCTION)?;
             let kept = machine.function(&library, generation, name);
@@ -411,7 +407,7 @@ impl Pool {
         if let (Some(compiled), Retention::Evictable) = (compiled, retention) {
             return Ok(compiled);
         }
-        let cached = self.process.scripts.get(wanted.sha);
+        let cached = self.process.scripting.cache.get(wanted.sha);
         let script = match (cached, names_script(start.command)) {
             (Some(script), _) => script,
             (None, true) => {
@@ -426,7 +422,8 @@ impl Pool {
             None => compile(machine, wanted.sha, &script)?,
         };
         self.process
-            .scripts
+            .scripting
+            .cache
             .add(wanted.sha, script.clone(), retention);
         Ok((kept, script.flags))
     }
@@ -442,7 +439,7 @@ impl Pool {
         };
         self.keep(machine, traces);
         compiled?;
-        self.process.scripts.add(sha, script, retention);
+        self.process.scripting.cache.add(sha, script, retention);
         Ok(sha)
     }
 
@@ -460,7 +457,7 @@ impl Pool {
     }
 
     fn needs_of(&mut self, sha: Sha) -> Needs {
-        let generation = self.process.scripts.generation();
+        let generation = self.process.scripting.cache.generation();
         if self.generation != generation {
             self.generation = generation;
             self.learned.clear();
@@ -591,7 +588,7 @@ impl ScriptRunner for Shared {
         let Some(waits) = pool.paused.take() else {
             return ScriptResult::Ended;
         };
-        if pool.process.busy.is_abandoned() {
+        if pool.process.scripting.busy.is_abandoned() {
             // The second run never begins: the end of the process has requested all locks before it.
             pool.undo(waits);
             return ScriptResult::NeedsAllLocks;

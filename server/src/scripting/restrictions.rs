@@ -1,15 +1,14 @@
 //! State of the server that restricts a script. It is determined when the script begins, and applies until it ends.
 
-use engine::command::error::CommandError;
-
-use crate::cluster::script_slots::ScriptSlots;
 use crate::core::eviction::OUT_OF_MEMORY;
 use crate::core::process::Process;
 use crate::replication::refusals::{
     MASTERDOWN, is_read_only, is_stale, lacks_replicas, no_replicas,
 };
 use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
+use cluster::script_slots::ScriptSlots;
 use config::Settings;
+use engine::command::error::CommandError;
 use engine::shard::caller::Caller;
 use lua::ScriptFlags;
 
@@ -92,7 +91,7 @@ fn refusal_of_writes(
     if cannot_save(process, settings) {
         return Some(CANNOT_SAVE);
     }
-    let log = process.append_only.refusal();
+    let log = process.storage.append_only.refusal();
     // For `plain-port` the gate has decided about replicas.
     log.or_else(|| {
         (!caller.is_of_plain_port() && lacks_replicas(process, settings))

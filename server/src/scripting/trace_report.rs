@@ -1,7 +1,6 @@
 //! Publishes the side effects of this core's scripts: in the statistics, to monitoring clients, and in the ACL log.
 
-use super::traces::DeniedTo;
-use super::traces::{Calls, CountedBy, Outcome};
+use super::traces::{Calls, CountedBy, DeniedTo, Outcome};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;

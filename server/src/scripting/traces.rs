@@ -3,17 +3,15 @@
 //! Invariant: a run that is rolled back leaves none of them. Each script therefore collects its own, which are published when
 //! it has ended.
 
+use acl::log::Denied;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
-use engine::resp::reply::Protocol;
-use engine::resp::reply::ReplyWriter;
+use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::tracking::Origin;
-
-use crate::monitoring::monitor::line_of_script;
-use acl::log::Denied;
+use reports::records::monitor::line_of_script;
 
 /// Maximum number of distinct ACL denials recorded per script.
 const MOST_DENIED: usize = 128;

@@ -1,7 +1,10 @@
 //! Sends the requests of the [`Change`]s that this core's clients have begun.
 
-use std::collections::BTreeMap;
-
+use crate::core::ServerCore;
+use crate::core::own_units::own_command;
+use crate::forwarding::own_jobs::ask_primaries;
+use crate::replication::refusals::{NO_WRITES, is_read_only};
+use crate::sessions::Hold;
 use cluster::definitions::wire::{answer_of, words_of};
 use cluster::definitions::{Answer, Change, Extent, Progress, Request};
 use cluster::forwarding::Reach;
@@ -12,12 +15,7 @@ use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::time::SteadyMillis;
 use runtime::net::ConnId;
-
-use crate::core::ServerCore;
-use crate::core::own_units::own_command;
-use crate::forwarding::own_jobs::ask_primaries;
-use crate::replication::refusals::{NO_WRITES, is_read_only};
-use crate::sessions::Hold;
+use std::collections::BTreeMap;
 
 /// Milliseconds after which a change looks again whether writes are still paused.
 const PAUSE_CHECK: i64 = 10;

@@ -1,8 +1,14 @@
 //! The work of search on one core.
 
-use std::sync::Arc;
-use std::time::Duration;
-
+use super::changes::Changes;
+use super::temporary::{
+    Temporary, {self},
+};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::forwarding::own_jobs::ask_primaries;
+use crate::scripting::trace_report::record_denial;
+use crate::scripting::traces::DeniedTo;
 use acl::log::{Context, Denied, Reason};
 use cluster::forwarding::Reach;
 use cluster::view::View;
@@ -11,14 +17,8 @@ use engine::key::placement::ShardId;
 use engine::search::Slots;
 use engine::time::SteadyMillis;
 use runtime::clock::{Instant, uptime};
-
-use super::changes::Changes;
-use super::temporary::{self, Temporary};
-use crate::core::ServerCore;
-use crate::core::context::CoreContext;
-use crate::forwarding::own_jobs::ask_primaries;
-use crate::scripting::trace_report::record_denial;
-use crate::scripting::traces::DeniedTo;
+use std::sync::Arc;
+use std::time::Duration;
 
 /// Pause of work that waits for the disk.
 const DISK_PAUSE: Duration = Duration::from_micros(150);
@@ -52,7 +52,7 @@ impl CoreSearch {
         }
         self.reads_at_step = Some(reads);
         // Graphs can wait until the data is loaded.
-        let is_busy = !context.process.loading.is_under_way()
+        let is_busy = !context.process.storage.loading.is_under_way()
             && context.engine.shard().index_some(context.now);
         let shard = context.engine.shard_ref();
         if is_busy || !shard.indexes.has_work() {

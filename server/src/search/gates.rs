@@ -1,16 +1,15 @@
 //! The gate of commands that change a definition. It comes last, and takes over those that one step
 //! on the shards can't make: they delete documents in batches, or concern other nodes of a cluster.
 
+use super::changes::Command;
+use crate::sessions::Hold;
+use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use cluster::definitions::{Change, Extent};
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::commands::search::{deletes_documents, public_name};
 use engine::shard::context::Caller;
-
-use super::changes::Command;
-use crate::sessions::Hold;
-use crate::sessions::gates::{Candidate, Gate, Stop, When};
 
 pub(crate) const DEFINITION: Gate = Gate {
     when: When::Command(Flags::DEFINES_INDEX),

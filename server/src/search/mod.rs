@@ -6,16 +6,14 @@ mod core_state;
 pub(crate) mod gates;
 mod temporary;
 
-use std::sync::Arc;
-
+use crate::core::ServerCore;
+use crate::core::modules::Module;
 use acl::check::may_use_prefix;
+pub(crate) use core_state::{CoreSearch, take_view};
 use engine::search::Cursors;
 use engine::shard::indexes::Host;
 use runtime::clock;
-
-use crate::core::ServerCore;
-use crate::core::modules::Module;
-pub(crate) use core_state::{CoreSearch, take_view};
+use std::sync::Arc;
 
 pub(crate) const MODULE: Module = Module {
     start: connect_shard,

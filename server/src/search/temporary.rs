@@ -6,18 +6,16 @@
 //!
 //! Invariant: no key that was written after the index's last use is deleted.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::own_units::own_command;
 use engine::resp::elements::integer;
 use engine::search::schema::{Index, Serial};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::time::SteadyMillis;
-
-use crate::core::ServerCore;
-use crate::core::context::CoreContext;
-use crate::core::own_units::own_command;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The last use of an index.
 #[derive(Clone, Copy)]
@@ -133,7 +131,7 @@ fn end_if_idle(core: &mut ServerCore, index: &Index, last_use: Option<u64>) {
 fn may_expire(context: &CoreContext) -> bool {
     let shard = context.engine.shard_ref();
     !shard.keeps_expired(context.now)
-        && !context.process.loading.is_under_way()
+        && !context.process.storage.loading.is_under_way()
         && !shard.indexes.are_on_several_nodes()
 }
 

@@ -16,11 +16,6 @@ pub(crate) mod core_state;
 
 use crate::core::modules::Module;
 
-// MOVED
-pub(crate) use sentinel::{
-    ChildSentinel, Prepared, core_settings, end_with_parent, prepare, reap_orphans,
-};
-
 /// Runs the state machine, in Sentinel mode.
 pub(crate) const MODULE: Module = Module {
     before_clients: core_state::run_sentinel,

@@ -4,14 +4,11 @@ use crate::core::ServerCore;
 use crate::core::process::Process;
 use crate::driver::{Driver, ServerPort};
 use crate::http;
-use crate::listeners::sockets::Opened;
-use crate::replication::members::identity::{FormerMember, record_stop};
 use crate::sentinel::core_state::begin_sentinel;
-use crate::snapshot::recovery::Recovery;
-use crate::tier::Storage;
 use config::Settings;
 use config::topic::threads::IoBackend;
 use engine::order::ShardId;
+use launch::listeners::sockets::Opened;
 use parking_lot::Mutex;
 use runtime::event_loop::{Backend, CoreHandles, CoreSpec, run_cores};
 use runtime::lending::Peers;
@@ -21,19 +18,22 @@ use runtime::park::Waker;
 use runtime::threads::WakeCore;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::replication::members::identity::{FormerMember, record_stop};
+use storage::snapshot::recovery::Recovery;
+use storage::tier::file::ShardFile;
 
 /// The parts of a server that its cores take over.
 pub struct Parts {
     listeners: Vec<Vec<Opened>>,
-    tier: Vec<Storage>,
-    pub(super) sentinel: Option<crate::sentinel::Prepared>,
+    tier: Vec<ShardFile>,
+    pub(super) sentinel: Option<sentinel::Prepared>,
     /// Largest number of flushes in transit between two cores. The next flush waits for the receiver.
     pub mesh_capacity: usize,
 }
 
 impl Parts {
     /// Takes the listening sockets of the first cores, and the place of each core's cold values if there is a tier.
-    pub fn new(listeners: Vec<Vec<Opened>>, tier: Vec<Storage>) -> Self {
+    pub fn new(listeners: Vec<Vec<Opened>>, tier: Vec<ShardFile>) -> Self {
         Parts {
             listeners,
             tier,
@@ -75,7 +75,7 @@ impl RunningCores {
             ),
         };
         if recovery.has_data() {
-            process.loading.announce();
+            process.storage.loading.announce();
         }
         recovery.continue_history(&process.storage, settings);
         let wake = leaked(&spec, Waker::wake);
@@ -120,7 +120,7 @@ impl RunningCores {
     /// A core has failed.
     pub fn join(self, process: &Process) -> Result<(), String> {
         let ended = self.0.join().map_err(|error| error.to_string());
-        process.append_only.finish();
+        process.storage.append_only.finish();
         record_stop(&process.storage);
         ended
     }

@@ -3,13 +3,12 @@
 //! Invariant: parsing in advance has no effect that a client can see. Before a login, which raises the size limits, requests
 //! are parsed one at a time. If a request has to wait, the requests after it are dropped and parsed again later.
 
-use std::cell::Cell;
-
 use engine::command::args::{Args, SharedWords, Span};
 use engine::command::table::CommandId;
 use engine::key::slot::Slot;
 use engine::shard::known_key::KnownKey;
 use engine::value::string::shared::SharedBytes;
+use std::cell::Cell;
 
 /// Maximum number of requests parsed in advance. With more of them, prefetched keys would evict each other from the CPU cache.
 pub(super) const MOST: usize = 16;

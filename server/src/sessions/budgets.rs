@@ -4,17 +4,16 @@
 //! slow down only clients with long pipelines. Cores publish their use in steps, so ordinary
 //! requests write to no shared cache line.
 
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
-use std::time::Duration;
-
-use engine::command::error::CommandError;
-use engine::resp::outgoing::LARGE;
-use engine::time::SteadyMillis;
-
 use super::Connection;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use config::Settings;
+use engine::command::error::CommandError;
+use engine::resp::outgoing::LARGE;
+use engine::time::SteadyMillis;
+use std::sync::atomic::AtomicI64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 /// Change in KiB from which a core publishes its use of a budget.
 const STEP_KIB: i64 = 128;

@@ -1,7 +1,5 @@
 //! Session state of a core that does not belong to a single connection.
 
-use engine::time::SteadyMillis;
-
 use super::batch::Batch;
 use super::blocked::Deadlines;
 use super::budgets::CoreBuffers;
@@ -10,7 +8,8 @@ use super::gate_set::GateSet;
 use super::handover::Departures;
 use super::pause::Pause;
 use super::unblock::Unblocks;
-use crate::info::statistics::Peaks;
+use engine::time::SteadyMillis;
+use reports::info::statistics::Peaks;
 
 /// Pauses, timeouts and buffers that the clients of a core share.
 #[derive(Default)]

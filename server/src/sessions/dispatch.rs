@@ -1,7 +1,6 @@
 //! Dispatch of a request: finds its command, checks whether it may run, and passes it to the shards, to the queue of MULTI or
 //! to a session handler.
 
-use super::batch;
 use super::budgets::{Buffer, QUEUES_FULL};
 use super::core_state::CoreSessions;
 use super::gates::Stop;
@@ -10,11 +9,10 @@ use super::http::{is_http, refuse_http};
 use super::transaction::leaves_queue;
 use super::transaction::watch::end_watch;
 use super::users::admit_command;
-use super::{Connection, Hold};
+use super::{Connection, Hold, batch};
 use crate::commands::call::{Answered, Call};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use crate::monitoring::note_time;
 use crate::scripting::client_state::note_script_under_way;
 use crate::scripting::trace_report::publish_script_traces;
@@ -32,6 +30,7 @@ use engine::order::core::{Queued, Request, Submitted};
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::waiting::WaiterId;
+use runtime::waiting::Waiting;
 use std::borrow::Cow;
 
 /// Capacity up to which the buffer of a session command's reply is used for the next one.
@@ -130,7 +129,7 @@ impl ServerCore {
         }
         if matches!(row.run, Run::Script) {
             // The script may have become slow.
-            if self.context.process.busy.origin().is_some() {
+            if self.context.process.scripting.busy.origin().is_some() {
                 self.sessions.forget_gates();
             }
             publish_script_traces(self, Some(connection));

@@ -5,7 +5,9 @@
 mod buffer;
 mod large;
 
-use super::batch::{self, Batch, Known};
+use super::batch::{
+    Batch, Known, {self},
+};
 use super::budgets::Buffer;
 use super::{Connection, Hold};
 use crate::core::ServerCore;

@@ -9,14 +9,13 @@
 //!
 //! Invariant: a core with arriving clients runs nothing before it has adopted them, and is not lent.
 
-use engine::order::ShardId;
-use engine::time::SteadyMillis;
-use runtime::net::{ConnId, Stream};
-
 use super::Connection;
 use super::handover::{Handover, Mobility};
 use crate::balance::layout::Layout;
 use crate::core::ServerCore;
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
+use runtime::net::{ConnId, Stream};
 
 /// A client that has given up its socket, and waits for a reassignment.
 pub(super) struct Detached {

@@ -4,13 +4,11 @@
 //! Invariant: a connection with delayed replies is in the list, with the start of the delay, until the replies are sent or the
 //! delay has lasted [`LONGEST`]. So replies are sent in time even if another core is slow to answer.
 
-use std::collections::VecDeque;
-
-use engine::time::SteadyMillis;
-
 use crate::sessions::registry::Registry;
 use crate::sessions::{Connection, Hold};
+use engine::time::SteadyMillis;
 use runtime::net::ConnId;
+use std::collections::VecDeque;
 
 /// Maximum delay in milliseconds. Other cores usually answer much sooner. A server with a single core does not reply earlier,
 /// either, as it first runs all commands that it has read.

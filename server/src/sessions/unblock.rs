@@ -1,16 +1,14 @@
 //! CLIENT UNBLOCK. A shard or another server may serve a blocked command while the request to end it is on its way. So the reply
 //! waits until the command is answered, and is 1 only if that answer is its timeout or the error `UNBLOCKED`.
 
-use std::collections::BTreeMap;
-
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::{ShardId, UnblockReason};
 use runtime::net::ConnId;
-
-use crate::core::ServerCore;
-use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
+use runtime::waiting::Waiting;
+use std::collections::BTreeMap;
 
 /// The reply of a command that `CLIENT UNBLOCK id ERROR` has ended.
 pub(crate) const UNBLOCKED: &[u8] = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n";

@@ -1,12 +1,11 @@
 //! Gates that depend on files of the data: one while they are loaded, one after a failed snapshot.
 
-use engine::command::error::CommandError;
-use engine::command::flags::Flags;
-
 use super::refusal::{CANNOT_SAVE, cannot_save};
 use super::short_load::is_long;
 use crate::sessions::Hold;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
 
 /// Refuses commands that need data while it is loaded. During a short load they wait instead.
 pub(crate) const LOADING: Gate = Gate {

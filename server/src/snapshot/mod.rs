@@ -18,8 +18,6 @@ pub(crate) mod save_points;
 mod short_load;
 pub mod walk;
 
-pub(crate) use storage::snapshot::{job, recovery}; // MOVED
-
 use crate::core::limits::limits;
 use crate::core::modules::Module;
 use crate::core::process::Process;
@@ -53,7 +51,7 @@ impl Process {
             seed: self.seed,
             partitioning: self.partitioning(),
             holder: Box::new(|partition| self.balance.holder(partition)),
-            libraries: &self.libraries,
+            libraries: &self.scripting.libraries,
         }
     }
 }

@@ -1,9 +1,8 @@
 //! Reason to refuse writes after a failed snapshot. A gate and scripts use it.
 
-use engine::command::error::CommandError;
-
 use crate::core::process::Process;
 use config::Settings;
+use engine::command::error::CommandError;
 
 /// The last snapshot failed, so writes are refused.
 pub(crate) const CANNOT_SAVE: CommandError = CommandError::new(

@@ -4,12 +4,12 @@ use super::save::begin_save;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
-use crate::core::waiting::Waiting;
 use engine::command::error::CommandError;
 use engine::order::Exclusive;
 use engine::shard::context::Caller;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
+use runtime::waiting::Waiting;
 use std::sync::Arc;
 use storage::snapshot::job::{Ended, Job, Outcome, Purpose};
 use storage::snapshot::load::{Brought, load};
@@ -60,7 +60,7 @@ fn save_and_load(context: &mut CoreContext, reload: Reload, waiting: Waiting) {
 fn empty_and_load(context: &mut CoreContext, reload: Reload, locks: Exclusive, waiting: Waiting) {
     let empty = move |core: &mut ServerCore| {
         if reload.flushes {
-            core.context.process.libraries.flush();
+            core.context.process.scripting.libraries.flush();
             core.context.engine.shard().flush_all(core.context.now);
         }
     };

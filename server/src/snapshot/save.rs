@@ -1,5 +1,6 @@
 //! Snapshots from the view of the core that started them: locks, cut, start of the writer thread, and end.
 
+use crate::balance::spread_for_snapshot;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
@@ -10,18 +11,18 @@ use engine::order::{Exclusive, ShardId, ShardTask};
 use engine::search::schema;
 use engine::shard::Shard;
 use engine::shard::context::Caller;
+use persistence::snapshot::chunk::{Chunk, Encoding};
+use persistence::snapshot::header::Header;
 use replication::position::Position;
+use replication::primary::Content;
 use runtime::clock::since_epoch;
 use std::sync::Arc;
+use std::sync::mpsc::{
+    Sender, {self},
+};
 use storage::snapshot::job::{AtCut, Destination, Ended, Job, Purpose};
 use storage::snapshot::transfer::Transfer;
 use storage::snapshot::writer;
-
-use crate::balance::spread_for_snapshot;
-use persistence::snapshot::chunk::{Chunk, Encoding};
-use persistence::snapshot::header::Header;
-use replication::primary::Content;
-use std::sync::mpsc::{self, Sender};
 
 type Then = Box<dyn FnOnce(&mut ServerCore, Ended)>;
 
@@ -214,7 +215,7 @@ fn snapshot_header(
     }
     let functions = match job.form.content {
         Content::Nothing => Vec::new(),
-        Content::Everything | Content::Functions => context.process.libraries.sources(),
+        Content::Everything | Content::Functions => context.process.scripting.libraries.sources(),
     };
     Header {
         version: transfer.cut().version(job.version(&context.settings)),

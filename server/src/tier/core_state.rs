@@ -1,17 +1,15 @@
 //! A core's work for its tier in each tick.
 
-use std::time::Duration;
-
-use engine::shard::tiering::{Fill, Offloading, Policy};
-use engine::time::SteadyMillis;
-use runtime::clock::Instant;
-
 use super::deferred_reads::DeferredReads;
 use super::holds_data;
 use crate::core::context::CoreContext;
 use crate::monitoring::latency::note_latency;
 use crate::monitoring::to_micros;
 use crate::sessions::Hold;
+use engine::shard::tiering::{Fill, Offloading, Policy};
+use engine::time::SteadyMillis;
+use runtime::clock::Instant;
+use std::time::Duration;
 use storage::tier::shared::{Figures, Trouble};
 
 /// Longest time by which offloading delays a tick.

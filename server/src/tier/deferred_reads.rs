@@ -4,14 +4,12 @@
 //! Invariant: the first unanswered command of a client waits only for the client to read. Later
 //! replies, which can't be sent before it, never hold it up.
 
-use std::collections::{BTreeMap, VecDeque};
-
-use engine::order::{DeferredRead, ShardId};
-use runtime::net::ConnId;
-
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use crate::sessions::core_state::CoreSessions;
+use engine::order::{DeferredRead, ShardId};
+use runtime::net::ConnId;
+use std::collections::{BTreeMap, VecDeque};
 
 /// The deferred reads of this core's clients, on any shard.
 #[derive(Default)]

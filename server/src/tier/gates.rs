@@ -1,15 +1,14 @@
 //! Back-pressure: writers are slowed to the speed at which values leave memory.
 
+use crate::core::ServerCore;
+use crate::sessions::Hold;
+use crate::sessions::gates::flags::may_write;
+use crate::sessions::gates::{Gate, Stop, When};
 use engine::command::flags::Flags;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::command::value_use::needs_value;
 use engine::resp::args::Args;
-
-use crate::core::ServerCore;
-use crate::sessions::Hold;
-use crate::sessions::gates::flags::may_write;
-use crate::sessions::gates::{Gate, Stop, When};
 
 /// Holds commands that may need memory while it is above `maxmemory`, and the tier can make room.
 pub(crate) const ROOM_IN_MEMORY: Gate = Gate {

@@ -1,16 +1,14 @@
 //! Runs the jobs of a core's tier: reads are passed to the kernel, and all else to threads. A write that allocates blocks would
 //! need a thread of the kernel anyway.
 
-use std::fs::File;
-use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, mpsc};
-
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
 use engine::shard::Shard;
 use engine::tier::{Done, Job};
 use runtime::net::{NetOps, ReadEnd};
-
-use crate::core::ServerCore;
-use crate::core::context::CoreContext;
+use std::fs::File;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, mpsc};
 use storage::tier::file::ShardFile;
 use storage::tier::pool::Owner;
 

@@ -11,25 +11,19 @@ mod deferred_reads;
 pub(crate) mod gates;
 pub(crate) mod io;
 
-// MOVED
-pub(crate) use storage::tier::{file, file::ShardFile as Storage};
-
-use std::sync::Arc;
-
-use engine::command::table::CommandId;
-use engine::resp::args::Args;
-use engine::shard::tiering::{Fill, Policy};
-use engine::tier::TierFile;
-use persistence::tier::CODEC;
-
-pub(crate) use core_state::CoreTier;
-
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::modules::Module;
 use crate::core::process::Process;
 use crate::sessions::gates::flags::may_write;
 use crate::sessions::pause::Paused;
+pub(crate) use core_state::CoreTier;
+use engine::command::table::CommandId;
+use engine::resp::args::Args;
+use engine::shard::tiering::{Fill, Policy};
+use engine::tier::TierFile;
+use persistence::tier::CODEC;
+use std::sync::Arc;
 
 /// Continues the commands whose values have arrived, and offloads in time slices.
 pub(crate) const MODULE: Module = Module {

@@ -1,13 +1,11 @@
 //! The work of core 0 for the crate `tls`: it passes on accepted sockets, and gives the renewal of certificates its time.
 
-use std::os::fd::OwnedFd;
-
-use engine::order::ShardId;
-use launch::open_files::room_for_handshakes;
-use tls::Destination;
-
 use crate::core::context::CoreContext;
 use crate::core::modules::Module;
+use engine::order::ShardId;
+use launch::open_files::room_for_handshakes;
+use std::os::fd::OwnedFd;
+use tls::Destination;
 
 /// Renews the certificates when their files change, and limits the waiting handshakes.
 pub(crate) const MODULE: Module = Module {

@@ -255,7 +255,7 @@ impl Connection {
 mod tests {
     use super::*;
     use crate::core::testing::{client, context, take_output};
-    use crate::tracking::tracked::Mode;
+    use engine::session::client::tracking::Mode;
 
     #[test]
     fn noloop_omits_only_the_keys_that_the_client_has_written() {

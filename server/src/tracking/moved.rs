@@ -1,17 +1,15 @@
 //! Tracking clients that have moved to another core. Shards still have their former origins.
 
-use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-
-use engine::order::ShardId;
-use engine::resp::reply::Protocol;
-use engine::shard::tracking::Origin;
-use parking_lot::RwLock;
-
 use super::core_state::CoreTracking;
 use super::delivery::{Cause, Stale};
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
+use engine::order::ShardId;
+use engine::resp::reply::Protocol;
+use engine::shard::tracking::Origin;
+use parking_lot::RwLock;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Number of moves after which a client's cache is invalidated, so that its former origins can be forgotten.
 const MOST_FORMER: usize = 256;

@@ -4,12 +4,12 @@ use super::delivery::{Cause, Stale};
 use super::tracked::Redirect;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use crate::sessions::{Connection, Hold};
 use engine::order::ShardId;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::tracking::Origin;
 use runtime::net::ConnId;
+use runtime::waiting::Waiting;
 
 /// Answer of the core that knows a client.
 enum Target {

@@ -5,13 +5,11 @@
 //! Invariant: an entry matches the connection's [`Tracked`] before the client gets the reply to CLIENT TRACKING. Clients that
 //! track prefixes have no entry.
 
+use super::tracked::{Redirect, Tracked};
+use engine::shard::tracking::Origin;
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-
-use engine::shard::tracking::Origin;
-
-use super::tracked::{Redirect, Tracked};
 
 /// The redirection of one reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

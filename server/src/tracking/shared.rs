@@ -2,12 +2,10 @@
 //!
 //! Invariant: a core counts a client before that client gets the reply to CLIENT TRACKING.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
-use engine::order::ShardId;
-
 use super::moved::Moved;
 use super::redirections::Redirections;
+use engine::order::ShardId;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 #[derive(Debug, Default)]
 struct Counts {

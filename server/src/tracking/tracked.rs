@@ -1,11 +1,9 @@
 //! Options with which a connection tracks keys (CLIENT TRACKING).
 
 use engine::order::ShardId;
-
+use engine::session::client::tracking::Mode;
 use engine::shard::tracking::Origin;
 use runtime::net::ConnId;
-
-pub(crate) use engine::session::client::tracking::Mode; // MOVED
 
 /// The client that receives the invalidations instead (REDIRECT).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,19 +6,16 @@
 //! Invariant: a change is applied under all locks, or while the log is replayed and no client is served. The log therefore has
 //! the changes in the order in which they were applied.
 
-use std::sync::Arc;
-
+use config::identity::redis_version;
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
 use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
+use lua::{Environment, Libraries, Library, Restore};
 use persistence::rdb::functions_payload;
-
-use config::identity::redis_version;
-use lua::Environment;
-use lua::{Libraries, Library, Restore};
 use runtime::clock::{count_work, nanos};
 use rustix::time::{ClockId, clock_gettime};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A parsed change that can be applied.

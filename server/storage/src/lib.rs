@@ -19,17 +19,15 @@ pub mod replication;
 pub mod snapshot;
 pub mod tier;
 
-use std::sync::Arc;
-
-use engine::time::UnixMillis;
-use persistence::disk::{Disk, RealDisk};
-use runtime::threads::Threads;
-
 use crate::aof::state::AppendOnlyState;
 use crate::replication::state::ReplicationState;
 use crate::snapshot::loading::Loading;
 use crate::snapshot::saves::Saves;
 use crate::tier::shared::SharedTier;
+use engine::time::UnixMillis;
+use persistence::disk::{Disk, RealDisk};
+use runtime::threads::Threads;
+use std::sync::Arc;
 
 /// The state that the threads of this crate share with the cores.
 pub struct Storage {

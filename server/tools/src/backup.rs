@@ -1,18 +1,5 @@
 //! `darter backup`: a dated, verified copy of a running server's data.
 
-use std::io::{self, ErrorKind};
-use std::num::NonZeroUsize;
-use std::path::{Path, PathBuf};
-use std::process::ExitCode;
-use std::time::Duration;
-
-use persistence::backup::INVENTORY;
-use persistence::backup::claim::discard;
-use persistence::backup::draft::Draft;
-use persistence::backup::inventory::Inventory;
-use persistence::backup::restoration::backups;
-use persistence::disk::RealDisk;
-
 use super::client::{Address, Client, Credentials};
 use super::cluster::primaries::own_id;
 use super::coverage::Coverage;
@@ -23,6 +10,17 @@ use super::login::LoginArguments;
 use super::progress::ProgressLine;
 use super::source::{BackupOptions, Brought, source};
 use super::{UNKNOWN_COMMAND, look_at, now, say};
+use persistence::backup::INVENTORY;
+use persistence::backup::claim::discard;
+use persistence::backup::draft::Draft;
+use persistence::backup::inventory::Inventory;
+use persistence::backup::restoration::backups;
+use persistence::disk::RealDisk;
+use std::io::{self, ErrorKind};
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
 
 const DETAILS: &str = "\
 Writes to DIR/DATE-TIME/ a snapshot, or a base file with the log after it, and backup.toml with sizes and checksums.

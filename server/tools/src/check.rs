@@ -1,12 +1,9 @@
 //! `darter check`: reports one line for each file.
 
-use std::cell::RefCell;
-use std::ffi::OsStr;
-use std::fmt::{self, Write};
-use std::io;
-use std::path::{Path, PathBuf};
-use std::process::ExitCode;
-
+use super::client::Address;
+use super::login::LoginArguments;
+use super::progress::ProgressLine;
+use super::{complain, say};
 use engine::command::args::Args;
 use persistence::aof::folder::Folder;
 use persistence::aof::journal::needed_repair;
@@ -16,11 +13,12 @@ use persistence::check::{
 };
 use persistence::disk::{Disk, FilesLock, RealDisk, folder_of};
 use persistence::moment::Moment;
-
-use super::client::Address;
-use super::login::LoginArguments;
-use super::progress::ProgressLine;
-use super::{complain, say};
+use std::cell::RefCell;
+use std::ffi::OsStr;
+use std::fmt::{self, Write};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 use storage::log::recorded::{Refusal, admit_anywhere};
 
 const DETAILS: &str = "\

@@ -1,10 +1,9 @@
 //! The part of `darter check --from` that examines JSON documents.
 
+use super::client::{Client, text_of};
 use data::resp::value::Value;
 use engine::table::HashSeed;
 use engine::value::json::{Source, parse, rounded_number};
-
-use super::client::{Client, text_of};
 use storage::log::json_source;
 
 /// The module that serves a server's documents, and a warning if Darter would assume another one.

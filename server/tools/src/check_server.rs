@@ -1,14 +1,5 @@
 //! `darter check --from`: finds what a running Redis or Valkey uses and Darter lacks. It only reads.
 
-use std::collections::BTreeMap;
-use std::process::ExitCode;
-
-use data::resp::value::Value;
-use data::value::Type;
-use engine::command::missing::missing_feature;
-use engine::command::table::table;
-use engine::commands::search::public_name;
-
 use super::client::{Address, Client, Credentials, text_of};
 use super::coverage::Coverage;
 use super::identity::{Identity, Role, is_plain_port, others_at};
@@ -19,7 +10,14 @@ use super::{check_indexes, check_json, complain, say};
 use acl::users::{NewChannels, Users};
 use config::parameter::Effect;
 use config::{Settings, catalogue, change};
+use data::resp::value::Value;
+use data::value::Type;
+use engine::command::missing::missing_feature;
+use engine::command::table::table;
+use engine::commands::search::public_name;
 use engine::value::json::Source;
+use std::collections::BTreeMap;
+use std::process::ExitCode;
 
 /// The parts of a check. Each adds what it finds.
 type Part = fn(&mut Client, &mut Findings) -> Result<(), String>;

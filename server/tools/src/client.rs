@@ -1,17 +1,15 @@
 //! A blocking client, which waits for each reply. Works with Darter and with other servers.
 
+use data::resp::value::Value;
+use data::resp::value_reader::ValueLimits;
+use engine::resp::reply::{Protocol, ReplyWriter};
+use peers::blocking::{BlockingPeer, PeerOptions};
+use peers::resolve::resolve;
 use std::fmt;
 use std::io::{self, BufRead, ErrorKind, Write};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
-
-use data::resp::value::Value;
-use data::resp::value_reader::ValueLimits;
-use engine::resp::reply::{Protocol, ReplyWriter};
-
-use peers::blocking::{BlockingPeer, PeerOptions};
-use peers::resolve::resolve;
 use tls::Connector;
 
 /// Time without data after which a server is given up.

@@ -1,10 +1,9 @@
 //! Finds the slots whose keys a node of a cluster lacks.
 
+use super::client::{Client, text_of};
 use cluster::slots::SlotSet;
 use data::resp::value::Value;
 use persistence::backup::inventory::Origin;
-
-use super::client::{Client, text_of};
 
 /// The part of a data set that one server has.
 #[derive(Debug, PartialEq)]

@@ -1,15 +1,13 @@
 //! `darter backup --for-version`: turns the snapshot of a backup into one for another server, and lists what that can't hold.
 
-use std::collections::BTreeMap;
-
+use super::key_list::KeyList;
+use super::progress::ProgressLine;
 use persistence::backup::draft::Draft;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::conversion::{Conversion, Loss, Target};
 use persistence::snapshot::reader::SnapshotReader;
-
-use super::key_list::KeyList;
-use super::progress::ProgressLine;
 use runtime::clock::unix_now;
+use std::collections::BTreeMap;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct TargetArguments {

@@ -1,11 +1,9 @@
 //! Finds out which server a connection has reached. An address may be that of a load balancer, or a name of several servers, so
 //! two connections to it need not reach the same one.
 
-use std::time::Duration;
-
-use runtime::clock::Instant;
-
 use super::client::{Address, Client, Credentials, text_of};
+use runtime::clock::Instant;
+use std::time::Duration;
 
 /// Number of connections by which [`others_at`] looks for other servers. Of two that a balancer picks at random, it misses the
 /// second once in 65,000 times.

@@ -1,13 +1,11 @@
 //! Temporary directories of the tools, and the removal of those that a killed tool has left.
 
+use super::{complain, say};
+use persistence::backup::claim::{Claim, UNFINISHED, remove_abandoned};
 use std::fs::DirBuilder;
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
-
-use persistence::backup::claim::{Claim, UNFINISHED, remove_abandoned};
-
-use super::{complain, say};
 
 /// Number of names that [`scratch`] tries. Tools of other users or containers may have taken some.
 const SCRATCH_NAMES: u32 = 100;

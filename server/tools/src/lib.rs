@@ -24,19 +24,16 @@ mod tls;
 mod truncate;
 mod upload;
 
+use clap::{CommandFactory, Parser, Subcommand};
+use clap_complete::Shell;
+use persistence::moment::Moment;
+use progress::ProgressLine;
+use runtime::clock::unix_now;
 use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
-
-use clap::{CommandFactory, Parser, Subcommand};
-use clap_complete::Shell;
-use persistence::moment::Moment;
-
-use progress::ProgressLine;
-
-use runtime::clock::unix_now;
 
 /// Error for servers that don't support replication.
 const UNKNOWN_COMMAND: &str = "the server does not replicate";

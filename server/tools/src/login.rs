@@ -1,9 +1,8 @@
 //! The flags with which a tool logs in to a server.
 
-use std::path::PathBuf;
-
 use super::client::Credentials;
 use super::tls::TlsArguments;
+use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct LoginArguments {

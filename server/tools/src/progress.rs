@@ -1,13 +1,11 @@
 //! Progress on the terminal: a bar with the remaining time. Shows nothing if standard error is no terminal.
 
+use super::client::{Client, text_of};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use runtime::clock::Instant;
 use std::fmt;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
-
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-
-use super::client::{Client, text_of};
-use runtime::clock::Instant;
 
 /// Interval between two updates. Work that takes less shows nothing.
 const OFTEN: Duration = Duration::from_millis(200);

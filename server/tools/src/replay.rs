@@ -1,6 +1,15 @@
 //! Makes a snapshot from a restored append-only folder. A child process, this binary as a server without a port, loads the folder
 //! and saves. It works on links to the files and appends to an increment of its own, so the restored files stay as they are.
 
+use super::client::{Address, Client, Credentials};
+use super::leftovers::scratch;
+use super::progress::ProgressLine;
+use data::resp::value::Value;
+use persistence::aof::folder::Folder;
+use persistence::aof::manifest::Manifest;
+use persistence::backup::draft::Draft;
+use persistence::disk::{RealDisk, folder_of};
+use rustix::process::{Signal, set_parent_process_death_signal};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::symlink;
@@ -8,17 +17,6 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
-
-use data::resp::value::Value;
-use persistence::aof::folder::Folder;
-use persistence::aof::manifest::Manifest;
-use persistence::backup::draft::Draft;
-use persistence::disk::{RealDisk, folder_of};
-use rustix::process::{Signal, set_parent_process_death_signal};
-
-use super::client::{Address, Client, Credentials};
-use super::leftovers::scratch;
-use super::progress::ProgressLine;
 
 /// Pause between two checks whether the server has loaded the data.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);

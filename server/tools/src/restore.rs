@@ -1,17 +1,5 @@
 //! `darter restore`: creates a data directory from a backup, or writes its keys to a server.
 
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
-
-use cluster::slots::SlotSet;
-use persistence::backup::draft::Draft;
-use persistence::backup::inventory::Inventory;
-use persistence::backup::restoration::{Restoration, RestoreFault, backups};
-use persistence::disk::{Disk, RealDisk, folder_of};
-use persistence::moment::Moment;
-use persistence::snapshot::LoadFault;
-use persistence::snapshot::reader::SnapshotReader;
-
 use super::client::Address;
 use super::coverage::lacking_slots;
 use super::leftovers::{remove_leftovers, scratch};
@@ -20,6 +8,16 @@ use super::progress::ProgressLine;
 use super::replay::add_snapshot;
 use super::upload::Upload;
 use super::{look_at, say};
+use cluster::slots::SlotSet;
+use persistence::backup::draft::Draft;
+use persistence::backup::inventory::Inventory;
+use persistence::backup::restoration::{Restoration, RestoreFault, backups};
+use persistence::disk::{Disk, RealDisk, folder_of};
+use persistence::moment::Moment;
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::reader::SnapshotReader;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 
 const DETAILS: &str = "\
 Checksums are verified first. Nothing is overwritten without --replace.

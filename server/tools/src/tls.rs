@@ -1,11 +1,10 @@
 //! The flags for TLS of tools that connect to a server. They have the names of redis-cli's.
 
+use config::topic::tls::Tls;
+use config::value::Text;
 use runtime::clock::unix_now;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
-
-use config::topic::tls::Tls;
-use config::value::Text;
 use tls::Connector;
 
 #[derive(Debug, clap::Args)]

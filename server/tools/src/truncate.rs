@@ -1,15 +1,13 @@
 //! `darter check --truncate-to-timestamp`: removes the writes after a point in time from an AOF.
 
-use std::path::{Path, PathBuf};
-
+use super::check::Outcome;
+use super::{complain, say};
 use persistence::aof::folder::{Folder, FolderFault};
 use persistence::aof::truncation::{Truncation, TruncationFault, truncate_file, truncate_folder};
 use persistence::backup::INVENTORY;
 use persistence::disk::{Disk, RealDisk, folder_of};
 use persistence::moment::Moment;
-
-use super::check::Outcome;
-use super::{complain, say};
+use std::path::{Path, PathBuf};
 
 /// Reason why nothing was cut, and the exit status for it.
 struct Failure {

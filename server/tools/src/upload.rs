@@ -1,23 +1,21 @@
 //! `darter restore --server`: writes the keys of a snapshot to a running server, or to the owners of
 //! their slots. Its AOF, replicas and tier treat them as any other writes.
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::path::Path;
-use std::time::Duration;
-
+use super::client::{Address, Client, Credentials, text_of};
+use super::cluster::primaries::Finder;
+use super::coverage::Coverage;
+use super::identity::{Identity, Role, is_plain_port, others_at};
+use super::progress::ProgressLine;
 use cluster::nodes::NodeId;
 use cluster::slots::{Slot, SlotSet};
 use data::resp::value::Value;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::{Record, SnapshotReader};
 use runtime::clock::Instant;
-
-use super::client::{Address, Client, Credentials, text_of};
-use super::cluster::primaries::Finder;
-use super::coverage::Coverage;
-use super::identity::{Identity, Role, is_plain_port, others_at};
-use super::progress::ProgressLine;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::Path;
+use std::time::Duration;
 
 /// Limits of the keys that are sent before their replies are read.
 const BATCH_KEYS: usize = 2000;

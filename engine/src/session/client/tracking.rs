@@ -1,10 +1,9 @@
 //! The options of CLIENT TRACKING, and the mode that follows from them.
 
-use std::collections::BTreeSet;
-
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
 use crate::command::number::integer;
+use std::collections::BTreeSet;
 
 /// Keys for which a client gets invalidations.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,8 +5,6 @@ mod docs;
 mod get_keys;
 mod list;
 
-pub use docs::explain;
-
 use crate::command::args::Args;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Route};
@@ -17,6 +15,7 @@ use crate::command::table::table;
 use crate::command::traits::Secrets;
 use crate::resp::reply::ReplyWriter;
 use crate::session::{Done, Stateless};
+pub use docs::explain;
 
 const ANYTIME: Flags = Flags::LOADING.union(Flags::STALE).union(Flags::SENTINEL);
 const UNORDERED: &[&str] = &["nondeterministic_output_order"];

@@ -1,17 +1,15 @@
 //! Carries out the actions of the state machine.
 
-use std::io;
-use std::net::SocketAddr;
-
-use cluster::bus::LinkId;
-use cluster::machine::{Action, ClientId, Level, SaveId};
-use cluster::nodes::{Address, Endpoint};
-
 use super::{Bus, Orderer};
 use crate::exchange::{Duty, ToBus, ToCore};
 use crate::settings::BusSettings;
+use cluster::bus::LinkId;
+use cluster::machine::{Action, ClientId, Level, SaveId};
+use cluster::nodes::{Address, Endpoint};
 use config::topic::replication::Primary;
 use peers::resolve::resolve;
+use std::io;
+use std::net::SocketAddr;
 
 /// The value of `replicaof` for a node. While its address is unknown the host is empty, and connecting fails.
 pub(crate) fn primary_at(endpoint: &Endpoint, settings: &BusSettings) -> Primary {

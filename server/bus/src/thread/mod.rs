@@ -5,7 +5,25 @@ mod role;
 mod send_queue;
 mod sockets;
 
+use crate::LocalServer;
+use crate::exchange::{Asker, Exchange, ToBus, ToCore};
+use crate::nodes_file::NodesFile;
+use crate::settings::BusSettings;
+pub(super) use actions::primary_at;
+use cluster::bus::LinkId;
+use cluster::commands::question::Description;
+use cluster::machine::{Action, ClientId, Event, Facts, Machine, Now, Order, SlotChange, TICK};
+use cluster::nodes::Address;
+use cluster::slots::SlotSet;
+use cluster::view::View;
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
 use parking_lot::Mutex;
+use role::Role;
+use runtime::clock::{steady_now, unix_now};
+use runtime::net::Stream;
+use runtime::threads::Threads;
+use sockets::{News, Sockets};
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
@@ -13,28 +31,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
-
-use cluster::bus::LinkId;
-use cluster::machine::{Action, ClientId, Event, Facts, Machine, Now, Order, SlotChange, TICK};
-use cluster::nodes::Address;
-use cluster::slots::SlotSet;
-use cluster::view::View;
-use engine::order::ShardId;
-use engine::time::SteadyMillis;
-
-use crate::LocalServer;
-use crate::exchange::{Asker, Exchange, ToBus, ToCore};
-use crate::nodes_file::NodesFile;
-use crate::settings::BusSettings;
-use cluster::commands::question::Description;
-use role::Role;
-use runtime::clock::{steady_now, unix_now};
-use runtime::net::Stream;
-use runtime::threads::Threads;
-use sockets::{News, Sockets};
 use tls::{Destination, SharedTls, begin_handshake};
-
-pub(super) use actions::primary_at;
 
 /// Pause between two checks whether a silent bus may talk again.
 const NAP: Duration = Duration::from_millis(2);

@@ -1,9 +1,8 @@
 //! The server's role as the bus thread knows it. Changes take several steps on the cores, so results can be out of date.
 
+use crate::LocalServer;
 use cluster::machine::{Replication, Sync};
 use cluster::nodes::NodeId;
-
-use crate::LocalServer;
 
 /// Requested changes of the role.
 #[derive(Debug, Default)]

@@ -1,9 +1,8 @@
 //! The messages of a link that wait for room in its socket. Links share them, so only a piece at a time is copied for sending.
 
+use cluster::describe::Traffic;
 use std::collections::VecDeque;
 use std::sync::Arc;
-
-use cluster::describe::Traffic;
 
 /// Largest number of bytes in a piece.
 const PIECE: usize = 256 << 10;

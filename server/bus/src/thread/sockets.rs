@@ -1,12 +1,6 @@
 //! The listening sockets and the links of the bus, on the same socket layer as those of the cores.
 
-use std::collections::HashMap;
-use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::os::fd::OwnedFd;
-use std::sync::Arc;
-use std::time::Duration;
-
+use super::send_queue::SendQueue;
 use cluster::bus::LinkId;
 use cluster::describe::Traffic;
 use runtime::clock::Instant;
@@ -16,8 +10,12 @@ use runtime::net::{
     Wait,
 };
 use runtime::tls::Session;
-
-use super::send_queue::SendQueue;
+use std::collections::HashMap;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
 use tls::explain;
 
 /// Bytes that are read from a link at once.

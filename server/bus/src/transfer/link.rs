@@ -2,21 +2,19 @@
 //!
 //! The commands form one stream of bytes, which is cut anywhere. So no limit of a request applies to a value.
 
+use crate::peer::connect_and_log_in;
+use cluster::nodes::Endpoint;
+use cluster::slots::{JobName, Slot, SlotSet};
+use config::Settings;
+use data::resp::value::Value;
+use data::resp::value_reader::ValueLimits;
+use peers::blocking::{BlockingPeer, PeerOptions};
+use persistence::snapshot::commands::{Commands, encode};
+use runtime::clock::Instant;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-
-use cluster::nodes::Endpoint;
-use cluster::slots::{JobName, Slot, SlotSet};
-use data::resp::value::Value;
-use data::resp::value_reader::ValueLimits;
-use persistence::snapshot::commands::{Commands, encode};
-use runtime::clock::Instant;
-
-use crate::peer::connect_and_log_in;
-use config::Settings;
-use peers::blocking::{BlockingPeer, PeerOptions};
 use tls::Certificates;
 
 /// Bytes in one request. The target's other clients wait while it runs.

@@ -3,10 +3,9 @@
 //! With `cluster-cross-slot`, a command may need a key that the target lacks. The moving keys that it changes are then stale there.
 //! They count as keys that stay, and are copied again at the end.
 
-use std::collections::HashSet;
-
 use cluster::slots::{Slot, SlotSet};
 use engine::command::args::Args;
+use engine::command::key_arguments::found_at_all;
 use engine::command::keys::KeyFlags;
 use engine::command::spec::Run;
 use engine::command::table::table;
@@ -14,8 +13,7 @@ use engine::command::traits::Traits;
 use engine::resp::elements::{bulk, integer};
 use persistence::aof::commands::{CommandReader, Next};
 use persistence::snapshot::commands::encode;
-
-use engine::command::key_arguments::found_at_all;
+use std::collections::HashSet;
 
 /// Approximate memory for a stale key besides its name, in bytes.
 const STALE_KEY: usize = 48;

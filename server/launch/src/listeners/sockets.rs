@@ -1,16 +1,15 @@
 //! Sockets of the listeners. They are opened before any core runs, so that a port in use ends the start with a clear message.
 
+use config::Settings;
+use runtime::clock::Instant;
+use runtime::net::ListenerKind;
+use runtime::net::socket::{open_own_tcp, open_tcp, open_unix};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-
-use config::Settings;
-use runtime::clock::Instant;
-use runtime::net::ListenerKind;
-use runtime::net::socket::{open_own_tcp, open_tcp, open_unix};
 
 /// Longest wait for a port that is in use. After a kill the kernel frees a server's sockets only some milliseconds after the
 /// process has ended, when its rings are cleaned up, and a supervisor may restart the server earlier.

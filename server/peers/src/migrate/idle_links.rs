@@ -1,11 +1,10 @@
 //! Pool of idle connections to other servers. Reuse makes it faster to move many keys with one MIGRATE each.
 
+use super::options::MigrateOptions;
+use super::target::Link;
 use parking_lot::Mutex;
 use runtime::clock::Instant;
 use std::time::Duration;
-
-use super::options::MigrateOptions;
-use super::target::Link;
 
 /// Time after which an unused connection is closed.
 const KEPT: Duration = Duration::from_secs(10);

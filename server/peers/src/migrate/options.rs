@@ -1,11 +1,10 @@
 //! Arguments of MIGRATE.
 
-use std::time::Duration;
-
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::keys::KeyFlags;
 use engine::command::number::integer;
+use std::time::Duration;
 
 /// Timeout that is used if the client's timeout is 0 or negative.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -122,10 +121,9 @@ pub fn find_keys(args: &Args<'_>) -> Option<Vec<(usize, KeyFlags)>> {
 
 #[cfg(test)]
 mod tests {
-    use std::borrow::Cow;
-
     use super::*;
     use engine::command::args::OwnedArgs;
+    use std::borrow::Cow;
 
     fn parse(line: &str) -> Result<MigrateOptions, CommandError> {
         let args: OwnedArgs = line.split(' ').map(str::as_bytes).collect();

@@ -1,7 +1,9 @@
 //! Client for the target server of MIGRATE. Its calls block, so they run on a separate thread.
 
-use std::io::{self, BufWriter, ErrorKind, Write};
-
+use super::idle_links::IdleLinks;
+use super::options::{Address, MigrateOptions};
+use crate::blocking::{BlockingPeer, PeerOptions};
+use crate::resolve::resolve;
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use engine::command::error::CommandError;
@@ -11,12 +13,8 @@ use engine::time::UnixMillis;
 use persistence::rdb::format::Version;
 use persistence::rdb::payload;
 use persistence::snapshot::commands::encode;
-
-use super::idle_links::IdleLinks;
-use super::options::{Address, MigrateOptions};
-use crate::blocking::{BlockingPeer, PeerOptions};
-use crate::resolve::resolve;
 use runtime::clock::unix_now;
+use std::io::{self, BufWriter, ErrorKind, Write};
 use tls::Certificates;
 
 /// Limits of a reply. Every valid one is a single line.

@@ -1,11 +1,10 @@
 //! Tests with listeners in place of Sentinels.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
-
 use super::*;
 use crate::login::REPLY;
 use config::catalogue;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
 
 /// A Sentinel that names a primary to clients with the password `p`. Returns its address.
 fn sentinel(epoch: u64, port: u16) -> Primary {

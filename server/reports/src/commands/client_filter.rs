@@ -1,13 +1,12 @@
 //! Filters of CLIENT LIST and CLIENT KILL.
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
-
 use acl::users::Users;
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
 use engine::command::number::integer;
 use runtime::net::PeerAddr;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 /// Type of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,12 +1,5 @@
 //! Logins, and the check of `Host`. HTTP shows a user only what commands would show.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
-
-use engine::command::args::OwnedArgs;
-use engine::command::table::table;
-use engine::shard::DbIndex;
-use runtime::net::PeerAddr;
-
 use super::Exchange;
 use super::request::Request;
 use super::response::{Response, Status};
@@ -16,7 +9,12 @@ use acl::shared::SharedAcl;
 use acl::user::User;
 use config::Settings;
 use config::topic::tls::AuthClients;
+use engine::command::args::OwnedArgs;
+use engine::command::table::table;
+use engine::shard::DbIndex;
 use runtime::clock::unix_now;
+use runtime::net::PeerAddr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 const PROTECTED: &str =

@@ -1,22 +1,19 @@
 //! Requests of the HTTP thread to core 0, and the answers of core 0 and of the bus thread.
 
-use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
-
-use cluster::describe::Overview;
-use engine::order::ShardId;
-use parking_lot::Mutex;
-use runtime::net::EventFd;
-
 use super::analysis::traffic::CoreTraffic;
 use super::analysis::walk::{SharedWalk, Walk};
 use super::history::Readings;
 use crate::info::Report;
+use cluster::describe::Overview;
 use config::Settings;
+use engine::order::ShardId;
+use parking_lot::Mutex;
+use runtime::net::EventFd;
 use runtime::threads::Threads;
-use std::sync::atomic::AtomicBool;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, Sender, channel};
 
 /// Figures that core 0 collects from all cores. The values are bits of a set.
 #[derive(Clone, Copy)]

@@ -1,18 +1,16 @@
 //! The last minutes for the charts. The server keeps them, so that a page shows an incident that began before it was opened.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
-
+use super::incidents::{Incidents, Refusals};
+use super::{Exchange, Sources};
+use crate::info::metrics::CoreTotals;
+use crate::info::statistics::Statistics;
 use engine::shard::Shard;
 use engine::shard::meter::Spread;
 use runtime::allocator;
 use runtime::clock::Instant;
 use runtime::load::ThreadTimes;
-
-use super::incidents::{Incidents, Refusals};
-use super::{Exchange, Sources};
-use crate::info::metrics::CoreTotals;
-use crate::info::statistics::Statistics;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 /// Time between two readings.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);

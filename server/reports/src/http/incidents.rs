@@ -1,12 +1,10 @@
 //! Recent events for warnings. They hold whatever the cause is, which rules about parameters can't.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use runtime::clock::Instant;
-
 use super::Exchange;
 use crate::info::stats::Counts;
+use runtime::clock::Instant;
+use std::collections::BTreeMap;
+use std::time::Duration;
 use storage::replication::state::ReplicationState;
 
 /// Time for which a refusal is reported. Two scrapes at Prometheus's default interval see it.

@@ -1,9 +1,8 @@
 //! The parts of a request that matter here.
 
+use super::response::{Response, Status};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-
-use super::response::{Response, Status};
 
 /// Largest head of a request in bytes. Browsers also send the cookies of all other programs on the same host.
 const MOST_BYTES: usize = 16 << 10;

@@ -1,7 +1,5 @@
 //! The paths, and the documents that are made of a report of all cores.
 
-use cluster::describe::Overview;
-
 use super::access::Access;
 use super::analysis::Viewer;
 use super::history::History;
@@ -12,6 +10,7 @@ use super::warnings::{Severity, WARNINGS};
 use super::{page, status};
 use crate::info::Report;
 use crate::info::families::{Family, counter, gauge};
+use cluster::describe::Overview;
 
 const READY: Family = gauge("darter_ready", "1 if /readyz succeeds.");
 const WARNING: Family = gauge(

@@ -5,21 +5,6 @@
 //!      └──── probes, page, refusals ───────^
 //! ```
 
-use config::topic::http::MOST_CONNECTIONS;
-use std::collections::VecDeque;
-use std::io;
-use std::os::fd::OwnedFd;
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, channel};
-use std::time::Duration;
-
-use cluster::describe::Overview;
-use runtime::clock::Instant;
-use runtime::net::{
-    ConnId, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Stream, Wait,
-};
-use runtime::tls::Session;
-
 use super::access::Access;
 use super::analysis::Analysis;
 use super::exchange::{Answer, Exchange, Figures};
@@ -32,10 +17,22 @@ use super::routes::{Document, Facts, Route, route};
 use crate::info::Report;
 use crate::instance::Instance;
 use acl::shared::SharedAcl;
+use cluster::describe::Overview;
 use config::Settings;
+use config::topic::http::MOST_CONNECTIONS;
 use engine::shard::eviction::Ledger;
-use runtime::clock::steady_now;
+use runtime::clock::{Instant, steady_now};
+use runtime::net::{
+    ConnId, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Stream, Wait,
+};
 use runtime::threads::Threads;
+use runtime::tls::Session;
+use std::collections::VecDeque;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
 use storage::Storage;
 use tls::{SharedTls, explain};
 

@@ -1,22 +1,20 @@
 //! `/status.json`: the data of the status page.
 
-use cluster::describe::Overview;
-use cluster::nodes::{NodeFlags, NodeInfo};
-use cluster::sentinel::GroupSummary;
-use engine::command::id::Known;
-use engine::command::table::table;
-use replication::primary::Replica;
-use replication::replica::LinkState;
-use serde_json::{Value, json};
-
 use super::history::{History, Point};
 use super::routes::Facts;
 use super::warnings::WARNINGS;
 use crate::info::Report;
 use crate::info::metrics::CoreFigures;
 use crate::records::slow_log::{Entry, LogKind};
-use cluster::nodes::NodeId;
+use cluster::describe::Overview;
+use cluster::nodes::{NodeFlags, NodeId, NodeInfo};
+use cluster::sentinel::GroupSummary;
 use config::identity;
+use engine::command::id::Known;
+use engine::command::table::table;
+use replication::primary::Replica;
+use replication::replica::LinkState;
+use serde_json::{Value, json};
 use storage::aof::state::Phase;
 
 const MOST_SLOW_COMMANDS: usize = 20;

@@ -1,16 +1,14 @@
 //! Conditions that an operator should mend, each with its remedy. The status page and `darter_warning` follow from this table.
 
-use std::sync::atomic::Ordering;
-
-use cluster::sentinel::GroupSummary;
-
 use super::access::has_open_port;
 use super::routes::Facts;
 use crate::info::budgets::container_minimum;
 use cluster::nodes::NodeFlags;
+use cluster::sentinel::GroupSummary;
 use config::resources::available_memory;
 use config::topic::memory::EvictionPolicy;
 use config::topic::threads::IoBackend;
+use std::sync::atomic::Ordering;
 use storage::replication::replica::following::ReplicationRole;
 use storage::tier::shared::Trouble;
 use tls::WARNING_DAYS;

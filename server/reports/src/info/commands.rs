@@ -3,10 +3,9 @@
 //! A command that runs on several shards counts as one call; its time is the sum over all shards. Commands are not timed while
 //! `latency-tracking` is off.
 
-use engine::command::table::table;
-
 use super::families::{Family, Kind, Labels, counter};
 use super::{Report, Text};
+use engine::command::table::table;
 use engine::resp::fixed_point::FixedPoint;
 use std::fmt::Write;
 

@@ -1,9 +1,8 @@
 //! `# Keysizes`: histograms of the sizes of values.
 
-use engine::keyspace::sizes::SizedType;
-
 use super::Report;
 use super::text::Text;
+use engine::keyspace::sizes::SizedType;
 
 const HISTOGRAMS: [(&str, &[SizedType]); 5] = [
     ("strings_sizes", &[SizedType::String]),

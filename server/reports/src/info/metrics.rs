@@ -1,18 +1,16 @@
 //! Figures of one core for INFO, and their sum over all cores.
 
-use std::collections::BTreeMap;
-
-use engine::counters;
-use engine::shard::meter::CommandTime;
-use engine::shard::stats::ShardStats;
-use engine::shard::tiering::TierFigures;
-
 use super::cpu::CpuTime;
 use super::statistics::{CommandCount, OverLimit};
 use super::stats::Counts;
 use engine::command::table::CommandId;
+use engine::counters;
 use engine::keyspace::sizes::SizeCounts;
+use engine::shard::meter::CommandTime;
+use engine::shard::stats::ShardStats;
+use engine::shard::tiering::TierFigures;
 use runtime::load::ThreadTimes;
+use std::collections::BTreeMap;
 
 counters! {
     /// Figures of one database, on one core or on all.

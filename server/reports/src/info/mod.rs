@@ -29,9 +29,6 @@ mod text;
 mod tiering;
 pub mod usage;
 
-use std::cell::LazyCell;
-use std::sync::Arc;
-
 use crate::instance::Instance;
 use crate::records::Records;
 use cluster::describe::Overview;
@@ -43,6 +40,8 @@ use families::Families;
 use metrics::{CommandMetrics, CoreFigures, Metrics};
 use runtime::threads::Threads;
 use section::{SECTIONS, SENTINEL_SECTIONS, Section, Wanted};
+use std::cell::LazyCell;
+use std::sync::Arc;
 use storage::Storage;
 use text::Text;
 use usage::Usage;

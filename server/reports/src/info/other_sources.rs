@@ -1,13 +1,11 @@
 //! Metrics that are no row of INFO. redis_exporter combines them from several rows, or reads them by CONFIG GET, SLOWLOG,
 //! LATENCY and CLUSTER INFO.
 
-use std::fmt::Display;
-
-use cluster::describe::{self, Overview};
-
 use super::families::{Family, Labels, gauge};
 use super::{Report, Text};
 use crate::records::slow_log::LogKind;
+use cluster::describe::{self, Overview};
+use std::fmt::Display;
 
 const UP: Family = gauge(
     "redis_up",

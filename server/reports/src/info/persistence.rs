@@ -1,10 +1,9 @@
 //! `# Persistence`.
 
-use std::time::Duration;
-
 use super::progress::Progress;
 use super::{Report, Text};
 use engine::resp::fixed_point::FixedPoint;
+use std::time::Duration;
 use storage::Storage;
 use storage::aof::state::Phase;
 use storage::snapshot::job::Purpose;

@@ -1,9 +1,8 @@
 //! Progress of long work: loads, snapshots, rewrites and full syncs. INFO and the log show the same estimate.
 
+use runtime::clock::Instant;
 use std::fmt;
 use std::time::Duration;
-
-use runtime::clock::Instant;
 use storage::Storage;
 use storage::snapshot::job::Purpose;
 

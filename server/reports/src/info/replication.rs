@@ -1,13 +1,11 @@
 //! `# Replication`.
 
-use engine::time::SteadyMillis;
-use replication::members;
-use replication::primary::Replica;
-use replication::replica::LinkState;
-use replication::{Primary, ReplicationId, ReplicationOffset};
-
 use super::families::{Family, Labels, gauge};
 use super::{Report, Text};
+use engine::time::SteadyMillis;
+use replication::primary::Replica;
+use replication::replica::LinkState;
+use replication::{Primary, ReplicationId, ReplicationOffset, members};
 use storage::replication::replica::following::Report as Following;
 
 const OFFSET: Family = gauge(

@@ -1,15 +1,13 @@
 //! Counters of one core. INFO adds up those of all cores.
 
-use std::collections::BTreeMap;
-
+use super::stats::Counts;
+use acl::log::Reason;
 use engine::command::error::CommandError;
 use engine::command::table::{CommandId, table};
 use engine::counters;
 use engine::resp::elements::is_error;
 use engine::time::SteadyMillis;
-
-use super::stats::Counts;
-use acl::log::Reason;
+use std::collections::BTreeMap;
 
 counters! {
     /// Number of calls of a command, by result.

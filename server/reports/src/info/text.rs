@@ -7,10 +7,9 @@
 //! ```
 //! Names that begin with `redis_` have the type and the labels that redis_exporter gives them.
 
-use std::fmt::{Display, Write as _};
-
 use super::families::{Families, Family, Kind, Labels};
 use super::ratio;
+use std::fmt::{Display, Write as _};
 
 /// Collects the lines of INFO, and the metrics if they are requested.
 pub(crate) struct Text {

@@ -1,9 +1,8 @@
 //! `# Tiering`: the values on a disk. Redis does not have this section.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use super::Report;
 use super::text::Text;
+use std::sync::atomic::Ordering::Relaxed;
 use storage::tier::shared::Trouble;
 
 impl Report {

@@ -1,9 +1,8 @@
 //! The state of HOTKEYS. The process has the options and times of a search, and each core follows it with counts of its own.
 
+use crate::info::cpu::CpuTime;
 use engine::key::slot::Slot;
 use engine::time::{SteadyMillis, UnixMillis};
-
-use crate::info::cpu::CpuTime;
 
 /// Options of HOTKEYS START.
 #[derive(Clone, Debug, Default)]

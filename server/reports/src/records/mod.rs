@@ -5,11 +5,10 @@ pub mod monitor;
 pub mod secrets;
 pub mod slow_log;
 
-use parking_lot::{Mutex, MutexGuard};
-
 use crate::info::usage::MemoryMarks;
 use hot_keys::Searches;
 use monitor::Monitors;
+use parking_lot::{Mutex, MutexGuard};
 use slow_log::{LogKind, SlowLog};
 
 /// The records that all cores share.

@@ -3,12 +3,11 @@
 //! Options are read as the command reads them. From an unknown option on, all is hidden: a
 //! mistyped command is logged, too, and its password could be anywhere.
 
+use config::catalogue;
+use config::change::is_secret;
 use engine::command::args::Args;
 use engine::command::table::{find_row, table};
 use engine::command::traits::{OptionValues as Values, SecretOptions, Secrets};
-
-use config::catalogue;
-use config::change::is_secret;
 
 /// Replacement for a secret argument.
 pub const REDACTED: &[u8] = b"(redacted)";

@@ -1,9 +1,10 @@
 //! The source's work: a snapshot of the slots, then the tail in rounds that get shorter, then the rest while the slots are paused.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-
+use super::{after_running_commands, fail, report};
+use crate::cluster::core_state::{end_script_grace, node};
+use crate::core::ServerCore;
+use crate::core::own_units::own_command;
+use crate::snapshot::save::begin_save;
 use bus::transfer::{Link, Tail};
 use cluster::machine::Progress;
 use cluster::nodes::Endpoint;
@@ -15,13 +16,10 @@ use persistence::log::Batch;
 use persistence::snapshot::chunk::Chunk;
 use persistence::snapshot::commands::CommandMaker;
 use runtime::clock::Instant;
-
-use super::{after_running_commands, fail, report};
-use crate::cluster::core_state::{end_script_grace, node};
-use crate::core::ServerCore;
-use crate::core::own_units::own_command;
-use crate::snapshot::job::{Destination, Job, Outcome, Purpose};
-use crate::snapshot::save::begin_save;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use storage::snapshot::job::{Destination, Job, Outcome, Purpose};
 
 /// A round of this duration shows that the pause will be short.
 const SHORT_ROUND: Duration = Duration::from_millis(5);
@@ -87,7 +85,7 @@ pub(super) fn begin(core: &mut ServerCore, name: JobName, slots: SlotSet, endpoi
         slots.clone(),
         endpoint,
     );
-    let mark = core.context.process.append_only.next_mark();
+    let mark = core.context.process.storage.append_only.next_mark();
     node(&mut core.cluster).export = Some(Export {
         name,
         stage: Stage::CatchingUp(usize::MAX),
@@ -292,6 +290,7 @@ pub(super) fn stop(core: &mut ServerCore) {
         running.is_stopped.store(true, Ordering::Relaxed);
         core.context
             .process
+            .storage
             .saves
             .give_up(|purpose| purpose == Purpose::Slots);
         after_running_commands(

@@ -2,14 +2,19 @@
 //!
 //! Invariant: the first gap, refusal or error ends the import.
 
-use std::sync::atomic::Ordering;
-
+use super::{after_running_commands, fail, report};
+use crate::cluster::core_state::node;
+use crate::cluster::definitions;
+use crate::core::ServerCore;
+use bus::exchange::Asker;
 use cluster::definitions::Fetch;
 use cluster::machine::Progress;
 use cluster::slots::{JobName, Slot, SlotSet};
+use config::topic::append_only::AppendFsync;
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::key_arguments::found_at_all;
 use engine::command::spec::Run;
 use engine::command::table::table;
 use engine::limits::Limits;
@@ -17,17 +22,10 @@ use engine::order::LogPosition;
 use engine::order::core::Queued;
 use engine::shard::DbIndex;
 use replication::replica::{Unit, Units};
-
-use super::{after_running_commands, fail, report};
-use crate::aof::state::Phase;
-use crate::cluster::core_state::node;
-use crate::cluster::definitions;
-use crate::core::ServerCore;
-use crate::log::recorded::{Admitted, admit};
-use crate::log::replay::queued;
-use bus::exchange::Asker;
-use config::topic::append_only::AppendFsync;
-use engine::command::key_arguments::found_at_all;
+use std::sync::atomic::Ordering;
+use storage::aof::state::Phase;
+use storage::log::recorded::{Admitted, admit};
+use storage::log::replay::queued;
 
 pub(in crate::cluster) struct Import {
     pub(super) name: JobName,
@@ -73,7 +71,7 @@ pub(super) fn advance(core: &mut ServerCore) {
     let Some(running) = &mut cluster.import else {
         return;
     };
-    let (name, file) = (running.name, &core.context.process.append_only);
+    let (name, file) = (running.name, &core.context.process.storage.append_only);
     match running.stage {
         Stage::Clearing
             if cluster
@@ -99,7 +97,7 @@ pub(super) fn advance(core: &mut ServerCore) {
 }
 
 fn is_file_synced(context: &crate::core::context::CoreContext) -> bool {
-    context.process.append_only.phase() == Phase::On
+    context.process.storage.append_only.phase() == Phase::On
         && context.settings.append_only.appendfsync != AppendFsync::No
 }
 
@@ -209,6 +207,7 @@ pub(super) fn flush(core: &mut ServerCore, name: JobName, bytes: u64, is_final: 
         running.stage = Stage::Syncing(below);
         core.context
             .process
+            .storage
             .append_only
             .waiting
             .fetch_add(1, Ordering::AcqRel);
@@ -261,6 +260,7 @@ pub(super) fn stop(core: &mut ServerCore) {
     {
         core.context
             .process
+            .storage
             .append_only
             .waiting
             .fetch_sub(1, Ordering::AcqRel);

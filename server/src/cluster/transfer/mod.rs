@@ -8,19 +8,17 @@
 mod export;
 pub(crate) mod import;
 
-use cluster::machine::{Progress, Task};
-use cluster::slots::JobName;
-use engine::order::ShardTask;
-use engine::shard::Shard;
-use engine::shard::context::Caller;
-
 use super::core_state::{node, tell_bus};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::log::shipping::complete_log;
 use bus::exchange::ToBus;
-
+use cluster::machine::{Progress, Task};
+use cluster::slots::JobName;
+use engine::order::ShardTask;
+use engine::shard::Shard;
+use engine::shard::context::Caller;
 pub(super) use export::Export;
 pub(crate) use export::tap_log;
 pub(super) use import::Import;

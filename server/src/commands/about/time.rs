@@ -1,9 +1,6 @@
 //! TIME.
 
-use std::time::Duration;
-
 use crate::commands::call::{Answered, Call, Done, Handler};
-use crate::core::waiting::Waiting;
 use engine::command::args::Args;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Known, Route};
@@ -11,6 +8,8 @@ use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use runtime::clock::since_epoch;
+use runtime::waiting::Waiting;
+use std::time::Duration;
 
 /// TIME
 pub(super) const TIME: Command = Command {

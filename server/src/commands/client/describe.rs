@@ -1,8 +1,5 @@
 //! Describes a client as a line of `field=value` pairs, with the names and order of Redis 7.2. Later fields follow at the end.
 
-use std::io::Write;
-use std::net::SocketAddr;
-
 use super::caching::redirection;
 use crate::pubsub::Kind;
 use crate::sessions::socket::Traffic;
@@ -14,6 +11,8 @@ use engine::resp::reply::Protocol;
 use engine::time::SteadyMillis;
 use engine::value::string::IntBuffer;
 use runtime::net::PeerAddr;
+use std::io::Write;
+use std::net::SocketAddr;
 
 /// Formats the line of a client, without a line break. `running` is true for the client whose command this is.
 pub(crate) fn describe(client: &Connection, now: SteadyMillis, running: bool) -> Vec<u8> {

@@ -1,7 +1,5 @@
 //! CLIENT LIST and CLIENT INFO.
 
-use std::collections::BTreeMap;
-
 use super::describe::describe;
 use super::filter::matches;
 use crate::commands::call::{Answered, Call, Done, Handler};
@@ -16,6 +14,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::{ADMIN, OWN, row};
 use reports::commands::client_filter::Filter;
+use std::collections::BTreeMap;
 
 /// CLIENT INFO
 pub(super) const INFO: Command = Command {

@@ -20,8 +20,6 @@ use engine::command::row::container;
 use engine::command::spec::{Command, Docs};
 use engine::session::client::{help, mode, name};
 
-pub(crate) use engine::session::client::options as client_state; // MOVED
-
 pub(super) const CLIENT: Command = Command {
     flags: Flags::SENTINEL,
     ..container(

@@ -2,7 +2,6 @@
 
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
 use crate::sessions::Connection;
 use crate::tracking::redirect::look_up_target;
 use crate::tracking::tracked::{Redirect, Tracked};
@@ -15,6 +14,7 @@ use engine::resp::reply::ReplyWriter;
 use engine::session::client::tracking::{Prefixes, TrackingOptions};
 use engine::session::client::{OWN, row};
 use runtime::net::ConnId;
+use runtime::waiting::Waiting;
 
 /// `CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ..] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(super) const TRACKING: Command = row(

@@ -1,20 +1,18 @@
 //! TRIMSLOTS of Redis 8 and CLUSTER FLUSHSLOT of Valkey 9: delete the keys of slots. Both run as DEBUG TRIM-SLOTS.
 
+use super::{Done, require_cluster, served_slots};
+use crate::commands::call::{Answered, Call, Handler};
+use cluster::commands::deletion::{deletion_of, flushed_slot, trimmed_slots};
 use cluster::slots::SlotSet;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffect};
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::{Databases, Release, Requires};
 use engine::order::core::Queued;
 use engine::resp::reply::ReplyWriter;
-
-use super::{Done, require_cluster, served_slots};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::row::row;
-
-use cluster::commands::deletion::{deletion_of, flushed_slot, trimmed_slots};
 
 /// The deletion is a unit of its own, so it could not keep its place in a transaction or script.
 const FLAGS: Flags = Flags::WRITE.union(Flags::NO_MULTI).union(Flags::NOSCRIPT);

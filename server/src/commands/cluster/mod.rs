@@ -7,17 +7,16 @@ pub(crate) mod scan;
 mod slot_stats;
 mod subcommands;
 
+use crate::commands::call::{Answered, Call, Handler};
+use crate::core::ServerCore;
+use cluster::client_modes::ClientCluster;
 use cluster::slots::SlotSet;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Route};
+use engine::command::row::{container, row};
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::row::{container, row};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::core::ServerCore;
-use cluster::client_modes::ClientCluster;
 
 /// Commands of this module.
 pub const FAMILY: &[&Command] = &[

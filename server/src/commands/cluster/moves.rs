@@ -1,21 +1,20 @@
 //! The subcommands of CLUSTER for atomic moves of slots. All but IMPORTSLOTS run on the bus thread.
 
+use super::deletion::RANGE;
+use super::{Done, HANDLER, require_cluster};
+use crate::cluster::transfer::import::receive;
+use crate::commands::call::{Answered, Call, Handler};
+use bus::exchange::Asker;
 use cluster::slots::JobName;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::number::integer;
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
-
-use super::deletion::RANGE;
-use super::{Done, HANDLER, require_cluster};
-use crate::cluster::transfer::import::receive;
-use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::row::row;
-use bus::exchange::Asker;
 
 const FLAGS: Flags = Flags::ADMIN
     .union(Flags::STALE)

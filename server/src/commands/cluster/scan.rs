@@ -2,25 +2,23 @@
 //!
 //! [`cluster::commands::scan`] explains the cursors.
 
-use std::sync::Arc;
-
+use super::{Done, require_cluster, served_slots};
+use crate::commands::call::{Answered, Call, Handler};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
 use cluster::commands::scan::{Progress, Request, WITHIN_SLOT, start_of};
 use cluster::slots::SlotSet;
 use engine::command::args::Args;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Known, Needs, Route};
 use engine::command::keys::{KeyFlags, KeySpec};
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::commands::generic::scan_options::{COUNT, MATCH, ScanOptions};
 use engine::resp::reply::ReplyWriter;
-
-use super::{Done, require_cluster, served_slots};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::row::row;
-use crate::core::ServerCore;
-use crate::core::context::CoreContext;
 use engine::table::hash::hash;
 use runtime::waiting::Waiting;
+use std::sync::Arc;
 
 pub(super) const CLUSTERSCAN: Command = Command {
     acl: Acl::KEYSPACE,

@@ -1,20 +1,19 @@
 //! CLUSTER SLOT-STATS: the keys and the load of each slot that this node serves.
 
+use super::deletion::RANGE;
+use super::{Done, require_cluster, served_slots};
+use crate::commands::call::{Call, Handler};
+use crate::core::ServerCore;
+use crate::monitoring::to_micros;
 use cluster::commands::slot_stats::{Figures, SlotStats};
 use cluster::slots::{Slot, SlotSet};
 use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
+use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
-
-use super::deletion::RANGE;
-use super::{Done, require_cluster, served_slots};
-use crate::commands::call::{Call, Handler};
-use crate::commands::row::row;
-use crate::core::ServerCore;
-use crate::monitoring::to_micros;
 
 pub(super) const SLOT_STATS: Command = Command {
     tips: &["nondeterministic_output", "request_policy:all_shards"],

@@ -1,13 +1,14 @@
 //! Table of CLUSTER's subcommands, built by functions for reading, administrative reading and changing ones.
 
+use super::HANDLER;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Route};
-use engine::command::spec::Arity::{self, AtLeast, Exactly};
+use engine::command::row::row;
+use engine::command::spec::Arity::{
+    AtLeast, Exactly, {self},
+};
 use engine::command::spec::{Argument, ArgumentKind, Command, Docs};
 use engine::command::traits::Traits;
-
-use super::HANDLER;
-use crate::commands::row::row;
 
 pub(super) const ROWS: &[&Command] = &[
     &change(

@@ -5,7 +5,9 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use acl::file::declaration;
 use config::commands::ADMIN;
-use config::rewrite::{self, Extras, Fault};
+use config::rewrite::{
+    Extras, Fault, {self},
+};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};

@@ -48,7 +48,7 @@ pub(super) fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>)
         protected: security
             .enable_protected_configs
             .admits(call.connection.socket.peer.is_local()),
-        loading: call.core.context.process.loading.is_under_way(),
+        loading: call.core.context.process.storage.loading.is_under_way(),
     };
     let arguments: Vec<Vec<u8>> = args.skip(2).iter().map(<[u8]>::to_vec).collect();
     let (context, waiting) = (&mut call.core.context, call.waiting);

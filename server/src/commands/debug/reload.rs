@@ -16,7 +16,7 @@ pub(super) fn fail_snapshot(
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Done {
-    if !call.core.context.process.saves.fail(|_| true) {
+    if !call.core.context.process.storage.saves.fail(|_| true) {
         return Err(CommandError::new("ERR No snapshot is under way"));
     }
     reply.ok();

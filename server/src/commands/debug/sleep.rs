@@ -1,7 +1,5 @@
 //! DEBUG SLEEP: blocks all cores and the cluster bus, as Redis blocks its only thread.
 
-use std::time::Duration;
-
 use crate::commands::call::{Call, Done, Handler};
 use engine::command::args::Args;
 use engine::command::flags::Flags;
@@ -9,6 +7,7 @@ use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Command, Join, Run, anything};
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
+use std::time::Duration;
 
 /// DEBUG SLEEP seconds. Every core sleeps at the same position in the global order.
 pub(super) fn sleep(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {

@@ -1,13 +1,12 @@
 //! Switches of DEBUG. Some exist only because Redis's tests use them, and have no effect.
 
-use std::sync::atomic::Ordering;
-
 use crate::commands::call::{Answered, Call, Done};
 use crate::commands::config::rewrite::rewrite_file;
 use config::memory_size;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::resp::reply::ReplyWriter;
+use std::sync::atomic::Ordering;
 
 /// DEBUG PAUSE-CRON flag
 pub(super) fn pause_cron(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
@@ -70,7 +69,7 @@ pub(super) fn allow_in_scripts(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Done {
-    let all = &call.core.context.process.scripts_call_all;
+    let all = &call.core.context.process.scripting.may_call_all;
     all.store(is_on(args.at(2)), Ordering::Relaxed);
     reply.ok();
     Ok(Answered::Now)

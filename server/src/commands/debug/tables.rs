@@ -1,13 +1,12 @@
 //! DEBUG HTSTATS: shows how the keys of a database are distributed over the cores.
 
-use std::fmt::Write as _;
-
 use crate::commands::call::{Call, Done};
 use crate::info::collect::core_metrics;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::number::integer;
 use engine::resp::reply::ReplyWriter;
+use std::fmt::Write as _;
 
 /// DEBUG HTSTATS dbid
 pub(super) fn table_stats(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {

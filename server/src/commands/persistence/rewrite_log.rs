@@ -3,7 +3,6 @@
 use crate::aof::rewrite::{Rewrite, rewrite_log, schedule_log_rewrite};
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -12,6 +11,7 @@ use engine::command::row::row;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
+use runtime::waiting::Waiting;
 
 /// BGREWRITEAOF
 pub(super) const BGREWRITEAOF: Command = row(

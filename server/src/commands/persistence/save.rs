@@ -3,8 +3,6 @@
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
-use crate::snapshot::job::{Ended, Job, Outcome, Purpose};
 use crate::snapshot::save::begin_save;
 use crate::snapshot::save_points::save_in_background;
 use engine::command::args::Args;
@@ -14,6 +12,8 @@ use engine::command::head::{Head, Route};
 use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
+use runtime::waiting::Waiting;
+use storage::snapshot::job::{Ended, Job, Outcome, Purpose};
 
 const FLAGS: Flags = Flags::ADMIN
     .union(Flags::NOSCRIPT)
@@ -95,7 +95,7 @@ fn reply_saved(core: &mut ServerCore, waiting: Waiting, ended: &Ended) {
 }
 
 fn purpose_under_way(context: &CoreContext) -> Option<Purpose> {
-    let running = context.process.saves.running();
+    let running = context.process.storage.saves.running();
     running.map(|running| running.purpose)
 }
 
@@ -122,7 +122,7 @@ fn bgsave(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
             return Ok(Answered::Later);
         }
     }
-    call.core.context.process.saves.schedule();
+    call.core.context.process.storage.saves.schedule();
     reply.simple("Background saving scheduled");
     Ok(Answered::Now)
 }
@@ -139,7 +139,7 @@ fn begin(context: &mut CoreContext, waiting: Waiting) {
 }
 
 fn cancel(context: &CoreContext, reply: &mut ReplyWriter<'_>) -> Done {
-    let saves = &context.process.saves;
+    let saves = &context.process.storage.saves;
     if saves.give_up(|purpose| purpose == Purpose::Background) {
         reply.simple("Background saving cancelled");
     } else if saves.unschedule() {

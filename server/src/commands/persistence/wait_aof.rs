@@ -1,10 +1,7 @@
 //! WAITAOF: waits until the client's writes are synced to append-only files, here and on replicas.
 
-use crate::aof::state::Phase;
 use crate::commands::call::{Answered, Call, Done, Handler};
-use crate::core::waiting::Waiting;
 use crate::log::copy_waits::{NO_FILE, Wanted, known_copies, wait_for_copies};
-use crate::replication::replica::following::ReplicationRole;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -13,6 +10,9 @@ use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::timeout::millis;
 use engine::resp::reply::ReplyWriter;
+use runtime::waiting::Waiting;
+use storage::aof::state::Phase;
+use storage::replication::replica::following::ReplicationRole;
 
 /// WAITAOF numlocal numreplicas timeout
 pub(super) const WAITAOF: Command = Command {
@@ -60,7 +60,7 @@ fn wait_aof(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -
     if core.context.process.replication.following.role() != ReplicationRole::Primary {
         return Err(ON_REPLICA);
     }
-    if local && core.context.process.append_only.phase() == Phase::Off {
+    if local && core.context.process.storage.append_only.phase() == Phase::Off {
         return Err(NO_FILE);
     }
     let wanted = Wanted { local, replicas };

@@ -1,7 +1,5 @@
 //! PUBSUB: reports the subscriptions of all cores.
 
-use std::collections::BTreeSet;
-
 use super::BASE;
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::pubsub::Kind;
@@ -13,6 +11,7 @@ use engine::command::help::{Help, session_help_row};
 use engine::command::row::{container, row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
+use std::collections::BTreeSet;
 
 /// PUBSUB
 pub(super) const PUBSUB: Command = container(

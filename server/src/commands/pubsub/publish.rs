@@ -3,7 +3,6 @@
 use super::BASE;
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::commands::sentinel;
-use crate::core::waiting::Waiting;
 use crate::pubsub::delivery::Message;
 use crate::pubsub::{Ports, Scope};
 use engine::command::args::Args;
@@ -15,6 +14,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::{Channels, Traits};
 use engine::effect::readers::Reader;
 use engine::resp::reply::ReplyWriter;
+use runtime::waiting::Waiting;
 
 const MESSAGE: Argument = Argument::new("message", ArgumentKind::String);
 const FLAGS: Flags = BASE.union(Flags::FAST).union(Flags::MAY_REPLICATE);

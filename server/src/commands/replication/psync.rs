@@ -6,7 +6,6 @@ use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::replication::members::on_primary::admit_member;
 use crate::replication::replica::drain_old_primary::await_stream_end;
-use crate::replication::replica::following::ReplicationRole;
 use crate::replication::replica::role::change_role_then;
 use crate::sessions::Connection;
 use engine::command::args::Args;
@@ -20,6 +19,7 @@ use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use replication::primary::ResyncRequest;
 use replication::{ReplicationId, ReplicationOffset};
+use storage::replication::replica::following::ReplicationRole;
 
 const SYNC_FLAGS: Flags = FLAGS.union(Flags::NO_ASYNC_LOADING).union(Flags::NO_MULTI);
 

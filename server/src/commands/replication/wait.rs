@@ -1,7 +1,6 @@
 //! WAIT: waits until replicas have acknowledged the client's writes.
 
 use crate::commands::call::{Answered, Call, Done, Handler};
-use crate::core::waiting::Waiting;
 use crate::replication::primary::wait::{count_acknowledged, wait_for_replicas};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -12,6 +11,7 @@ use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use engine::time::SteadyMillis;
+use runtime::waiting::Waiting;
 
 /// WAIT replicas milliseconds
 pub(super) const WAIT: Command = Command {

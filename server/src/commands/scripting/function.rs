@@ -3,9 +3,7 @@
 use super::FLUSH_MODE;
 use super::script::end_busy;
 use crate::commands::call::{Answered, Call, Done, Handler};
-use crate::core::waiting::Waiting;
 use crate::scripting::busy::Origin;
-use crate::scripting::library_change::LibraryChange;
 use crate::scripting::library_changes::change_libraries;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
@@ -20,6 +18,8 @@ use lua::commands::function::HELP;
 use lua::commands::row;
 use persistence::rdb::format::Version;
 use persistence::rdb::functions_payload;
+use runtime::waiting::Waiting;
+use storage::functions::LibraryChange;
 
 const ON_ALL: &[&str] = &["request_policy:all_shards", "response_policy:all_succeeded"];
 const NEW: Flags = Flags::NOSCRIPT.union(Flags::WRITE).union(Flags::DENYOOM);
@@ -217,7 +217,7 @@ fn change(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done
 }
 
 fn dump(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let libraries = call.core.context.process.libraries.list();
+    let libraries = call.core.context.process.scripting.libraries.list();
     let sources = libraries.iter().map(|library| &library.source[..]);
     let version =
         Version(call.core.context.settings.snapshot.rdb_version).where_fields_expire(false);
@@ -233,7 +233,7 @@ fn stats(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done
     let process = &call.core.context.process;
     reply.map(2);
     reply.bulk(b"running_script");
-    match process.busy.running() {
+    match process.scripting.busy.running() {
         None => reply.null(),
         Some(running) => {
             reply.map(3);
@@ -247,7 +247,7 @@ fn stats(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done
             reply.integer(running.began.elapsed().as_millis() as i64);
         }
     }
-    let (libraries, functions) = process.libraries.size();
+    let (libraries, functions) = process.scripting.libraries.size();
     reply.bulk(b"engines");
     reply.map(1);
     reply.bulk(b"LUA");
@@ -260,6 +260,6 @@ fn stats(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done
 }
 
 fn list(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    lua::commands::function::list(&call.core.context.process.libraries, args, reply)?;
+    lua::commands::function::list(&call.core.context.process.scripting.libraries, args, reply)?;
     Ok(Answered::Now)
 }

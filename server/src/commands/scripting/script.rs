@@ -117,7 +117,7 @@ const SHOW: Command = row(
 );
 
 fn exists(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let scripts = &call.core.context.process.scripts;
+    let scripts = &call.core.context.process.scripting.cache;
     reply.array(args.len() - 2);
     for name in args.skip(2).iter() {
         let is_known = Sha::parse(name).is_some_and(|sha| scripts.get(sha).is_some());
@@ -127,7 +127,8 @@ fn exists(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
 }
 
 fn show(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let script = Sha::parse(args.at(2)).and_then(|sha| call.core.context.process.scripts.get(sha));
+    let script =
+        Sha::parse(args.at(2)).and_then(|sha| call.core.context.process.scripting.cache.get(sha));
     reply.bulk(
         &script
             .ok_or(CommandError::new("NOSCRIPT No matching script."))?
@@ -138,7 +139,7 @@ fn show(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Do
 
 fn flush(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     check_flush_mode(args, "ERR SCRIPT FLUSH only support SYNC|ASYNC option")?;
-    call.core.context.process.scripts.flush();
+    call.core.context.process.scripting.cache.flush();
     Ok(call.on_all_cores(|core| core.scripting.pool.borrow_mut().forget_machines()))
 }
 
@@ -146,7 +147,8 @@ fn load(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Do
     let context = &call.core.context;
     if !context
         .process
-        .scripts
+        .scripting
+        .cache
         .may_load(args.at(2), &context.settings)
     {
         return Err(CommandError::new(
@@ -171,7 +173,7 @@ fn kill(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done 
 pub(super) fn end_busy(call: &mut Call<'_>, origin: Origin, reply: &mut ReplyWriter<'_>) -> Done {
     const UNKILLABLE: &str = "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either \
         wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.";
-    match call.core.context.process.busy.kill(origin) {
+    match call.core.context.process.scripting.busy.kill(origin) {
         Killed::Yes => {
             reply.ok();
             Ok(Answered::Now)

@@ -1,9 +1,8 @@
 //! Gate that holds PING while a core hangs.
 
-use engine::command::id::Known;
-
 use crate::sessions::Hold;
 use crate::sessions::gates::{Gate, Stop, When};
+use engine::command::id::Known;
 
 /// Holds PING while another core hangs. It comes after the gate for slow scripts: while a script keeps a core busy, PING fails
 /// with BUSY, and Sentinel ends the script.

@@ -12,21 +12,22 @@ mod replicas;
 mod state;
 mod steps;
 
-use config::topic::general::{SaveOnSignal, SignalShutdown};
-use engine::command::error::CommandError;
-use engine::order::ShardId;
-use engine::time::SteadyMillis;
-
 use super::ServerCore;
 use super::context::CoreContext;
 use super::modules::Module;
 use crate::replication::failover::check_failover;
-use crate::snapshot::job::{Ended, Outcome};
-use launch::shutdown_signals::{self, Signal};
+use config::topic::general::{SaveOnSignal, SignalShutdown};
+use engine::command::error::CommandError;
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
+use launch::shutdown_signals::{
+    Signal, {self},
+};
 use replicas::replicas_are_in_sync;
 pub(crate) use state::Caller;
 pub use state::{Attempt, Shutdown, State};
 pub(crate) use steps::end_under_all_locks;
+use storage::snapshot::job::{Ended, Outcome};
 
 const NO_SHUTDOWN: CommandError = CommandError::new("ERR No shutdown in progress.");
 const TOO_LATE: CommandError = CommandError::new("ERR The shutdown can't be aborted any more.");
@@ -78,7 +79,7 @@ fn on_request(core: &mut ServerCore, options: ShutdownOptions) {
     let process = core.context.process.clone();
     let needs_no_snapshot = options.save == SaveOnSignal::Nosave;
     // A slow script keeps the last snapshot from beginning, perhaps for ever. NOSAVE is the documented way out.
-    let escapes_script = needs_no_snapshot && process.busy.origin().is_some();
+    let escapes_script = needs_no_snapshot && process.scripting.busy.origin().is_some();
     // On its own, this request would end the process even if the disk fails.
     let joined = |mut attempt: Attempt| {
         tracing::warn!("The shutdown in progress goes on, and saves the final RDB snapshot.");
@@ -95,7 +96,7 @@ fn on_request(core: &mut ServerCore, options: ShutdownOptions) {
         State::AwaitingReplicas { .. } | State::AwaitingSnapshot(_) | State::Saving(_)
             if escapes_script =>
         {
-            process.saves.give_up_final();
+            process.storage.saves.give_up_final();
             steps::begin(core, options);
         }
         // As in Redis, the shutdown in progress keeps its own options.
@@ -124,7 +125,7 @@ pub(crate) fn on_abort(core: &mut ServerCore) -> Result<(), CommandError> {
         | State::FailingOver { .. }
         | State::AwaitingReplicas { .. }
         | State::AwaitingSnapshot(_) => {}
-        State::Saving(_) => context.process.saves.give_up_final(),
+        State::Saving(_) => context.process.storage.saves.give_up_final(),
     }
     tracing::info!("Shutdown manually aborted.");
     steps::keep_running(context);
@@ -214,7 +215,7 @@ fn on_save_ended(core: &mut ServerCore, number: u64, ended: Ended) {
         State::Saving(attempt) if attempt.number == number => match ended.outcome {
             Outcome::Saved => steps::end_process(context, ended.locks),
             // A full sync has got the locks first. The file on the disk is the snapshot that it loads.
-            Outcome::GivenUp if context.process.loading.is_under_way() => {
+            Outcome::GivenUp if context.process.storage.loading.is_under_way() => {
                 steps::end_process(context, ended.locks);
             }
             _ if attempt.options.force => {

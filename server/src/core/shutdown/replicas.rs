@@ -1,17 +1,16 @@
 //! The progress of the replicas, for which a shutdown waits so that they have all data when the process ends.
 
+use super::ShutdownOptions;
+use crate::core::context::CoreContext;
 use engine::time::SteadyMillis;
 use replication::primary::Replica;
 use replication::{Primary, ReplicationOffset};
-
-use super::ShutdownOptions;
-use crate::core::context::CoreContext;
 
 /// True if there are replicas to wait for, and `options` allows waiting.
 pub(super) fn has_to_wait_for_replicas(context: &CoreContext, options: ShutdownOptions) -> bool {
     let has_time = !options.now && context.settings.general.shutdown_timeout > 0;
     // Writes can't be paused while a script runs that does not end.
-    let is_busy = context.process.busy.origin().is_some();
+    let is_busy = context.process.scripting.busy.origin().is_some();
     has_time && !is_busy && !context.process.replication.primary().replicas().is_empty()
 }
 

@@ -2,15 +2,13 @@
 //!
 //! Invariant: only core 0 changes the state, except that any thread may enter [`State::Ended`], which is final.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
+use super::ShutdownOptions;
 use engine::order::ShardId;
 use engine::order::block::Client;
 use engine::time::SteadyMillis;
-use parking_lot::Mutex;
-
-use super::ShutdownOptions;
 use launch::shutdown_signals::Signal;
+use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The steps of a shutdown, in their order. A shutdown skips the steps that it does not need.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,30 +1,29 @@
 //! The steps of a shutdown. Each enters its [`State`] and starts the work of that state, or passes on to the next step.
 
-use config::topic::general::SaveOnSignal;
-use engine::command::error::CommandError;
-use engine::order::{Exclusive, ShardId};
-use engine::shard::context::Caller;
-use engine::time::SteadyMillis;
-
 use super::replicas::{has_to_wait_for_replicas, log_lagging};
 use super::{
     Attempt, ShutdownOptions, State, on_failover_ended, on_save_ended, on_stream_complete,
 };
-use crate::aof::state::Phase;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
-use crate::core::waiting::Waiting;
 use crate::forwarding::owner::await_end_of_links;
 use crate::log::shipping::complete_log;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::link::{pause_stream, resume_stream};
 use crate::replication::successor::{find_successor, is_replica};
 use crate::sessions::pause::Reason;
-use crate::snapshot::job::{Job, Purpose};
 use crate::snapshot::save::begin_save;
+use config::topic::general::SaveOnSignal;
+use engine::command::error::CommandError;
+use engine::order::{Exclusive, ShardId};
+use engine::shard::context::Caller;
+use engine::time::SteadyMillis;
 use launch::shutdown_signals;
+use runtime::waiting::Waiting;
+use storage::aof::state::Phase;
+use storage::snapshot::job::{Job, Purpose};
 
 const CANNOT: CommandError = CommandError::new("ERR Errors trying to SHUTDOWN. Check logs.");
 
@@ -104,7 +103,7 @@ fn await_replicas(core: &mut ServerCore, attempt: Attempt) {
 pub(super) fn end_wait_for_replicas(core: &mut ServerCore, attempt: Attempt) {
     let context = &mut core.context;
     log_lagging(context);
-    if context.process.append_only.phase() == Phase::Beginning {
+    if context.process.storage.append_only.phase() == Phase::Beginning {
         if !attempt.options.force {
             tracing::warn!("Writing initial AOF, can't exit.");
             return fail(context);
@@ -118,7 +117,7 @@ pub(super) fn end_wait_for_replicas(core: &mut ServerCore, attempt: Attempt) {
 pub(super) fn save(core: &mut ServerCore, attempt: Attempt) {
     let is_wanted = wants_last_snapshot(core, attempt.options);
     let context = &mut core.context;
-    let saves = &context.process.saves;
+    let saves = &context.process.storage.saves;
     // Repeated, because a save point, a client or a replica may have begun a snapshot since the last tick.
     if !saves.is_given_up() && saves.give_up(|purpose| purpose != Purpose::Rewrite) {
         tracing::warn!("There is a child saving an .rdb. Killing it!");
@@ -146,7 +145,7 @@ fn wants_last_snapshot(core: &ServerCore, options: ShutdownOptions) -> bool {
         SaveOnSignal::Default => !core.context.settings.snapshot.save.0.is_empty(),
     };
     // A Sentinel may share its directory with a server, whose file it must not replace.
-    is_asked && !core.context.process.loading.is_under_way() && core.sentinel.is_none()
+    is_asked && !core.context.process.storage.loading.is_under_way() && core.sentinel.is_none()
 }
 
 /// Lets writes and the replication stream go on after a last snapshot that does not end the process.
@@ -196,7 +195,9 @@ fn lock_and_end(context: &mut CoreContext) {
     let then = |core: &mut ServerCore, _, _| note_end_and_stop(&mut core.context);
     context.lock_everything(NO_CLIENT, Caller::default(), then);
     // A message, so that the locks are requested before any script is rolled back and requests its own again.
-    context.tell_one(context.me(), |core| core.context.process.busy.begin_end());
+    context.tell_one(context.me(), |core| {
+        core.context.process.scripting.busy.begin_end()
+    });
 }
 
 /// Stops every core after the log has all writes from before the locks, which the caller holds.

@@ -1,11 +1,10 @@
 //! Gate of a server with `replicas-before-reply`.
 
+use crate::sessions::gates::flags::WRITES;
+use crate::sessions::gates::{Gate, When};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::id::Known;
-
-use crate::sessions::gates::flags::WRITES;
-use crate::sessions::gates::{Gate, When};
 
 /// Replicas accept this code as a reply to their PING: they must still be able to vote.
 const OUTDATED: CommandError = CommandError::new(

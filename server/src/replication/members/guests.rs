@@ -5,15 +5,14 @@
 //! one until the group ends, its parameter changes, or it restarts. A guest that is promoted ends the group, and so does
 //! a primary that restarts without the parameter. Members would refuse a primary that has simply left the group.
 
-use engine::order::ShardId;
-use replication::members::{Membership, Notice};
-use replication::primary::Product;
-use storage::replication::members::guests::Guest;
-
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::replica::link::{kill_link, own_member_name};
+use engine::order::ShardId;
+use replication::members::{Membership, Notice};
+use replication::primary::Product;
+use storage::replication::members::guests::Guest;
 use storage::replication::members::shared::State;
 
 impl CoreReplication {

@@ -12,5 +12,3 @@ pub(crate) mod guests;
 pub(crate) mod held;
 pub mod notes;
 pub(crate) mod on_primary;
-
-pub(crate) use storage::replication::members::identity; // MOVED

@@ -9,9 +9,11 @@
 //! - A primary confirms no write before its AOF has all earlier notes. The journal has no notes, so
 //!   after a kill the server would otherwise take its data for older than it is.
 
-use std::sync::Arc;
-use storage::replication::members::notes::PendingNote;
-
+use super::held::waits_for_replicas;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::log::core_state::CoreLog;
+use crate::replication::core_state::CoreReplication;
 use engine::effect::readers::Reader;
 use engine::order::{LogPosition, ShardId};
 use engine::time::SteadyMillis;
@@ -19,15 +21,10 @@ use persistence::log::Batch;
 use replication::ReplicationOffset;
 use replication::members::Origin;
 use replication::members::stored::{Note, Notes};
-
-use super::held::waits_for_replicas;
-
-use crate::core::ServerCore;
-use crate::core::context::CoreContext;
-use crate::log::core_state::CoreLog;
-use crate::replication::core_state::CoreReplication;
+use std::sync::Arc;
 use storage::aof::orders::Order;
 use storage::aof::state::Phase;
+use storage::replication::members::notes::PendingNote;
 
 /// Shortest time between two notes of a replica, in milliseconds.
 const REPLICA_PERIOD_MS: i64 = 5;

@@ -1,15 +1,14 @@
 //! Gates of a primary: commands of its replicas, and writes that too few replicas would receive.
 
-use engine::command::flags::Flags;
-use engine::command::id::Known;
-use engine::command::table::table;
-
 use crate::core::output::Output;
 use crate::replication::refusals::{lacks_replicas, no_replicas};
 use crate::sessions::gates::flags::{KEYSPACE, may_write};
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::{Connection, Hold};
+use engine::command::flags::Flags;
+use engine::command::id::Known;
 use engine::command::spec::Run;
+use engine::command::table::table;
 
 /// Closes the connection of a replica that sends anything but REPLCONF.
 pub(crate) const FROM_REPLICA: Gate = Gate {

@@ -6,23 +6,22 @@
 //! A dropped replica is refused while it asks to continue: a partial resync would bring the same
 //! write, and a full sync can cost it its data. Each attempt starts another probe.
 
-use replication::primary::probe::{answer, verdict};
-use std::time::Duration;
-
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::output::Output;
+use crate::peers::links::{Links, Owner};
+use crate::sessions::Connection;
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::effect::stream::encode;
 use engine::time::SteadyMillis;
+use peers::links::{PeerEvent, PeerId, Route};
 use replication::Resync;
+use replication::primary::probe::{answer, verdict};
+use replication::primary::screen::Need;
 use replication::primary::{Product, ReplicaId, ResyncRequest};
 use runtime::net::ConnId;
-
-use crate::core::ServerCore;
-use crate::core::context::CoreContext;
-use crate::core::output::Output;
-use crate::peers::links::{Links, Owner, PeerEvent, PeerId, Route};
-use crate::sessions::Connection;
-use replication::primary::screen::Need;
+use std::time::Duration;
 
 /// Shows that the replica looks a name up before any other check. The error for a known name
 /// varies: older modules declare no arity, so that READONLY or NOAUTH comes first.

@@ -14,7 +14,6 @@
 use super::link::replace_history;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::guests::take_invitation;
 use crate::sessions::Connection;
@@ -23,7 +22,6 @@ use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
 use engine::command::id::Known;
 use engine::command::listing::is_script;
-
 use engine::command::table::{CommandId, table};
 use engine::order::ExecReply;
 use engine::order::block::Client;
@@ -36,6 +34,7 @@ use replication::members::Notice;
 use replication::replica::under_way::{Tag, UnderWay};
 use replication::replica::{Unit, Units};
 use runtime::net::{ConnId, PeerAddr};
+use runtime::waiting::Waiting;
 use std::collections::VecDeque;
 use storage::log::json_source::warn_of_rounding;
 use storage::log::recorded::{Admitted, Refusal, admit, admit_packable};

@@ -2,9 +2,9 @@
 
 use super::apply::STREAM;
 use crate::core::context::CoreContext;
-use crate::peers::links::Ends;
 use crate::replication::core_state::CoreReplication;
 use crate::sessions::Connection;
+use peers::links::Ends;
 use replication::replica::LinkState;
 use runtime::net::ConnId;
 

@@ -113,7 +113,7 @@ fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
                 },
             );
         };
-        let libraries = &core.context.process.libraries;
+        let libraries = &core.context.process.scripting.libraries;
         if let Err(error) = libraries.restore(loaded.libraries, Restore::Flush) {
             tracing::warn!("Failed creating the functions library: {}", error.line());
         }

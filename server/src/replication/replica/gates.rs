@@ -1,10 +1,9 @@
 //! Gates of a replica: writes, and reads while its data may be stale.
 
-use engine::command::error::CommandError;
-use engine::command::flags::Flags;
-
 use crate::replication::refusals::{MASTERDOWN, NO_WRITES, is_read_only, is_stale};
 use crate::sessions::gates::{Gate, Stop, When};
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
 
 /// Refuses writes on a replica with `replica-read-only`.
 pub(crate) const READ_ONLY: Gate = Gate {

@@ -120,7 +120,7 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
         followed.is_resumable = false;
         // Clients wait from now on, so that none sees partly loaded data.
         core.context.process.storage.loading.announce();
-        core.context.process.libraries.flush();
+        core.context.process.scripting.libraries.flush();
         tracing::info!("MASTER <-> REPLICA sync: Flushing old data");
         let empty = |_| {
             Some(ShardTask::new(|shard: &mut Shard, now| {

@@ -18,5 +18,3 @@ pub(crate) mod gates;
 pub(crate) mod link;
 pub(super) mod load;
 pub(crate) mod role;
-
-pub(crate) use storage::replication::replica::following; // MOVED

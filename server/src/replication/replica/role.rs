@@ -14,8 +14,6 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::reconfigure::Change;
-use crate::core::waiting::Waiting;
-use crate::launch::logging::{self, Role};
 use crate::log::shipping::complete_log;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::{begin_membership, lead_members, resign_as_member};
@@ -26,6 +24,10 @@ use engine::order::{Exclusive, ShardId, ShardTask};
 use engine::shard::Shard;
 use engine::shard::context::Caller;
 use engine::time::{SteadyMillis, UnixMillis};
+use launch::logging::{
+    Role, {self},
+};
+use runtime::waiting::Waiting;
 use std::sync::Arc;
 use storage::replication::replica::following::{ReplicationRole, Report};
 use storage::snapshot::job::{AtCut, record_from};

@@ -1,14 +1,13 @@
 //! Gate of a primary that has restarted, and may lack data that its replicas have.
 
-use engine::command::error::CommandError;
-use engine::command::flags::Flags;
-use engine::command::id::Known;
-use replication::restart::Standing;
-
 use super::accept_write;
 use crate::sessions::Hold;
 use crate::sessions::gates::flags::{KEYSPACE, WRITES};
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use engine::command::id::Known;
+use replication::restart::Standing;
 
 /// Replicas of Darter accept this code as a reply to their PING, and so keep reporting their data.
 const OUTDATED: CommandError = CommandError::new(

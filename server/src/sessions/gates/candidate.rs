@@ -1,15 +1,14 @@
 //! A command that is about to run or to be queued, as gates see it.
 
+use super::flags::gate_flags;
+use crate::core::ServerCore;
+use crate::sessions::Connection;
+use crate::sessions::transaction::{Queue, leaves_queue};
 use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::id::Known;
 use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
-
-use super::flags::gate_flags;
-use crate::core::ServerCore;
-use crate::sessions::Connection;
-use crate::sessions::transaction::{Queue, leaves_queue};
 
 /// A command before it runs, with its client and core. EXEC stands for the commands of its transaction: no gate has to read the
 /// queue itself.

@@ -1,12 +1,11 @@
 //! Flags that gates check. For a script that declares its flags, these replace the flags in the command table.
 
+use crate::core::process::Process;
+use crate::scripting::declared::declared;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
-
-use crate::core::process::Process;
-use crate::scripting::declared::declared;
 use lua::ScriptFlags;
 
 /// Flags of commands that may write.

@@ -17,7 +17,9 @@ pub(super) const MEMORY: Gate = Gate {
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let context = &candidate.core.context;
     match context.engine.shard_ref().room() {
-        Room::Exhausted if needs_memory(candidate) && !context.process.loading.is_under_way() => {
+        Room::Exhausted
+            if needs_memory(candidate) && !context.process.storage.loading.is_under_way() =>
+        {
             match candidate.connection.pipeline.is_idle() {
                 true => Err(OUT_OF_MEMORY.into()),
                 // An earlier command of this client may free memory.

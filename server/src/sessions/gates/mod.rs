@@ -47,14 +47,13 @@ use crate::scripting::gates::{SLOW_SCRIPT, ScriptCall};
 use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
 use crate::tier::gates::ROOM_IN_MEMORY;
 use acl::check::Refusal;
+pub(crate) use candidate::Candidate;
 use config::Settings;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
 use engine::key::slot::Slot;
-
-pub(crate) use candidate::Candidate;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.

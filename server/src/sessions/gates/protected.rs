@@ -1,9 +1,8 @@
 //! Commands that the configuration has to enable: DEBUG, MODULE, and the internal ones of `memcached-port`.
 
+use super::{Candidate, Gate, Stop, When};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
-
-use super::{Candidate, Gate, Stop, When};
 
 /// Refuses these commands unless they are enabled for this client.
 pub(super) const PROTECTED: Gate = Gate {

@@ -1,11 +1,10 @@
 //! Determines which gates are active.
 
-use engine::command::flags::Flags;
-
 use super::{GATES, Gate, When};
 use crate::core::ServerCore;
 use crate::sessions::Connection;
 use crate::sessions::gate_set::GateSet;
+use engine::command::flags::Flags;
 
 const _: () = assert!(GATES.len() < 32, "the last bit means `UNKNOWN`");
 

@@ -111,7 +111,7 @@ fn exec_stands_for_the_commands_of_its_transaction() {
 fn exec_during_a_load_needs_commands_that_use_no_data() {
     let mut core = core(Settings::default());
     let mut client = client(&core.context, 0);
-    core.context.process.loading.announce();
+    core.context.process.storage.loading.announce();
     core.sessions.forget_gates();
     client.begin_queue();
     queue(&core, &mut client, "time");

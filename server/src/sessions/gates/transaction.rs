@@ -1,9 +1,8 @@
 //! Commands that MULTI can't queue.
 
+use super::{Gate, When};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
-
-use super::{Gate, When};
 
 /// Refuses commands with the flag `no_multi` in a transaction.
 pub(super) const NO_MULTI: Gate = Gate {

@@ -10,9 +10,8 @@
 //! - The arguments belong to the request at the start of the input.
 //! - Only the last one may be incomplete. The input then ends with the length of the empty argument.
 
-use engine::command::args::SharedWords;
-
 use crate::sessions::batch::Batch;
+use engine::command::args::SharedWords;
 
 /// The large arguments that have arrived so far.
 #[derive(Default)]

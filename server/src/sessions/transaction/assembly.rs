@@ -1,10 +1,9 @@
 //! A running EXEC: the part that shards run, and the reply that is assembled from those of its commands.
 
+use super::queue::QueuedCommand;
 use engine::command::args::OwnedArgs;
 use engine::order::core::{Queued, Request};
 use engine::shard::context::UserTicket;
-
-use super::queue::QueuedCommand;
 
 /// Part of an EXEC that shards run.
 pub(super) struct ShardsPart {

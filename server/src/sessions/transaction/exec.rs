@@ -1,6 +1,7 @@
 //! EXEC: checks the permissions again, and divides the transaction between shards and the connection's core.
 
 use super::assembly::{Assembly, ShardsPart};
+use super::local;
 use super::queue::QueuedCommand;
 use super::replies::begin_to_fill_in;
 use super::watch::end_watch;
@@ -8,7 +9,6 @@ use crate::commands::call::Answered;
 use crate::commands::connection::auth::login;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-
 use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
 use crate::sessions::users::admit_queued_as;
@@ -23,8 +23,6 @@ use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
 use engine::order::core::{Queued, Request, Watching};
-
-use super::local;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;

@@ -1,11 +1,5 @@
 //! EXEC that runs at once, because the connection's core holds all keys.
 
-use engine::command::args::OwnedArgs;
-use engine::command::id::Known;
-use engine::order::core::Request;
-use engine::order::local_exec::LocalExec;
-use engine::resp::reply::ReplyWriter;
-
 use super::assembly::Assembly;
 use super::exec::{is_administration, is_answered_here};
 use super::queue::QueuedCommand;
@@ -13,6 +7,11 @@ use crate::commands::call::Answered;
 use crate::core::context::CoreContext;
 use crate::monitoring::note_time;
 use crate::sessions::Connection;
+use engine::command::args::OwnedArgs;
+use engine::command::id::Known;
+use engine::order::core::Request;
+use engine::order::local_exec::LocalExec;
+use engine::resp::reply::ReplyWriter;
 
 /// None if the transaction has to take its turn as a request to shards.
 pub(super) fn begin(

@@ -14,16 +14,14 @@ mod queue;
 mod replies;
 pub(crate) mod watch;
 
-pub(crate) use queue::{Queue, leaves_queue};
-
+use crate::sessions::Connection;
+use assembly::Assembly;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::table::CommandId;
 use engine::order::core::Watching;
 use engine::shard::DbIndex;
-
-use crate::sessions::Connection;
-use assembly::Assembly;
+pub(crate) use queue::{Queue, leaves_queue};
 
 /// State of a client's transactions. Most clients use none, so it is allocated at the first MULTI or WATCH.
 #[derive(Default)]

@@ -5,7 +5,6 @@ use super::exec::is_administration;
 use crate::commands::call::Answered;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use crate::log::replay::is_replay;
 use crate::monitoring::note_time;
 use crate::sessions::users::admit_queued;
@@ -17,6 +16,7 @@ use engine::order::ExecReply;
 use engine::order::block::Client;
 use engine::resp::reply::ReplyWriter;
 use runtime::net::ConnId;
+use runtime::waiting::Waiting;
 
 impl ServerCore {
     /// Receives the replies of the shards' part of an EXEC. The client gets its reply when the commands of this core are

@@ -3,12 +3,11 @@
 //! Entries that don't get into the journal form a **gap**: there is no journal, or it has no room for them. Output then waits
 //! until the writer thread has passed them to the kernel, which is slower but as safe.
 
+use engine::order::{LogPosition, Stamp};
 use parking_lot::Mutex;
+use persistence::aof::journal::Journal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-
-use engine::order::{LogPosition, Stamp};
-use persistence::aof::journal::Journal;
 
 /// The current journal, and the entries that it lacks.
 #[derive(Debug, Default)]

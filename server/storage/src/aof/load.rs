@@ -1,10 +1,17 @@
 //! Loads the files of an append-only folder one after the other, on a thread of its own.
 
-use std::cell::Cell;
-use std::io::Read;
-use std::path::Path;
-
+use super::repair::apply_or_postpone;
+use crate::Storage;
+use crate::log::json_source;
+use crate::log::recorded::{Admitted, Refusal, admit, admit_packable};
+use crate::log::replay::{Step, is_session, queued, step};
+use crate::snapshot::load::{Loader, load_front};
+use crate::snapshot::loading::{Began, Destination};
+use config::Settings;
+use config::topic::general::os_text;
 use engine::command::args::{Args, OwnedArgs};
+use engine::command::table::CommandId;
+use engine::effect::stream::encode;
 use engine::limits::Limits;
 use engine::order::ShardId;
 use engine::order::core::Queued;
@@ -19,18 +26,9 @@ use persistence::snapshot::batch::Duplicates;
 use persistence::snapshot::reader;
 use replication::members::stored::Notes;
 use runtime::clock::Instant;
-
-use super::repair::apply_or_postpone;
-use crate::Storage;
-use crate::log::json_source;
-use crate::log::recorded::{Admitted, Refusal, admit, admit_packable};
-use crate::log::replay::{Step, is_session, queued, step};
-use crate::snapshot::load::{Loader, load_front};
-use crate::snapshot::loading::{Began, Destination};
-use config::Settings;
-use config::topic::general::os_text;
-use engine::command::table::CommandId;
-use engine::effect::stream::encode;
+use std::cell::Cell;
+use std::io::Read;
+use std::path::Path;
 
 /// Number of steps that are passed to core 0 at once.
 const RUN: usize = 512;

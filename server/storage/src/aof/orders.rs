@@ -1,13 +1,11 @@
 //! Orders to the writer thread of the append-only file.
 
-use std::path::PathBuf;
-use std::sync::mpsc::Sender;
-
-use persistence::log::Batch;
-
 use super::load::LogEnd;
 use crate::replication::members::notes::PendingNote;
+use persistence::log::Batch;
 use replication::excerpt::Excerpt;
+use std::path::PathBuf;
+use std::sync::mpsc::Sender;
 
 /// Order to the writer thread.
 #[derive(Debug)]

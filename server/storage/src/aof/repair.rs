@@ -5,13 +5,12 @@
 //!
 //! Invariant: the old journal stays until the AOF or a side file has its writes.
 
-use std::io::{self, ErrorKind};
-
 use persistence::aof::folder::Folder;
 use persistence::aof::journal::{JournalFault, needed_repair};
 use persistence::aof::manifest::Manifest;
 use persistence::aof::repair::{Repair, set_aside, side_file_of};
 use persistence::disk::Disk;
+use std::io::{self, ErrorKind};
 
 /// Appends the writes that a killed server has left in its journal to the listed files. Returns the
 /// repair if it is postponed. The caller holds the folder's lock. Errors: the message with which the

@@ -1,19 +1,5 @@
 //! State of the append-only file that all threads share: its phase, its progress, and the figures that INFO reports.
 
-use engine::command::error::CommandError;
-use parking_lot::{Mutex, MutexGuard};
-use runtime::clock::Instant;
-use runtime::thread::{Condvar, Thread};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::mpsc::Sender;
-use std::time::Duration;
-
-use engine::effect::readers::Reader;
-use persistence::aof::folder::Folder;
-use persistence::disk::{Disk, FilesLock};
-use persistence::log::Batch;
-
 use crate::aof::journal::SharedJournal;
 use crate::aof::orders::Order;
 use crate::log::horizon::Horizon;
@@ -22,7 +8,19 @@ use crate::log::progress::Progress;
 use crate::log::replay::Replay;
 use crate::replication::members::notes::PendingNote;
 use config::Settings;
+use engine::command::error::CommandError;
+use engine::effect::readers::Reader;
+use parking_lot::{Mutex, MutexGuard};
+use persistence::aof::folder::Folder;
+use persistence::disk::{Disk, FilesLock};
+use persistence::log::Batch;
 use replication::excerpt::Excerpt;
+use runtime::clock::Instant;
+use runtime::thread::{Condvar, Thread};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::mpsc::Sender;
+use std::time::Duration;
 
 /// Interval at which a waiting thread checks again for the end of a rewrite, or for the lock of the folder.
 const LOOK_AGAIN: Duration = Duration::from_millis(1);

@@ -5,14 +5,12 @@
 //! | `aof-rename` | giving a file its final name at the end of a rewrite |
 //! | `aof-fstat` | reading the size of a file |
 
+use crate::Storage;
+use persistence::disk::{Disk, DiskFile, FilesLock, Mapping};
+use runtime::clock::Instant;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-use persistence::disk::{Disk, DiskFile, FilesLock, Mapping};
-use runtime::clock::Instant;
-
-use crate::Storage;
 
 /// Wrapper of the process's disk that measures some operations.
 pub(super) struct TimedDisk {

@@ -8,22 +8,6 @@ mod syncing;
 mod trail;
 mod writing;
 
-use runtime::thread::Thread;
-use std::collections::VecDeque;
-use std::path::Path;
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, Sender, channel};
-use std::time::Duration;
-
-use engine::order::LogPosition;
-use engine::shard::DbIndex;
-use persistence::aof::appender::Appender;
-use persistence::aof::journal::Journal;
-use persistence::aof::repair::Repair;
-use persistence::log::Batch;
-use replication::members::stored::Notes;
-use runtime::clock::{Instant, steady_now};
-
 use crate::Storage;
 use crate::aof::orders::{Increment, Order};
 use crate::aof::writer::group_commit::GroupCommit;
@@ -32,8 +16,22 @@ use crate::log::pressure::Speed;
 use crate::replication::members::notes::PendingNote;
 use config::Settings;
 use config::topic::append_only::AppendFsync;
+use engine::order::LogPosition;
+use engine::shard::DbIndex;
+use persistence::aof::appender::Appender;
+use persistence::aof::journal::Journal;
+use persistence::aof::repair::Repair;
+use persistence::log::Batch;
 use replication::excerpt::Excerpt;
+use replication::members::stored::Notes;
 use rewriting::Ending;
+use runtime::clock::{Instant, steady_now};
+use runtime::thread::Thread;
+use std::collections::VecDeque;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, Sender, channel};
+use std::time::Duration;
 use syncing::SyncUnderWay;
 
 /// Interval of syncs with `everysec`, and delay before a failed write is tried again.

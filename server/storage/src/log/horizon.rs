@@ -13,10 +13,9 @@
 //! - A core reports after it has journaled, and before its flush.
 //! - No wake-up is lost: a waiting core registers and then checks again; a reporting core reports and then looks for registrations.
 
+use engine::order::{CoreSet, ShardId, Stamp};
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, fence};
-
-use engine::order::{CoreSet, ShardId, Stamp};
 
 /// Reports of all cores.
 #[derive(Debug, Default)]

@@ -4,11 +4,10 @@
 //! leaves only after all shards have recorded the command's writes (see `ShardLog::is_awaited` of the engine). So every write
 //! that a client knows of is at [`Reach::shipped`] or below.
 
+use engine::order::{LogPosition, ShardId};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-
-use engine::order::{LogPosition, ShardId};
 
 /// Progress of the log, shared by all cores and the writer thread.
 #[derive(Debug, Default)]

@@ -4,8 +4,8 @@
 //! write, and nothing would show it. A known command can still fail on the data that it meets, as on a writable replica. That is
 //! reported, and `propagation-error-behavior` decides.
 
-use std::fmt;
-
+use crate::functions::LibraryChange;
+use cluster::commands::deletion::{deletion_of, flushed_slot, trimmed_slots};
 use cluster::machine::Order;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
@@ -15,13 +15,11 @@ use engine::command::spec::{Command, Run};
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
 use engine::limits::Limits;
+use engine::order::packed::Packable;
 use engine::shard::DbIndex;
 use persistence::rdb::FaultKind;
 use persistence::snapshot::LoadFault;
-
-use crate::functions::LibraryChange;
-use cluster::commands::deletion::{deletion_of, flushed_slot, trimmed_slots};
-use engine::order::packed::Packable;
+use std::fmt;
 
 /// Stands for the command in the refusal of a snapshot.
 const SNAPSHOT: &str = "(snapshot)";

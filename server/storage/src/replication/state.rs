@@ -2,24 +2,21 @@
 //!
 //! Invariant: code that needs several of the locks takes them in this order: failover, members, guard, primary, history.
 
-use parking_lot::{Mutex, MutexGuard};
-use peers::named_primary::{Inquiry, Sentinels};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
-
-use engine::order::ShardId;
-use engine::random::Random;
-use engine::time::SteadyMillis;
-use replication::members::MemberId;
-use replication::{Failover, History, Primary, ReplicationId};
-use runtime::threads::Threads;
-
 use super::members::shared::{Members, State};
-
 use super::replica::following::Following;
 use crate::replication::guard::Guard;
 use crate::replication::primary::dropped::Dropped;
+use engine::order::ShardId;
+use engine::random::Random;
+use engine::time::SteadyMillis;
+use parking_lot::{Mutex, MutexGuard};
+use peers::named_primary::{Inquiry, Sentinels};
+use replication::members::MemberId;
 use replication::position::Position;
+use replication::{Failover, History, Primary, ReplicationId};
+use runtime::threads::Threads;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// State of replication that all cores share.
 pub struct ReplicationState {

@@ -1,21 +1,19 @@
 //! Description of a snapshot: its purpose, destination and content, and its outcome.
 
-use config::topic::memory::EvictionPolicy;
-use engine::time::UnixMillis;
-use std::path::PathBuf;
-use std::sync::Arc;
-
+use crate::replication::primary::pipe::PipeWriter;
 use cluster::slots::SlotSet;
+use config::Settings;
+use config::topic::memory::EvictionPolicy;
 use engine::effect::readers::Reader;
 use engine::order::{Exclusive, ShardId};
 use engine::shard::Shard;
+use engine::time::UnixMillis;
 use persistence::rdb::format::Version;
 use persistence::snapshot::chunk::{Chunk, Encoding, Usage};
 use persistence::snapshot::file::Target;
 use replication::primary::SnapshotForm;
-
-use crate::replication::primary::pipe::PipeWriter;
-use config::Settings;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 /// Purpose of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,9 +4,8 @@
 //! Files whose name contains the process id of a running process are kept, as another server may be saving to the same
 //! directory.
 
-use std::path::{Path, PathBuf};
-
 use crate::Storage;
+use std::path::{Path, PathBuf};
 
 /// Deletes unfinished snapshots and rewrites in `folder` whose processes have ended.
 pub(super) fn remove(storage: &Storage, folder: &Path) {

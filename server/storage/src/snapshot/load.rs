@@ -1,32 +1,30 @@
 //! Loading of snapshots: a reader thread, which is no core, reads the file and sends each key to the core of its partition.
 
-use engine::keyspace::key::HashSeed;
-use engine::limits::Limits;
-use engine::order::ShardId;
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
-
-use engine::command::error::CommandError;
-use engine::key::partition::{Partition, Partitioning};
-use engine::search::schema::{self, Catalog, Definition};
-use engine::value::json::Source;
-use persistence::rdb::format::Version;
-use persistence::rdb::values::stored_rounding;
-use persistence::snapshot::LoadFault;
-use persistence::snapshot::batch::{Batch, Duplicates};
-use persistence::snapshot::reader::{Portion, Record, SnapshotReader};
-
 use crate::Storage;
 use crate::functions::read_library;
 use crate::log::json_source::Author;
 use crate::snapshot::loading::{Began, Destination, Summary};
 use crate::snapshot::long_values::LongValues;
 use config::Settings;
+use engine::command::error::CommandError;
+use engine::key::partition::{Partition, Partitioning};
+use engine::keyspace::key::HashSeed;
+use engine::limits::Limits;
+use engine::order::ShardId;
+use engine::search::schema::{self, Catalog, Definition};
+use engine::value::json::Source;
 use lua::{Libraries, Library};
+use persistence::rdb::format::Version;
+use persistence::rdb::values::stored_rounding;
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::batch::{Batch, Duplicates};
+use persistence::snapshot::reader::{Portion, Record, SnapshotReader};
 use replication::position;
 use replication::position::Position;
 use runtime::clock::unix_now;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
 /// The server into which a thread loads a file.
 pub struct Loader<'l> {

@@ -3,16 +3,15 @@
 //! One thread reads the file. Every core decodes the batches of its own shard in between the work for its clients. Most
 //! commands are refused meanwhile, unless clients are served from the old data.
 
+use engine::key::partition::Partition;
 use parking_lot::{Mutex, MutexGuard};
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::batch::{Batch, Duplicates, Loaded};
 use runtime::clock::{Instant, unix_now};
 use runtime::thread::Condvar;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
-
-use engine::key::partition::Partition;
-use persistence::snapshot::LoadFault;
-use persistence::snapshot::batch::{Batch, Duplicates, Loaded};
 
 /// Bytes of undecoded batches from which the reader waits: once, and for each core.
 const MAX_WAITING_BYTES: usize = 3 << 20;

@@ -5,20 +5,18 @@
 //! reader handles faults and the end of the cores.
 
 use crate::Storage;
-use std::collections::VecDeque;
-use std::panic::resume_unwind;
-use std::thread::{Scope, ScopedJoinHandle};
-
+use crate::snapshot::load::Loader;
 use data::limits::Limits;
 use engine::key::partition::Partition;
+use engine::keyspace::key::HashSeed;
 use engine::random::Random;
 use persistence::rdb::values::Maker;
 use persistence::snapshot::batch::Batch;
 use persistence::snapshot::reader::RawKey;
-
-use crate::snapshot::load::Loader;
-use engine::keyspace::key::HashSeed;
 use runtime::clock::unix_now;
+use std::collections::VecDeque;
+use std::panic::resume_unwind;
+use std::thread::{Scope, ScopedJoinHandle};
 
 /// Encoded size from which on a value gets a thread, in bytes.
 const LONG: usize = 1 << 20;

@@ -12,25 +12,22 @@
 //!
 //! Redis starts without data in the second and in the last case, and its next save overwrites the old data.
 
-use std::io::ErrorKind;
-use std::path::Path;
-use std::sync::Arc;
-
+use crate::aof::load::LogEnd;
+use crate::replication::members::identity::FormerMember;
+use crate::snapshot::load::{Loader, load_front};
+use crate::snapshot::{leftovers, load};
+use crate::{Storage, aof};
+use config::Settings;
 use engine::shard::DbIndex;
 use persistence::aof::manifest::Manifest;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 use replication::members::stored::{Note, Notes};
-use runtime::clock::{Instant, steady_now};
-
-use crate::Storage;
-use crate::aof;
-use crate::aof::load::LogEnd;
-use crate::replication::members::identity::FormerMember;
-use crate::snapshot::load::{Loader, load_front};
-use crate::snapshot::{leftovers, load};
-use config::Settings;
 use replication::position::Position;
+use runtime::clock::{Instant, steady_now};
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
 
 /// Stored data that a start loads.
 #[derive(Debug)]

@@ -1,17 +1,15 @@
 //! The process's record of its snapshots: the running one, and results of earlier ones.
 
+use crate::snapshot::job::{Outcome, Purpose};
+use crate::snapshot::snapshot_memory::SnapshotMemory;
+use crate::snapshot::transfer::Transfer;
+use engine::order::ShardId;
+use engine::time::{SteadyMillis, UnixMillis};
 use parking_lot::Mutex;
 use runtime::clock::Instant;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-
-use engine::order::ShardId;
-use engine::time::{SteadyMillis, UnixMillis};
-
-use crate::snapshot::job::{Outcome, Purpose};
-use crate::snapshot::snapshot_memory::SnapshotMemory;
-use crate::snapshot::transfer::Transfer;
 
 /// Time after a failed snapshot during which save points start no new one, in milliseconds.
 const RETRY_AFTER: i64 = 5_000;

@@ -3,9 +3,8 @@
 //!
 //! Eviction does not count this memory, as each evicted key would only add to it. `snapshot-memory-limit` bounds it instead.
 
-use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
-
 use engine::order::ShardId;
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 /// Number of bytes that the running snapshot holds back.
 #[derive(Debug)]

@@ -2,22 +2,20 @@
 //!
 //! Invariant: `walkers` counts each shard from its cut to the end of its walk, even if the snapshot is cancelled.
 
+use crate::snapshot::job::Outcome;
+use crate::snapshot::snapshot_memory::SnapshotMemory;
+use cluster::slots::{Slot, SlotSet};
+use engine::order::ShardId;
+use engine::shard::Shard;
 use parking_lot::Mutex;
+use persistence::rdb::format::Version;
+use persistence::snapshot::chunk::{Chunk, ChunkMaker, Encoding, Outlet, Part, ROOM, Source};
+use persistence::snapshot::header::DatabaseSize;
+use runtime::allocations;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, OnceLock};
-
-use cluster::slots::{Slot, SlotSet};
-use engine::order::ShardId;
-use engine::shard::Shard;
-use persistence::rdb::format::Version;
-use persistence::snapshot::chunk::{Chunk, ChunkMaker, Encoding, Outlet, Part, ROOM, Source};
-use persistence::snapshot::header::DatabaseSize;
-
-use crate::snapshot::job::Outcome;
-use crate::snapshot::snapshot_memory::SnapshotMemory;
-use runtime::allocations;
 
 /// Number of bytes in flight to the writer thread from which on cores pause their walks (back-pressure). Entries that are about
 /// to change are sent regardless. Deliberately low: the writer only gets processor time that clients leave, and this holds the

@@ -1,10 +1,9 @@
 //! Writer thread of a snapshot. It writes to the disk or to replicas, so that no core has to wait for them.
 
 use crate::Storage;
-use std::io;
-use std::sync::Arc;
-use std::sync::mpsc::Receiver;
-
+use crate::replication::primary::pipe::PipeWriter;
+use crate::snapshot::job::{Destination, Outcome};
+use crate::snapshot::transfer::Transfer;
 use engine::order::ShardId;
 use persistence::disk::Disk;
 use persistence::snapshot::chunk::Chunk;
@@ -12,10 +11,9 @@ use persistence::snapshot::file::{SnapshotFile, Target};
 use persistence::snapshot::header::Header;
 use persistence::snapshot::sequence::Sequence;
 use persistence::snapshot::stream::SnapshotStream;
-
-use crate::replication::primary::pipe::PipeWriter;
-use crate::snapshot::job::{Destination, Outcome};
-use crate::snapshot::transfer::Transfer;
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::Receiver;
 
 /// Chunks sent by the cores.
 type Chunks<'c> = dyn Iterator<Item = Chunk> + 'c;

@@ -1,5 +1,8 @@
 //! The files in `tier-dir`. They have no names, so even a killed server leaves nothing behind.
 
+use config::Settings;
+use engine::tier::{Buffer, TierFile};
+use rustix::fs::{FallocateFlags, Mode, OFlags};
 use std::fs::File;
 use std::io;
 use std::io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
@@ -7,11 +10,6 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
-
-use engine::tier::{Buffer, TierFile};
-use rustix::fs::{FallocateFlags, Mode, OFlags};
-
-use config::Settings;
 
 /// The place of a shard's cold values.
 #[derive(Clone)]

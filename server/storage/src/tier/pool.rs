@@ -1,16 +1,14 @@
 //! The threads that run the tier's jobs for all cores. Each kind of job has threads of its own, so
 //! that reads go on while writes hang, and don't wait for the encoding of large values.
 
-use std::collections::VecDeque;
-use std::sync::{Arc, OnceLock, mpsc};
-
+use crate::Storage;
+use config::resources::available_threads;
 use engine::order::ShardId;
 use engine::tier::{Done, Job, TierFile};
 use parking_lot::Mutex;
 use runtime::thread::Condvar;
-
-use crate::Storage;
-use config::resources::available_threads;
+use std::collections::VecDeque;
+use std::sync::{Arc, OnceLock, mpsc};
 
 /// Number of threads that the pool may have however few the cores are.
 const USUAL_THREADS: u64 = 12;

@@ -1,11 +1,10 @@
 //! The state of all tiers together. `maxmemory` and `tier-max-size` are limits of the process, so one shard may use all of them.
 
-use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
-
 use engine::shard::tiering::Fill;
 use engine::time::SteadyMillis;
 use parking_lot::Mutex;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 /// Milliseconds for which INFO shows a trouble after its end. Each eviction ends that of a full tier for a moment.
 const SHOWN: i64 = 1000;

@@ -4,19 +4,17 @@
 mod plan;
 pub(super) mod primaries;
 
-use std::num::NonZeroUsize;
-use std::thread::sleep;
-use std::time::Duration;
-
-use cluster::slots::SlotSet;
-
 use super::client::{Address, Client, text_of};
 use super::identity::{Identity, others_at};
 use super::login::LoginArguments;
 use super::progress::{ProgressLine, parts_of};
 use super::{complain, say};
+use cluster::slots::SlotSet;
 use plan::Move;
 use primaries::{Finder, Primary, Report};
+use std::num::NonZeroUsize;
+use std::thread::sleep;
+use std::time::Duration;
 
 /// Interval between two questions about a move.
 const POLL: Duration = Duration::from_millis(20);

@@ -1,8 +1,7 @@
 //! The choice of the slots to move: as few as possible, in long ranges.
 
-use std::cmp::Reverse;
-
 use cluster::slots::{Slot, SlotSet};
+use std::cmp::Reverse;
 
 /// Slots to move between two primaries, which are named by their index.
 #[derive(Debug)]
@@ -65,9 +64,8 @@ pub(super) fn moves(owned: &[SlotSet], shares: &[usize], most: usize) -> Vec<Mov
 
 #[cfg(test)]
 mod tests {
-    use engine::random::Random;
-
     use super::*;
+    use engine::random::Random;
 
     fn after(owned: &[SlotSet], shares: &[usize]) -> Vec<SlotSet> {
         let mut after = owned.to_vec();

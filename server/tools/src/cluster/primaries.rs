@@ -3,15 +3,13 @@
 //! Invariant: a connection counts as one to a node only after it has shown that node's ID. The address that the user has named may
 //! be that of a load balancer, and that of a node may have passed to another one.
 
-use std::collections::BTreeMap;
-
+use crate::client::{Address, Client, Credentials, text_of};
+use crate::identity::{ATTEMPTS, reach};
 use cluster::file::NodesFile;
 use cluster::nodes::{NodeFlags, NodeId, NodeInfo};
 use cluster::slots::SlotSet;
 use data::resp::value::Value;
-
-use crate::client::{Address, Client, Credentials, text_of};
-use crate::identity::{ATTEMPTS, reach};
+use std::collections::BTreeMap;
 
 pub(crate) struct Primary {
     pub(crate) id: NodeId,

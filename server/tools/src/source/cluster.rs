@@ -4,21 +4,6 @@
 //! before that snapshot's start until after it, and to which no primary knew a successor. Slots for which that is
 //! not certain are fetched in another round.
 
-use std::fs::File;
-use std::io::{self, Seek};
-use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread::sleep;
-use std::time::Duration;
-
-use cluster::nodes::NodeInfo;
-use cluster::slots::{Slot, SlotSet};
-use persistence::backup::draft::Draft;
-use persistence::backup::inventory::Origin;
-use persistence::snapshot::LoadFault;
-use persistence::snapshot::merge::Merge;
-use persistence::snapshot::reader::SnapshotReader;
-
 use super::stream::{Request, full_sync, receive_into, unwritten};
 use super::{Brought, Source, origin};
 use crate::client::{Address, Client, Credentials, text_of};
@@ -26,7 +11,20 @@ use crate::cluster::primaries::{self, Finder, Primary};
 use crate::coverage::unowned_gap;
 use crate::progress::ProgressLine;
 use crate::{complain, now};
+use cluster::nodes::NodeInfo;
+use cluster::slots::{Slot, SlotSet};
+use persistence::backup::draft::Draft;
+use persistence::backup::inventory::Origin;
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::merge::Merge;
+use persistence::snapshot::reader::SnapshotReader;
 use runtime::clock::unix_now;
+use std::fs::File;
+use std::io::{self, Seek};
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::sleep;
+use std::time::Duration;
 
 /// Number of rounds in a row that may bring nothing. Their pauses add up to a minute, for a failover.
 const MAX_EMPTY_ROUNDS: u32 = 6;

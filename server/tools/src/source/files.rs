@@ -4,13 +4,10 @@
 //! Invariant: the manifest is read again after all files were opened, and must not have changed. Open files stay readable even
 //! if the server deletes them, and every prefix of a log is a state that the server had.
 
-use std::fs::File;
-use std::io::{Read, Seek};
-use std::net::{IpAddr, ToSocketAddrs};
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
+use super::{Brought, Source, origin};
+use crate::client::{Address, Client, text_of};
+use crate::now;
+use crate::progress::ProgressLine;
 use data::resp::value::Value;
 use persistence::aof::folder::{Folder, FolderFault};
 use persistence::aof::manifest::{Listed, Manifest};
@@ -18,11 +15,12 @@ use persistence::aof::scanner::{LogFault, LogScanner, Unit};
 use persistence::backup::draft::Draft;
 use persistence::disk::RealDisk;
 use runtime::clock::Instant;
-
-use super::{Brought, Source, origin};
-use crate::client::{Address, Client, text_of};
-use crate::now;
-use crate::progress::ProgressLine;
+use std::fs::File;
+use std::io::{Read, Seek};
+use std::net::{IpAddr, ToSocketAddrs};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Interval of polling the server.
 const ASK_AGAIN: Duration = Duration::from_millis(100);

@@ -5,15 +5,13 @@ mod files;
 mod recorder;
 mod stream;
 
-use std::time::Duration;
-
+use super::client::{Address, Client, Credentials};
+use super::progress::ProgressLine;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Origin;
 use persistence::moment::Moment;
 use persistence::snapshot::conversion::Target;
-
-use super::client::{Address, Client, Credentials};
-use super::progress::ProgressLine;
+use std::time::Duration;
 
 /// Result of copying a server's data.
 pub(super) struct Brought {

@@ -2,21 +2,19 @@
 //!
 //! Invariant: the file and the acknowledged offset end with a complete unit.
 
-use std::io::{BufRead, ErrorKind};
-use std::time::Duration;
-
-use engine::command::args::Args;
-use engine::resp::request::Span;
-use persistence::aof::units::{Item, Kind, Role, UnitReader};
-use persistence::backup::draft::DraftFile;
-use persistence::moment::Moment;
-use runtime::clock::Instant;
-
 use super::stream::unwritten;
 use crate::client::{Client, lost};
 use crate::progress::ProgressLine;
 use crate::{complain, now};
+use engine::command::args::Args;
+use engine::resp::request::Span;
 use launch::shutdown_signals::{self, ShutdownSignals};
+use persistence::aof::units::{Item, Kind, Role, UnitReader};
+use persistence::backup::draft::DraftFile;
+use persistence::moment::Moment;
+use runtime::clock::Instant;
+use std::io::{BufRead, ErrorKind};
+use std::time::Duration;
 use storage::log::recorded::admit_anywhere;
 
 /// Interval of the acknowledgements.

@@ -7,10 +7,12 @@
 //!   > REPLCONF ACK offset, once a second       < commands
 //! ```
 
-use std::io::{self, BufRead, ErrorKind};
-use std::path::Path;
-use std::time::Duration;
-
+use super::recorder::Recorder;
+use super::{Brought, Source, origin};
+use crate::client::{Address, Client, Credentials, lost};
+use crate::identity::{Identity, Role};
+use crate::progress::ProgressLine;
+use crate::{UNKNOWN_COMMAND, now};
 use engine::command::args::OwnedArgs;
 use engine::effect::stream::encode;
 use persistence::aof::folder::Folder;
@@ -18,13 +20,9 @@ use persistence::aof::manifest::Manifest;
 use persistence::backup::draft::Draft;
 use persistence::disk::{Disk, RealDisk};
 use persistence::snapshot::reader::{Record, SnapshotReader};
-
-use super::recorder::Recorder;
-use super::{Brought, Source, origin};
-use crate::client::{Address, Client, Credentials, lost};
-use crate::identity::{Identity, Role};
-use crate::progress::ProgressLine;
-use crate::{UNKNOWN_COMMAND, now};
+use std::io::{self, BufRead, ErrorKind};
+use std::path::Path;
+use std::time::Duration;
 use storage::log::json_source::{ANNOTATION, Author};
 
 /// Length of the mark that ends a snapshot of unknown size.

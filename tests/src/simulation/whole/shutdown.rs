@@ -212,7 +212,7 @@ impl Run {
         }
         if self.case.state == "awaiting a snapshot" || self.dice.below(4) == 0 {
             self.send("CONFIG SET rdb-key-save-delay 40000\r\nBGSAVE");
-            self.run_until(|run| run.server.process.saves.is_running());
+            self.run_until(|run| run.server.process.storage.saves.is_running());
             self.send("CONFIG SET rdb-key-save-delay 1000");
         }
         if self.case.state != "running" {
@@ -315,12 +315,16 @@ impl Run {
         };
         self.saving.insert(attempt.number);
         assert_eq!(self.saving.len(), 1, "the last snapshot was begun again");
-        let purpose = process.saves.running().map(|running| running.purpose);
+        let purpose = process
+            .storage
+            .saves
+            .running()
+            .map(|running| running.purpose);
         assert_eq!(purpose, Some(Purpose::Final));
         // A reload may begin to load while the last snapshot waits for its locks. It has saved all keys itself.
-        let is_excused = self.may_be_cancelled || process.loading.is_under_way();
+        let is_excused = self.may_be_cancelled || process.storage.loading.is_under_way();
         assert!(
-            is_excused || !process.saves.is_given_up(),
+            is_excused || !process.storage.saves.is_given_up(),
             "the last snapshot was cancelled"
         );
     }

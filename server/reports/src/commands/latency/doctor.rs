@@ -1,13 +1,12 @@
 //! LATENCY DOCTOR.
 
-use std::fmt::Write;
-
 use crate::commands::RecordsCall;
 use config::Settings;
 use engine::command::args::Args;
 use engine::resp::reply::ReplyWriter;
 use engine::session::Done;
 use runtime::latency::Latency;
+use std::fmt::Write;
 
 pub(super) fn doctor(call: &RecordsCall<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let report = report(&call.threads.latency(), call.settings);

@@ -11,9 +11,9 @@ mod prefixes;
 pub(super) mod traffic;
 pub(super) mod walk;
 
-use std::sync::Arc;
-use std::time::Duration;
-
+use super::access::first_denied;
+use super::exchange::{Exchange, Figures};
+use super::response::Response;
 use acl::check::may_run;
 use acl::user::User;
 use engine::command::args::OwnedArgs;
@@ -22,10 +22,8 @@ use engine::shard::DbIndex;
 use runtime::clock::Instant;
 use runtime::net::ConnId;
 use serde_json::{Value, json};
-
-use super::access::first_denied;
-use super::exchange::{Exchange, Figures};
-use super::response::Response;
+use std::sync::Arc;
+use std::time::Duration;
 use traffic::CoreTraffic;
 use walk::Walk;
 

@@ -1,12 +1,10 @@
 //! Sums up sampled keys by their prefixes. A prefix is shown if it has much memory, so IDs need no rule.
 
+use crate::http::status::readable;
+use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
-
-use serde_json::{Value, json};
-
-use crate::http::status::readable;
 
 /// Bytes of a key in which prefixes are searched.
 const MAX_PREFIX_BYTES: usize = 64;

@@ -1,16 +1,14 @@
 //! The keys and the clients with the most commands.
 
-use std::cmp::Reverse;
-use std::collections::HashMap;
-use std::time::Duration;
-
+use super::TOP;
+use crate::http::status::readable;
 use engine::command::table::{CommandId, table};
 use engine::profile::{KeyUses, Ranking};
 use runtime::net::PeerAddr;
 use serde_json::{Value, json};
-
-use super::TOP;
-use crate::http::status::readable;
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::time::Duration;
 
 /// The counts of one core.
 pub struct CoreTraffic {

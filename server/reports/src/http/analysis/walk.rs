@@ -4,23 +4,21 @@
 //! The walk reads the size of every key, but samples names in proportion to that size. A sample of
 //! keys would miss the few large ones that often hold most of the memory.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::Duration;
-
+use super::prefixes::Samples;
+use super::{TOP, Viewer};
+use crate::http::exchange::{Answer, Answers};
+use crate::http::status::readable;
 use engine::key::slot::Slot;
 use engine::keyspace::entry::Entry;
 use engine::order::ShardId;
 use engine::shard::{DbIndex, Shard};
 use parking_lot::Mutex;
 use runtime::clock::Instant;
-use serde_json::{Value, json};
-
-use super::prefixes::Samples;
-use super::{TOP, Viewer};
-use crate::http::exchange::{Answer, Answers};
-use crate::http::status::readable;
 use runtime::threads::Threads;
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::Duration;
 
 /// Number of samples. The standard error for a twentieth of the memory is then 1.2 %.
 const SAMPLES: u64 = 1 << 17;

@@ -1,10 +1,9 @@
 //! The status page: one document with its style and script, which fills it from `/status.json`.
 
+use super::response::Response;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use sha2::{Digest, Sha256};
-
-use super::response::Response;
 
 const MARKUP: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");

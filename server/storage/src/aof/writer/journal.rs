@@ -2,9 +2,8 @@
 //!
 //! Invariant: the checkpoint is in a listed increment. It is set before cores learn that the file has their entries.
 
-use persistence::aof::journal::{Checkpoint, Journal};
-
 use crate::aof::writer::Writer;
+use persistence::aof::journal::{Checkpoint, Journal};
 
 /// The journal needs up to this many bytes for one byte of the log, with the shortest commands and partly used segments.
 const OVERHEAD: u64 = 4;

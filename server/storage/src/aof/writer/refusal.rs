@@ -1,10 +1,9 @@
 //! Handling of failed writes and syncs: clients cannot write until the disk works again. With `appendfsync always` the process
 //! exits instead, as acknowledged writes must be durable.
 
-use std::io;
-
 use crate::aof::writer::Writer;
 use config::topic::append_only::AppendFsync;
+use std::io;
 
 /// Operation that the disk refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,14 +3,13 @@
 //! Invariant: a base is adopted only after its increment has begun. Otherwise no listed file would contain the writes since the
 //! snapshot was cut. If the increment cannot be created, the rewrite fails, and the log continues in the old file.
 
+use crate::aof::orders::WholeBase;
+use crate::aof::writer::{Increment, Writer};
+use crate::snapshot::job::Purpose;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
-
-use crate::aof::orders::WholeBase;
-use crate::aof::writer::{Increment, Writer};
-use crate::snapshot::job::Purpose;
 
 /// Finished rewrite, see [`crate::aof::writer::Order::EndRewrite`].
 pub(super) struct Ending {

@@ -5,18 +5,16 @@
 //! Invariant: data whose sync failed counts as lost until a new base contains it. The system may forget which pages it could
 //! not write, and then later syncs succeed without them.
 
-use std::io;
-use std::sync::mpsc::{Receiver, TryRecvError, channel};
-use std::time::Duration;
-
-use engine::order::LogPosition;
-use persistence::aof::appender::SeparateSync;
-use runtime::clock::Instant;
-
 use crate::aof::orders::Order;
 use crate::aof::writer::refusal::Step;
 use crate::aof::writer::{SECOND, Writer};
 use config::topic::append_only::AppendFsync;
+use engine::order::LogPosition;
+use persistence::aof::appender::SeparateSync;
+use runtime::clock::Instant;
+use std::io;
+use std::sync::mpsc::{Receiver, TryRecvError, channel};
+use std::time::Duration;
 
 /// A sync on another thread counts as delayed if data is written this long after the first write during it. Redis postpones
 /// such writes for the same time.

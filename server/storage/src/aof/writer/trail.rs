@@ -3,11 +3,10 @@
 //! Invariant: a file name in the trail is never reused for another file. File numbers only grow, and the trail is cleared where
 //! the numbering restarts.
 
-use std::path::Path;
-use std::sync::Arc;
-
 use crate::aof::writer::Writer;
 use replication::excerpt::Excerpt;
+use std::path::Path;
+use std::sync::Arc;
 
 impl Writer {
     /// Records that the last `len` bytes of the file are these parts of the stream.

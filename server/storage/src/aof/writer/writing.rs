@@ -2,13 +2,12 @@
 //!
 //! Invariant: bytes that the disk refused are written again, completely, before any later ones.
 
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-
 use crate::aof::repair;
 use crate::aof::writer::refusal::Step;
 use crate::aof::writer::{SECOND, Writer};
 use runtime::clock::{Instant, since_epoch};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 impl Writer {
     /// Writes all pending bytes, until the disk refuses some.

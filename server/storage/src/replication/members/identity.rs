@@ -9,21 +9,19 @@
 //!
 //! Invariant: `NAME.stopped` is durably deleted before the member promises or acknowledges anything.
 
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-
+use super::guests::Guest;
+use crate::Storage;
+use config::Settings;
 use parking_lot::Mutex;
 use persistence::disk::{Disk, folder_of, store};
 use replication::members::stored::Note;
 use replication::members::{MemberId, Membership, Origin, Term};
 use replication::{ReplicationId, ReplicationOffset};
-
-use super::guests::Guest;
-use crate::Storage;
-use config::Settings;
 use runtime::clock::steady_now;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// State of the file with the member's number. Its lock is held while the file is written.
 #[derive(Debug, Default)]

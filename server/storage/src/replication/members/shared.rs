@@ -3,19 +3,17 @@
 //! Invariant: `Members::reign` names a period from before the first write that a primary admits until after the last one has
 //! run, because roles change while all locks are held.
 
-use parking_lot::{Mutex, MutexGuard};
-use std::collections::{BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-
-use engine::order::ShardId;
-use engine::time::SteadyMillis;
-use replication::ReplicationOffset;
-use replication::members::{Membership, Shortage};
-use replication::restart::{Claims, ReplicaAddress};
-
 use super::guests::Guest;
 use super::identity::MemberFile;
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
+use parking_lot::{Mutex, MutexGuard};
+use replication::ReplicationOffset;
 use replication::members::reign::{Fate, Reign, ReignNumber};
+use replication::members::{Membership, Shortage};
+use replication::restart::{Claims, ReplicaAddress};
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 /// Time in milliseconds for which a member with newer data makes a primary outdated. It tries again every second.
 const OUTDATED_FOR: i64 = 2500;

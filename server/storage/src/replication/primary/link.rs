@@ -1,12 +1,10 @@
 //! The connection of a replica: the capabilities it reported, and the data it is sent at present.
 
-use std::sync::Arc;
-
-use replication::members::{Hello, MemberId, Welcome};
-use replication::primary::{Introduction, ReplicaId};
-
 use super::pipe::Pipe;
+use replication::members::{Hello, MemberId, Welcome};
 use replication::primary::screen::Screen;
+use replication::primary::{Introduction, ReplicaId};
+use std::sync::Arc;
 
 /// Source of the data that a replica is sent at present.
 #[derive(Debug, Default)]

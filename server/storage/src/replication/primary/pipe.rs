@@ -9,18 +9,16 @@
 //! Invariant: a reader learns of the end together with the last byte. A replica acknowledges its
 //! snapshot at once, and an acknowledgement before the known end would be ignored.
 
+use crate::Storage;
+use engine::order::ShardId;
 use parking_lot::{Mutex, MutexGuard};
+use replication::ReplicationId;
+use replication::primary::ReplicaId;
 use runtime::thread::Condvar;
 use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
-
-use engine::order::ShardId;
-use replication::ReplicationId;
-use replication::primary::ReplicaId;
-
-use crate::Storage;
 
 /// Bytes buffered for the slowest reader.
 const MOST: usize = 4 << 20;

@@ -6,14 +6,12 @@
 //!
 //! Invariant: marks ascend in both offset and position.
 
+use crate::Storage;
+use engine::order::LogPosition;
+use replication::ReplicationOffset;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-
-use engine::order::LogPosition;
-use replication::ReplicationOffset;
-
-use crate::Storage;
 
 /// Largest number of marks. Beyond it the newest is moved, as happens if the file is never synced.
 const MOST_MARKS: usize = 1024;

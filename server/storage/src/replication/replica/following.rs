@@ -1,16 +1,14 @@
 //! State of the link to the primary, which all cores share.
 
-use parking_lot::{Mutex, MutexGuard};
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-
-use engine::time::SteadyMillis;
-use engine::value::json::Source;
-use replication::replica::LinkState;
-
 use crate::log::recorded::Refusal;
 use config::Settings;
 use config::topic::replication::Primary;
+use engine::time::SteadyMillis;
+use engine::value::json::Source;
+use parking_lot::{Mutex, MutexGuard};
 use replication::position::Position;
+use replication::replica::LinkState;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 /// Role of this server, for the check of commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

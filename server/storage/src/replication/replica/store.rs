@@ -1,20 +1,18 @@
 //! Queue between core 0, which receives a snapshot, and a thread that writes it to a file or loads it. If the thread is slower
 //! than the network, core 0 stops reading from the primary for a while (back-pressure).
 
+use crate::Storage;
+use engine::order::ShardId;
+use persistence::disk::{Disk, DiskFile};
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::reader::{Record, SnapshotReader};
+use runtime::clock::since_epoch;
+use runtime::threads::Threads;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-
-use engine::order::ShardId;
-use persistence::disk::{Disk, DiskFile};
-use persistence::snapshot::LoadFault;
-use persistence::snapshot::reader::{Record, SnapshotReader};
-
-use crate::Storage;
-use runtime::clock::since_epoch;
-use runtime::threads::Threads;
 
 /// Bytes that may wait in the queue before core 0 stops reading.
 const MOST_WAITING: usize = 8 << 20;
