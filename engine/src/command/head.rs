@@ -26,6 +26,33 @@ pub struct WriteEffect {
     pub check: Option<Check>,
 }
 
+impl WriteEffect {
+    /// A write that is undone from a copy of its keys, and may remove anything.
+    pub const BY_COPY: Self = Self::unchecked(Undo::Copy, Removes::Anything);
+    /// A write that is undone from a copy of its keys, and removes nothing that they need to exist.
+    pub const KEEPS_KEY_BY_COPY: Self = Self::unchecked(Undo::Copy, Removes::Nothing);
+    /// A write whose handler saves what it changes, and that may remove anything.
+    pub const IN_PLACE: Self = Self::unchecked(Undo::InPlace, Removes::Anything);
+    /// A write whose handler saves what it changes, and that removes nothing that the key needs to exist.
+    pub const KEEPS_KEY_IN_PLACE: Self = Self::unchecked(Undo::InPlace, Removes::Nothing);
+    /// A write that only deletes keys.
+    pub const DELETION: Self = Self::unchecked(Undo::Deletion, Removes::Anything);
+
+    const fn unchecked(undo: Undo, removes: Removes) -> Self {
+        WriteEffect {
+            undo,
+            removes,
+            check: None,
+        }
+    }
+
+    /// Adds the check of the arguments, which a write with options or limits needs.
+    pub const fn checked_by(mut self, check: Check) -> Self {
+        self.check = Some(check);
+        self
+    }
+}
+
 /// The way to undo a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Undo {

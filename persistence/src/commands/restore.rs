@@ -10,7 +10,7 @@ use crate::rdb::values::module;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
-use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -28,11 +28,7 @@ use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::Value;
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::Copy,
-    removes: Removes::Anything,
-    check: Some(check),
-};
+const EFFECT: WriteEffect = WriteEffect::BY_COPY.checked_by(check);
 
 const BUSY_KEY: CommandError = CommandError::new("BUSYKEY Target key name already exists.");
 const BAD_PAYLOAD: CommandError =

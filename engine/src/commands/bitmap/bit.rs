@@ -4,7 +4,7 @@ use super::bit_offset::BitOffset;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::string::stored::raw;
@@ -13,11 +13,10 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
 
 pub(super) const SETBIT: Command = Command {
-    head: Head::write("setbit", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: Some(|args, limits| BitOffset::parse(args.at(2), limits).map(drop)),
-    }),
+    head: Head::write("setbit", Needs::Value, Route::ByKey).effect(
+        WriteEffect::KEEPS_KEY_IN_PLACE
+            .checked_by(|args, limits| BitOffset::parse(args.at(2), limits).map(drop)),
+    ),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::BITMAP,

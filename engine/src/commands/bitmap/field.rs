@@ -6,7 +6,7 @@ use super::field_operation::{Action, FieldOperation};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::string::stored::raw;
@@ -63,11 +63,10 @@ const WRITE: Argument = Argument::new(
 
 pub(super) const BITFIELD: Command = Command {
     head: Head::write("bitfield", Needs::Value, Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Nothing,
-            check: Some(|args, limits| FieldOperation::parse_all(args, limits).map(drop)),
-        })
+        .effect(
+            WriteEffect::KEEPS_KEY_IN_PLACE
+                .checked_by(|args, limits| FieldOperation::parse_all(args, limits).map(drop)),
+        )
         .find_keys(find_keys),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::DENYOOM),

@@ -3,7 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -20,11 +20,7 @@ use data::vector::Vectors;
 
 pub(super) const BITOP: Command = Command {
     head: Head::write("bitop", Needs::Value, Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(|args, _| Operation::parse(args).map(drop)),
-        })
+        .effect(WriteEffect::BY_COPY.checked_by(|args, _| Operation::parse(args).map(drop)))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),

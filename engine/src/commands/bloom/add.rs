@@ -5,7 +5,7 @@ use super::row::{Done, ITEM, KEY, WRITES, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -21,11 +21,8 @@ const EXPANSION: Argument = Argument::new("expansion", ArgumentKind::Integer)
 const NONSCALING: Argument = Argument::word("nonscaling", "NONSCALING").optional();
 
 pub(super) const RESERVE: Command = row(
-    Head::write("bf.reserve", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: Some(|args, _| Options::of_reserve(args).map(drop)),
-    }),
+    Head::write("bf.reserve", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| Options::of_reserve(args).map(drop))),
     Arity::AtLeast(4),
     ADDS,
     reserve,
@@ -37,11 +34,7 @@ pub(super) const RESERVE: Command = row(
 );
 
 pub(super) const ADD: Command = row(
-    Head::write("bf.add", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: None,
-    }),
+    Head::write("bf.add", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     Arity::Exactly(3),
     ADDS,
     |context, args, reply| add(&Options::DEFAULT, context, args, reply).map(drop),
@@ -53,11 +46,7 @@ pub(super) const ADD: Command = row(
 );
 
 pub(super) const MADD: Command = row(
-    Head::write("bf.madd", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: None,
-    }),
+    Head::write("bf.madd", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     Arity::AtLeast(3),
     ADDS,
     |context, args, reply| add_many(&Options::DEFAULT, context, args, reply),
@@ -69,11 +58,9 @@ pub(super) const MADD: Command = row(
 );
 
 pub(super) const INSERT: Command = row(
-    Head::write("bf.insert", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: Some(|args, _| Options::of_insert(args).map(drop)),
-    }),
+    Head::write("bf.insert", Needs::Value, Route::ByKey).effect(
+        WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| Options::of_insert(args).map(drop)),
+    ),
     Arity::AtLeast(4),
     ADDS,
     |context, args, reply| add_many(&Options::of_insert(args)?, context, args, reply),

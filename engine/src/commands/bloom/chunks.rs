@@ -4,7 +4,7 @@ use super::row::{Done, KEY, NOT_FOUND, WRITES, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -28,11 +28,7 @@ pub(super) const SCANDUMP: Command = row(
 );
 
 pub(super) const LOADCHUNK: Command = row(
-    Head::write("bf.loadchunk", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    Head::write("bf.loadchunk", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
     Arity::Exactly(4),
     WRITES,
     load,

@@ -4,7 +4,7 @@ use super::target_db::target_db;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -21,11 +21,7 @@ const TARGET: usize = 2;
 
 pub(super) const COPY: Command = Command {
     head: Head::write("copy", Needs::Value, Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(check),
-        })
+        .effect(WriteEffect::BY_COPY.checked_by(check))
         .databases(Databases::TargetOption(3)),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM),

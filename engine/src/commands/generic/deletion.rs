@@ -3,7 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Join, Run, anything};
 use crate::command::traits::Traits;
@@ -26,11 +26,7 @@ const KEYS: &[KeySpec] = &[KeySpec::range(
 const TIPS: &[&str] = &["request_policy:multi_shard", "response_policy:agg_sum"];
 const ARGUMENTS: &[Argument] = &[Argument::key().multiple()];
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::Deletion,
-    removes: Removes::Anything,
-    check: None,
-};
+const EFFECT: WriteEffect = WriteEffect::DELETION;
 
 pub(super) const DEL: Command = Command {
     head: Head::write("del", Needs::Outline, Route::ByKey)

@@ -8,7 +8,7 @@ use super::expire_condition::ExpireCondition;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
@@ -23,11 +23,7 @@ use crate::time::UnixMillis;
 const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))];
 const HISTORY: &[(&str, &str)] = &[("7.0.0", "Takes the options `NX`, `XX`, `GT` and `LT`.")];
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::InPlace,
-    removes: Removes::Anything,
-    check: Some(CHECK),
-};
+const EFFECT: WriteEffect = WriteEffect::IN_PLACE.checked_by(CHECK);
 
 pub(super) const EXPIRE: Command = row(
     Head::write("expire", Needs::Outline, Route::ByKey).effect(EFFECT),

@@ -4,7 +4,7 @@ use super::target_db::target_db;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Known, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::traits::Databases;
@@ -14,11 +14,9 @@ use crate::shard::context::ShardContext;
 
 pub(super) const MOVE: Command = Command {
     head: Head::write("move", Needs::Value, Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(|args, limits| target_db(args.at(2), limits).map(drop)),
-        })
+        .effect(
+            WriteEffect::BY_COPY.checked_by(|args, limits| target_db(args.at(2), limits).map(drop)),
+        )
         .known_as(Known::Move)
         .databases(Databases::Target(2)),
     arity: Arity::Exactly(3),

@@ -5,7 +5,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -24,11 +24,7 @@ const ARGUMENTS: &[Argument] = &[
     Argument::new("newkey", ArgumentKind::Key(1)),
 ];
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::Copy,
-    removes: Removes::Anything,
-    check: None,
-};
+const EFFECT: WriteEffect = WriteEffect::BY_COPY;
 
 pub(super) const RENAME: Command = Command {
     head: Head::write("rename", Needs::Value, Route::ByKey).effect(EFFECT),

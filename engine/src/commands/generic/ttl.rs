@@ -3,7 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Handler, Run};
 use crate::effect::event::Event;
@@ -62,11 +62,7 @@ pub(super) const PERSIST: Command = Command {
     flags: Flags::WRITE.union(Flags::FAST),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
     ..row(
-        Head::write("persist", Needs::Outline, Route::ByKey).effect(WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Anything,
-            check: None,
-        }),
+        Head::write("persist", Needs::Outline, Route::ByKey).effect(WriteEffect::IN_PLACE),
         docs("2.2.0", "Removes the expiration of a key"),
         persist,
     )

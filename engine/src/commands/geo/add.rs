@@ -4,7 +4,7 @@ use super::point::{LATITUDE, LONGITUDE, position};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -14,11 +14,9 @@ use crate::shard::context::ShardContext;
 use crate::value::sorted_set::{Added, Addition, Condition, SortedSet};
 
 pub(super) const GEOADD: Command = Command {
-    head: Head::write("geoadd", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: Some(|args, _| Places::parse(args).map(drop)),
-    }),
+    head: Head::write("geoadd", Needs::Value, Route::ByKey).effect(
+        WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| Places::parse(args).map(drop)),
+    ),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::GEO,

@@ -10,7 +10,7 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::execute::key_positions;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{Begin, KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -67,11 +67,8 @@ const WRITING: Flags = Flags::WRITE
     .union(Flags::MOVABLE_KEYS);
 
 pub(super) const GEORADIUS: Command = Command {
-    head: Head::write("georadius", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(super::query::CHECK_RADIUS),
-    }),
+    head: Head::write("georadius", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(super::query::CHECK_RADIUS)),
     arity: Arity::AtLeast(6),
     flags: WRITING,
     acl: Acl::GEO,
@@ -134,11 +131,8 @@ pub(super) const GEORADIUS_RO: Command = Command {
 };
 
 pub(super) const GEORADIUSBYMEMBER: Command = Command {
-    head: Head::write("georadiusbymember", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(super::query::CHECK_BY_MEMBER),
-    }),
+    head: Head::write("georadiusbymember", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(super::query::CHECK_BY_MEMBER)),
     arity: Arity::AtLeast(5),
     keys: MEMBER_KEYS,
     docs: Docs::new(

@@ -7,7 +7,7 @@ use super::unit::UNIT;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -55,11 +55,7 @@ pub(super) const GEOSEARCH: Command = Command {
 
 pub(super) const GEOSEARCHSTORE: Command = Command {
     head: Head::write("geosearchstore", Needs::Value, Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(super::query::CHECK_SEARCH),
-        })
+        .effect(WriteEffect::BY_COPY.checked_by(super::query::CHECK_SEARCH))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(8),
     flags: Flags::WRITE.union(Flags::DENYOOM),

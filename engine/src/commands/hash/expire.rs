@@ -9,7 +9,7 @@ use super::lifetime::{Unit, log_text};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
 use crate::command::syntax::Check;
@@ -24,11 +24,7 @@ use crate::value::hash::{Fate, Hash};
 const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))];
 pub(super) const EVENT: Event = Event::hash("hexpire");
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::InPlace,
-    removes: Removes::Anything,
-    check: Some(CHECK),
-};
+const EFFECT: WriteEffect = WriteEffect::IN_PLACE.checked_by(CHECK);
 
 pub(super) const HEXPIRE: Command = row(
     Head::write("hexpire", Needs::Value, Route::ByKey).effect(EFFECT),

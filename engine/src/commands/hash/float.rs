@@ -5,7 +5,7 @@ use super::rules::set_field;
 use super::set_expire::log_expiry;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::long_double::LongDouble;
 use crate::command::spec::{Argument, ArgumentKind, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -14,7 +14,7 @@ use crate::shard::context::ShardContext;
 use crate::value::hash::{Hash, NewExpiry};
 
 pub(super) const HINCRBYFLOAT: Command = Command {
-    head: Head::write("hincrbyfloat", Needs::Value, Route::ByKey).effect(WriteEffect { undo: Undo::InPlace, removes: Removes::Nothing, check: None }),
+    head: Head::write("hincrbyfloat", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     docs: Docs::new(
         "hash",
         "2.6.0",

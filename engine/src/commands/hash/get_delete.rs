@@ -5,7 +5,7 @@ use super::fields::{FIELDS, names, type_first};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::commands::element::reply_value;
@@ -14,11 +14,8 @@ use crate::shard::context::ShardContext;
 use crate::value::hash::Hash;
 
 pub(super) const HGETDEL: Command = Command {
-    head: Head::write("hgetdel", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: Some(super::persist::CHECK),
-    }),
+    head: Head::write("hgetdel", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(super::persist::CHECK)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::HASH,

@@ -7,7 +7,7 @@ use super::persist;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::commands::element::reply_value;
@@ -19,11 +19,9 @@ use crate::time::UnixMillis;
 use crate::value::hash::{Fate, Hash};
 
 pub(super) const HGETEX: Command = Command {
-    head: Head::write("hgetex", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: Some(|args, _| parse(args, UnixMillis::default()).map(drop)),
-    }),
+    head: Head::write("hgetex", Needs::Value, Route::ByKey).effect(
+        WriteEffect::IN_PLACE.checked_by(|args, _| parse(args, UnixMillis::default()).map(drop)),
+    ),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::HASH,

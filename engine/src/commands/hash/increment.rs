@@ -4,7 +4,7 @@ use super::rules::set_field;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -14,11 +14,8 @@ use crate::shard::context::ShardContext;
 use crate::value::hash::{Hash, NewExpiry};
 
 pub(super) const HINCRBY: Command = Command {
-    head: Head::write("hincrby", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: None,
-    }),
+    head: Head::write("hincrby", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::HASH,

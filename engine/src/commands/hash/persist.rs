@@ -4,7 +4,7 @@ use super::fields::{FIELDS, names, type_first};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::command::syntax::Check;
@@ -17,11 +17,8 @@ use crate::value::hash::{Fate, Hash};
 pub(super) const EVENT: Event = Event::hash("hpersist");
 
 pub(super) const HPERSIST: Command = Command {
-    head: Head::write("hpersist", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: Some(CHECK),
-    }),
+    head: Head::write("hpersist", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(CHECK)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::HASH,

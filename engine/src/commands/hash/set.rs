@@ -4,7 +4,7 @@ use super::rules::{set_field, with_rules};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::syntax::key_and_pairs;
@@ -22,11 +22,8 @@ const PAIRS: &[Argument] = &[
 const EVENT: Event = Event::hash("hset");
 
 pub(super) const HSET: Command = Command {
-    head: Head::write("hset", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: Some(key_and_pairs),
-    }),
+    head: Head::write("hset", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(key_and_pairs)),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::HASH,
@@ -49,11 +46,8 @@ pub(super) const HSET: Command = Command {
 };
 
 pub(super) const HMSET: Command = Command {
-    head: Head::write("hmset", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: Some(key_and_pairs),
-    }),
+    head: Head::write("hmset", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(key_and_pairs)),
     docs: Docs::new(
         "hash",
         "2.0.0",
@@ -71,11 +65,7 @@ pub(super) const HMSET: Command = Command {
 };
 
 pub(super) const HSETNX: Command = Command {
-    head: Head::write("hsetnx", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: None,
-    }),
+    head: Head::write("hsetnx", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     arity: Arity::Exactly(4),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::INSERT))],
     docs: Docs::new(

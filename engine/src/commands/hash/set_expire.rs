@@ -8,7 +8,7 @@ use super::rules::with_rules;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::traits::{Release, Requires};
@@ -24,11 +24,10 @@ use crate::value::hash::{Hash, NewExpiry};
 
 pub(super) const HSETEX: Command = Command {
     head: Head::write("hsetex", Needs::Value, Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Anything,
-            check: Some(|args, _| Options::parse(args, UnixMillis::default()).map(drop)),
-        })
+        .effect(
+            WriteEffect::IN_PLACE
+                .checked_by(|args, _| Options::parse(args, UnixMillis::default()).map(drop)),
+        )
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(6),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),

@@ -4,7 +4,7 @@ use super::event::EVENT;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::string::stored::raw;
@@ -13,11 +13,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
 
 pub(super) const PFADD: Command = Command {
-    head: Head::write("pfadd", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Nothing,
-        check: None,
-    }),
+    head: Head::write("pfadd", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_BY_COPY),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::HYPERLOGLOG,

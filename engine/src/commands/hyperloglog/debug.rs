@@ -3,7 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::hyperloglog::{self, Encoding, Registers, SparseOp, sparse_ops};
@@ -12,11 +12,7 @@ use crate::shard::context::ShardContext;
 use crate::shard::string_guard::StringGuard;
 
 pub(super) const PFDEBUG: Command = Command {
-    head: Head::write("pfdebug", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("pfdebug", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::ADMIN),
     acl: Acl::HYPERLOGLOG,

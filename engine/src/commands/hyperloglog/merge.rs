@@ -5,7 +5,7 @@ use super::event::EVENT;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -15,11 +15,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
 
 pub(super) const PFMERGE: Command = Command {
-    head: Head::write("pfmerge", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Nothing,
-        check: None,
-    }),
+    head: Head::write("pfmerge", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_BY_COPY),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::HYPERLOGLOG,

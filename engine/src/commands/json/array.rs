@@ -11,7 +11,7 @@ use super::row::{GROWS, INDEX, KEY, PATH, START, STOP, VALUE, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::spec::{Arity, Command};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -19,11 +19,8 @@ use crate::value::json::path::Path;
 use crate::value::json::{Kind, Node, Source};
 
 pub(super) const ARRAPPEND: Command = row(
-    Head::write("json.arrappend", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Nothing,
-        check: Some(check_path),
-    }),
+    Head::write("json.arrappend", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_BY_COPY.checked_by(check_path)),
     Arity::AtLeast(4),
     GROWS,
     |context, args, reply| insert(None, context, args, reply),
@@ -34,11 +31,8 @@ pub(super) const ARRAPPEND: Command = row(
 );
 
 pub(super) const ARRINSERT: Command = row(
-    Head::write("json.arrinsert", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(check_path),
-    }),
+    Head::write("json.arrinsert", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(check_path)),
     Arity::AtLeast(5),
     GROWS,
     |context, args, reply| insert(Some(access::integer(args.at(3))?), context, args, reply),
@@ -49,11 +43,8 @@ pub(super) const ARRINSERT: Command = row(
 );
 
 pub(super) const ARRPOP: Command = row(
-    Head::write("json.arrpop", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(|args, _| pop_arguments(args).map(drop)),
-    }),
+    Head::write("json.arrpop", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(|args, _| pop_arguments(args).map(drop))),
     Arity::AtLeast(2),
     Flags::WRITE,
     pop,
@@ -64,11 +55,8 @@ pub(super) const ARRPOP: Command = row(
 );
 
 pub(super) const ARRTRIM: Command = row(
-    Head::write("json.arrtrim", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(check_path),
-    }),
+    Head::write("json.arrtrim", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(check_path)),
     Arity::Exactly(5),
     Flags::WRITE,
     trim,

@@ -8,7 +8,7 @@ use super::effects::{Effect, Effects, Removed};
 use super::row::{KEY_AND_ANY_PATH, docs, row};
 use crate::command::args::Args;
 use crate::command::flags::Flags;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::spec::{Arity, Command};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -17,11 +17,8 @@ use crate::value::json::{Json, Kind, Node, Number, Source};
 
 const DELETED: Event = Event::module("json.del");
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::Copy,
-    removes: Removes::Anything,
-    check: Some(|args, _| access::last_path(args, 2).map(drop)),
-};
+const EFFECT: WriteEffect =
+    WriteEffect::BY_COPY.checked_by(|args, _| access::last_path(args, 2).map(drop));
 
 pub(super) const DEL: Command = row(
     Head::write("json.del", Needs::Value, Route::ByKey).effect(EFFECT),

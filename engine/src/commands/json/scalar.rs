@@ -8,7 +8,7 @@ use super::row::{GROWS, KEY, PATH, VALUE, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command};
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
@@ -21,11 +21,8 @@ const SEARCHED_BYTES: usize = 2000;
 const WITH_NUMBER: &[Argument] = &[KEY, PATH, Argument::new("number", ArgumentKind::Double)];
 
 pub(super) const NUMINCRBY: Command = row(
-    Head::write("json.numincrby", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Nothing,
-        check: Some(check_path),
-    }),
+    Head::write("json.numincrby", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_BY_COPY.checked_by(check_path)),
     Arity::Exactly(4),
     Flags::WRITE,
     |context, args, reply| SUM.run(context, args, reply),
@@ -33,11 +30,8 @@ pub(super) const NUMINCRBY: Command = row(
 );
 
 pub(super) const NUMMULTBY: Command = row(
-    Head::write("json.nummultby", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(check_path),
-    }),
+    Head::write("json.nummultby", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(check_path)),
     Arity::Exactly(4),
     Flags::WRITE,
     |context, args, reply| PRODUCT.run(context, args, reply),
@@ -45,11 +39,8 @@ pub(super) const NUMMULTBY: Command = row(
 );
 
 pub(super) const NUMPOWBY: Command = row(
-    Head::write("json.numpowby", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(check_path),
-    }),
+    Head::write("json.numpowby", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(check_path)),
     Arity::Exactly(4),
     Flags::WRITE,
     |context, args, reply| POWER.run(context, args, reply),
@@ -57,11 +48,8 @@ pub(super) const NUMPOWBY: Command = row(
 );
 
 pub(super) const TOGGLE: Command = row(
-    Head::write("json.toggle", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(check_path),
-    }),
+    Head::write("json.toggle", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(check_path)),
     Arity::Exactly(3),
     Flags::WRITE,
     toggle,
@@ -69,11 +57,8 @@ pub(super) const TOGGLE: Command = row(
 );
 
 pub(super) const STRAPPEND: Command = row(
-    Head::write("json.strappend", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Nothing,
-        check: Some(|args, _| append_path(args).map(drop)),
-    }),
+    Head::write("json.strappend", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_BY_COPY.checked_by(|args, _| append_path(args).map(drop))),
     Arity::AtLeast(3),
     GROWS,
     append,

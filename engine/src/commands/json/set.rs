@@ -7,7 +7,7 @@ use super::effects::{Effect, log_document};
 use super::row::{GROWS, KEY, PATH, VALUE, WRITTEN_KEY, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Known, Needs, Route, WriteEffect};
 use crate::command::keys::KeySpec;
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Run, Steps};
@@ -22,11 +22,9 @@ use crate::value::{NewValue, Value, ValueRef};
 const CONDITIONS: &[Argument] = &[Argument::word("nx", "NX"), Argument::word("xx", "XX")];
 
 pub(super) const SET: Command = row(
-    Head::write("json.set", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Nothing,
-        check: Some(|args, _| Request::parse(args).map(drop)),
-    }),
+    Head::write("json.set", Needs::Value, Route::ByKey).effect(
+        WriteEffect::KEEPS_KEY_BY_COPY.checked_by(|args, _| Request::parse(args).map(drop)),
+    ),
     Arity::AtLeast(4),
     GROWS,
     set,
@@ -46,11 +44,7 @@ pub(super) const SET: Command = row(
 
 pub(super) const MERGE: Command = row(
     Head::write("json.merge", Needs::Value, Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(check_path),
-        })
+        .effect(WriteEffect::BY_COPY.checked_by(check_path))
         .known_as(Known::JsonMerge),
     Arity::Exactly(4),
     GROWS,
@@ -62,11 +56,8 @@ pub(super) const MERGE: Command = row(
 );
 
 pub(super) const MSET: Command = Command {
-    head: Head::write("json.mset", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(|args, _| check_triples(args)),
-    }),
+    head: Head::write("json.mset", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(|args, _| check_triples(args))),
     keys: &[KeySpec::range(1, -1, 3, WRITTEN_KEY)],
     docs: docs(
         "Sets values in several documents",

@@ -5,7 +5,7 @@ use super::direction::ENDS;
 use super::pieces;
 use super::transfer::{BACK_TO_FRONT, BY_WORDS, Ends, KEYS, decide};
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::seconds;
 use crate::command::waits::{BlockingKind, Waits, same_words};
@@ -18,13 +18,8 @@ const NAMES: [Argument; 2] = [
 const TIMEOUT: Argument = Argument::new("timeout", ArgumentKind::Double);
 
 pub(super) const BLMOVE: Command = Command {
-    head: Head::write("blmove", Needs::List(pieces::end_of_source), Route::ByKey).effect(
-        WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Anything,
-            check: Some(super::transfer::CHECK),
-        },
-    ),
+    head: Head::write("blmove", Needs::List(pieces::end_of_source), Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(super::transfer::CHECK)),
     arity: Arity::Exactly(6),
     flags: FLAGS,
     acl: Acl::LIST,
@@ -69,11 +64,7 @@ pub(super) const BRPOPLPUSH: Command = Command {
         Needs::List(pieces::last_of_source),
         Route::ByKey,
     )
-    .effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    .effect(WriteEffect::IN_PLACE),
     arity: Arity::Exactly(4),
     flags: FLAGS,
     acl: Acl::LIST,

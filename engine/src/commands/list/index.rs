@@ -4,7 +4,7 @@ use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -37,11 +37,8 @@ pub(super) const LINDEX: Command = Command {
 };
 
 pub(super) const LSET: Command = Command {
-    head: Head::write("lset", Needs::List(pieces::replaced), Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: None,
-    }),
+    head: Head::write("lset", Needs::List(pieces::replaced), Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::LIST,

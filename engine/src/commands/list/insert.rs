@@ -4,7 +4,7 @@ use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -14,13 +14,8 @@ use crate::value::collection::Collection;
 use crate::value::list::{List, NodeLimit, Side};
 
 pub(super) const LINSERT: Command = Command {
-    head: Head::write("linsert", Needs::List(pieces::up_to_pivot), Route::ByKey).effect(
-        WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Nothing,
-            check: Some(|args, _| side(args).map(drop)),
-        },
-    ),
+    head: Head::write("linsert", Needs::List(pieces::up_to_pivot), Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| side(args).map(drop))),
     arity: Arity::Exactly(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::LIST,

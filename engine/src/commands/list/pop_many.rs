@@ -10,7 +10,7 @@ use super::transfer::Outcome;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -21,13 +21,8 @@ use crate::value::list::{End, List};
 use crate::value::string::parse_int;
 
 pub(super) const LMPOP: Command = Command {
-    head: Head::write("lmpop", Needs::List(pieces::pop_many::<1>), Route::ByKey).effect(
-        WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Anything,
-            check: Some(|args, _| PopMany::parse(args, 1).map(drop)),
-        },
-    ),
+    head: Head::write("lmpop", Needs::List(pieces::pop_many::<1>), Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| PopMany::parse(args, 1).map(drop))),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
     acl: Acl::LIST,

@@ -5,7 +5,7 @@ use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
 use crate::resp::reply::ReplyWriter;
@@ -20,11 +20,7 @@ const ARGUMENTS: &[Argument] = &[
     Argument::new("element", ArgumentKind::String).multiple(),
 ];
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::InPlace,
-    removes: Removes::Nothing,
-    check: None,
-};
+const EFFECT: WriteEffect = WriteEffect::KEEPS_KEY_IN_PLACE;
 
 const fn row(head: Head, docs: Docs, handler: Handler) -> Command {
     Command {

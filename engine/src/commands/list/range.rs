@@ -4,7 +4,7 @@ use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -40,11 +40,8 @@ pub(super) const LRANGE: Command = Command {
 };
 
 pub(super) const LTRIM: Command = Command {
-    head: Head::write("ltrim", Needs::List(pieces::trimmed), Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("ltrim", Needs::List(pieces::trimmed), Route::ByKey)
+        .effect(WriteEffect::IN_PLACE),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,
     acl: Acl::LIST,

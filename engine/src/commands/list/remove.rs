@@ -4,7 +4,7 @@ use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -14,11 +14,8 @@ use crate::shard::context::ShardContext;
 use crate::value::list::{End, List, NodeLimit};
 
 pub(super) const LREM: Command = Command {
-    head: Head::write("lrem", Needs::List(pieces::removed), Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("lrem", Needs::List(pieces::removed), Route::ByKey)
+        .effect(WriteEffect::IN_PLACE),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,
     acl: Acl::LIST,

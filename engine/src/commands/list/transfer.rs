@@ -11,7 +11,7 @@ use super::pop::finish_pop;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -37,13 +37,8 @@ const NAMES: [Argument; 2] = [
 ];
 
 pub(super) const LMOVE: Command = Command {
-    head: Head::write("lmove", Needs::List(pieces::end_of_source), Route::ByKey).effect(
-        WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Anything,
-            check: Some(CHECK),
-        },
-    ),
+    head: Head::write("lmove", Needs::List(pieces::end_of_source), Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(CHECK)),
     arity: Arity::Exactly(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::LIST,
@@ -71,11 +66,7 @@ pub(super) const RPOPLPUSH: Command = Command {
         Needs::List(pieces::last_of_source),
         Route::ByKey,
     )
-    .effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    .effect(WriteEffect::IN_PLACE),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::LIST,

@@ -6,7 +6,7 @@ use super::combine::{
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -41,11 +41,7 @@ pub(super) const SINTERSTORE: Command = Command {
         SOURCES,
     ],
     ..storing(
-        Head::write("sinterstore", Needs::Value, Route::ByKey).effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: None,
-        }),
+        Head::write("sinterstore", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
         Docs::new(
             "set",
             "1.0.0",

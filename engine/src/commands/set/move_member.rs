@@ -3,7 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -18,11 +18,7 @@ const DESTINATION: usize = 2;
 const MEMBER: usize = 3;
 
 pub(super) const SMOVE: Command = Command {
-    head: Head::write("smove", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("smove", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::SET,

@@ -3,7 +3,7 @@
 use super::combine::{answer, answering, apply, gather, gather_sources, lent_sets, store, storing};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::payload::Payload;
 use crate::command::spec::{Command, Docs, Steps};
 use crate::commands::lending::give_back;
@@ -24,11 +24,7 @@ pub(super) const SUNION: Command = answering(
 );
 
 pub(super) const SUNIONSTORE: Command = storing(
-    Head::write("sunionstore", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    Head::write("sunionstore", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
     Docs::new(
         "set",
         "1.0.0",

@@ -3,7 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::float;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -13,11 +13,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::sorted_set::{Added, Addition, Comparison, Condition, SortedSet};
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::InPlace,
-    removes: Removes::Nothing,
-    check: Some(CHECK),
-};
+const EFFECT: WriteEffect = WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(CHECK);
 
 pub(super) const ZADD: Command = Command {
     head: Head::write("zadd", Needs::Value, Route::ByKey).effect(EFFECT),

@@ -6,7 +6,7 @@ use super::pop::{End, PopLog, choose, offer, take, write_popped};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -25,11 +25,7 @@ const ARGUMENTS: &[Argument] = &[
 /// Index of BZMPOP's `numkeys`.
 const COUNT_AT: usize = 2;
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::InPlace,
-    removes: Removes::Anything,
-    check: None,
-};
+const EFFECT: WriteEffect = WriteEffect::IN_PLACE;
 
 const fn row(head: Head, summary: &'static str, waits: &'static Waits) -> Command {
     Command {

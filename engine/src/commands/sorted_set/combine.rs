@@ -6,7 +6,7 @@ use super::source::{Source, lend_source, store};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -172,11 +172,10 @@ pub(super) const ZINTERCARD: Command = reading(
 
 pub(super) const ZUNIONSTORE: Command = storing(
     Head::write("zunionstore", Needs::Value, Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(|args, _| check_store(Operation::Union, "zunionstore", args)),
-        })
+        .effect(
+            WriteEffect::BY_COPY
+                .checked_by(|args, _| check_store(Operation::Union, "zunionstore", args)),
+        )
         .requires(Requires::ForOptions(release_of_options)),
     Docs::new(
         "sorted-set",
@@ -196,11 +195,7 @@ pub(super) const ZUNIONSTORE: Command = storing(
 
 pub(super) const ZINTERSTORE: Command = storing(
     Head::write("zinterstore", Needs::Value, Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(CHECK_INTERSECTION),
-        })
+        .effect(WriteEffect::BY_COPY.checked_by(CHECK_INTERSECTION))
         .requires(Requires::ForOptions(release_of_options)),
     Docs::new(
         "sorted-set",
@@ -225,11 +220,10 @@ pub(super) const ZINTERSTORE: Command = storing(
 );
 
 pub(super) const ZDIFFSTORE: Command = storing(
-    Head::write("zdiffstore", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(|args, _| check_store(Operation::Difference, "zdiffstore", args)),
-    }),
+    Head::write("zdiffstore", Needs::Value, Route::ByKey).effect(
+        WriteEffect::BY_COPY
+            .checked_by(|args, _| check_store(Operation::Difference, "zdiffstore", args)),
+    ),
     Docs::new(
         "sorted-set",
         "6.2.0",

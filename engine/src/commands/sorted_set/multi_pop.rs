@@ -4,7 +4,7 @@ use super::pop::{End, PopLog, choose, offer, take, write_popped};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -16,7 +16,7 @@ use crate::value::string::parse_int;
 const COUNT_AT: usize = 1;
 
 pub(super) const ZMPOP: Command = Command {
-    head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect { undo: Undo::InPlace, removes: Removes::Anything, check: Some(|args, _| MultiPop::parse(args, COUNT_AT).map(drop)) }),
+    head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE.checked_by(|args, _| MultiPop::parse(args, COUNT_AT).map(drop))),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
     acl: Acl::SORTEDSET,

@@ -6,7 +6,7 @@ use super::source::store;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -25,11 +25,9 @@ const GRAMMAR: Grammar = Grammar {
 };
 
 pub(super) const ZRANGESTORE: Command = Command {
-    head: Head::write("zrangestore", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(|args, _| RangeQuery::parse(args, GRAMMAR).map(drop)),
-    }),
+    head: Head::write("zrangestore", Needs::Value, Route::ByKey).effect(
+        WriteEffect::BY_COPY.checked_by(|args, _| RangeQuery::parse(args, GRAMMAR).map(drop)),
+    ),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::SORTEDSET,

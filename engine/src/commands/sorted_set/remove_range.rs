@@ -4,7 +4,7 @@ use super::bounds::{lex_range, rank_range, score_range};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -17,11 +17,7 @@ use std::ops::Range;
 
 const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::DELETE))];
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::InPlace,
-    removes: Removes::Anything,
-    check: None,
-};
+const EFFECT: WriteEffect = WriteEffect::IN_PLACE;
 
 /// Common parts of the command rows in this file.
 const fn row(head: Head, docs: Docs, run: Run) -> Command {

@@ -8,7 +8,7 @@ use super::trim_option::{Options, Purpose, TRIM, log_exact, release_of_options};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::traits::Requires;
@@ -32,11 +32,7 @@ const TOO_LARGE: CommandError = CommandError::new("ERR Elements are too large to
 
 pub(super) const XADD: Command = Command {
     head: Head::write("xadd", Needs::Stream(pieces::trimmed_by_add), Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Nothing,
-            check: Some(|args, _| parse(args, true).map(drop)),
-        })
+        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| parse(args, true).map(drop)))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),

@@ -8,7 +8,7 @@ use super::propagation::GroupName;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -32,11 +32,8 @@ const INSPECTED_PER_CLAIM: i64 = 10;
 
 pub(super) const XAUTOCLAIM: Command = Command {
     head: Head::write("xautoclaim", Needs::Stream(pieces::claimed), Route::ByKey).effect(
-        WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Nothing,
-            check: Some(|args, _| AutoClaim::parse(args, UnixMillis::default()).map(drop)),
-        },
+        WriteEffect::KEEPS_KEY_IN_PLACE
+            .checked_by(|args, _| AutoClaim::parse(args, UnixMillis::default()).map(drop)),
     ),
     arity: Arity::AtLeast(6),
     flags: Flags::WRITE.union(Flags::FAST),

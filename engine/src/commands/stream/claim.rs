@@ -7,7 +7,7 @@ use super::propagation::GroupName;
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -22,11 +22,10 @@ use crate::value::stream::group::{Deliveries, Group, Pending};
 use crate::value::stream::id::StreamId;
 
 pub(super) const XCLAIM: Command = Command {
-    head: Head::write("xclaim", Needs::Stream(pieces::by_ids), Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: Some(|args, _| Claim::parse(args, UnixMillis::default()).map(drop)),
-    }),
+    head: Head::write("xclaim", Needs::Stream(pieces::by_ids), Route::ByKey).effect(
+        WriteEffect::KEEPS_KEY_IN_PLACE
+            .checked_by(|args, _| Claim::parse(args, UnixMillis::default()).map(drop)),
+    ),
     arity: Arity::AtLeast(6),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STREAM,

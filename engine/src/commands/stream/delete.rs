@@ -5,7 +5,7 @@ use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -14,11 +14,8 @@ use crate::shard::context::ShardContext;
 use crate::value::stream::Stream;
 
 pub(super) const XDEL: Command = Command {
-    head: Head::write("xdel", Needs::Stream(pieces::deleted), Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: Some(|args, _| check(args.skip(2).iter())),
-    }),
+    head: Head::write("xdel", Needs::Stream(pieces::deleted), Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| check(args.skip(2).iter()))),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STREAM,

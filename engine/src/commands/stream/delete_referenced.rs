@@ -7,7 +7,7 @@ use super::propagation::log_ids;
 use super::references::{REFERENCES, References, acknowledge};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -27,11 +27,8 @@ const DELETED: i64 = 1;
 const SPARED: i64 = 2;
 
 pub(super) const XDELEX: Command = Command {
-    head: Head::write("xdelex", Needs::Stream(pieces::deleted), Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: Some(|args, _| parse(args, 2).map(drop)),
-    }),
+    head: Head::write("xdelex", Needs::Stream(pieces::deleted), Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| parse(args, 2).map(drop))),
     arity: Arity::AtLeast(5),
     docs: Docs::new(
         "stream",
@@ -45,13 +42,8 @@ pub(super) const XDELEX: Command = Command {
 };
 
 pub(super) const XACKDEL: Command = Command {
-    head: Head::write("xackdel", Needs::Stream(pieces::deleted), Route::ByKey).effect(
-        WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Anything,
-            check: Some(|args, _| parse(args, 3).map(drop)),
-        },
-    ),
+    head: Head::write("xackdel", Needs::Stream(pieces::deleted), Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| parse(args, 3).map(drop))),
     arity: Arity::AtLeast(6),
     keys: &[KeySpec::at(
         1,

@@ -5,7 +5,7 @@ use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::help::{help, help_row};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
@@ -72,11 +72,10 @@ pub(super) const XGROUP: Command = Command {
 
 const CREATE: Command = Command {
     head: Head::write("create", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(|args, _| Options::parse(args, true).and(check_count(args, 8))),
-        })
+        .effect(
+            WriteEffect::BY_COPY
+                .checked_by(|args, _| Options::parse(args, true).and(check_count(args, 8))),
+        )
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
@@ -103,11 +102,10 @@ const CREATE: Command = Command {
 
 const SETID: Command = Command {
     head: Head::write("setid", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(|args, _| Options::parse(args, false).and(check_count(args, 7))),
-        })
+        .effect(
+            WriteEffect::BY_COPY
+                .checked_by(|args, _| Options::parse(args, false).and(check_count(args, 7))),
+        )
         .requires(Requires::ForOptions(release_of_options)),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::UPDATE))],
@@ -124,11 +122,8 @@ const SETID: Command = Command {
 };
 
 const DESTROY: Command = Command {
-    head: Head::write("destroy", Needs::Stream(pieces::none), Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("destroy", Needs::Stream(pieces::none), Route::ByKey)
+        .effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::DELETE))],
@@ -144,13 +139,8 @@ const DESTROY: Command = Command {
 };
 
 const CREATECONSUMER: Command = Command {
-    head: Head::write("createconsumer", Needs::Stream(pieces::none), Route::ByKey).effect(
-        WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: None,
-        },
-    ),
+    head: Head::write("createconsumer", Needs::Stream(pieces::none), Route::ByKey)
+        .effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(5),
     docs: Docs::new(
         "stream",
@@ -164,13 +154,8 @@ const CREATECONSUMER: Command = Command {
 };
 
 const DELCONSUMER: Command = Command {
-    head: Head::write("delconsumer", Needs::Stream(pieces::none), Route::ByKey).effect(
-        WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: None,
-        },
-    ),
+    head: Head::write("delconsumer", Needs::Stream(pieces::none), Route::ByKey)
+        .effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(5),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::DELETE))],

@@ -8,7 +8,7 @@ use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
@@ -87,11 +87,10 @@ pub(super) fn record(
 }
 
 pub(super) const XCFGSET: Command = Command {
-    head: Head::write("xcfgset", Needs::Stream(pieces::none), Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: Some(|args, _| parse_retention(args, Retention::default()).map(drop)),
-    }),
+    head: Head::write("xcfgset", Needs::Stream(pieces::none), Route::ByKey).effect(
+        WriteEffect::IN_PLACE
+            .checked_by(|args, _| parse_retention(args, Retention::default()).map(drop)),
+    ),
     arity: Arity::AtLeast(2),
     docs: Docs::new(
         "stream",
@@ -170,13 +169,8 @@ fn xcfgset(
 }
 
 pub(super) const XIDMPRECORD: Command = Command {
-    head: Head::write("xidmprecord", Needs::Stream(pieces::by_ids), Route::ByKey).effect(
-        WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Anything,
-            check: Some(|args, _| parse_record(args).map(drop)),
-        },
-    ),
+    head: Head::write("xidmprecord", Needs::Stream(pieces::by_ids), Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| parse_record(args).map(drop))),
     arity: Arity::Exactly(5),
     flags: XACK.flags.union(Flags::DENYOOM),
     docs: Docs::new(

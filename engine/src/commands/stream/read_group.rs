@@ -12,7 +12,7 @@ use super::read_options::{BLOCK, COUNT, Position, ReadOptions, Reader, STREAMS, 
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::Timeout;
@@ -35,11 +35,7 @@ pub(super) const XREADGROUP: Command = Command {
         Needs::Stream(pieces::read_by_group),
         Route::ByKey,
     )
-    .effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: None,
-    })
+    .effect(WriteEffect::KEEPS_KEY_IN_PLACE)
     .with(Traits::BLOCK_OPTION),
     arity: Arity::AtLeast(7),
     flags: Flags::WRITE

@@ -6,7 +6,7 @@ use super::id_argument::{IDS, counted, id};
 use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
@@ -23,11 +23,8 @@ const NEGATIVE_COUNT: CommandError =
     CommandError::new("ERR Invalid RETRYCOUNT value, must be >= 0");
 
 pub(super) const XNACK: Command = Command {
-    head: Head::write("xnack", Needs::Stream(pieces::by_ids), Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: Some(|args, _| Release::parse(args).map(drop)),
-    }),
+    head: Head::write("xnack", Needs::Stream(pieces::by_ids), Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| Release::parse(args).map(drop))),
     arity: Arity::AtLeast(7),
     docs: Docs::new(
         "stream",

@@ -5,7 +5,7 @@ use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -32,11 +32,9 @@ const BELOW_LENGTH: CommandError = CommandError::new(
 
 pub(super) const XSETID: Command = Command {
     head: Head::write("xsetid", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Anything,
-            check: Some(|args, _| options(args, id(args.at(2))?).map(drop)),
-        })
+        .effect(
+            WriteEffect::IN_PLACE.checked_by(|args, _| options(args, id(args.at(2))?).map(drop)),
+        )
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),

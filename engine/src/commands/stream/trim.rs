@@ -6,7 +6,7 @@ use super::trim_option::{Options, Purpose, TRIM, log_exact, release_of_options};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::command::traits::Requires;
@@ -17,11 +17,10 @@ use crate::value::stream::Stream;
 
 pub(super) const XTRIM: Command = Command {
     head: Head::write("xtrim", Needs::Stream(pieces::trimmed), Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::InPlace,
-            removes: Removes::Nothing,
-            check: Some(|args, _| Options::parse(args, Purpose::Trim, true).map(drop)),
-        })
+        .effect(
+            WriteEffect::KEEPS_KEY_IN_PLACE
+                .checked_by(|args, _| Options::parse(args, Purpose::Trim, true).map(drop)),
+        )
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE,

@@ -3,7 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -13,11 +13,7 @@ use crate::shard::context::{ShardContext, Ttl};
 use crate::value::NewValue;
 
 pub(super) const APPEND: Command = Command {
-    head: Head::write("append", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: None,
-    }),
+    head: Head::write("append", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STRING,

@@ -7,7 +7,7 @@ use super::increment::INCR;
 use super::set::log_plain;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::long_double::LongDouble;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::generic::expiration::EXPIRES_OR_PERSISTS;
@@ -24,11 +24,8 @@ const INFINITE_VALUE: CommandError = CommandError::new("ERR value cannot be Infi
 const OVERFLOW: CommandError = CommandError::new("ERR applied increment would overflow");
 
 pub(super) const INCREX: Command = Command {
-    head: Head::write("increx", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(|args, _| Options::parse(args).map(drop)),
-    }),
+    head: Head::write("increx", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(|args, _| Options::parse(args).map(drop))),
     arity: Arity::AtLeast(2),
     docs: Docs::new(
         "string",

@@ -4,7 +4,7 @@ use super::comparison::{Comparison, IFDEQ, IFDNE, IFEQ, IFNE};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::syntax::Check;
@@ -19,11 +19,7 @@ const NO_CONDITION: CommandError =
 
 pub(super) const DELEX: Command = Command {
     head: Head::write("delex", Needs::Value, Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Deletion,
-            removes: Removes::Anything,
-            check: Some(CHECK),
-        })
+        .effect(WriteEffect::DELETION.checked_by(CHECK))
         .find_keys(find_keys),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),
@@ -54,11 +50,7 @@ pub(super) const DELEX: Command = Command {
 };
 
 pub(super) const DELIFEQ: Command = Command {
-    head: Head::write("delifeq", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Deletion,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("delifeq", Needs::Value, Route::ByKey).effect(WriteEffect::DELETION),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::RM.union(KeyFlags::DELETE))],
     docs: Docs::new(

@@ -3,7 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::long_double::LongDouble;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -13,11 +13,8 @@ use crate::shard::context::{ShardContext, Ttl};
 use crate::value::NewValue;
 
 pub(super) const INCRBYFLOAT: Command = Command {
-    head: Head::write("incrbyfloat", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Nothing,
-        check: None,
-    }),
+    head: Head::write("incrbyfloat", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_BY_COPY),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STRING,

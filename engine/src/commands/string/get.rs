@@ -4,7 +4,7 @@ use super::stored::reply_with_key;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -63,11 +63,7 @@ fn strlen(
 }
 
 pub(super) const GETDEL: Command = Command {
-    head: Head::write("getdel", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Deletion,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("getdel", Needs::Value, Route::ByKey).effect(WriteEffect::DELETION),
     arity: Arity::Exactly(2),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STRING,

@@ -5,7 +5,7 @@ use super::stored::reply_with_key;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::commands::generic::expiration::EXPIRES_OR_PERSISTS;
@@ -16,11 +16,8 @@ use crate::shard::context::ShardContext;
 use crate::time::UnixMillis;
 
 pub(super) const GETEX: Command = Command {
-    head: Head::write("getex", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Anything,
-        check: Some(|args, _| parse(args).map(drop)),
-    }),
+    head: Head::write("getex", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| parse(args).map(drop))),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STRING,

@@ -3,7 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
@@ -17,11 +17,7 @@ const KEYS: &[KeySpec] = &[KeySpec::at(
     KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),
 )];
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::InPlace,
-    removes: Removes::Nothing,
-    check: None,
-};
+const EFFECT: WriteEffect = WriteEffect::KEEPS_KEY_IN_PLACE;
 
 const fn counter(head: Head, arity: usize, docs: Docs, handler: Handler) -> Command {
     Command {

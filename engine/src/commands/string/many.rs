@@ -5,7 +5,7 @@ use super::stored::{from_argument, reply_string};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{
@@ -19,11 +19,7 @@ use crate::shard::parcel::Parcel;
 use crate::value::string::StringValue;
 use crate::value::{NewValue, Value};
 
-const EFFECT: WriteEffect = WriteEffect {
-    undo: Undo::Copy,
-    removes: Removes::Anything,
-    check: Some(CHECK),
-};
+const EFFECT: WriteEffect = WriteEffect::BY_COPY.checked_by(CHECK);
 
 pub(super) const MGET: Command = Command {
     head: Head::read("mget", Needs::Value, Route::ByKey),

@@ -8,7 +8,7 @@ use super::stored::from_argument;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{Find, KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -22,11 +22,8 @@ const INVALID_COUNT: CommandError = CommandError::new("ERR invalid numkeys value
 const TOO_FEW_PAIRS: CommandError = CommandError::new("ERR wrong number of key-value pairs");
 
 pub(super) const MSETEX: Command = Command {
-    head: Head::write("msetex", Needs::Outline, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: Some(|args, _| parse(args).map(drop)),
-    }),
+    head: Head::write("msetex", Needs::Outline, Route::ByKey)
+        .effect(WriteEffect::BY_COPY.checked_by(|args, _| parse(args).map(drop))),
     arity: Arity::AtLeast(4),
     flags: MSET.flags.union(Flags::MOVABLE_KEYS),
     keys: &[KeySpec {

@@ -4,7 +4,7 @@ use super::append::check_length;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -16,11 +16,8 @@ use crate::shard::context::{ShardContext, Ttl};
 use std::ops::Range;
 
 pub(super) const SETRANGE: Command = Command {
-    head: Head::write("setrange", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::InPlace,
-        removes: Removes::Nothing,
-        check: Some(CHECK),
-    }),
+    head: Head::write("setrange", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(CHECK)),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::STRING,

@@ -7,7 +7,7 @@ use super::stored::{from_argument, reply_with_key};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::traits::{Release, Requires};
@@ -23,11 +23,7 @@ const VALUE: Argument = Argument::new("value", ArgumentKind::String);
 
 pub(super) const SET: Command = Command {
     head: Head::write("set", Needs::ValueIf(reads_old_value), Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(|args, _| SetOptions::parse(args, 3).map(drop)),
-        })
+        .effect(WriteEffect::BY_COPY.checked_by(|args, _| SetOptions::parse(args, 3).map(drop)))
         .find_keys(find_keys)
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(3),
@@ -184,11 +180,7 @@ fn log_with_expiry(context: &mut ShardContext<'_>, key: &[u8], value: &[u8], at:
 }
 
 pub(super) const SETNX: Command = Command {
-    head: Head::write("setnx", Needs::Outline, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("setnx", Needs::Outline, Route::ByKey).effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STRING,
@@ -220,11 +212,7 @@ fn setnx(
 }
 
 pub(super) const SETEX: Command = Command {
-    head: Head::write("setex", Needs::Outline, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("setex", Needs::Outline, Route::ByKey).effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::STRING,
@@ -249,11 +237,7 @@ pub(super) const SETEX: Command = Command {
 };
 
 pub(super) const PSETEX: Command = Command {
-    head: Head::write("psetex", Needs::Outline, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("psetex", Needs::Outline, Route::ByKey).effect(WriteEffect::BY_COPY),
     docs: Docs::new(
         "string",
         "2.6.0",
@@ -288,11 +272,7 @@ fn store_for(
 }
 
 pub(super) const GETSET: Command = Command {
-    head: Head::write("getset", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
-        removes: Removes::Anything,
-        check: None,
-    }),
+    head: Head::write("getset", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STRING,

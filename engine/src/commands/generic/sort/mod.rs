@@ -15,7 +15,7 @@ mod source;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
-use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{Begin, Find, KeyFlags, KeySpec, OptionWord};
 use crate::command::look::{Found, WIDTH};
 use crate::command::payload::Payload;
@@ -38,11 +38,10 @@ const SOURCE: usize = 1;
 
 pub(super) const SORT: Command = Command {
     head: Head::write("sort", Needs::List(pieces::all_of_source), Route::ByKey)
-        .effect(WriteEffect {
-            undo: Undo::Copy,
-            removes: Removes::Anything,
-            check: Some(|args, _| Options::parse(args, Storing::Allowed).map(drop)),
-        })
+        .effect(
+            WriteEffect::BY_COPY
+                .checked_by(|args, _| Options::parse(args, Storing::Allowed).map(drop)),
+        )
         .with(Traits::SORT_OPTIONS),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE
