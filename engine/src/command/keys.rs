@@ -36,6 +36,15 @@ bitflags::bitflags! {
 }
 
 impl KeyFlags {
+    /// Changes the value, and returns or uses its data.
+    pub const RW_ACCESS_UPDATE: Self = Self::RW.union(Self::ACCESS).union(Self::UPDATE);
+    /// Removes data from the value, and returns or uses it.
+    pub const RW_ACCESS_DELETE: Self = Self::RW.union(Self::ACCESS).union(Self::DELETE);
+    /// Only reads the value, and returns or uses its data.
+    pub const RO_ACCESS: Self = Self::RO.union(Self::ACCESS);
+    /// Replaces the value.
+    pub const OW_UPDATE: Self = Self::OW.union(Self::UPDATE);
+
     /// Names for COMMAND INFO, in Redis's order.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
         const NAMES: [&str; 11] = [

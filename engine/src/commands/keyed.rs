@@ -12,7 +12,7 @@ pub(super) const fn row(
     handler: Handler,
     docs: Docs,
 ) -> Command {
-    const READ: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))];
+    const READ: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO_ACCESS)];
     const WRITTEN: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))];
     let keys = if flags.contains(Flags::WRITE) {
         WRITTEN

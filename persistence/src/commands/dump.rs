@@ -16,7 +16,7 @@ pub(super) const DUMP: Command = Command {
     arity: Arity::Exactly(2),
     flags: Flags::READONLY,
     acl: Acl::KEYSPACE,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "generic",

@@ -39,7 +39,7 @@ const BAD_IDLE_TIME: CommandError = CommandError::new("ERR Invalid IDLETIME valu
 const BAD_FREQUENCY: CommandError =
     CommandError::new("ERR Invalid FREQ value, must be >= 0 and <= 255");
 
-const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::OW.union(KeyFlags::UPDATE))];
+const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::OW_UPDATE)];
 const ARGUMENTS: &[Argument] = &[
     Argument::key(),
     Argument::new("ttl", ArgumentKind::Integer),

@@ -20,10 +20,7 @@ pub(super) const SETBIT: Command = Command {
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::BITMAP,
-    keys: &[KeySpec::at(
-        1,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),
-    )],
+    keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
     tips: &[],
     docs: Docs::new(
         "bitmap",
@@ -91,7 +88,7 @@ pub(super) const GETBIT: Command = Command {
     arity: Arity::Exactly(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::BITMAP,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "bitmap",

@@ -18,7 +18,7 @@ pub(super) const BITCOUNT: Command = Command {
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::BITMAP,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "bitmap",

@@ -73,10 +73,7 @@ pub(super) const BITFIELD: Command = Command {
     acl: Acl::BITMAP,
     keys: &[KeySpec::at(
         1,
-        KeyFlags::RW
-            .union(KeyFlags::ACCESS)
-            .union(KeyFlags::UPDATE)
-            .union(KeyFlags::VARIABLE_FLAGS),
+        KeyFlags::RW_ACCESS_UPDATE.union(KeyFlags::VARIABLE_FLAGS),
     )
     .note("This command allows both access and modification of the key")],
     tips: &[],
@@ -174,7 +171,7 @@ pub(super) const BITFIELD_RO: Command = Command {
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::BITMAP,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "bitmap",

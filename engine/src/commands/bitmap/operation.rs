@@ -26,8 +26,8 @@ pub(super) const BITOP: Command = Command {
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::BITMAP,
     keys: &[
-        KeySpec::at(2, KeyFlags::OW.union(KeyFlags::UPDATE)),
-        KeySpec::range(3, -1, 1, KeyFlags::RO.union(KeyFlags::ACCESS)),
+        KeySpec::at(2, KeyFlags::OW_UPDATE),
+        KeySpec::range(3, -1, 1, KeyFlags::RO_ACCESS),
     ],
     tips: &[],
     docs: Docs::new(

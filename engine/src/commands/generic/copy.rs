@@ -27,8 +27,8 @@ pub(super) const COPY: Command = Command {
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::KEYSPACE,
     keys: &[
-        KeySpec::at(SOURCE, KeyFlags::RO.union(KeyFlags::ACCESS)),
-        KeySpec::at(TARGET, KeyFlags::OW.union(KeyFlags::UPDATE)),
+        KeySpec::at(SOURCE, KeyFlags::RO_ACCESS),
+        KeySpec::at(TARGET, KeyFlags::OW_UPDATE),
     ],
     tips: &[],
     docs: Docs::new(

@@ -22,10 +22,7 @@ pub(super) const MOVE: Command = Command {
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::KEYSPACE,
-    keys: &[KeySpec::at(
-        1,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),
-    )],
+    keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
     tips: &[],
     docs: Docs::new(
         "generic",

@@ -15,10 +15,7 @@ use crate::shard::context::ShardContext;
 
 const SOURCE: usize = 1;
 const TARGET: usize = 2;
-const SOURCE_KEY: KeySpec = KeySpec::at(
-    SOURCE,
-    KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE),
-);
+const SOURCE_KEY: KeySpec = KeySpec::at(SOURCE, KeyFlags::RW_ACCESS_DELETE);
 const ARGUMENTS: &[Argument] = &[
     Argument::key(),
     Argument::new("newkey", ArgumentKind::Key(1)),
@@ -31,10 +28,7 @@ pub(super) const RENAME: Command = Command {
     arity: Arity::Exactly(3),
     flags: Flags::WRITE,
     acl: Acl::KEYSPACE,
-    keys: &[
-        SOURCE_KEY,
-        KeySpec::at(TARGET, KeyFlags::OW.union(KeyFlags::UPDATE)),
-    ],
+    keys: &[SOURCE_KEY, KeySpec::at(TARGET, KeyFlags::OW_UPDATE)],
     tips: &[],
     docs: Docs::new(
         "generic",

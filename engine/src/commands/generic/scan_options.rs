@@ -24,7 +24,7 @@ pub const COUNT: Argument = Argument::new("count", ArgumentKind::Integer)
     .token("COUNT")
     .optional();
 
-const WALKED: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))];
+const WALKED: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO_ACCESS)];
 
 /// Command row for a scan of the collection at a key.
 pub const fn walk(head: Head, acl: Acl, docs: Docs, handler: Handler) -> Command {

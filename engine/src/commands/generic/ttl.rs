@@ -13,7 +13,7 @@ use crate::time::UnixMillis;
 
 const NO_KEY: i64 = -2;
 const NO_EXPIRY: i64 = -1;
-const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))];
+const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO_ACCESS)];
 const ARGUMENTS: &[Argument] = &[Argument::key()];
 const CHANGING: &[&str] = &["nondeterministic_output"];
 const SINCE_MINUS_TWO: &[(&str, &str)] = &[("2.8.0", "Returns -2 for a missing key.")];

@@ -13,7 +13,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::sorted_set::SortedSet;
 
-const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))];
+const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO_ACCESS)];
 const MEMBERS: &[Argument] = &[
     Argument::key(),
     Argument::new("member", ArgumentKind::String)

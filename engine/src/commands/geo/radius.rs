@@ -16,7 +16,7 @@ use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::resp::reply::ReplyWriter;
 
-const SOURCE: KeySpec = KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS));
+const SOURCE: KeySpec = KeySpec::at(1, KeyFlags::RO_ACCESS);
 const ANY_UNIT: (&str, &str) = ("7.0.0", "Accepts units in upper case.");
 const ANY: (&str, &str) = ("6.2.0", "`COUNT` takes the option `ANY`.");
 const MEMBER: Argument = Argument::new("member", ArgumentKind::String);
@@ -45,7 +45,7 @@ const STORE: Argument = Argument::new(
 
 /// Key specifications: the source, and the destinations after `STORE` and `STOREDIST` from index `first` on.
 const fn keys(first: isize) -> [KeySpec; 3] {
-    let written = KeySpec::at(0, KeyFlags::OW.union(KeyFlags::UPDATE));
+    let written = KeySpec::at(0, KeyFlags::OW_UPDATE);
     [
         SOURCE,
         KeySpec {

@@ -30,7 +30,7 @@ pub(super) const GEOSEARCH: Command = Command {
     arity: Arity::AtLeast(7),
     flags: Flags::READONLY,
     acl: Acl::GEO,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "geo",
@@ -61,8 +61,8 @@ pub(super) const GEOSEARCHSTORE: Command = Command {
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::GEO,
     keys: &[
-        KeySpec::at(1, KeyFlags::OW.union(KeyFlags::UPDATE)),
-        KeySpec::at(2, KeyFlags::RO.union(KeyFlags::ACCESS)),
+        KeySpec::at(1, KeyFlags::OW_UPDATE),
+        KeySpec::at(2, KeyFlags::RO_ACCESS),
     ],
     tips: &[],
     docs: Docs::new(

@@ -17,7 +17,7 @@ pub(super) const HGETALL: Command = Command {
     arity: Arity::Exactly(2),
     flags: Flags::READONLY,
     acl: Acl::HASH,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output_order"],
     docs: docs("Returns all fields and values of a hash"),
     run: Run::OneShard(|context, args, reply| {

@@ -12,7 +12,7 @@ use crate::shard::context::ShardContext;
 use crate::time::UnixMillis;
 use crate::value::hash::Hash;
 
-const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))];
+const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO_ACCESS)];
 const ARGUMENTS: &[Argument] = &[Argument::key(), FIELDS];
 
 pub(super) const HTTL: Command = row(

@@ -20,7 +20,7 @@ pub(super) const HGET: Command = Command {
     arity: Arity::Exactly(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::HASH,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "hash",

@@ -19,10 +19,7 @@ pub(super) const HGETDEL: Command = Command {
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::HASH,
-    keys: &[KeySpec::at(
-        1,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE),
-    )],
+    keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_DELETE)],
     tips: &[],
     docs: Docs::new(
         "hash",

@@ -25,11 +25,9 @@ pub(super) const HGETEX: Command = Command {
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::HASH,
-    keys: &[KeySpec::at(
-        1,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),
-    )
-    .note("RW and UPDATE because it changes the TTL")],
+    keys: &[
+        KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE).note("RW and UPDATE because it changes the TTL")
+    ],
     tips: &[],
     docs: Docs::new(
         "hash",

@@ -19,10 +19,7 @@ pub(super) const HINCRBY: Command = Command {
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::HASH,
-    keys: &[KeySpec::at(
-        1,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),
-    )],
+    keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
     tips: &[],
     docs: Docs::new(
         "hash",

@@ -21,7 +21,7 @@ pub(super) const HRANDFIELD: Command = Command {
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::HASH,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "hash",

@@ -24,7 +24,7 @@ pub(super) const PFMERGE: Command = Command {
             TARGET,
             KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::INSERT),
         ),
-        KeySpec::range(2, -1, 1, KeyFlags::RO.union(KeyFlags::ACCESS)),
+        KeySpec::range(2, -1, 1, KeyFlags::RO_ACCESS),
     ],
     tips: &[],
     docs: Docs::new(

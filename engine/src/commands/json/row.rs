@@ -13,10 +13,9 @@ pub(super) const START: Argument = Argument::new("start", ArgumentKind::Integer)
 pub(super) const STOP: Argument = Argument::new("stop", ArgumentKind::Integer);
 pub(super) const KEY_AND_ANY_PATH: &[Argument] = &[KEY, PATH.optional()];
 
-pub(super) const READ_KEY: KeyFlags = KeyFlags::RO.union(KeyFlags::ACCESS);
+pub(super) const READ_KEY: KeyFlags = KeyFlags::RO_ACCESS;
 /// Every write can reveal contents, through a filter in its path.
-pub(super) const WRITTEN_KEY: KeyFlags =
-    KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE);
+pub(super) const WRITTEN_KEY: KeyFlags = KeyFlags::RW_ACCESS_UPDATE;
 /// Flags of a write that can make a document larger.
 pub(super) const GROWS: Flags = Flags::WRITE.union(Flags::DENYOOM);
 

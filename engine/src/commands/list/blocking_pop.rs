@@ -20,9 +20,7 @@ use crate::value::ValueRef;
 use crate::value::collection::Variant;
 use crate::value::list::{End, List};
 
-const TAKES: KeyFlags = KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE);
-
-const KEYS: &[KeySpec] = &[KeySpec::range(1, -2, 1, TAKES)];
+const KEYS: &[KeySpec] = &[KeySpec::range(1, -2, 1, KeyFlags::RW_ACCESS_DELETE)];
 const ARGUMENTS: &[Argument] = &[
     Argument::key().multiple(),
     Argument::new("timeout", ArgumentKind::Double),
@@ -86,7 +84,7 @@ pub(super) const BLMPOP: Command = Command {
         .union(Flags::BLOCKING)
         .union(Flags::MOVABLE_KEYS),
     acl: Acl::LIST,
-    keys: &[KeySpec::counted(2, TAKES)],
+    keys: &[KeySpec::counted(2, KeyFlags::RW_ACCESS_DELETE)],
     tips: &[],
     docs: Docs::new(
         "list",

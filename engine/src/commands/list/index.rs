@@ -20,7 +20,7 @@ pub(super) const LINDEX: Command = Command {
     arity: Arity::Exactly(3),
     flags: Flags::READONLY,
     acl: Acl::LIST,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "list",

@@ -17,10 +17,7 @@ use crate::shard::guard::{Guard, Survival};
 use crate::value::collection::Collection;
 use crate::value::list::{End, List, NodeLimit};
 
-const KEYS: &[KeySpec] = &[KeySpec::at(
-    1,
-    KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE),
-)];
+const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW_ACCESS_DELETE)];
 const ARGUMENTS: &[Argument] = &[
     Argument::key(),
     Argument::new("count", ArgumentKind::Integer)

@@ -26,10 +26,7 @@ pub(super) const LMPOP: Command = Command {
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
     acl: Acl::LIST,
-    keys: &[KeySpec::counted(
-        1,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE),
-    )],
+    keys: &[KeySpec::counted(1, KeyFlags::RW_ACCESS_DELETE)],
     tips: &[],
     docs: Docs::new(
         "list",

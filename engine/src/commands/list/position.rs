@@ -21,7 +21,7 @@ pub(super) const LPOS: Command = Command {
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY,
     acl: Acl::LIST,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "list",

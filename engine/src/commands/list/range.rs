@@ -26,7 +26,7 @@ pub(super) const LRANGE: Command = Command {
     arity: Arity::Exactly(4),
     flags: Flags::READONLY,
     acl: Acl::LIST,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "list",

@@ -25,10 +25,7 @@ use crate::value::list::{End, List, NodeLimit};
 const SOURCE: usize = 1;
 const DESTINATION: usize = 2;
 pub(crate) const KEYS: &[KeySpec] = &[
-    KeySpec::at(
-        SOURCE,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE),
-    ),
+    KeySpec::at(SOURCE, KeyFlags::RW_ACCESS_DELETE),
     KeySpec::at(DESTINATION, KeyFlags::RW.union(KeyFlags::INSERT)),
 ];
 const NAMES: [Argument; 2] = [

@@ -19,18 +19,10 @@ use crate::value::Value;
 use crate::value::collection::Variant;
 use crate::value::set::{PackedMembers, Set};
 
-const ALL_KEYS: &[KeySpec] = &[KeySpec::range(
-    1,
-    -1,
-    1,
-    KeyFlags::RO.union(KeyFlags::ACCESS),
-)];
+const ALL_KEYS: &[KeySpec] = &[KeySpec::range(1, -1, 1, KeyFlags::RO_ACCESS)];
 /// Source keys of a storing command: all but the destination.
-pub(super) const SOURCES: KeySpec = KeySpec::range(2, -1, 1, KeyFlags::RO.union(KeyFlags::ACCESS));
-const TARGET_AND_SOURCES: &[KeySpec] = &[
-    KeySpec::at(1, KeyFlags::OW.union(KeyFlags::UPDATE)),
-    SOURCES,
-];
+pub(super) const SOURCES: KeySpec = KeySpec::range(2, -1, 1, KeyFlags::RO_ACCESS);
+const TARGET_AND_SOURCES: &[KeySpec] = &[KeySpec::at(1, KeyFlags::OW_UPDATE), SOURCES];
 
 const SETS: &[Argument] = &[Argument::key().multiple()];
 const DESTINATION_AND_SETS: &[Argument] = &[

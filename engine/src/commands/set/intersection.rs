@@ -63,7 +63,7 @@ pub(super) const SINTERCARD: Command = Command {
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY.union(Flags::MOVABLE_KEYS),
     acl: Acl::SET,
-    keys: &[KeySpec::counted(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::counted(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "set",

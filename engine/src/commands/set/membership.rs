@@ -34,7 +34,7 @@ pub(super) const SMISMEMBER: Command = Command {
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SET,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "set",
@@ -70,7 +70,7 @@ pub(super) const SMEMBERS: Command = Command {
     arity: Arity::Exactly(2),
     flags: Flags::READONLY,
     acl: Acl::SET,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output_order"],
     docs: Docs::new(
         "set",

@@ -23,10 +23,7 @@ pub(super) const SMOVE: Command = Command {
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::SET,
     keys: &[
-        KeySpec::at(
-            SOURCE,
-            KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE),
-        ),
+        KeySpec::at(SOURCE, KeyFlags::RW_ACCESS_DELETE),
         KeySpec::at(DESTINATION, KeyFlags::RW.union(KeyFlags::INSERT)),
     ],
     tips: &[],

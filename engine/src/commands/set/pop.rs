@@ -31,10 +31,7 @@ pub(super) const SPOP: Command = Command {
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::SET,
-    keys: &[KeySpec::at(
-        1,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE),
-    )],
+    keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_DELETE)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "set",

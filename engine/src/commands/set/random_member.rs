@@ -19,7 +19,7 @@ pub(super) const SRANDMEMBER: Command = Command {
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::SET,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "set",

@@ -16,8 +16,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::time::UnixMillis;
 use crate::value::ValueRef;
 
-const TAKES: KeyFlags = KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE);
-const KEYS: &[KeySpec] = &[KeySpec::range(1, -2, 1, TAKES)];
+const KEYS: &[KeySpec] = &[KeySpec::range(1, -2, 1, KeyFlags::RW_ACCESS_DELETE)];
 const ARGUMENTS: &[Argument] = &[
     Argument::key().multiple(),
     Argument::new("timeout", ArgumentKind::Double),
@@ -87,7 +86,7 @@ pub(super) const BZMPOP: Command = Command {
         .union(Flags::BLOCKING)
         .union(Flags::MOVABLE_KEYS),
     acl: Acl::SORTEDSET,
-    keys: &[KeySpec::counted(COUNT_AT, TAKES)],
+    keys: &[KeySpec::counted(COUNT_AT, KeyFlags::RW_ACCESS_DELETE)],
     tips: &[],
     docs: Docs::new(
         "sorted-set",

@@ -22,10 +22,10 @@ use crate::shard::context::ShardContext;
 /// Index of the destination key.
 const TARGET: usize = 1;
 
-const READ_KEYS: &[KeySpec] = &[KeySpec::counted(1, KeyFlags::RO.union(KeyFlags::ACCESS))];
+const READ_KEYS: &[KeySpec] = &[KeySpec::counted(1, KeyFlags::RO_ACCESS)];
 const STORE_KEYS: &[KeySpec] = &[
-    KeySpec::at(TARGET, KeyFlags::OW.union(KeyFlags::UPDATE)),
-    KeySpec::counted(2, KeyFlags::RO.union(KeyFlags::ACCESS)),
+    KeySpec::at(TARGET, KeyFlags::OW_UPDATE),
+    KeySpec::counted(2, KeyFlags::RO_ACCESS),
 ];
 
 const UNION_COST: &str = "O(N)+O(M*log(M)) for N members of all sets and M of the result";

@@ -16,7 +16,7 @@ pub(super) const ZCOUNT: Command = Command {
     arity: Arity::Exactly(4),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SORTEDSET,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "sorted-set",

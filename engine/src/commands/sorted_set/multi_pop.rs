@@ -22,7 +22,7 @@ pub(super) const ZMPOP: Command = Command {
     acl: Acl::SORTEDSET,
     keys: &[KeySpec::counted(
         COUNT_AT,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE),
+        KeyFlags::RW_ACCESS_DELETE,
     )],
     tips: &[],
     docs: Docs::new(

@@ -19,10 +19,7 @@ use crate::value::collection::{Collection, Variant};
 use crate::value::sorted_set::{Draft, SortedSet, Walk};
 use std::ops::Range;
 
-const KEYS: &[KeySpec] = &[KeySpec::at(
-    1,
-    KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE),
-)];
+const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW_ACCESS_DELETE)];
 const ARGUMENTS: &[Argument] = &[
     Argument::key(),
     Argument::new("count", ArgumentKind::Integer).optional(),

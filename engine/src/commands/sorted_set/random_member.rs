@@ -26,7 +26,7 @@ pub(super) const ZRANDMEMBER: Command = Command {
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::SORTEDSET,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "sorted-set",

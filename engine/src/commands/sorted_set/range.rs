@@ -12,7 +12,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::sorted_set::SortedSet;
 
-const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))];
+const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO_ACCESS)];
 const COMPLEXITY: &str = "O(log(N)+M) with N members, M of them returned";
 const WITHSCORES: Argument = Argument::word("withscores", "WITHSCORES").optional();
 pub(super) const LIMIT: Argument = Argument::new(

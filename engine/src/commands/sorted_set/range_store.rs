@@ -32,8 +32,8 @@ pub(super) const ZRANGESTORE: Command = Command {
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::SORTEDSET,
     keys: &[
-        KeySpec::at(TARGET, KeyFlags::OW.union(KeyFlags::UPDATE)),
-        KeySpec::at(SOURCE, KeyFlags::RO.union(KeyFlags::ACCESS)),
+        KeySpec::at(TARGET, KeyFlags::OW_UPDATE),
+        KeySpec::at(SOURCE, KeyFlags::RO_ACCESS),
     ],
     tips: &[],
     docs: Docs::new(

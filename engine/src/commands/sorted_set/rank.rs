@@ -29,7 +29,7 @@ pub(super) const ZRANK: Command = Command {
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SORTEDSET,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: docs("Returns a member's index in a sorted set, counted from the lowest score"),
     run: Run::OneShard(zrank),

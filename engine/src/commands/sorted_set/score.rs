@@ -15,7 +15,7 @@ pub(super) const ZSCORE: Command = Command {
     arity: Arity::Exactly(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SORTEDSET,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "sorted-set",
@@ -36,7 +36,7 @@ pub(super) const ZMSCORE: Command = Command {
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SORTEDSET,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "sorted-set",

@@ -45,7 +45,7 @@ const STREAM: Command = Command {
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY,
     acl: Acl::STREAM,
-    keys: &[KeySpec::at(2, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(2, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "stream",

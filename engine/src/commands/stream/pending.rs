@@ -24,7 +24,7 @@ pub(super) const XPENDING: Command = Command {
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY,
     acl: Acl::STREAM,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "stream",

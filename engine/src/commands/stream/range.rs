@@ -25,7 +25,7 @@ pub(super) const XRANGE: Command = Command {
     arity: Arity::AtLeast(4),
     flags: Flags::READONLY,
     acl: Acl::STREAM,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "stream",

@@ -55,7 +55,7 @@ pub(super) const STREAMS: Argument = Argument::new(
 /// Key specification: the first half of the arguments after `STREAMS`, which is searched from index `first` on.
 pub(super) const fn streams_behind(first: isize) -> KeySpec {
     KeySpec {
-        flags: KeyFlags::RO.union(KeyFlags::ACCESS),
+        flags: KeyFlags::RO_ACCESS,
         begin: Begin::Keyword("STREAMS", first),
         find: Find::Range {
             last: -1,

@@ -18,10 +18,7 @@ pub(super) const INCRBYFLOAT: Command = Command {
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STRING,
-    keys: &[KeySpec::at(
-        1,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),
-    )],
+    keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
     tips: &[],
     docs: Docs::new(
         "string",

@@ -17,7 +17,7 @@ pub(super) const GET: Command = Command {
     arity: Arity::Exactly(2),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::STRING,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new("string", "1.0.0", "O(1)", "Returns the string at a key")
         .arguments(&[Argument::key()]),
@@ -67,10 +67,7 @@ pub(super) const GETDEL: Command = Command {
     arity: Arity::Exactly(2),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STRING,
-    keys: &[KeySpec::at(
-        1,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE),
-    )],
+    keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_DELETE)],
     tips: &[],
     docs: Docs::new(
         "string",

@@ -12,10 +12,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
 use crate::value::NewValue;
 
-const KEYS: &[KeySpec] = &[KeySpec::at(
-    1,
-    KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),
-)];
+const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)];
 
 const EFFECT: WriteEffect = WriteEffect::KEEPS_KEY_IN_PLACE;
 

@@ -16,12 +16,7 @@ pub(super) const LCS: Command = Command {
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY,
     acl: Acl::STRING,
-    keys: &[KeySpec::range(
-        1,
-        1,
-        1,
-        KeyFlags::RO.union(KeyFlags::ACCESS),
-    )],
+    keys: &[KeySpec::range(1, 1, 1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "string",

@@ -26,12 +26,7 @@ pub(super) const MGET: Command = Command {
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::STRING,
-    keys: &[KeySpec::range(
-        1,
-        -1,
-        1,
-        KeyFlags::RO.union(KeyFlags::ACCESS),
-    )],
+    keys: &[KeySpec::range(1, -1, 1, KeyFlags::RO_ACCESS)],
     tips: &["request_policy:multi_shard"],
     docs: Docs::new(
         "string",
@@ -77,12 +72,7 @@ pub(super) const MSET: Command = Command {
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::STRING,
-    keys: &[KeySpec::range(
-        1,
-        -1,
-        2,
-        KeyFlags::OW.union(KeyFlags::UPDATE),
-    )],
+    keys: &[KeySpec::range(1, -1, 2, KeyFlags::OW_UPDATE)],
     tips: &[
         "request_policy:multi_shard",
         "response_policy:all_succeeded",

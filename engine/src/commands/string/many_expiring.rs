@@ -32,7 +32,7 @@ pub(super) const MSETEX: Command = Command {
             first: 1,
             step: 2,
         },
-        ..KeySpec::counted(1, KeyFlags::OW.union(KeyFlags::UPDATE))
+        ..KeySpec::counted(1, KeyFlags::OW_UPDATE)
     }],
     docs: Docs::new(
         "string",

@@ -80,7 +80,7 @@ pub(super) const GETRANGE: Command = Command {
     arity: Arity::Exactly(4),
     flags: Flags::READONLY,
     acl: Acl::STRING,
-    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: Docs::new(
         "string",

@@ -31,10 +31,7 @@ pub(super) const SET: Command = Command {
     acl: Acl::STRING,
     keys: &[KeySpec::at(
         1,
-        KeyFlags::RW
-            .union(KeyFlags::ACCESS)
-            .union(KeyFlags::UPDATE)
-            .union(KeyFlags::VARIABLE_FLAGS),
+        KeyFlags::RW_ACCESS_UPDATE.union(KeyFlags::VARIABLE_FLAGS),
     )
     .note("RW and ACCESS due to the optional `GET` argument")],
     tips: &[],
@@ -216,7 +213,7 @@ pub(super) const SETEX: Command = Command {
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::STRING,
-    keys: &[KeySpec::at(1, KeyFlags::OW.union(KeyFlags::UPDATE))],
+    keys: &[KeySpec::at(1, KeyFlags::OW_UPDATE)],
     tips: &[],
     docs: Docs::new(
         "string",
@@ -276,10 +273,7 @@ pub(super) const GETSET: Command = Command {
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STRING,
-    keys: &[KeySpec::at(
-        1,
-        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),
-    )],
+    keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
     tips: &[],
     docs: Docs::new(
         "string",

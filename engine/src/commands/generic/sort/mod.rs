@@ -111,15 +111,15 @@ const ACL: Acl = Acl::SET
     .union(Acl::DANGEROUS);
 const COMPLEXITY: &str = "O(N log N) for N elements, O(N) without sorting";
 
-const SOURCE_KEY: KeySpec = KeySpec::at(SOURCE, KeyFlags::RO.union(KeyFlags::ACCESS));
+const SOURCE_KEY: KeySpec = KeySpec::at(SOURCE, KeyFlags::RO_ACCESS);
 const FOLLOWED_KEYS: KeySpec = KeySpec {
-    flags: KeyFlags::RO.union(KeyFlags::ACCESS),
+    flags: KeyFlags::RO_ACCESS,
     begin: Begin::Unknown,
     find: Find::Unknown,
     notes: "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive from the content of the key we sort",
 };
 const TARGET_KEY: KeySpec = KeySpec {
-    flags: KeyFlags::OW.union(KeyFlags::UPDATE),
+    flags: KeyFlags::OW_UPDATE,
     begin: Begin::Option(&OptionWord {
         word: "STORE",
         first: 2,
