@@ -3,9 +3,8 @@
 use super::bit_range::{Edges, RangeUnit, clip};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
@@ -17,9 +16,6 @@ pub(super) const BITCOUNT: Command = Command {
     head: Head::read("bitcount", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
-    acl: Acl::BITMAP,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "bitmap",
         "2.6.0",
@@ -43,7 +39,7 @@ pub(super) const BITCOUNT: Command = Command {
         .optional(),
     ]),
     run: Run::OneShard(bitcount),
-    subcommands: &[],
+    ..super::bit::GETBIT
 };
 
 fn bitcount(

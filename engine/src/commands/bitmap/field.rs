@@ -5,7 +5,6 @@ use super::bit_offset::BitOffset;
 use super::field_operation::{Action, FieldOperation};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -69,14 +68,11 @@ pub(super) const BITFIELD: Command = Command {
         )
         .find_keys(find_keys),
     arity: Arity::AtLeast(2),
-    flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::BITMAP,
     keys: &[KeySpec::at(
         1,
         KeyFlags::RW_ACCESS_UPDATE.union(KeyFlags::VARIABLE_FLAGS),
     )
     .note("This command allows both access and modification of the key")],
-    tips: &[],
     docs: Docs::new(
         "bitmap",
         "3.2.0",
@@ -85,7 +81,7 @@ pub(super) const BITFIELD: Command = Command {
     )
     .arguments(&[Argument::key(), OPERATION]),
     run: Run::OneShard(bitfield),
-    subcommands: &[],
+    ..super::bit::SETBIT
 };
 
 fn bitfield(
@@ -169,10 +165,6 @@ fn read(
 pub(super) const BITFIELD_RO: Command = Command {
     head: Head::read("bitfield_ro", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::BITMAP,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "bitmap",
         "6.0.0",
@@ -190,7 +182,7 @@ pub(super) const BITFIELD_RO: Command = Command {
         },
     ]),
     run: Run::OneShard(bitfield_ro),
-    subcommands: &[],
+    ..super::bit::GETBIT
 };
 
 fn bitfield_ro(

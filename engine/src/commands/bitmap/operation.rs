@@ -2,7 +2,6 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -23,13 +22,10 @@ pub(super) const BITOP: Command = Command {
         .effect(WriteEffect::BY_COPY.checked_by(|args, _| Operation::parse(args).map(drop)))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(4),
-    flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::BITMAP,
     keys: &[
         KeySpec::at(2, KeyFlags::OW_UPDATE),
         KeySpec::range(3, -1, 1, KeyFlags::RO_ACCESS),
     ],
-    tips: &[],
     docs: Docs::new(
         "bitmap",
         "2.6.0",
@@ -58,7 +54,7 @@ pub(super) const BITOP: Command = Command {
         decide,
         apply,
     }),
-    subcommands: &[],
+    ..super::bit::SETBIT
 };
 
 #[derive(Clone, Copy)]

@@ -3,9 +3,8 @@
 use super::bit_range::{Edges, RangeUnit, clip};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
@@ -17,9 +16,6 @@ pub(super) const BITPOS: Command = Command {
     head: Head::read("bitpos", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY,
-    acl: Acl::BITMAP,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "bitmap",
         "2.8.7",
@@ -40,7 +36,7 @@ pub(super) const BITPOS: Command = Command {
         .optional(),
     ]),
     run: Run::OneShard(bitpos),
-    subcommands: &[],
+    ..super::bit::GETBIT
 };
 
 const END: Argument = Argument::new(

@@ -3,7 +3,7 @@
 use super::target_db::target_db;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -25,12 +25,10 @@ pub(super) const COPY: Command = Command {
         .databases(Databases::TargetOption(3)),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::KEYSPACE,
     keys: &[
         KeySpec::at(SOURCE, KeyFlags::RO_ACCESS),
         KeySpec::at(TARGET, KeyFlags::OW_UPDATE),
     ],
-    tips: &[],
     docs: Docs::new(
         "generic",
         "6.2.0",
@@ -50,7 +48,7 @@ pub(super) const COPY: Command = Command {
         decide,
         apply,
     }),
-    subcommands: &[],
+    ..super::rename::RENAME
 };
 
 /// Options after the keys.

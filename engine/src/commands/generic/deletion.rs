@@ -54,9 +54,6 @@ pub(super) const UNLINK: Command = Command {
         .with(Traits::LOGS_EXPIRY),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::KEYSPACE,
-    keys: KEYS,
-    tips: TIPS,
     docs: Docs::new(
         "generic",
         "4.0.0",
@@ -65,7 +62,7 @@ pub(super) const UNLINK: Command = Command {
     )
     .arguments(ARGUMENTS),
     run: RUN,
-    subcommands: &[],
+    ..DEL
 };
 
 fn delete(

@@ -7,7 +7,7 @@ use super::expiration::CONDITION;
 use super::expire_condition::ExpireCondition;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
@@ -86,14 +86,12 @@ const fn row(
         head,
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::FAST),
-        acl: Acl::KEYSPACE,
         keys: KEYS,
-        tips: &[],
         docs: Docs::new("generic", since, "O(1)", summary)
             .arguments(arguments)
             .history(HISTORY),
         run: Run::OneShard(handler),
-        subcommands: &[],
+        ..super::rename::RENAME
     }
 }
 

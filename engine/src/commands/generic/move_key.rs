@@ -3,7 +3,7 @@
 use super::target_db::target_db;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Known, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -21,9 +21,7 @@ pub(super) const MOVE: Command = Command {
         .databases(Databases::Target(2)),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::KEYSPACE,
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
-    tips: &[],
     docs: Docs::new(
         "generic",
         "1.0.0",
@@ -32,7 +30,7 @@ pub(super) const MOVE: Command = Command {
     )
     .arguments(&[Argument::key(), Argument::new("db", ArgumentKind::Integer)]),
     run: Run::OneShard(move_key),
-    subcommands: &[],
+    ..super::rename::RENAME
 };
 
 fn move_key(

@@ -6,6 +6,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
 use crate::command::help::{help, help_row};
 use crate::command::keys::{KeyFlags, KeySpec};
+use crate::command::row::container;
 use crate::command::spec::{Argument, Arity, Command, Docs, Handler, Run};
 use crate::keyspace::entry::Entry;
 use crate::resp::reply::ReplyWriter;
@@ -28,22 +29,16 @@ const KEYS: &[KeySpec] = &[KeySpec::at(2, KeyFlags::RO)];
 const ARGUMENTS: &[Argument] = &[Argument::key()];
 const SHARED_INTEGERS: std::ops::Range<i64> = 0..10_000;
 
-pub(super) const OBJECT: Command = Command {
-    head: Head::server("object", Route::Local),
-    arity: Arity::AtLeast(2),
-    flags: Flags::empty(),
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
-    docs: Docs::new(
+pub(super) const OBJECT: Command = container(
+    Head::server("object", Route::Local),
+    Docs::new(
         "generic",
         "2.2.3",
         "Depends on the subcommand",
         "Inspects how values are stored",
     ),
-    run: Run::Container,
-    subcommands: &[&HELP, &FREQ, &ENCODING, &IDLETIME, &REFCOUNT],
-};
+    &[&HELP, &FREQ, &ENCODING, &IDLETIME, &REFCOUNT],
+);
 
 const HELP: Command = help_row("generic", "6.2.0", Acl::KEYSPACE, |_, _, reply| {
     help("OBJECT", LINES, reply);

@@ -41,10 +41,6 @@ pub(super) const EXISTS: Command = Command {
 pub(super) const TOUCH: Command = Command {
     head: Head::read("touch", Needs::Outline, Route::ByKey),
     arity: Arity::AtLeast(2),
-    flags: FLAGS,
-    acl: Acl::KEYSPACE,
-    keys: KEYS,
-    tips: TIPS,
     docs: Docs::new(
         "generic",
         "3.2.1",
@@ -58,14 +54,12 @@ pub(super) const TOUCH: Command = Command {
         width: 1,
         join: Join::Sum,
     },
-    subcommands: &[],
+    ..EXISTS
 };
 
 pub(super) const TYPE: Command = Command {
     head: Head::read("type", Needs::Outline, Route::ByKey),
     arity: Arity::Exactly(2),
-    flags: FLAGS,
-    acl: Acl::KEYSPACE,
     keys: &[KeySpec::at(1, KeyFlags::RO)],
     tips: &[],
     docs: Docs::new(
@@ -76,7 +70,7 @@ pub(super) const TYPE: Command = Command {
     )
     .arguments(&[Argument::key()]),
     run: Run::OneShard(type_name),
-    subcommands: &[],
+    ..EXISTS
 };
 
 fn exists(

@@ -49,12 +49,10 @@ pub(super) const RENAMENX: Command = Command {
     head: Head::write("renamenx", Needs::Value, Route::ByKey).effect(EFFECT),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::KEYSPACE,
     keys: &[
         SOURCE_KEY,
         KeySpec::at(TARGET, KeyFlags::OW.union(KeyFlags::INSERT)),
     ],
-    tips: &[],
     docs: Docs::new(
         "generic",
         "1.0.0",
@@ -68,7 +66,7 @@ pub(super) const RENAMENX: Command = Command {
         decide: rename_unless_taken,
         apply,
     }),
-    subcommands: &[],
+    ..RENAME
 };
 
 fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {

@@ -2,7 +2,7 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Handler, Run};
@@ -76,13 +76,11 @@ const fn row(head: Head, docs: Docs, handler: Handler) -> Command {
     Command {
         head,
         arity: Arity::Exactly(2),
-        flags: Flags::READONLY.union(Flags::FAST),
-        acl: Acl::KEYSPACE,
         keys: KEYS,
         tips: &[],
         docs,
         run: Run::OneShard(handler),
-        subcommands: &[],
+        ..super::presence::EXISTS
     }
 }
 

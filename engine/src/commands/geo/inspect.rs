@@ -42,10 +42,6 @@ pub(super) const GEOPOS: Command = Command {
 pub(super) const GEOHASH: Command = Command {
     head: Head::read("geohash", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
-    flags: Flags::READONLY,
-    acl: Acl::GEO,
-    keys: KEYS,
-    tips: &[],
     docs: Docs::new(
         "geo",
         "3.2.0",
@@ -54,16 +50,12 @@ pub(super) const GEOHASH: Command = Command {
     )
     .arguments(MEMBERS),
     run: Run::OneShard(geohash),
-    subcommands: &[],
+    ..GEOPOS
 };
 
 pub(super) const GEODIST: Command = Command {
     head: Head::read("geodist", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(4),
-    flags: Flags::READONLY,
-    acl: Acl::GEO,
-    keys: KEYS,
-    tips: &[],
     docs: Docs::new(
         "geo",
         "3.2.0",
@@ -77,7 +69,7 @@ pub(super) const GEODIST: Command = Command {
         UNIT.optional(),
     ]),
     run: Run::OneShard(geodist),
-    subcommands: &[],
+    ..GEOPOS
 };
 
 /// Position of a member, `None` if it does not exist.

@@ -9,7 +9,7 @@ use super::unit::UNIT;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::execute::key_positions;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{Begin, KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -71,9 +71,7 @@ pub(super) const GEORADIUS: Command = Command {
         .effect(WriteEffect::BY_COPY.checked_by(super::query::CHECK_RADIUS)),
     arity: Arity::AtLeast(6),
     flags: WRITING,
-    acl: Acl::GEO,
     keys: RADIUS_KEYS,
-    tips: &[],
     docs: Docs::new(
         "geo",
         "3.2.0",
@@ -99,7 +97,7 @@ pub(super) const GEORADIUS: Command = Command {
         "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument",
     ),
     run: Run::ReadThenWrite(&STEPS),
-    subcommands: &[],
+    ..super::add::GEOADD
 };
 
 pub(super) const GEORADIUS_RO: Command = Command {

@@ -6,7 +6,6 @@ use super::query::{Form, Query};
 use super::unit::UNIT;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -28,10 +27,6 @@ pub(super) const COMPLEXITY: &str =
 pub(super) const GEOSEARCH: Command = Command {
     head: Head::read("geosearch", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(7),
-    flags: Flags::READONLY,
-    acl: Acl::GEO,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "geo",
         "6.2.0",
@@ -50,7 +45,7 @@ pub(super) const GEOSEARCH: Command = Command {
     ])
     .history(&[("7.0.0", "Accepts units in upper case.")]),
     run: Run::OneShard(|context, args, reply| find(context, args, reply, Form::Search)),
-    subcommands: &[],
+    ..super::inspect::GEOPOS
 };
 
 pub(super) const GEOSEARCHSTORE: Command = Command {
@@ -58,13 +53,10 @@ pub(super) const GEOSEARCHSTORE: Command = Command {
         .effect(WriteEffect::BY_COPY.checked_by(super::query::CHECK_SEARCH))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(8),
-    flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::GEO,
     keys: &[
         KeySpec::at(1, KeyFlags::OW_UPDATE),
         KeySpec::at(2, KeyFlags::RO_ACCESS),
     ],
-    tips: &[],
     docs: Docs::new(
         "geo",
         "6.2.0",
@@ -92,7 +84,7 @@ pub(super) const GEOSEARCHSTORE: Command = Command {
         },
         apply: |context, args, key, payload| apply(context, args, key, payload, "geosearchstore"),
     }),
-    subcommands: &[],
+    ..super::add::GEOADD
 };
 
 const FROM: Argument = Argument::new(

@@ -2,9 +2,8 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::commands::element::reply_element;
 use crate::packed::element::Element;
@@ -16,8 +15,6 @@ pub(super) const HGETALL: Command = Command {
     head: Head::read("hgetall", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY,
-    acl: Acl::HASH,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output_order"],
     docs: docs("Returns all fields and values of a hash"),
     run: Run::OneShard(|context, args, reply| {
@@ -27,7 +24,7 @@ pub(super) const HGETALL: Command = Command {
             reply_element(reply, value);
         })
     }),
-    subcommands: &[],
+    ..super::get::HGET
 };
 
 pub(super) const HKEYS: Command = Command {

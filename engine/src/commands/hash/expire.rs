@@ -8,9 +8,8 @@ use super::fields::{FIELDS, among_options, count, type_first};
 use super::lifetime::{Unit, log_text};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
 use crate::command::syntax::Check;
 use crate::commands::generic::expiration::CONDITION;
@@ -21,7 +20,6 @@ use crate::shard::guard::Guard;
 use crate::time::UnixMillis;
 use crate::value::hash::{Fate, Hash};
 
-const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))];
 pub(super) const EVENT: Event = Event::hash("hexpire");
 
 const EFFECT: WriteEffect = WriteEffect::IN_PLACE.checked_by(CHECK);
@@ -84,12 +82,9 @@ const fn row(
         head,
         arity: Arity::AtLeast(6),
         flags: Flags::WRITE.union(Flags::FAST),
-        acl: Acl::HASH,
-        keys: KEYS,
-        tips: &[],
         docs: Docs::new("hash", "7.4.0", "O(N) for N fields", summary).arguments(arguments),
         run: Run::OneShard(handler),
-        subcommands: &[],
+        ..super::set::HSET
     }
 }
 

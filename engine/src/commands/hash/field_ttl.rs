@@ -3,16 +3,13 @@
 use super::fields::{FIELDS, names, type_first};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Handler, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::time::UnixMillis;
 use crate::value::hash::Hash;
 
-const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO_ACCESS)];
 const ARGUMENTS: &[Argument] = &[Argument::key(), FIELDS];
 
 pub(super) const HTTL: Command = row(
@@ -52,13 +49,10 @@ const fn row(
     Command {
         head,
         arity: Arity::AtLeast(5),
-        flags: Flags::READONLY.union(Flags::FAST),
-        acl: Acl::HASH,
-        keys: KEYS,
         tips,
         docs: Docs::new("hash", "7.4.0", "O(N) for N fields", summary).arguments(ARGUMENTS),
         run: Run::OneShard(handler),
-        subcommands: &[],
+        ..super::get::HGET
     }
 }
 

@@ -4,7 +4,6 @@ use super::delete;
 use super::fields::{FIELDS, names, type_first};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
@@ -17,10 +16,7 @@ pub(super) const HGETDEL: Command = Command {
     head: Head::write("hgetdel", Needs::Value, Route::ByKey)
         .effect(WriteEffect::IN_PLACE.checked_by(super::persist::CHECK)),
     arity: Arity::AtLeast(5),
-    flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::HASH,
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_DELETE)],
-    tips: &[],
     docs: Docs::new(
         "hash",
         "8.0.0",
@@ -29,7 +25,7 @@ pub(super) const HGETDEL: Command = Command {
     )
     .arguments(&[Argument::key(), FIELDS]),
     run: Run::OneShard(hgetdel),
-    subcommands: &[],
+    ..super::delete::HDEL
 };
 
 fn hgetdel(

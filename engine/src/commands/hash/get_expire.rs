@@ -6,7 +6,6 @@ use super::lifetime::Unit;
 use super::persist;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
@@ -23,12 +22,9 @@ pub(super) const HGETEX: Command = Command {
         WriteEffect::IN_PLACE.checked_by(|args, _| parse(args, UnixMillis::default()).map(drop)),
     ),
     arity: Arity::AtLeast(5),
-    flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::HASH,
     keys: &[
         KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE).note("RW and UPDATE because it changes the TTL")
     ],
-    tips: &[],
     docs: Docs::new(
         "hash",
         "8.0.0",
@@ -37,7 +33,7 @@ pub(super) const HGETEX: Command = Command {
     )
     .arguments(&[Argument::key(), EXPIRES_OR_PERSISTS, FIELDS]),
     run: Run::OneShard(hgetex),
-    subcommands: &[],
+    ..super::delete::HDEL
 };
 
 /// Change to the expiry of the fields.

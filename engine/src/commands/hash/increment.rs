@@ -3,7 +3,6 @@
 use super::rules::set_field;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
@@ -17,10 +16,7 @@ pub(super) const HINCRBY: Command = Command {
     head: Head::write("hincrby", Needs::Value, Route::ByKey)
         .effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     arity: Arity::Exactly(4),
-    flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
-    acl: Acl::HASH,
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
-    tips: &[],
     docs: Docs::new(
         "hash",
         "2.0.0",
@@ -33,7 +29,7 @@ pub(super) const HINCRBY: Command = Command {
         Argument::new("increment", ArgumentKind::Integer),
     ]),
     run: Run::OneShard(hincrby),
-    subcommands: &[],
+    ..super::set::HSET
 };
 
 const NOT_AN_INTEGER: CommandError = CommandError::new("ERR hash value is not an integer");

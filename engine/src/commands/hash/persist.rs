@@ -3,9 +3,8 @@
 use super::fields::{FIELDS, names, type_first};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::command::syntax::Check;
 use crate::effect::event::Event;
@@ -21,9 +20,6 @@ pub(super) const HPERSIST: Command = Command {
         .effect(WriteEffect::IN_PLACE.checked_by(CHECK)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::HASH,
-    keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
-    tips: &[],
     docs: Docs::new(
         "hash",
         "7.4.0",
@@ -32,7 +28,7 @@ pub(super) const HPERSIST: Command = Command {
     )
     .arguments(&[Argument::key(), FIELDS]),
     run: Run::OneShard(hpersist),
-    subcommands: &[],
+    ..super::set::HSET
 };
 
 const MISSING: i64 = -2;

@@ -2,9 +2,8 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::element::reply_element;
@@ -20,8 +19,6 @@ pub(super) const HRANDFIELD: Command = Command {
     head: Head::read("hrandfield", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
-    acl: Acl::HASH,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "hash",
@@ -41,7 +38,7 @@ pub(super) const HRANDFIELD: Command = Command {
         .optional(),
     ]),
     run: Run::OneShard(hrandfield),
-    subcommands: &[],
+    ..super::get::HGET
 };
 
 const OUT_OF_RANGE: CommandError = CommandError::new(

@@ -7,9 +7,7 @@ use super::lifetime::{Unit, log_text};
 use super::rules::with_rules;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::traits::{Release, Requires};
 use crate::commands::generic::expiration::EXPIRES_OR_KEEPS;
@@ -30,10 +28,6 @@ pub(super) const HSETEX: Command = Command {
         )
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(6),
-    flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
-    acl: Acl::HASH,
-    keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
-    tips: &[],
     docs: Docs::new(
         "hash",
         "8.0.0",
@@ -70,7 +64,7 @@ pub(super) const HSETEX: Command = Command {
         .token("FIELDS"),
     ]),
     run: Run::OneShard(hsetex),
-    subcommands: &[],
+    ..super::set::HSET
 };
 
 const ONE_CONDITION: CommandError =

@@ -15,9 +15,7 @@ pub(super) const PFDEBUG: Command = Command {
     head: Head::write("pfdebug", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::ADMIN),
-    acl: Acl::HYPERLOGLOG,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::ACCESS))],
-    tips: &[],
     docs: Docs::new(
         "hyperloglog",
         "2.8.9",
@@ -30,7 +28,7 @@ pub(super) const PFDEBUG: Command = Command {
     ])
     .internal(),
     run: Run::OneShard(pfdebug),
-    subcommands: &[],
+    ..super::add::PFADD
 };
 
 pub(super) const PFSELFTEST: Command = Command {

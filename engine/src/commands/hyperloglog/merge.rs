@@ -4,7 +4,7 @@ use super::count::gather_sketch;
 use super::event::EVENT;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -18,7 +18,6 @@ pub(super) const PFMERGE: Command = Command {
     head: Head::write("pfmerge", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_BY_COPY),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::HYPERLOGLOG,
     keys: &[
         KeySpec::at(
             TARGET,
@@ -26,7 +25,6 @@ pub(super) const PFMERGE: Command = Command {
         ),
         KeySpec::range(2, -1, 1, KeyFlags::RO_ACCESS),
     ],
-    tips: &[],
     docs: Docs::new(
         "hyperloglog",
         "2.8.9",
@@ -44,7 +42,7 @@ pub(super) const PFMERGE: Command = Command {
         decide,
         apply,
     }),
-    subcommands: &[],
+    ..super::add::PFADD
 };
 
 const TARGET: usize = 1;

@@ -3,7 +3,7 @@
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::Head;
 use crate::command::keys::{KeyFlags, KeySpec};
-use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
+use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler};
 
 pub(super) const KEY: Argument = Argument::key();
 pub(super) const PATH: Argument = Argument::new("path", ArgumentKind::String);
@@ -45,14 +45,8 @@ pub(super) const fn row(
         READ
     };
     Command {
-        head,
-        arity,
-        flags,
         acl: Acl::JSON,
         keys,
-        tips: &[],
-        docs,
-        run: Run::OneShard(handler),
-        subcommands: &[],
+        ..crate::commands::keyed::row(head, arity, flags, handler, docs)
     }
 }

@@ -40,10 +40,7 @@ pub(super) const DIGEST: Command = Command {
 pub(super) const DIGEST_VALUE: Command = Command {
     head: Head::read("digest-value", Needs::Value, Route::Local),
     arity: Arity::AtLeast(2),
-    flags: DEBUG_FLAGS,
-    acl: Acl::empty(),
     keys: &[KeySpec::range(2, -1, 1, KeyFlags::RO)],
-    tips: &[],
     docs: Docs::new(
         "server",
         "5.0.0",
@@ -57,7 +54,7 @@ pub(super) const DIGEST_VALUE: Command = Command {
         width: 1,
         join: Join::ByKey,
     },
-    subcommands: &[],
+    ..DIGEST
 };
 
 /// Replies with `[database, 20 bytes, database, 20 bytes ..]` for all databases with keys. Like Redis, includes expired keys

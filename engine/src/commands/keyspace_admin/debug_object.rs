@@ -1,11 +1,8 @@
 //! DEBUG OBJECT: describes the encoding and size of a value in one line.
 
-use super::debug_flags::DEBUG_FLAGS;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::Acl;
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::commands::generic::refcount;
 use crate::resp::reply::ReplyWriter;
@@ -22,10 +19,6 @@ use data::limits::Limits;
 pub(super) const OBJECT: Command = Command {
     head: Head::read("object", Needs::Outline, Route::Local),
     arity: Arity::Exactly(3),
-    flags: DEBUG_FLAGS,
-    acl: Acl::empty(),
-    keys: &[KeySpec::at(2, KeyFlags::RO)],
-    tips: &[],
     docs: Docs::new(
         "server",
         "1.0.0",
@@ -34,7 +27,7 @@ pub(super) const OBJECT: Command = Command {
     )
     .arguments(&[Argument::key()]),
     run: Run::OneShard(describe),
-    subcommands: &[],
+    ..super::debug_listpack::LISTPACK
 };
 
 fn describe(

@@ -1,10 +1,8 @@
 //! DEBUG POPULATE: creates many keys. Each shard creates its own; nothing is logged.
 
-use super::debug_flags::DEBUG_FLAGS;
 use crate::command::args::Args;
 use crate::command::bounded_number::non_negative;
 use crate::command::error::CommandError;
-use crate::command::flags::Acl;
 use crate::command::head::{Head, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Join, Run};
 use crate::effect::event::Event;
@@ -15,10 +13,6 @@ use crate::value::NewValue;
 pub(super) const POPULATE: Command = Command {
     head: Head::server("populate", Route::Local),
     arity: Arity::AtLeast(3),
-    flags: DEBUG_FLAGS,
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
     docs: Docs::new(
         "server",
         "1.0.0",
@@ -35,7 +29,7 @@ pub(super) const POPULATE: Command = Command {
         part: populate,
         join: Join::First,
     },
-    subcommands: &[],
+    ..super::debug_digest::DIGEST
 };
 
 fn wrong_words(subcommand: &[u8]) -> CommandError {

@@ -1,9 +1,7 @@
 //! DEBUG SET-ACTIVE-EXPIRE and DEBUG STRINGMATCH-LEN: let tests disable active expiry, and match patterns without keys.
 
-use super::debug_flags::DEBUG_FLAGS;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::Acl;
 use crate::command::head::{Head, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Join, Run, anything};
 use crate::key::glob::{Case, matches};
@@ -13,10 +11,6 @@ use crate::shard::context::ShardContext;
 pub(super) const SET_ACTIVE_EXPIRE: Command = Command {
     head: Head::server("set-active-expire", Route::Local),
     arity: Arity::Exactly(3),
-    flags: DEBUG_FLAGS,
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
     docs: Docs::new(
         "server",
         "2.8.0",
@@ -29,16 +23,12 @@ pub(super) const SET_ACTIVE_EXPIRE: Command = Command {
         part: set_active_expire,
         join: Join::First,
     },
-    subcommands: &[],
+    ..super::debug_digest::DIGEST
 };
 
 pub(super) const STRINGMATCH_LEN: Command = Command {
     head: Head::server("stringmatch-len", Route::Local),
     arity: Arity::Exactly(4),
-    flags: DEBUG_FLAGS,
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
     docs: Docs::new(
         "server",
         "5.0.0",
@@ -50,7 +40,7 @@ pub(super) const STRINGMATCH_LEN: Command = Command {
         Argument::new("text", ArgumentKind::String),
     ]),
     run: Run::OneShard(match_string),
-    subcommands: &[],
+    ..super::debug_digest::DIGEST
 };
 
 /// Like Redis, reads the digits at the start of the word; none count as 0.

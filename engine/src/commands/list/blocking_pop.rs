@@ -6,7 +6,7 @@ use super::pop::finish_pop;
 use super::pop_many::{self, PopMany};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -33,14 +33,12 @@ const fn row(head: Head, summary: &'static str, waits: &'static Waits) -> Comman
         head,
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::BLOCKING),
-        acl: Acl::LIST,
         keys: KEYS,
-        tips: &[],
         docs: Docs::new("list", "2.0.0", "O(N) for N keys", summary)
             .arguments(ARGUMENTS)
             .history(&[("6.0.0", "The timeout can be a fraction of a second.")]),
         run: Run::Blocking(waits),
-        subcommands: &[],
+        ..super::remove::LREM
     }
 }
 
@@ -83,9 +81,7 @@ pub(super) const BLMPOP: Command = Command {
     flags: Flags::WRITE
         .union(Flags::BLOCKING)
         .union(Flags::MOVABLE_KEYS),
-    acl: Acl::LIST,
     keys: &[KeySpec::counted(2, KeyFlags::RW_ACCESS_DELETE)],
-    tips: &[],
     docs: Docs::new(
         "list",
         "7.0.0",
@@ -119,7 +115,7 @@ pub(super) const BLMPOP: Command = Command {
         },
         ..FIRST
     }),
-    subcommands: &[],
+    ..super::remove::LREM
 };
 
 /// True if the key holds a list, so that a client blocked on it can be served.

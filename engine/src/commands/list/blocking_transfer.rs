@@ -4,7 +4,7 @@ use super::blocking_pop::ready;
 use super::direction::ENDS;
 use super::pieces;
 use super::transfer::{BACK_TO_FRONT, BY_WORDS, Ends, KEYS, decide};
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::seconds;
@@ -22,9 +22,7 @@ pub(super) const BLMOVE: Command = Command {
         .effect(WriteEffect::IN_PLACE.checked_by(super::transfer::CHECK)),
     arity: Arity::Exactly(6),
     flags: FLAGS,
-    acl: Acl::LIST,
     keys: KEYS,
-    tips: &[],
     docs: Docs::new(
         "list",
         "6.2.0",
@@ -55,7 +53,7 @@ pub(super) const BLMOVE: Command = Command {
         nothing: |reply| reply.null(),
         words: same_words,
     }),
-    subcommands: &[],
+    ..super::insert::LINSERT
 };
 
 pub(super) const BRPOPLPUSH: Command = Command {
@@ -67,9 +65,7 @@ pub(super) const BRPOPLPUSH: Command = Command {
     .effect(WriteEffect::IN_PLACE),
     arity: Arity::Exactly(4),
     flags: FLAGS,
-    acl: Acl::LIST,
     keys: KEYS,
-    tips: &[],
     docs: Docs::new(
         "list",
         "2.2.0",
@@ -93,7 +89,7 @@ pub(super) const BRPOPLPUSH: Command = Command {
         nothing: |reply| reply.null(),
         words: same_words,
     }),
-    subcommands: &[],
+    ..super::insert::LINSERT
 };
 
 #[cfg(test)]

@@ -40,10 +40,7 @@ pub(super) const LSET: Command = Command {
     head: Head::write("lset", Needs::List(pieces::replaced), Route::ByKey)
         .effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     arity: Arity::Exactly(4),
-    flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::LIST,
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
-    tips: &[],
     docs: Docs::new(
         "list",
         "1.0.0",
@@ -56,7 +53,7 @@ pub(super) const LSET: Command = Command {
         Argument::new("element", ArgumentKind::String),
     ]),
     run: Run::OneShard(set),
-    subcommands: &[],
+    ..super::insert::LINSERT
 };
 
 const OUT_OF_LIST: CommandError = CommandError::new("ERR index out of range");

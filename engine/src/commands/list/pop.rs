@@ -5,7 +5,7 @@ use super::pieces;
 use crate::command::args::Args;
 use crate::command::bounded_number::non_negative;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
@@ -36,14 +36,12 @@ const fn row(head: Head, summary: &'static str, handler: Handler) -> Command {
         head,
         arity: Arity::AtLeast(2),
         flags: Flags::WRITE.union(Flags::FAST),
-        acl: Acl::LIST,
         keys: KEYS,
-        tips: &[],
         docs: Docs::new("list", "1.0.0", "O(N) for N elements returned", summary)
             .arguments(ARGUMENTS)
             .history(&[("6.2.0", "Takes `count`.")]),
         run: Run::OneShard(handler),
-        subcommands: &[],
+        ..super::remove::LREM
     }
 }
 

@@ -9,7 +9,7 @@ use super::pop::{finish_pop, reply_front};
 use super::transfer::Outcome;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -25,9 +25,7 @@ pub(super) const LMPOP: Command = Command {
         .effect(WriteEffect::IN_PLACE.checked_by(|args, _| PopMany::parse(args, 1).map(drop))),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
-    acl: Acl::LIST,
     keys: &[KeySpec::counted(1, KeyFlags::RW_ACCESS_DELETE)],
-    tips: &[],
     docs: Docs::new(
         "list",
         "7.0.0",
@@ -55,7 +53,7 @@ pub(super) const LMPOP: Command = Command {
             apply(context, args, key, payload, PopMany::parse(args, 1))
         },
     }),
-    subcommands: &[],
+    ..super::remove::LREM
 };
 
 const NO_KEYS: CommandError = CommandError::new("ERR numkeys should be greater than 0");

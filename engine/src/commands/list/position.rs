@@ -5,9 +5,7 @@ use smallvec::SmallVec;
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
@@ -19,10 +17,6 @@ use crate::value::string::parse_int;
 pub(super) const LPOS: Command = Command {
     head: Head::read("lpos", Needs::List(pieces::searched), Route::ByKey),
     arity: Arity::AtLeast(3),
-    flags: Flags::READONLY,
-    acl: Acl::LIST,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "list",
         "6.0.6",
@@ -43,7 +37,7 @@ pub(super) const LPOS: Command = Command {
             .optional(),
     ]),
     run: Run::OneShard(position),
-    subcommands: &[],
+    ..super::index::LINDEX
 };
 
 const NO_RANK: CommandError = CommandError::new(

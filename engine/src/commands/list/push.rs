@@ -4,9 +4,8 @@ use super::direction::pushed;
 use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -14,7 +13,6 @@ use crate::shard::guard::Guard;
 use crate::value::collection::Collection;
 use crate::value::list::{End, List, NodeLimit};
 
-const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::INSERT))];
 const ARGUMENTS: &[Argument] = &[
     Argument::key(),
     Argument::new("element", ArgumentKind::String).multiple(),
@@ -27,12 +25,9 @@ const fn row(head: Head, docs: Docs, handler: Handler) -> Command {
         head,
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
-        acl: Acl::LIST,
-        keys: KEYS,
-        tips: &[],
         docs: docs.arguments(ARGUMENTS),
         run: Run::OneShard(handler),
-        subcommands: &[],
+        ..super::insert::LINSERT
     }
 }
 

@@ -3,9 +3,7 @@
 use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::element::reply_element;
@@ -24,10 +22,6 @@ const ARGUMENTS: &[Argument] = &[
 pub(super) const LRANGE: Command = Command {
     head: Head::read("lrange", Needs::List(pieces::in_range), Route::ByKey),
     arity: Arity::Exactly(4),
-    flags: Flags::READONLY,
-    acl: Acl::LIST,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "list",
         "1.0.0",
@@ -36,17 +30,13 @@ pub(super) const LRANGE: Command = Command {
     )
     .arguments(ARGUMENTS),
     run: Run::OneShard(range),
-    subcommands: &[],
+    ..super::index::LINDEX
 };
 
 pub(super) const LTRIM: Command = Command {
     head: Head::write("ltrim", Needs::List(pieces::trimmed), Route::ByKey)
         .effect(WriteEffect::IN_PLACE),
     arity: Arity::Exactly(4),
-    flags: Flags::WRITE,
-    acl: Acl::LIST,
-    keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::DELETE))],
-    tips: &[],
     docs: Docs::new(
         "list",
         "1.0.0",
@@ -55,7 +45,7 @@ pub(super) const LTRIM: Command = Command {
     )
     .arguments(ARGUMENTS),
     run: Run::OneShard(trim),
-    subcommands: &[],
+    ..super::remove::LREM
 };
 
 /// Inclusive range of indexes; negative ones count from the end.

@@ -65,10 +65,6 @@ pub(super) const RPOPLPUSH: Command = Command {
     )
     .effect(WriteEffect::IN_PLACE),
     arity: Arity::Exactly(3),
-    flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::LIST,
-    keys: KEYS,
-    tips: &[],
     docs: Docs::new(
         "list",
         "1.2.0",
@@ -78,7 +74,7 @@ pub(super) const RPOPLPUSH: Command = Command {
     .arguments(&NAMES)
     .deprecated("6.2.0", "`LMOVE` with the `RIGHT` and `LEFT` arguments"),
     run: Run::ReadThenWrite(&BACK_TO_FRONT),
-    subcommands: &[],
+    ..LMOVE
 };
 
 pub(crate) const BY_WORDS: Steps = Steps {

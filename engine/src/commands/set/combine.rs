@@ -3,7 +3,7 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::Head;
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -35,13 +35,10 @@ pub(super) const fn answering(head: Head, docs: Docs, steps: &'static Steps) -> 
     Command {
         head,
         arity: Arity::AtLeast(2),
-        flags: Flags::READONLY,
-        acl: Acl::SET,
         keys: ALL_KEYS,
-        tips: &["nondeterministic_output_order"],
         docs: docs.arguments(SETS),
         run: Run::ReadThenWrite(steps),
-        subcommands: &[],
+        ..super::membership::SMEMBERS
     }
 }
 
@@ -51,12 +48,10 @@ pub(super) const fn storing(head: Head, docs: Docs, steps: &'static Steps) -> Co
         head,
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::DENYOOM),
-        acl: Acl::SET,
         keys: TARGET_AND_SOURCES,
-        tips: &[],
         docs: docs.arguments(DESTINATION_AND_SETS),
         run: Run::ReadThenWrite(steps),
-        subcommands: &[],
+        ..super::update::SADD
     }
 }
 

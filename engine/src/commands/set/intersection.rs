@@ -5,7 +5,7 @@ use super::combine::{
 };
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -62,9 +62,7 @@ pub(super) const SINTERCARD: Command = Command {
     head: Head::read("sintercard", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY.union(Flags::MOVABLE_KEYS),
-    acl: Acl::SET,
     keys: &[KeySpec::counted(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "set",
         "7.0.0",
@@ -83,7 +81,7 @@ pub(super) const SINTERCARD: Command = Command {
         decide: count_intersection,
         apply: give_back,
     }),
-    subcommands: &[],
+    ..super::membership::SISMEMBER
 };
 
 fn answer_with_intersection(

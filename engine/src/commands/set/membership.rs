@@ -32,10 +32,7 @@ pub(super) const SISMEMBER: Command = Command {
 pub(super) const SMISMEMBER: Command = Command {
     head: Head::read("smismember", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::SET,
     keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "set",
         "6.2.0",
@@ -44,16 +41,12 @@ pub(super) const SMISMEMBER: Command = Command {
     )
     .arguments(&[Argument::key(), MEMBER.multiple()]),
     run: Run::OneShard(has_each),
-    subcommands: &[],
+    ..SISMEMBER
 };
 
 pub(super) const SCARD: Command = Command {
     head: Head::read("scard", Needs::Outline, Route::ByKey),
     arity: Arity::Exactly(2),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::SET,
-    keys: &[KeySpec::at(1, KeyFlags::RO)],
-    tips: &[],
     docs: Docs::new(
         "set",
         "1.0.0",
@@ -62,7 +55,7 @@ pub(super) const SCARD: Command = Command {
     )
     .arguments(&[Argument::key()]),
     run: Run::OneShard(count),
-    subcommands: &[],
+    ..SISMEMBER
 };
 
 pub(super) const SMEMBERS: Command = Command {

@@ -2,7 +2,6 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -20,13 +19,10 @@ const MEMBER: usize = 3;
 pub(super) const SMOVE: Command = Command {
     head: Head::write("smove", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
     arity: Arity::Exactly(4),
-    flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::SET,
     keys: &[
         KeySpec::at(SOURCE, KeyFlags::RW_ACCESS_DELETE),
         KeySpec::at(DESTINATION, KeyFlags::RW.union(KeyFlags::INSERT)),
     ],
-    tips: &[],
     docs: Docs::new(
         "set",
         "1.0.0",
@@ -43,7 +39,7 @@ pub(super) const SMOVE: Command = Command {
         decide,
         apply,
     }),
-    subcommands: &[],
+    ..super::update::SREM
 };
 
 /// Returns [`Payload::Present`] for a set that contains the member, and empty bytes for one that does not.

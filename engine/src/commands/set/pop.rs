@@ -3,7 +3,6 @@
 use crate::command::args::Args;
 use crate::command::bounded_number::non_negative;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -29,8 +28,6 @@ pub(super) const SPOP: Command = Command {
         check: Some(key_and_count),
     }),
     arity: Arity::AtLeast(2),
-    flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::SET,
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_DELETE)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
@@ -47,7 +44,7 @@ pub(super) const SPOP: Command = Command {
     ])
     .history(&[("3.2.0", "Takes a count.")]),
     run: Run::OneShard(pop),
-    subcommands: &[],
+    ..super::update::SREM
 };
 
 fn pop(

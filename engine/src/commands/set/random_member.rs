@@ -3,9 +3,7 @@
 use crate::command::args::Args;
 use crate::command::bounded_number::symmetric;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::element::reply_element;
 use crate::random::Random;
@@ -17,9 +15,6 @@ use crate::value::set::Set;
 pub(super) const SRANDMEMBER: Command = Command {
     head: Head::read("srandmember", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
-    flags: Flags::READONLY,
-    acl: Acl::SET,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "set",
@@ -35,7 +30,7 @@ pub(super) const SRANDMEMBER: Command = Command {
     ])
     .history(&[("2.6.0", "Takes a count.")]),
     run: Run::OneShard(choose),
-    subcommands: &[],
+    ..super::membership::SMEMBERS
 };
 
 fn choose(

@@ -67,10 +67,7 @@ pub(super) const ZADD: Command = Command {
 pub(super) const ZINCRBY: Command = Command {
     head: Head::write("zincrby", Needs::Value, Route::ByKey).effect(EFFECT),
     arity: Arity::Exactly(4),
-    flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
-    acl: Acl::SORTEDSET,
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
-    tips: &[],
     docs: Docs::new(
         "sorted-set",
         "1.2.0",
@@ -83,7 +80,7 @@ pub(super) const ZINCRBY: Command = Command {
         Argument::new("member", ArgumentKind::String),
     ]),
     run: Run::OneShard(zincrby),
-    subcommands: &[],
+    ..ZADD
 };
 
 /// Options of ZADD, which precede the first score.

@@ -5,7 +5,7 @@ use super::multi_pop::MultiPop;
 use super::pop::{End, PopLog, choose, offer, take, write_popped};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -31,14 +31,12 @@ const fn row(head: Head, summary: &'static str, waits: &'static Waits) -> Comman
         head,
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::FAST).union(Flags::BLOCKING),
-        acl: Acl::SORTEDSET,
         keys: KEYS,
-        tips: &[],
         docs: Docs::new("sorted-set", "5.0.0", "O(log(N)) for N members", summary)
             .arguments(ARGUMENTS)
             .history(&[("6.0.0", "The timeout can be a fraction of a second.")]),
         run: Run::Blocking(waits),
-        subcommands: &[],
+        ..super::remove::ZREM
     }
 }
 
@@ -85,9 +83,7 @@ pub(super) const BZMPOP: Command = Command {
     flags: Flags::WRITE
         .union(Flags::BLOCKING)
         .union(Flags::MOVABLE_KEYS),
-    acl: Acl::SORTEDSET,
     keys: &[KeySpec::counted(COUNT_AT, KeyFlags::RW_ACCESS_DELETE)],
-    tips: &[],
     docs: Docs::new(
         "sorted-set",
         "7.0.0",
@@ -131,7 +127,7 @@ pub(super) const BZMPOP: Command = Command {
         },
         ..LOWEST
     }),
-    subcommands: &[],
+    ..super::remove::ZREM
 };
 
 fn ready(_: &Args<'_>, _: usize, value: Option<ValueRef<'_>>, _: UnixMillis) -> bool {

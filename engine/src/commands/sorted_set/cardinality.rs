@@ -2,7 +2,6 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
@@ -13,10 +12,7 @@ use crate::value::Type;
 pub(super) const ZCARD: Command = Command {
     head: Head::read("zcard", Needs::Outline, Route::ByKey),
     arity: Arity::Exactly(2),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::SORTEDSET,
     keys: &[KeySpec::at(1, KeyFlags::RO)],
-    tips: &[],
     docs: Docs::new(
         "sorted-set",
         "1.2.0",
@@ -25,7 +21,7 @@ pub(super) const ZCARD: Command = Command {
     )
     .arguments(&[Argument::key()]),
     run: Run::OneShard(zcard),
-    subcommands: &[],
+    ..super::score::ZSCORE
 };
 
 fn zcard(

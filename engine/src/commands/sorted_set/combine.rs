@@ -5,7 +5,7 @@ use super::reply::write_members;
 use super::source::{Source, lend_source, store};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -59,12 +59,10 @@ const fn reading(head: Head, docs: Docs, steps: &'static Steps) -> Command {
         head,
         arity: Arity::AtLeast(3),
         flags: Flags::READONLY.union(Flags::MOVABLE_KEYS),
-        acl: Acl::SORTEDSET,
         keys: READ_KEYS,
-        tips: &[],
         docs,
         run: Run::ReadThenWrite(steps),
-        subcommands: &[],
+        ..super::score::ZSCORE
     }
 }
 
@@ -75,12 +73,10 @@ const fn storing(head: Head, docs: Docs, steps: &'static Steps) -> Command {
         flags: Flags::WRITE
             .union(Flags::DENYOOM)
             .union(Flags::MOVABLE_KEYS),
-        acl: Acl::SORTEDSET,
         keys: STORE_KEYS,
-        tips: &[],
         docs,
         run: Run::ReadThenWrite(steps),
-        subcommands: &[],
+        ..super::add::ZADD
     }
 }
 

@@ -3,9 +3,7 @@
 use super::bounds::{lex_range, score_range};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -14,10 +12,6 @@ use crate::value::sorted_set::SortedSet;
 pub(super) const ZCOUNT: Command = Command {
     head: Head::read("zcount", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(4),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::SORTEDSET,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "sorted-set",
         "2.0.0",
@@ -30,7 +24,7 @@ pub(super) const ZCOUNT: Command = Command {
         Argument::new("max", ArgumentKind::Double),
     ]),
     run: Run::OneShard(zcount),
-    subcommands: &[],
+    ..super::score::ZSCORE
 };
 
 pub(super) const ZLEXCOUNT: Command = Command {

@@ -3,7 +3,7 @@
 use super::pop::{End, PopLog, choose, offer, take, write_popped};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -19,12 +19,10 @@ pub(super) const ZMPOP: Command = Command {
     head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE.checked_by(|args, _| MultiPop::parse(args, COUNT_AT).map(drop))),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
-    acl: Acl::SORTEDSET,
     keys: &[KeySpec::counted(
         COUNT_AT,
         KeyFlags::RW_ACCESS_DELETE,
     )],
-    tips: &[],
     docs: Docs::new(
         "sorted-set",
         "7.0.0",
@@ -47,7 +45,7 @@ pub(super) const ZMPOP: Command = Command {
         decide,
         apply,
     }),
-    subcommands: &[],
+    ..super::remove::ZREM
 };
 
 /// Arguments of ZMPOP and BZMPOP from `numkeys` on.

@@ -5,7 +5,6 @@ use super::reply::write_members;
 use crate::command::args::Args;
 use crate::command::bounded_number::non_negative;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -36,10 +35,7 @@ const fn row(head: Head, summary: &'static str, run: Run) -> Command {
     Command {
         head,
         arity: Arity::AtLeast(2),
-        flags: Flags::WRITE.union(Flags::FAST),
-        acl: Acl::SORTEDSET,
         keys: KEYS,
-        tips: &[],
         docs: Docs::new(
             "sorted-set",
             "5.0.0",
@@ -48,7 +44,7 @@ const fn row(head: Head, summary: &'static str, run: Run) -> Command {
         )
         .arguments(ARGUMENTS),
         run,
-        subcommands: &[],
+        ..super::remove::ZREM
     }
 }
 

@@ -3,9 +3,8 @@
 use super::reply::write_members;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::element::reply_element;
@@ -25,8 +24,6 @@ pub(super) const ZRANDMEMBER: Command = Command {
     head: Head::read("zrandmember", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
-    acl: Acl::SORTEDSET,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "sorted-set",
@@ -46,7 +43,7 @@ pub(super) const ZRANDMEMBER: Command = Command {
         .optional(),
     ]),
     run: Run::OneShard(zrandmember),
-    subcommands: &[],
+    ..super::score::ZSCORE
 };
 
 /// Number and form of the requested members.

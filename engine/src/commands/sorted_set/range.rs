@@ -4,15 +4,13 @@ use super::range_query::{Grammar, Order, RangeQuery};
 use super::reply::write_members;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::sorted_set::SortedSet;
 
-const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO_ACCESS)];
 const COMPLEXITY: &str = "O(log(N)+M) with N members, M of them returned";
 const WITHSCORES: Argument = Argument::word("withscores", "WITHSCORES").optional();
 pub(super) const LIMIT: Argument = Argument::new(
@@ -39,12 +37,9 @@ const fn row(head: Head, docs: Docs, run: Run) -> Command {
         head,
         arity: Arity::AtLeast(4),
         flags: Flags::READONLY,
-        acl: Acl::SORTEDSET,
-        keys: KEYS,
-        tips: &[],
         docs,
         run,
-        subcommands: &[],
+        ..super::score::ZSCORE
     }
 }
 

@@ -5,7 +5,7 @@ use super::range_query::{Grammar, RangeQuery};
 use super::source::store;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -30,12 +30,10 @@ pub(super) const ZRANGESTORE: Command = Command {
     ),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::SORTEDSET,
     keys: &[
         KeySpec::at(TARGET, KeyFlags::OW_UPDATE),
         KeySpec::at(SOURCE, KeyFlags::RO_ACCESS),
     ],
-    tips: &[],
     docs: Docs::new(
         "sorted-set",
         "6.2.0",
@@ -56,7 +54,7 @@ pub(super) const ZRANGESTORE: Command = Command {
         decide,
         apply,
     }),
-    subcommands: &[],
+    ..super::add::ZADD
 };
 
 fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {

@@ -2,9 +2,7 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -27,13 +25,9 @@ const fn docs(summary: &'static str) -> Docs {
 pub(super) const ZRANK: Command = Command {
     head: Head::read("zrank", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::SORTEDSET,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: docs("Returns a member's index in a sorted set, counted from the lowest score"),
     run: Run::OneShard(zrank),
-    subcommands: &[],
+    ..super::score::ZSCORE
 };
 
 pub(super) const ZREVRANK: Command = Command {

@@ -3,9 +3,8 @@
 use super::bounds::{lex_range, rank_range, score_range};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -15,8 +14,6 @@ use crate::value::collection::Collection;
 use crate::value::sorted_set::SortedSet;
 use std::ops::Range;
 
-const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::DELETE))];
-
 const EFFECT: WriteEffect = WriteEffect::IN_PLACE;
 
 /// Common parts of the command rows in this file.
@@ -25,12 +22,9 @@ const fn row(head: Head, docs: Docs, run: Run) -> Command {
         head,
         arity: Arity::Exactly(4),
         flags: Flags::WRITE,
-        acl: Acl::SORTEDSET,
-        keys: KEYS,
-        tips: &[],
         docs,
         run,
-        subcommands: &[],
+        ..super::remove::ZREM
     }
 }
 

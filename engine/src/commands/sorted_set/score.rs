@@ -34,10 +34,6 @@ pub(super) const ZSCORE: Command = Command {
 pub(super) const ZMSCORE: Command = Command {
     head: Head::read("zmscore", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::SORTEDSET,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "sorted-set",
         "6.2.0",
@@ -49,7 +45,7 @@ pub(super) const ZMSCORE: Command = Command {
         Argument::new("member", ArgumentKind::String).multiple(),
     ]),
     run: Run::OneShard(zmscore),
-    subcommands: &[],
+    ..ZSCORE
 };
 
 fn zscore(

@@ -7,9 +7,7 @@ use super::pieces;
 use super::propagation::GroupName;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::effect::log_form::ShardLog;
@@ -36,9 +34,6 @@ pub(super) const XAUTOCLAIM: Command = Command {
             .checked_by(|args, _| AutoClaim::parse(args, UnixMillis::default()).map(drop)),
     ),
     arity: Arity::AtLeast(6),
-    flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::STREAM,
-    keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::DELETE))],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "stream",
@@ -62,7 +57,7 @@ pub(super) const XAUTOCLAIM: Command = Command {
         "Removes deleted entries from the pending ones and returns their ids.",
     )]),
     run: Run::OneShard(xautoclaim),
-    subcommands: &[],
+    ..super::delete::XDEL
 };
 
 fn xautoclaim(

@@ -6,9 +6,7 @@ use super::pieces;
 use super::propagation::GroupName;
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -27,9 +25,6 @@ pub(super) const XCLAIM: Command = Command {
             .checked_by(|args, _| Claim::parse(args, UnixMillis::default()).map(drop)),
     ),
     arity: Arity::AtLeast(6),
-    flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::STREAM,
-    keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "stream",
@@ -59,7 +54,7 @@ pub(super) const XCLAIM: Command = Command {
             .optional(),
     ]),
     run: Run::OneShard(xclaim),
-    subcommands: &[],
+    ..super::acknowledge::XACK
 };
 
 fn xclaim(

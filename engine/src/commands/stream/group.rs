@@ -9,6 +9,7 @@ use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::help::{help, help_row};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
+use crate::command::row::container;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::traits::{Release, Requires};
 use crate::effect::event::Event;
@@ -46,21 +47,15 @@ const ENTRIESREAD: Argument = Argument {
     ..ENTRIES_READ
 };
 
-pub(super) const XGROUP: Command = Command {
-    head: Head::server("xgroup", Route::Local),
-    arity: Arity::AtLeast(2),
-    flags: Flags::empty(),
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
-    docs: Docs::new(
+pub(super) const XGROUP: Command = container(
+    Head::server("xgroup", Route::Local),
+    Docs::new(
         "stream",
         "5.0.0",
         "Depends on the subcommand",
         "Manages consumer groups",
     ),
-    run: Run::Container,
-    subcommands: &[
+    &[
         &CREATE,
         &SETID,
         &DESTROY,
@@ -68,7 +63,7 @@ pub(super) const XGROUP: Command = Command {
         &DELCONSUMER,
         &HELP,
     ],
-};
+);
 
 const CREATE: Command = Command {
     head: Head::write("create", Needs::Stream(pieces::none), Route::ByKey)
@@ -79,9 +74,7 @@ const CREATE: Command = Command {
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::STREAM,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::INSERT))],
-    tips: &[],
     docs: Docs::new(
         "stream",
         "5.0.0",
@@ -97,7 +90,7 @@ const CREATE: Command = Command {
     ])
     .history(&[("7.0.0", "Takes the option `ENTRIESREAD`.")]),
     run: Run::OneShard(create),
-    subcommands: &[],
+    ..super::acknowledge::XACK
 };
 
 const SETID: Command = Command {

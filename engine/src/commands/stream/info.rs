@@ -7,11 +7,12 @@ use super::info_full::write_full;
 use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Acl;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::help::{help, help_row};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
+use crate::command::row::container;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -23,30 +24,21 @@ use crate::value::stream::node::Entry;
 /// Default `COUNT` of FULL.
 const DEFAULT_COUNT: i64 = 10;
 
-pub(super) const XINFO: Command = Command {
-    head: Head::server("xinfo", Route::Local),
-    arity: Arity::AtLeast(2),
-    flags: Flags::empty(),
-    acl: Acl::empty(),
-    keys: &[],
-    tips: &[],
-    docs: Docs::new(
+pub(super) const XINFO: Command = container(
+    Head::server("xinfo", Route::Local),
+    Docs::new(
         "stream",
         "5.0.0",
         "Depends on the subcommand",
         "Reports streams, consumer groups and consumers",
     ),
-    run: Run::Container,
-    subcommands: &[&STREAM, &GROUPS, &CONSUMERS, &HELP],
-};
+    &[&STREAM, &GROUPS, &CONSUMERS, &HELP],
+);
 
 const STREAM: Command = Command {
     head: Head::read("stream", Needs::Stream(pieces::described), Route::ByKey),
     arity: Arity::AtLeast(3),
-    flags: Flags::READONLY,
-    acl: Acl::STREAM,
     keys: &[KeySpec::at(2, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "stream",
         "5.0.0",
@@ -67,7 +59,7 @@ const STREAM: Command = Command {
         ),
     ]),
     run: Run::OneShard(stream),
-    subcommands: &[],
+    ..super::range::XRANGE
 };
 
 const FULL: Argument = Argument::new(

@@ -2,7 +2,7 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
@@ -14,9 +14,7 @@ pub(super) const XLEN: Command = Command {
     head: Head::read("xlen", Needs::Outline, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::STREAM,
     keys: &[KeySpec::at(1, KeyFlags::RO)],
-    tips: &[],
     docs: Docs::new(
         "stream",
         "5.0.0",
@@ -25,7 +23,7 @@ pub(super) const XLEN: Command = Command {
     )
     .arguments(&[Argument::key()]),
     run: Run::OneShard(xlen),
-    subcommands: &[],
+    ..super::range::XRANGE
 };
 
 fn xlen(

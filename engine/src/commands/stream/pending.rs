@@ -6,9 +6,7 @@ use super::id_argument::{end, start};
 use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
@@ -22,9 +20,6 @@ use crate::value::stream::id::StreamId;
 pub(super) const XPENDING: Command = Command {
     head: Head::read("xpending", Needs::Stream(pieces::none), Route::ByKey),
     arity: Arity::AtLeast(3),
-    flags: Flags::READONLY,
-    acl: Acl::STREAM,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "stream",
@@ -55,7 +50,7 @@ pub(super) const XPENDING: Command = Command {
         "Takes the option `IDLE`, and `(` before an id excludes it from the range.",
     )]),
     run: Run::OneShard(xpending),
-    subcommands: &[],
+    ..super::range::XRANGE
 };
 
 fn xpending(

@@ -5,7 +5,7 @@ use super::pieces;
 use super::read_options::{BLOCK, COUNT, Position, ReadOptions, Reader, STREAMS, streams_behind};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::payload::Payload;
 use crate::command::spec::{Arity, Command, Docs, Run, Steps};
@@ -25,9 +25,7 @@ pub(super) const XREAD: Command = Command {
     flags: Flags::READONLY
         .union(Flags::BLOCKING)
         .union(Flags::MOVABLE_KEYS),
-    acl: Acl::STREAM,
     keys: &[streams_behind(1)],
-    tips: &[],
     docs: Docs::new(
         "stream",
         "5.0.0",
@@ -36,7 +34,7 @@ pub(super) const XREAD: Command = Command {
     )
     .arguments(&[COUNT, BLOCK, STREAMS]),
     run: Run::Blocking(&WAITS),
-    subcommands: &[],
+    ..super::range::XRANGE
 };
 
 const WAITS: Waits = Waits {

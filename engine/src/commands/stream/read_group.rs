@@ -11,7 +11,7 @@ use super::read::{write_head, write_streams};
 use super::read_options::{BLOCK, COUNT, Position, ReadOptions, Reader, STREAMS, streams_behind};
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -41,9 +41,7 @@ pub(super) const XREADGROUP: Command = Command {
     flags: Flags::WRITE
         .union(Flags::BLOCKING)
         .union(Flags::MOVABLE_KEYS),
-    acl: Acl::STREAM,
     keys: &[streams_behind(4)],
-    tips: &[],
     docs: Docs::new(
         "stream",
         "5.0.0",
@@ -69,7 +67,7 @@ pub(super) const XREADGROUP: Command = Command {
         STREAMS,
     ]),
     run: Run::Blocking(&WAITS),
-    subcommands: &[],
+    ..super::acknowledge::XACK
 };
 
 const WAITS: Waits = Waits {

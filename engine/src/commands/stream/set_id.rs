@@ -4,9 +4,8 @@ use super::id_argument::id;
 use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::traits::{Release, Requires};
@@ -38,9 +37,6 @@ pub(super) const XSETID: Command = Command {
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
-    acl: Acl::STREAM,
-    keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
-    tips: &[],
     docs: Docs::new(
         "stream",
         "5.0.0",
@@ -64,7 +60,7 @@ pub(super) const XSETID: Command = Command {
         "Takes the options `ENTRIESADDED` and `MAXDELETEDID`.",
     )]),
     run: Run::OneShard(xsetid),
-    subcommands: &[],
+    ..super::acknowledge::XACK
 };
 
 fn xsetid(

@@ -5,9 +5,8 @@ use super::references::REFERENCES;
 use super::trim_option::{Options, Purpose, TRIM, log_exact, release_of_options};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::command::traits::Requires;
 use crate::effect::event::Event;
@@ -24,8 +23,6 @@ pub(super) const XTRIM: Command = Command {
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE,
-    acl: Acl::STREAM,
-    keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::DELETE))],
     tips: &["nondeterministic_output"],
     docs: Docs::new(
         "stream",
@@ -36,7 +33,7 @@ pub(super) const XTRIM: Command = Command {
     .arguments(&[Argument::key(), TRIM, REFERENCES.since("8.2.0")])
     .history(&[("6.2.0", "Takes the options `MINID` and `LIMIT`.")]),
     run: Run::OneShard(xtrim),
-    subcommands: &[],
+    ..super::delete::XDEL
 };
 
 fn xtrim(

@@ -2,9 +2,7 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::value::string::StringRef;
 use twox_hash::XxHash3_64;
@@ -23,10 +21,6 @@ const NO_DIGEST: CommandError = CommandError::new("ERR must be exactly 16 hexade
 pub(super) const DIGEST: Command = Command {
     head: Head::read("digest", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(2),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::STRING,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "string",
         "8.4.0",
@@ -41,7 +35,7 @@ pub(super) const DIGEST: Command = Command {
         }
         Ok(())
     }),
-    subcommands: &[],
+    ..super::get::GET
 };
 
 fn digest(bytes: &[u8]) -> [u8; DIGITS] {

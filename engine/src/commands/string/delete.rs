@@ -3,7 +3,6 @@
 use super::comparison::{Comparison, IFDEQ, IFDNE, IFEQ, IFNE};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -22,15 +21,12 @@ pub(super) const DELEX: Command = Command {
         .effect(WriteEffect::DELETION.checked_by(CHECK))
         .find_keys(find_keys),
     arity: Arity::AtLeast(2),
-    flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::STRING,
     keys: &[KeySpec::at(
         1,
         KeyFlags::RW
             .union(KeyFlags::DELETE)
             .union(KeyFlags::VARIABLE_FLAGS),
     )],
-    tips: &[],
     docs: Docs::new(
         "string",
         "8.4.0",
@@ -46,7 +42,7 @@ pub(super) const DELEX: Command = Command {
         .optional(),
     ]),
     run: Run::OneShard(delex),
-    subcommands: &[],
+    ..super::get::GETDEL
 };
 
 pub(super) const DELIFEQ: Command = Command {

@@ -2,7 +2,6 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::long_double::LongDouble;
@@ -16,10 +15,7 @@ pub(super) const INCRBYFLOAT: Command = Command {
     head: Head::write("incrbyfloat", Needs::Value, Route::ByKey)
         .effect(WriteEffect::KEEPS_KEY_BY_COPY),
     arity: Arity::Exactly(3),
-    flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
-    acl: Acl::STRING,
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
-    tips: &[],
     docs: Docs::new(
         "string",
         "2.6.0",
@@ -31,7 +27,7 @@ pub(super) const INCRBYFLOAT: Command = Command {
         Argument::new("increment", ArgumentKind::Double),
     ]),
     run: Run::OneShard(incrbyfloat),
-    subcommands: &[],
+    ..super::append::APPEND
 };
 
 fn incrbyfloat(

@@ -38,10 +38,7 @@ fn get(
 pub(super) const STRLEN: Command = Command {
     head: Head::read("strlen", Needs::Outline, Route::ByKey),
     arity: Arity::Exactly(2),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::STRING,
     keys: &[KeySpec::at(1, KeyFlags::RO)],
-    tips: &[],
     docs: Docs::new(
         "string",
         "2.2.0",
@@ -50,7 +47,7 @@ pub(super) const STRLEN: Command = Command {
     )
     .arguments(&[Argument::key()]),
     run: Run::OneShard(strlen),
-    subcommands: &[],
+    ..GET
 };
 
 fn strlen(

@@ -4,7 +4,6 @@ use super::expiry_option::{ExpiryOption, ExpiryUnit, Purpose};
 use super::stored::reply_with_key;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
@@ -19,12 +18,9 @@ pub(super) const GETEX: Command = Command {
     head: Head::write("getex", Needs::Value, Route::ByKey)
         .effect(WriteEffect::IN_PLACE.checked_by(|args, _| parse(args).map(drop))),
     arity: Arity::AtLeast(2),
-    flags: Flags::WRITE.union(Flags::FAST),
-    acl: Acl::STRING,
     keys: &[
         KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE).note("RW and UPDATE because it changes the TTL")
     ],
-    tips: &[],
     docs: Docs::new(
         "string",
         "6.2.0",
@@ -33,7 +29,7 @@ pub(super) const GETEX: Command = Command {
     )
     .arguments(&[Argument::key(), EXPIRES_OR_PERSISTS]),
     run: Run::OneShard(getex),
-    subcommands: &[],
+    ..super::get::GETDEL
 };
 
 fn getex(

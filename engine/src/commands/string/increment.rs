@@ -2,7 +2,6 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
@@ -20,13 +19,10 @@ const fn counter(head: Head, arity: usize, docs: Docs, handler: Handler) -> Comm
     Command {
         head,
         arity: Arity::Exactly(arity),
-        flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
-        acl: Acl::STRING,
         keys: KEYS,
-        tips: &[],
         docs,
         run: Run::OneShard(handler),
-        subcommands: &[],
+        ..super::append::APPEND
     }
 }
 

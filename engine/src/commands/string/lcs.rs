@@ -2,7 +2,7 @@
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
@@ -15,9 +15,7 @@ pub(super) const LCS: Command = Command {
     head: Head::read("lcs", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY,
-    acl: Acl::STRING,
     keys: &[KeySpec::range(1, 1, 1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "string",
         "7.0.0",
@@ -39,7 +37,7 @@ pub(super) const LCS: Command = Command {
         decide,
         apply,
     }),
-    subcommands: &[],
+    ..super::get::GET
 };
 
 fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {

@@ -4,7 +4,6 @@ use super::set::log_plain;
 use super::stored::{from_argument, reply_string};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
@@ -24,8 +23,6 @@ const EFFECT: WriteEffect = WriteEffect::BY_COPY.checked_by(CHECK);
 pub(super) const MGET: Command = Command {
     head: Head::read("mget", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
-    flags: Flags::READONLY.union(Flags::FAST),
-    acl: Acl::STRING,
     keys: &[KeySpec::range(1, -1, 1, KeyFlags::RO_ACCESS)],
     tips: &["request_policy:multi_shard"],
     docs: Docs::new(
@@ -41,7 +38,7 @@ pub(super) const MGET: Command = Command {
         width: 1,
         join: Join::ByKey,
     },
-    subcommands: &[],
+    ..super::get::GET
 };
 
 fn mget(
@@ -70,8 +67,6 @@ pub(super) const PAIRS: Argument = Argument::new(
 pub(super) const MSET: Command = Command {
     head: Head::write("mset", Needs::Outline, Route::ByKey).effect(EFFECT),
     arity: Arity::AtLeast(3),
-    flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::STRING,
     keys: &[KeySpec::range(1, -1, 2, KeyFlags::OW_UPDATE)],
     tips: &[
         "request_policy:multi_shard",
@@ -90,7 +85,7 @@ pub(super) const MSET: Command = Command {
         width: 2,
         join: Join::First,
     },
-    subcommands: &[],
+    ..super::set::SET
 };
 
 fn mset_pairs(args: &Args<'_>) -> Result<(), CommandError> {
@@ -122,15 +117,12 @@ fn mset(
 pub(super) const MSETNX: Command = Command {
     head: Head::write("msetnx", Needs::Outline, Route::ByKey).effect(EFFECT),
     arity: Arity::AtLeast(3),
-    flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::STRING,
     keys: &[KeySpec::range(
         1,
         -1,
         2,
         KeyFlags::OW.union(KeyFlags::INSERT),
     )],
-    tips: &[],
     docs: Docs::new(
         "string",
         "1.0.1",
@@ -143,7 +135,7 @@ pub(super) const MSETNX: Command = Command {
         decide: fill_if_all_absent,
         apply: fill,
     }),
-    subcommands: &[],
+    ..super::set::SET
 };
 
 fn find(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {

@@ -3,7 +3,7 @@
 use super::append::check_length;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::flags::{Acl, Flags};
+use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
@@ -19,10 +19,7 @@ pub(super) const SETRANGE: Command = Command {
     head: Head::write("setrange", Needs::Value, Route::ByKey)
         .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(CHECK)),
     arity: Arity::Exactly(4),
-    flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::STRING,
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
-    tips: &[],
     docs: Docs::new(
         "string",
         "2.2.0",
@@ -35,7 +32,7 @@ pub(super) const SETRANGE: Command = Command {
         Argument::new("value", ArgumentKind::String),
     ]),
     run: Run::OneShard(setrange),
-    subcommands: &[],
+    ..super::set::SET
 };
 
 const SET_EVENT: Event = Event::string("setrange");
@@ -79,9 +76,6 @@ pub(super) const GETRANGE: Command = Command {
     head: Head::read("getrange", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(4),
     flags: Flags::READONLY,
-    acl: Acl::STRING,
-    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
-    tips: &[],
     docs: Docs::new(
         "string",
         "2.4.0",
@@ -90,7 +84,7 @@ pub(super) const GETRANGE: Command = Command {
     )
     .arguments(RANGE_ARGUMENTS),
     run: Run::OneShard(getrange),
-    subcommands: &[],
+    ..super::get::GET
 };
 
 pub(super) const SUBSTR: Command = Command {

@@ -179,10 +179,7 @@ fn log_with_expiry(context: &mut ShardContext<'_>, key: &[u8], value: &[u8], at:
 pub(super) const SETNX: Command = Command {
     head: Head::write("setnx", Needs::Outline, Route::ByKey).effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(3),
-    flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
-    acl: Acl::STRING,
     keys: &[KeySpec::at(1, KeyFlags::OW.union(KeyFlags::INSERT))],
-    tips: &[],
     docs: Docs::new(
         "string",
         "1.0.0",
@@ -192,7 +189,7 @@ pub(super) const SETNX: Command = Command {
     .arguments(&[Argument::key(), VALUE])
     .deprecated("2.6.12", "`SET` with the `NX` argument"),
     run: Run::OneShard(setnx),
-    subcommands: &[],
+    ..super::append::APPEND
 };
 
 fn setnx(
@@ -211,10 +208,7 @@ fn setnx(
 pub(super) const SETEX: Command = Command {
     head: Head::write("setex", Needs::Outline, Route::ByKey).effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(4),
-    flags: Flags::WRITE.union(Flags::DENYOOM),
-    acl: Acl::STRING,
     keys: &[KeySpec::at(1, KeyFlags::OW_UPDATE)],
-    tips: &[],
     docs: Docs::new(
         "string",
         "2.0.0",
@@ -230,7 +224,7 @@ pub(super) const SETEX: Command = Command {
     run: Run::OneShard(|context, args, reply| {
         store_for(context, args, ExpiryUnit::Seconds, "setex", reply)
     }),
-    subcommands: &[],
+    ..SET
 };
 
 pub(super) const PSETEX: Command = Command {
@@ -271,10 +265,7 @@ fn store_for(
 pub(super) const GETSET: Command = Command {
     head: Head::write("getset", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(3),
-    flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
-    acl: Acl::STRING,
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
-    tips: &[],
     docs: Docs::new(
         "string",
         "1.0.0",
@@ -284,7 +275,7 @@ pub(super) const GETSET: Command = Command {
     .deprecated("6.2.0", "`SET` with the `!GET` argument")
     .arguments(&[Argument::key(), VALUE]),
     run: Run::OneShard(getset),
-    subcommands: &[],
+    ..super::append::APPEND
 };
 
 fn getset(
