@@ -26,11 +26,9 @@ const KEYS: &[KeySpec] = &[KeySpec::range(
 const TIPS: &[&str] = &["request_policy:multi_shard", "response_policy:agg_sum"];
 const ARGUMENTS: &[Argument] = &[Argument::key().multiple()];
 
-const EFFECT: WriteEffect = WriteEffect::DELETION;
-
 pub(super) const DEL: Command = Command {
     head: Head::write("del", Needs::Outline, Route::ByKey)
-        .effect(EFFECT)
+        .effect(WriteEffect::DELETION)
         .with(Traits::LOGS_EXPIRY),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE,
@@ -50,7 +48,7 @@ pub(super) const DEL: Command = Command {
 
 pub(super) const UNLINK: Command = Command {
     head: Head::write("unlink", Needs::Outline, Route::ByKey)
-        .effect(EFFECT)
+        .effect(WriteEffect::DELETION)
         .with(Traits::LOGS_EXPIRY),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),

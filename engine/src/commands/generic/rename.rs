@@ -21,10 +21,8 @@ const ARGUMENTS: &[Argument] = &[
     Argument::new("newkey", ArgumentKind::Key(1)),
 ];
 
-const EFFECT: WriteEffect = WriteEffect::BY_COPY;
-
 pub(super) const RENAME: Command = Command {
-    head: Head::write("rename", Needs::Value, Route::ByKey).effect(EFFECT),
+    head: Head::write("rename", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE,
     acl: Acl::KEYSPACE,
@@ -46,7 +44,7 @@ pub(super) const RENAME: Command = Command {
 };
 
 pub(super) const RENAMENX: Command = Command {
-    head: Head::write("renamenx", Needs::Value, Route::ByKey).effect(EFFECT),
+    head: Head::write("renamenx", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::FAST),
     keys: &[

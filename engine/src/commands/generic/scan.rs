@@ -4,13 +4,14 @@
 //! leaves its shard: at a partition of another one it returns that partition's first slot, where [`crate::order`] may continue for
 //! the same call.
 
-use super::scan_options::{COUNT, CURSOR, MATCH, ScanOptions, cursor, write_step};
+use super::scan_options::{CURSOR, MATCH, ScanOptions, cursor, write_step};
 use crate::command::args::Args;
 use crate::command::cursor;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Walk};
+use crate::commands::arguments::COUNT;
 use crate::key::partition::Partition;
 use crate::key::slot::Slot;
 use crate::keyspace::entry::Entry;

@@ -19,10 +19,6 @@ pub const CURSOR: Argument = Argument::new("cursor", ArgumentKind::Integer);
 pub const MATCH: Argument = Argument::new("pattern", ArgumentKind::Pattern)
     .token("MATCH")
     .optional();
-/// COMMAND DOCS entry of `COUNT`.
-pub const COUNT: Argument = Argument::new("count", ArgumentKind::Integer)
-    .token("COUNT")
-    .optional();
 
 const WALKED: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO_ACCESS)];
 

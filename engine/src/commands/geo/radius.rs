@@ -3,7 +3,7 @@
 use super::point::{LATITUDE, LONGITUDE};
 use super::query::Form;
 use super::search::{
-    COMPLEXITY, COUNT, ORDER, WITH_DISTANCE, WITH_HASH, WITH_POSITION, apply, decide, find, gather,
+    COMPLEXITY, COUNT, WITH_DISTANCE, WITH_HASH, WITH_POSITION, apply, decide, find, gather,
 };
 use super::unit::UNIT;
 use crate::command::args::Args;
@@ -14,6 +14,7 @@ use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{Begin, KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::commands::arguments::ORDER;
 use crate::resp::reply::ReplyWriter;
 
 const SOURCE: KeySpec = KeySpec::at(1, KeyFlags::RO_ACCESS);

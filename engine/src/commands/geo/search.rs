@@ -11,6 +11,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::traits::{Release, Requires};
+use crate::commands::arguments::ORDER;
 use crate::commands::stored_result::log_result;
 use crate::effect::event::Event;
 use crate::random::Random;
@@ -123,11 +124,6 @@ const BY: Argument = Argument::new(
         ),
     ]),
 );
-pub(super) const ORDER: Argument = Argument::new(
-    "order",
-    ArgumentKind::OneOf(&[Argument::word("asc", "ASC"), Argument::word("desc", "DESC")]),
-)
-.optional();
 pub(super) const COUNT: Argument = Argument::new(
     "count-block",
     ArgumentKind::Block(&[

@@ -10,6 +10,7 @@ use crate::command::error::CommandError;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::traits::{Release, Requires};
+use crate::commands::arguments::FIELDS_AND_VALUES;
 use crate::commands::generic::expiration::EXPIRES_OR_KEEPS;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
@@ -51,14 +52,7 @@ pub(super) const HSETEX: Command = Command {
             "fields",
             ArgumentKind::Block(&[
                 Argument::new("numfields", ArgumentKind::Integer),
-                Argument::new(
-                    "data",
-                    ArgumentKind::Block(&[
-                        Argument::new("field", ArgumentKind::String),
-                        Argument::new("value", ArgumentKind::String),
-                    ]),
-                )
-                .multiple(),
+                FIELDS_AND_VALUES,
             ]),
         )
         .token("FIELDS"),

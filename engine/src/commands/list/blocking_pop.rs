@@ -13,6 +13,7 @@ use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::seconds;
 use crate::command::waits::{BlockingKind, Waits, same_words};
+use crate::commands::arguments::COUNT;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::time::UnixMillis;
@@ -25,8 +26,6 @@ const ARGUMENTS: &[Argument] = &[
     Argument::key().multiple(),
     Argument::new("timeout", ArgumentKind::Double),
 ];
-
-const EFFECT: WriteEffect = WriteEffect::IN_PLACE;
 
 const fn row(head: Head, summary: &'static str, waits: &'static Waits) -> Command {
     Command {
@@ -57,13 +56,13 @@ const FIRST: Waits = Waits {
 };
 
 pub(super) const BLPOP: Command = row(
-    Head::write("blpop", Needs::List(pieces::first), Route::ByKey).effect(EFFECT),
+    Head::write("blpop", Needs::List(pieces::first), Route::ByKey).effect(WriteEffect::IN_PLACE),
     "Removes and returns the first element of the first non-empty list, or waits for one",
     &FIRST,
 );
 
 pub(super) const BRPOP: Command = row(
-    Head::write("brpop", Needs::List(pieces::last), Route::ByKey).effect(EFFECT),
+    Head::write("brpop", Needs::List(pieces::last), Route::ByKey).effect(WriteEffect::IN_PLACE),
     "Removes and returns the last element of the first non-empty list, or waits for one",
     &Waits {
         steps: Steps {
@@ -76,7 +75,8 @@ pub(super) const BRPOP: Command = row(
 );
 
 pub(super) const BLMPOP: Command = Command {
-    head: Head::write("blmpop", Needs::List(pieces::pop_many::<2>), Route::ByKey).effect(EFFECT),
+    head: Head::write("blmpop", Needs::List(pieces::pop_many::<2>), Route::ByKey)
+        .effect(WriteEffect::IN_PLACE),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE
         .union(Flags::BLOCKING)
@@ -93,9 +93,7 @@ pub(super) const BLMPOP: Command = Command {
         Argument::new("numkeys", ArgumentKind::Integer),
         Argument::key().multiple(),
         Argument::new("where", ENDS),
-        Argument::new("count", ArgumentKind::Integer)
-            .token("COUNT")
-            .optional(),
+        COUNT,
     ]),
     run: Run::Blocking(&Waits {
         steps: Steps {

@@ -3,7 +3,7 @@
 use super::blocking_pop::ready;
 use super::direction::ENDS;
 use super::pieces;
-use super::transfer::{BACK_TO_FRONT, BY_WORDS, Ends, KEYS, decide};
+use super::transfer::{BACK_TO_FRONT, BY_WORDS, Ends, KEYS, NAMES, decide};
 use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -11,10 +11,6 @@ use crate::command::timeout::seconds;
 use crate::command::waits::{BlockingKind, Waits, same_words};
 
 const FLAGS: Flags = Flags::WRITE.union(Flags::DENYOOM).union(Flags::BLOCKING);
-const NAMES: [Argument; 2] = [
-    Argument::new("source", ArgumentKind::Key(0)),
-    Argument::new("destination", ArgumentKind::Key(1)),
-];
 const TIMEOUT: Argument = Argument::new("timeout", ArgumentKind::Double);
 
 pub(super) const BLMOVE: Command = Command {

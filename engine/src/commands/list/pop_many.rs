@@ -14,6 +14,7 @@ use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::commands::arguments::COUNT;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::value::collection::{Collection, Variant};
@@ -36,9 +37,7 @@ pub(super) const LMPOP: Command = Command {
         Argument::new("numkeys", ArgumentKind::Integer),
         Argument::key().multiple(),
         Argument::new("where", ENDS),
-        Argument::new("count", ArgumentKind::Integer)
-            .token("COUNT")
-            .optional(),
+        COUNT,
     ]),
     run: Run::ReadThenWrite(&Steps {
         gather: |context, args, key| gather(context, args, key, PopMany::parse(args, 1)),

@@ -28,7 +28,7 @@ pub(crate) const KEYS: &[KeySpec] = &[
     KeySpec::at(SOURCE, KeyFlags::RW_ACCESS_DELETE),
     KeySpec::at(DESTINATION, KeyFlags::RW.union(KeyFlags::INSERT)),
 ];
-const NAMES: [Argument; 2] = [
+pub(super) const NAMES: [Argument; 2] = [
     Argument::new("source", ArgumentKind::Key(0)),
     Argument::new("destination", ArgumentKind::Key(1)),
 ];

@@ -8,6 +8,7 @@ use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::commands::arguments::COUNT;
 use crate::resp::args::Args;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -121,13 +122,7 @@ const READ: Command = reading(
     docs(
         IN_STEPS,
         "Returns the next rows of an aggregation",
-        &[
-            INDEX,
-            CURSOR_ID,
-            Argument::new("count", ArgumentKind::Integer)
-                .token("COUNT")
-                .optional(),
-        ],
+        &[INDEX, CURSOR_ID, COUNT],
     ),
 );
 

@@ -1,7 +1,7 @@
 //! BZPOPMIN, BZPOPMAX and BZMPOP: pop members from the first non-empty sorted set, or wait until one of the keys gets
 //! members.
 
-use super::multi_pop::MultiPop;
+use super::multi_pop::{MultiPop, WHERE};
 use super::pop::{End, PopLog, choose, offer, take, write_popped};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -12,6 +12,7 @@ use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::seconds;
 use crate::command::waits::{BlockingKind, Waits, same_words};
+use crate::commands::arguments::COUNT;
 use crate::resp::reply::ReplyWriter;
 use crate::time::UnixMillis;
 use crate::value::ValueRef;
@@ -23,8 +24,6 @@ const ARGUMENTS: &[Argument] = &[
 ];
 /// Index of BZMPOP's `numkeys`.
 const COUNT_AT: usize = 2;
-
-const EFFECT: WriteEffect = WriteEffect::IN_PLACE;
 
 const fn row(head: Head, summary: &'static str, waits: &'static Waits) -> Command {
     Command {
@@ -57,13 +56,13 @@ const LOWEST: Waits = Waits {
 };
 
 pub(super) const BZPOPMIN: Command = row(
-    Head::write("bzpopmin", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("bzpopmin", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
     "Removes and returns the lowest-scored member of the first non-empty sorted set, or waits for one",
     &LOWEST,
 );
 
 pub(super) const BZPOPMAX: Command = row(
-    Head::write("bzpopmax", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("bzpopmax", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
     "Removes and returns the highest-scored member of the first non-empty sorted set, or waits for one",
     &Waits {
         steps: Steps {
@@ -78,7 +77,7 @@ pub(super) const BZPOPMAX: Command = row(
 );
 
 pub(super) const BZMPOP: Command = Command {
-    head: Head::write("bzmpop", Needs::Value, Route::ByKey).effect(EFFECT),
+    head: Head::write("bzmpop", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE
         .union(Flags::BLOCKING)
@@ -94,13 +93,8 @@ pub(super) const BZMPOP: Command = Command {
         Argument::new("timeout", ArgumentKind::Double),
         Argument::new("numkeys", ArgumentKind::Integer),
         Argument::key().multiple(),
-        Argument::new(
-            "where",
-            ArgumentKind::OneOf(&[Argument::word("min", "MIN"), Argument::word("max", "MAX")]),
-        ),
-        Argument::new("count", ArgumentKind::Integer)
-            .token("COUNT")
-            .optional(),
+        WHERE,
+        COUNT,
     ]),
     run: Run::Blocking(&Waits {
         steps: Steps {

@@ -9,6 +9,18 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::sorted_set::SortedSet;
 
+pub(super) const KEY_AND_SCORES: &[Argument] = &[
+    Argument::key(),
+    Argument::new("min", ArgumentKind::Double),
+    Argument::new("max", ArgumentKind::Double),
+];
+
+pub(super) const KEY_AND_NAMES: &[Argument] = &[
+    Argument::key(),
+    Argument::new("min", ArgumentKind::String),
+    Argument::new("max", ArgumentKind::String),
+];
+
 pub(super) const ZCOUNT: Command = Command {
     head: Head::read("zcount", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(4),
@@ -18,11 +30,7 @@ pub(super) const ZCOUNT: Command = Command {
         "O(log(N)) for N members",
         "Counts the members of a sorted set within a range of scores",
     )
-    .arguments(&[
-        Argument::key(),
-        Argument::new("min", ArgumentKind::Double),
-        Argument::new("max", ArgumentKind::Double),
-    ]),
+    .arguments(KEY_AND_SCORES),
     run: Run::OneShard(zcount),
     ..super::score::ZSCORE
 };
@@ -35,11 +43,7 @@ pub(super) const ZLEXCOUNT: Command = Command {
         "O(log(N)) for N members",
         "Counts the members of a sorted set within a lexicographical range",
     )
-    .arguments(&[
-        Argument::key(),
-        Argument::new("min", ArgumentKind::String),
-        Argument::new("max", ArgumentKind::String),
-    ]),
+    .arguments(KEY_AND_NAMES),
     run: Run::OneShard(zlexcount),
     ..ZCOUNT
 };

@@ -8,12 +8,18 @@ use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::commands::arguments::COUNT;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::string::parse_int;
 
 /// Index of `numkeys`.
 const COUNT_AT: usize = 1;
+
+pub(super) const WHERE: Argument = Argument::new(
+    "where",
+    ArgumentKind::OneOf(&[Argument::word("min", "MIN"), Argument::word("max", "MAX")]),
+);
 
 pub(super) const ZMPOP: Command = Command {
     head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE.checked_by(|args, _| MultiPop::parse(args, COUNT_AT).map(drop))),
@@ -32,13 +38,8 @@ pub(super) const ZMPOP: Command = Command {
     .arguments(&[
         Argument::new("numkeys", ArgumentKind::Integer),
         Argument::key().multiple(),
-        Argument::new(
-            "where",
-            ArgumentKind::OneOf(&[Argument::word("min", "MIN"), Argument::word("max", "MAX")]),
-        ),
-        Argument::new("count", ArgumentKind::Integer)
-            .token("COUNT")
-            .optional(),
+        WHERE,
+        COUNT,
     ]),
     run: Run::ReadThenWrite(&Steps {
         gather,

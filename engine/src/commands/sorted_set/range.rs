@@ -7,21 +7,13 @@ use crate::command::error::CommandError;
 use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::commands::arguments::LIMIT;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::sorted_set::SortedSet;
 
 const COMPLEXITY: &str = "O(log(N)+M) with N members, M of them returned";
 const WITHSCORES: Argument = Argument::word("withscores", "WITHSCORES").optional();
-pub(super) const LIMIT: Argument = Argument::new(
-    "limit",
-    ArgumentKind::Block(&[
-        Argument::new("offset", ArgumentKind::Integer),
-        Argument::new("count", ArgumentKind::Integer),
-    ]),
-)
-.token("LIMIT")
-.optional();
 pub(super) const SORT_BY: Argument = Argument::new(
     "sortby",
     ArgumentKind::OneOf(&[

@@ -1,6 +1,6 @@
 //! ZRANGESTORE: stores a range of a sorted set at another key.
 
-use super::range::{LIMIT, SORT_BY};
+use super::range::SORT_BY;
 use super::range_query::{Grammar, RangeQuery};
 use super::source::store;
 use crate::command::args::Args;
@@ -10,6 +10,7 @@ use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::commands::arguments::LIMIT;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;

@@ -1,6 +1,7 @@
 //! ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX: remove all members in a range.
 
 use super::bounds::{lex_range, rank_range, score_range};
+use super::count::{KEY_AND_NAMES, KEY_AND_SCORES};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
@@ -13,8 +14,6 @@ use crate::shard::context::ShardContext;
 use crate::value::collection::Collection;
 use crate::value::sorted_set::SortedSet;
 use std::ops::Range;
-
-const EFFECT: WriteEffect = WriteEffect::IN_PLACE;
 
 /// Common parts of the command rows in this file.
 const fn row(head: Head, docs: Docs, run: Run) -> Command {
@@ -31,7 +30,7 @@ const fn row(head: Head, docs: Docs, run: Run) -> Command {
 const COMPLEXITY: &str = "O(log(N)+M) with N members, M of them removed";
 
 pub(super) const ZREMRANGEBYRANK: Command = row(
-    Head::write("zremrangebyrank", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("zremrangebyrank", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
     Docs::new(
         "sorted-set",
         "2.0.0",
@@ -47,34 +46,26 @@ pub(super) const ZREMRANGEBYRANK: Command = row(
 );
 
 pub(super) const ZREMRANGEBYSCORE: Command = row(
-    Head::write("zremrangebyscore", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("zremrangebyscore", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
     Docs::new(
         "sorted-set",
         "1.2.0",
         COMPLEXITY,
         "Removes the members of a sorted set within a range of scores",
     )
-    .arguments(&[
-        Argument::key(),
-        Argument::new("min", ArgumentKind::Double),
-        Argument::new("max", ArgumentKind::Double),
-    ]),
+    .arguments(KEY_AND_SCORES),
     Run::OneShard(by_score),
 );
 
 pub(super) const ZREMRANGEBYLEX: Command = row(
-    Head::write("zremrangebylex", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("zremrangebylex", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
     Docs::new(
         "sorted-set",
         "2.8.9",
         COMPLEXITY,
         "Removes the members of a sorted set within a lexicographical range",
     )
-    .arguments(&[
-        Argument::key(),
-        Argument::new("min", ArgumentKind::String),
-        Argument::new("max", ArgumentKind::String),
-    ]),
+    .arguments(KEY_AND_NAMES),
     Run::OneShard(by_lex),
 );
 

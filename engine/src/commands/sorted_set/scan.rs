@@ -6,9 +6,10 @@ use crate::command::error::CommandError;
 use crate::command::flags::Acl;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, Command, Docs};
+use crate::commands::arguments::COUNT;
 use crate::commands::element::reply_element;
 use crate::commands::generic::scan_options::{
-    COUNT, CURSOR, MATCH, ScanOptions, cursor, open_step, walk, write_step,
+    CURSOR, MATCH, ScanOptions, cursor, open_step, walk, write_step,
 };
 use crate::resp::double::{DoubleText, precise_text};
 use crate::resp::reply::ReplyWriter;

@@ -12,6 +12,7 @@ use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::traits::Requires;
+use crate::commands::arguments::FIELDS_AND_VALUES;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -61,14 +62,7 @@ pub(super) const XADD: Command = Command {
                 Argument::new("id", ArgumentKind::String),
             ]),
         ),
-        Argument::new(
-            "data",
-            ArgumentKind::Block(&[
-                Argument::new("field", ArgumentKind::String),
-                Argument::new("value", ArgumentKind::String),
-            ]),
-        )
-        .multiple(),
+        FIELDS_AND_VALUES,
     ])
     .history(&[
         (

@@ -10,6 +10,7 @@ use crate::command::error::CommandError;
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::commands::arguments::COUNT;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -47,9 +48,7 @@ pub(super) const XAUTOCLAIM: Command = Command {
         Argument::new("consumer", ArgumentKind::String),
         Argument::new("min-idle-time", ArgumentKind::String),
         Argument::new("start", ArgumentKind::String),
-        Argument::new("count", ArgumentKind::Integer)
-            .token("COUNT")
-            .optional(),
+        COUNT,
         Argument::word("justid", "JUSTID").optional(),
     ])
     .history(&[(

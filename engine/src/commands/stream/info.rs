@@ -14,6 +14,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::row::container;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::commands::arguments::COUNT;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::time::UnixMillis;
@@ -64,12 +65,7 @@ const STREAM: Command = Command {
 
 const FULL: Argument = Argument::new(
     "full-block",
-    ArgumentKind::Block(&[
-        Argument::word("full", "FULL"),
-        Argument::new("count", ArgumentKind::Integer)
-            .token("COUNT")
-            .optional(),
-    ]),
+    ArgumentKind::Block(&[Argument::word("full", "FULL"), COUNT]),
 )
 .optional();
 

@@ -2,7 +2,7 @@
 
 use super::entry_reply::write_entries;
 use super::pieces;
-use super::read_options::{BLOCK, COUNT, Position, ReadOptions, Reader, STREAMS, streams_behind};
+use super::read_options::{BLOCK, Position, ReadOptions, Reader, STREAMS, streams_behind};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
@@ -12,6 +12,7 @@ use crate::command::spec::{Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::Timeout;
 use crate::command::traits::Traits;
 use crate::command::waits::{BlockingKind, Waits};
+use crate::commands::arguments::COUNT;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::time::UnixMillis;

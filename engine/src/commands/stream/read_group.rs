@@ -8,7 +8,7 @@ use super::entry_reply::{write_array, write_claimed, write_entry, write_id};
 use super::pieces;
 use super::propagation::GroupName;
 use super::read::{write_head, write_streams};
-use super::read_options::{BLOCK, COUNT, Position, ReadOptions, Reader, STREAMS, streams_behind};
+use super::read_options::{BLOCK, Position, ReadOptions, Reader, STREAMS, streams_behind};
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
 use crate::command::flags::Flags;
@@ -18,6 +18,7 @@ use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, St
 use crate::command::timeout::Timeout;
 use crate::command::traits::Traits;
 use crate::command::waits::{BlockingKind, Waits, same_words};
+use crate::commands::arguments::COUNT;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;

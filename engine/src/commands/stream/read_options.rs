@@ -37,9 +37,6 @@ const NEW_OF_READ: CommandError = CommandError::new(
     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
 );
 
-pub(super) const COUNT: Argument = Argument::new("count", ArgumentKind::Integer)
-    .token("COUNT")
-    .optional();
 pub(super) const BLOCK: Argument = Argument::new("milliseconds", ArgumentKind::Integer)
     .token("BLOCK")
     .optional();

@@ -13,8 +13,6 @@ use crate::value::NewValue;
 
 const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)];
 
-const EFFECT: WriteEffect = WriteEffect::KEEPS_KEY_IN_PLACE;
-
 const fn counter(head: Head, arity: usize, docs: Docs, handler: Handler) -> Command {
     Command {
         head,
@@ -27,7 +25,7 @@ const fn counter(head: Head, arity: usize, docs: Docs, handler: Handler) -> Comm
 }
 
 pub(super) const INCR: Command = counter(
-    Head::write("incr", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("incr", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     2,
     Docs::new(
         "string",
@@ -40,7 +38,7 @@ pub(super) const INCR: Command = counter(
 );
 
 pub(super) const DECR: Command = counter(
-    Head::write("decr", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("decr", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     2,
     Docs::new(
         "string",
@@ -53,7 +51,7 @@ pub(super) const DECR: Command = counter(
 );
 
 pub(super) const INCRBY: Command = counter(
-    Head::write("incrby", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("incrby", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     3,
     Docs::new(
         "string",
@@ -69,7 +67,7 @@ pub(super) const INCRBY: Command = counter(
 );
 
 pub(super) const DECRBY: Command = counter(
-    Head::write("decrby", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("decrby", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
     3,
     Docs::new(
         "string",

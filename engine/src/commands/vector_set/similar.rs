@@ -4,6 +4,7 @@ use search::AttributeFilter;
 
 use super::*;
 use crate::command::head::{Needs, Route};
+use crate::commands::arguments::COUNT;
 use crate::resp::args::Args;
 use crate::resp::reply::Protocol;
 use crate::shard::context::ShardContext;
@@ -25,9 +26,7 @@ pub(super) const VSIM: Command = row(
             ),
             Argument::word("withscores", "WITHSCORES").optional(),
             Argument::word("withattribs", "WITHATTRIBS").optional(),
-            Argument::new("count", ArgumentKind::Integer)
-                .token("COUNT")
-                .optional(),
+            COUNT,
             Argument::new("epsilon", ArgumentKind::Double)
                 .token("EPSILON")
                 .optional(),

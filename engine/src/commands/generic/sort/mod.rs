@@ -23,6 +23,7 @@ use crate::command::spec::{
     Argument, ArgumentKind, Arity, Command, Docs, Following, Reach, Run, Steps,
 };
 use crate::command::traits::Traits;
+use crate::commands::arguments::{LIMIT, ORDER};
 use crate::commands::list::pieces;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -133,26 +134,12 @@ const BY: Argument = Argument::new("by-pattern", ArgumentKind::KeyPattern(1))
     .display_text("pattern")
     .token("BY")
     .optional();
-const LIMIT: Argument = Argument::new(
-    "limit",
-    ArgumentKind::Block(&[
-        Argument::new("offset", ArgumentKind::Integer),
-        Argument::new("count", ArgumentKind::Integer),
-    ]),
-)
-.token("LIMIT")
-.optional();
 const GET: Argument = Argument::new("get-pattern", ArgumentKind::KeyPattern(1))
     .display_text("pattern")
     .token("GET")
     .optional()
     .multiple()
     .multiple_token();
-const ORDER: Argument = Argument::new(
-    "order",
-    ArgumentKind::OneOf(&[Argument::word("asc", "ASC"), Argument::word("desc", "DESC")]),
-)
-.optional();
 const ALPHA: Argument = Argument::word("sorting", "ALPHA").optional();
 
 /// Refuses a list of words that their 32-bit offsets can't address.
