@@ -5,7 +5,7 @@
 
 use super::delete;
 use super::fields::{FIELDS, among_options, count, type_first};
-use super::lifetime::{Unit, log_text};
+use super::lifetime::log_text;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
@@ -13,6 +13,7 @@ use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
 use crate::command::syntax::Check;
 use crate::commands::generic::expiration::CONDITION;
+use crate::commands::string::expiry_option::ExpiryUnit;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -33,7 +34,7 @@ pub(super) const HEXPIRE: Command = row(
         CONDITION,
         FIELDS,
     ],
-    |context, args, reply| expire(context, args, reply, "hexpire", Unit::Seconds),
+    |context, args, reply| expire(context, args, reply, "hexpire", ExpiryUnit::Seconds),
 );
 
 pub(super) const HPEXPIRE: Command = row(
@@ -45,7 +46,7 @@ pub(super) const HPEXPIRE: Command = row(
         CONDITION,
         FIELDS,
     ],
-    |context, args, reply| expire(context, args, reply, "hpexpire", Unit::Millis),
+    |context, args, reply| expire(context, args, reply, "hpexpire", ExpiryUnit::Millis),
 );
 
 pub(super) const HEXPIREAT: Command = row(
@@ -57,7 +58,7 @@ pub(super) const HEXPIREAT: Command = row(
         CONDITION,
         FIELDS,
     ],
-    |context, args, reply| expire(context, args, reply, "hexpireat", Unit::UnixSeconds),
+    |context, args, reply| expire(context, args, reply, "hexpireat", ExpiryUnit::UnixSeconds),
 );
 
 pub(super) const HPEXPIREAT: Command = row(
@@ -69,7 +70,7 @@ pub(super) const HPEXPIREAT: Command = row(
         CONDITION,
         FIELDS,
     ],
-    |context, args, reply| expire(context, args, reply, "hpexpireat", Unit::UnixMillis),
+    |context, args, reply| expire(context, args, reply, "hpexpireat", ExpiryUnit::UnixMillis),
 );
 
 const fn row(
@@ -159,11 +160,11 @@ fn expire(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
     command: &str,
-    unit: Unit,
+    unit: ExpiryUnit,
 ) -> Result<(), CommandError> {
     let key = args.at(1);
     let at = type_first(
-        unit.moment(args.at(2), context.now(), command),
+        unit.field_moment(args.at(2), context.now(), command),
         context,
         args,
     )?;
@@ -222,6 +223,6 @@ pub(super) fn settle(mut hash: Guard<'_, Hash>, key: &[u8], done: &[&[u8]], at: 
 
 /// Checks the time as milliseconds since 1970, the form of logs. No other unit admits a larger number.
 const CHECK: Check = |args, _| {
-    Unit::UnixMillis.moment(args.at(2), UnixMillis::default(), "hpexpireat")?;
+    ExpiryUnit::UnixMillis.field_moment(args.at(2), UnixMillis::default(), "hpexpireat")?;
     condition_and_names(args).map(drop)
 };

@@ -2,7 +2,6 @@
 
 use super::expire::settle;
 use super::fields::{FIELDS, among_options, count_for, type_first};
-use super::lifetime::Unit;
 use super::persist;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -11,6 +10,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::commands::element::reply_value;
 use crate::commands::generic::expiration::EXPIRES_OR_PERSISTS;
+use crate::commands::string::expiry_option::ExpiryUnit;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
@@ -52,7 +52,7 @@ fn parse<'a>(args: &Args<'a>, now: UnixMillis) -> Result<(Change, Args<'a>), Com
     let mut change = Change::None;
     let width = |at| count_for("hgetex", args, at);
     let names = among_options(args, 2, width, |at| {
-        let unit = Unit::of_option(args, at);
+        let unit = ExpiryUnit::of_option(args, at);
         change = match unit {
             None if !args.is(at, "persist") => return Ok(0),
             _ if !matches!(change, Change::None) => return Err(ONE_EXPIRY),

@@ -4,38 +4,19 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::number::integer;
+use crate::commands::string::expiry_option::ExpiryUnit;
 use crate::time::UnixMillis;
 use crate::value::hash::LATEST_EXPIRY;
 
 const NEGATIVE: CommandError = CommandError::new("ERR invalid expire time, must be >= 0");
 
-/// Unit of an expiry's number, and its start: now or 1970.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unit {
-    /// Seconds from now.
-    Seconds,
-    /// Milliseconds from now.
-    Millis,
-    /// Seconds since 1970.
-    UnixSeconds,
-    /// Milliseconds since 1970.
-    UnixMillis,
-}
-
-impl Unit {
+impl ExpiryUnit {
     /// Unit that the option at index `at` stands for.
-    pub(super) fn of_option(args: &Args<'_>, at: usize) -> Option<Unit> {
-        let words = [
-            ("ex", Unit::Seconds),
-            ("px", Unit::Millis),
-            ("exat", Unit::UnixSeconds),
-            ("pxat", Unit::UnixMillis),
-        ];
-        let found = words.into_iter().find(|(word, _)| args.is(at, word));
-        found.map(|(_, unit)| unit)
+    pub(super) fn of_option(args: &Args<'_>, at: usize) -> Option<ExpiryUnit> {
+        args.get(at).and_then(Self::of_word)
     }
 
-    /// Parses the number after the option at index `at`, as [`Unit::moment`] does.
+    /// Parses the number after the option at index `at`, as [`ExpiryUnit::field_moment`] does.
     pub(super) fn operand(
         self,
         args: &Args<'_>,
@@ -46,12 +27,12 @@ impl Unit {
         let number = args
             .get(at + 1)
             .ok_or(CommandError::new("ERR missing expire time"))?;
-        self.moment(number, now, command)
+        self.field_moment(number, now, command)
     }
 
     /// Returns the absolute expiry that `number` stands for. Errors: not an integer; negative; beyond 64 bits (the
     /// message contains `command`).
-    pub(super) fn moment(
+    pub(super) fn field_moment(
         self,
         number: &[u8],
         now: UnixMillis,
@@ -62,10 +43,10 @@ impl Unit {
             return Err(NEGATIVE);
         }
         let (millis, start) = match self {
-            Unit::Seconds => (1000, now.0),
-            Unit::Millis => (1, now.0),
-            Unit::UnixSeconds => (1000, 0),
-            Unit::UnixMillis => (1, 0),
+            ExpiryUnit::Seconds => (1000, now.0),
+            ExpiryUnit::Millis => (1, now.0),
+            ExpiryUnit::UnixSeconds => (1000, 0),
+            ExpiryUnit::UnixMillis => (1, 0),
         };
         let moment = number
             .checked_mul(millis)

@@ -3,7 +3,7 @@
 use super::delete;
 use super::expire;
 use super::fields::{among_options, count_for};
-use super::lifetime::{Unit, log_text};
+use super::lifetime::log_text;
 use super::rules::with_rules;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -12,6 +12,7 @@ use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::traits::{Release, Requires};
 use crate::commands::arguments::FIELDS_AND_VALUES;
 use crate::commands::generic::expiration::EXPIRES_OR_KEEPS;
+use crate::commands::string::expiry_option::ExpiryUnit;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
@@ -88,7 +89,7 @@ impl<'a> Options<'a> {
         let (mut key_exists, mut condition, mut expiry) = (None, None, None);
         let width = |at| Ok(2 * count_for("hsetex", args, at)?);
         let pairs = among_options(args, 2, width, |at| {
-            let unit = Unit::of_option(args, at);
+            let unit = ExpiryUnit::of_option(args, at);
             if unit.is_some() || args.is(at, "keepttl") {
                 expiry = Some(match unit {
                     _ if expiry.is_some() => return Err(ONE_EXPIRY),

@@ -10,14 +10,31 @@ use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, St
 use crate::command::timeout::seconds;
 use crate::command::waits::{BlockingKind, Waits, same_words};
 
-const FLAGS: Flags = Flags::WRITE.union(Flags::DENYOOM).union(Flags::BLOCKING);
 const TIMEOUT: Argument = Argument::new("timeout", ArgumentKind::Double);
+
+const WAITS: Waits = Waits {
+    steps: Steps {
+        decide: |args, payloads, reply| {
+            decide(args, payloads, reply, Ends::by_words(args)).map(drop)
+        },
+        ..BY_WORDS
+    },
+    kind: BlockingKind::Move,
+    timeout: |args| {
+        Ends::by_words(args)?;
+        seconds(args.at(5))
+    },
+    ready,
+    is_timed: |_| false,
+    nothing: |reply| reply.null(),
+    words: same_words,
+};
 
 pub(super) const BLMOVE: Command = Command {
     head: Head::write("blmove", Needs::List(pieces::end_of_source), Route::ByKey)
         .effect(WriteEffect::IN_PLACE.checked_by(super::transfer::CHECK)),
     arity: Arity::Exactly(6),
-    flags: FLAGS,
+    flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::BLOCKING),
     keys: KEYS,
     docs: Docs::new(
         "list",
@@ -32,23 +49,7 @@ pub(super) const BLMOVE: Command = Command {
         Argument::new("whereto", ENDS),
         TIMEOUT,
     ]),
-    run: Run::Blocking(&Waits {
-        steps: Steps {
-            decide: |args, payloads, reply| {
-                decide(args, payloads, reply, Ends::by_words(args)).map(drop)
-            },
-            ..BY_WORDS
-        },
-        kind: BlockingKind::Move,
-        timeout: |args| {
-            Ends::by_words(args)?;
-            seconds(args.at(5))
-        },
-        ready,
-        is_timed: |_| false,
-        nothing: |reply| reply.null(),
-        words: same_words,
-    }),
+    run: Run::Blocking(&WAITS),
     ..super::insert::LINSERT
 };
 
@@ -60,8 +61,6 @@ pub(super) const BRPOPLPUSH: Command = Command {
     )
     .effect(WriteEffect::IN_PLACE),
     arity: Arity::Exactly(4),
-    flags: FLAGS,
-    keys: KEYS,
     docs: Docs::new(
         "list",
         "2.2.0",
@@ -78,14 +77,10 @@ pub(super) const BRPOPLPUSH: Command = Command {
             },
             ..BACK_TO_FRONT
         },
-        kind: BlockingKind::Move,
         timeout: |args| seconds(args.at(3)),
-        ready,
-        is_timed: |_| false,
-        nothing: |reply| reply.null(),
-        words: same_words,
+        ..WAITS
     }),
-    ..super::insert::LINSERT
+    ..BLMOVE
 };
 
 #[cfg(test)]

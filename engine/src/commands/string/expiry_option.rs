@@ -7,7 +7,7 @@ use crate::time::UnixMillis;
 
 /// Unit of an expiry's number, and its start: now or 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ExpiryUnit {
+pub(crate) enum ExpiryUnit {
     /// Seconds from now.
     Seconds,
     /// Milliseconds from now.
@@ -19,7 +19,7 @@ pub(super) enum ExpiryUnit {
 }
 
 impl ExpiryUnit {
-    fn of_word(word: &[u8]) -> Option<Self> {
+    pub(crate) fn of_word(word: &[u8]) -> Option<Self> {
         let words: [(&[u8], Self); 4] = [
             (b"ex", Self::Seconds),
             (b"px", Self::Millis),

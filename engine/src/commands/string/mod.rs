@@ -4,7 +4,7 @@ mod append;
 mod bounded_increment;
 mod comparison;
 mod delete;
-mod expiry_option;
+pub(super) mod expiry_option;
 mod float;
 mod get;
 mod get_expire;
