@@ -368,17 +368,11 @@ impl Collection for List {
     }
 
     fn past_reads(&self) -> Option<&dyn PastReads> {
-        match &self.0 {
-            Form::Quick(quick) => Some(&quick.nodes),
-            Form::Packed(_) => None,
-        }
+        Some(self.ring()?)
     }
 
     fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
-        match &mut self.0 {
-            Form::Quick(quick) => Some(&mut quick.nodes),
-            Form::Packed(_) => None,
-        }
+        Some(self.ring_mut()?)
     }
 }
 

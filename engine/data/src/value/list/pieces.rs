@@ -16,14 +16,14 @@ fn want_around(nodes: &Nodes, number: usize, wants: &mut Wants) {
 
 impl List {
     #[inline]
-    fn ring(&self) -> Option<&Nodes> {
+    pub(super) fn ring(&self) -> Option<&Nodes> {
         match &self.0 {
             Form::Quick(quick) => Some(&quick.nodes),
             Form::Packed(_) => None,
         }
     }
 
-    fn ring_mut(&mut self) -> Option<&mut Nodes> {
+    pub(super) fn ring_mut(&mut self) -> Option<&mut Nodes> {
         match &mut self.0 {
             Form::Quick(quick) => Some(&mut quick.nodes),
             Form::Packed(_) => None,
