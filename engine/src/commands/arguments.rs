@@ -3,7 +3,7 @@
 use crate::command::spec::{Argument, ArgumentKind};
 
 /// COMMAND DOCS entry of `COUNT`.
-pub(super) const COUNT: Argument = Argument::new("count", ArgumentKind::Integer)
+pub const COUNT: Argument = Argument::new("count", ArgumentKind::Integer)
     .token("COUNT")
     .optional();
 /// The part of the result to return.

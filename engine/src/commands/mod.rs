@@ -1,6 +1,6 @@
 //! Commands that run on shards, by family. The `FAMILY` list in each family's `mod.rs` names its commands.
 
-mod arguments;
+pub mod arguments;
 mod bitmap;
 mod bloom;
 #[cfg(test)]

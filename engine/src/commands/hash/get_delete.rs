@@ -25,7 +25,7 @@ pub(super) const HGETDEL: Command = Command {
     )
     .arguments(&[Argument::key(), FIELDS]),
     run: Run::OneShard(hgetdel),
-    ..super::delete::HDEL
+    ..delete::HDEL
 };
 
 fn hgetdel(

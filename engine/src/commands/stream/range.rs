@@ -3,7 +3,6 @@
 use super::entry_reply::write_entries;
 use super::id_argument::{end, start};
 use super::pieces;
-use super::read_options::COUNT;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
@@ -11,6 +10,7 @@ use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::commands::arguments::COUNT;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::stream::Stream;
