@@ -368,7 +368,13 @@ impl Driver {
             return;
         }
         if let Some(why) = tls_failure {
-            tracing::debug!("Reading from client: {why}");
+            let client = self
+                .core
+                .context
+                .connections
+                .get(conn)
+                .map(|client| client.id);
+            tracing::debug!(client, "Reading from client: {why}");
         }
         match reason {
             CloseReason::Broken(_) => self.core.broke(conn),

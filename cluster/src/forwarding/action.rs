@@ -39,10 +39,10 @@ pub enum Action {
     Cover(Coverage),
     /// Add one to a counter.
     Count(Counter),
-    /// Log the reason why a link could not be opened.
-    LogFailure(String),
-    /// Log the reason why subscribers may miss messages.
-    LogLostFeed(String),
+    /// Log the reason why a link to a server could not be opened.
+    LogFailure(Node, String),
+    /// Log the reason why subscribers may miss the messages of a server.
+    LogLostFeed(Node, String),
 }
 
 /// A counter of INFO.

@@ -100,7 +100,12 @@ impl Forwarder {
         out: &mut Vec<Action>,
     ) {
         if let Err(failure) = &result {
-            out.push(Action::LogFailure(failure.why.clone()));
+            if let Some(link) = self.links.all.get(&id) {
+                out.push(Action::LogFailure(
+                    link.origin.node.clone(),
+                    failure.why.clone(),
+                ));
+            }
             self.end_shortcut();
         }
         self.feeds.touch();

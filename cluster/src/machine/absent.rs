@@ -103,7 +103,8 @@ impl Machine {
 
     fn note_gone(&mut self, id: NodeId, why: &str) {
         if id != self.id() && self.absent.records.add_gone(id) {
-            self.log(
+            self.log_for(
+                Some(id),
                 Level::Notice,
                 format!("The group no longer waits for its member {id}: {why}"),
             );

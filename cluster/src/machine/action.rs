@@ -126,5 +126,7 @@ pub enum Action {
         level: Level,
         /// The line.
         line: String,
+        /// The node that the line is about.
+        node: Option<NodeId>,
     },
 }

@@ -43,6 +43,6 @@ impl Machine {
             self.label(sender),
             self.me().config_epoch
         );
-        self.log(Level::Verbose, line);
+        self.log_about(sender, Level::Verbose, line);
     }
 }

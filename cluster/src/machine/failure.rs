@@ -122,7 +122,7 @@ impl Machine {
             return;
         }
         let line = format!("A majority can't reach {}: it has failed", self.label(key));
-        self.log(Level::Notice, line);
+        self.log_about(key, Level::Notice, line);
         self.mark_failed(key);
         self.send_fail(key);
     }
@@ -148,7 +148,7 @@ impl Machine {
                 "Another node has the address of {}: it has failed",
                 self.label(key)
             );
-            self.log(Level::Notice, line);
+            self.log_about(key, Level::Notice, line);
             self.mark_failed(key);
             self.send_fail(key);
         }
@@ -185,7 +185,7 @@ impl Machine {
         }
         self.table[key].health = Health::Reachable;
         let line = format!("{} is reachable again", self.label(key));
-        self.log(Level::Notice, line);
+        self.log_about(key, Level::Notice, line);
         self.touch();
     }
 }

@@ -92,7 +92,7 @@ impl Machine {
                     self.label(sender),
                     self.label(key)
                 );
-                self.log(Level::Verbose, line);
+                self.log_about(key, Level::Verbose, line);
             }
         }
         self.consider_failed(key);
@@ -113,7 +113,7 @@ impl Machine {
         }
         let key = self.table.add(node);
         let line = format!("{} is known by gossip now", self.label(key));
-        self.log(Level::Verbose, line);
+        self.log_about(key, Level::Verbose, line);
         self.connect(key);
         self.touch();
     }

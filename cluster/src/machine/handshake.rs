@@ -184,7 +184,7 @@ impl Machine {
             link.peer = Peer::Node(key);
         }
         let line = format!("{} has joined", self.label(key));
-        self.log(Level::Notice, line);
+        self.log_about(key, Level::Notice, line);
         self.touch();
         self.note_sender(key, header);
         Some(key)

@@ -109,7 +109,7 @@ impl Machine {
                 self.table[expected].endpoint,
                 self.label(expected)
             );
-            self.log(Level::Notice, line);
+            self.log_about(expected, Level::Notice, line);
             self.touch();
             // CLUSTER RESET HARD changes the id of a server, but keeps its replicas connected.
             if self.me().primary() == Some(expected) {
@@ -164,7 +164,7 @@ impl Machine {
             return;
         }
         let line = format!("{} is at {endpoint} now", self.label(key));
-        self.log(Level::Notice, line);
+        self.log_about(key, Level::Notice, line);
         self.table[key].endpoint = endpoint;
         let contact = &mut self.table[key].contact;
         (contact.wrong_address_since, contact.tried) = (None, None);

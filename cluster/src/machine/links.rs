@@ -206,14 +206,19 @@ impl Machine {
             return;
         };
         if !std::mem::replace(&mut link.has_fault, true) {
-            let from = match (link.peer, link.remote) {
+            let peer = link.peer;
+            let from = match (peer, link.remote) {
                 (Peer::Node(key), _) => self.label(key),
                 (Peer::Probe(address), _) => address.to_string(),
                 (_, Some(remote)) => remote.to_string(),
                 _ => "a new node".to_owned(),
             };
+            let node = match peer {
+                Peer::Node(key) => self.table.get(key).map(|node| node.id),
+                _ => None,
+            };
             let line = format!("A message on the cluster bus from {from} is ignored: {fault}");
-            self.log(Level::Warning, line);
+            self.log_for(node, Level::Warning, line);
         }
     }
 

@@ -71,7 +71,7 @@ impl Machine {
             "{} replaces this node: writes are paused",
             self.label(replica)
         );
-        self.log(Level::Notice, line);
+        self.log_about(replica, Level::Notice, line);
         self.manual_failover = ManualFailover::Pausing {
             replica,
             since: self.now.steady,
@@ -133,7 +133,11 @@ impl Machine {
                     });
                 let is_unclear = !is_over && now.0 - since.0 > LONGEST_PAUSE;
                 if is_over || is_unclear {
-                    self.log(Level::Warning, "Manual failover timed out.".to_owned());
+                    self.log_about(
+                        replica,
+                        Level::Warning,
+                        "Manual failover timed out.".to_owned(),
+                    );
                     self.reset_failover();
                 }
                 if is_unclear {

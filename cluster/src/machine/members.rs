@@ -161,7 +161,7 @@ impl Machine {
     /// True if this replica may be elected by rule 1 of [`replication::members`]: enough members have reported, and none has newer data.
     fn is_newest(&self, failed: SteadyMillis) -> Result<bool, Unelectable> {
         let reports = self.reports_since(failed);
-        // Without the votes of the members that are gone, the list may be outdated. Then any node of the shard may have more.
+        // Without the votes of the members that are gone, the list may be outdated. Then any node of the group may have more.
         let choice = match self.silent_nodes(&reports).next() {
             Some(_) => choose(&reports)?,
             None => choose_without(&reports, &self.gone_members())?,
@@ -193,7 +193,7 @@ impl Machine {
             .iter()
             .any(|report| roster.has_server_of(report.member));
         let remedy = if absent.is_empty() || !has_place {
-            "Start the absent members. To go on with the data that is left instead, send CONFIG SET replicas-before-reply 0 to each node of the shard, then CLUSTER \
+            "Start the absent members. To go on with the data that is left instead, send CONFIG SET replicas-before-reply 0 to each node of the group, then CLUSTER \
              FAILOVER FORCE to the replica with the highest offset, and set the parameter back"
                 .to_owned()
         } else if absent
@@ -301,8 +301,10 @@ impl Machine {
         let obstacle = failed.and_then(|(primary, since)| self.find_obstacle(primary, since));
         if std::mem::replace(&mut self.members.obstacle, obstacle.clone()) != obstacle
             && let Some(why) = obstacle
+            && let Some((primary, _)) = failed
         {
-            self.log(
+            self.log_about(
+                primary,
                 Level::Warning,
                 format!("The primary is not replaced: {why}"),
             );

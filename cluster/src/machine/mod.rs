@@ -240,7 +240,17 @@ impl Machine {
     }
 
     fn log(&mut self, level: Level, line: String) {
-        self.out.push(Action::Log { level, line });
+        self.log_for(None, level, line);
+    }
+
+    /// Logs a line about a node of the table.
+    fn log_about(&mut self, key: NodeKey, level: Level, line: String) {
+        self.log_for(self.table.get(key).map(|node| node.id), level, line);
+    }
+
+    /// Logs a line about a node that the table may lack.
+    fn log_for(&mut self, node: Option<NodeId>, level: Level, line: String) {
+        self.out.push(Action::Log { level, line, node });
     }
 
     /// Id and name of a node, for the log.
@@ -248,7 +258,9 @@ impl Machine {
         let Some(node) = self.table.get(key) else {
             return "unknown".to_owned();
         };
-        let name = node.name.as_ref().map_or("", |name| name.as_str());
-        format!("{} ({name})", node.id)
+        match node.name.as_ref().map_or("", |name| name.as_str()) {
+            "" => node.id.to_string(),
+            name => format!("{} ({name})", node.id),
+        }
     }
 }

@@ -165,7 +165,7 @@ impl Machine {
                 "{} imports the slots now: this node becomes its replica",
                 self.label(sender)
             );
-            self.log(Level::Notice, line);
+            self.log_about(sender, Level::Notice, line);
             self.follow(sender);
         }
     }

@@ -309,7 +309,7 @@ impl Machine {
             && !self.is_member()
         {
             let line = format!("The last slot is given to {}", self.label(node));
-            self.log(Level::Notice, line);
+            self.log_about(node, Level::Notice, line);
             self.follow(node);
         }
     }
@@ -424,7 +424,11 @@ impl Machine {
             self.table.rename_me(id);
             self.table.me_mut().config_epoch = 0;
             self.table.me_mut().group = GroupId::draw(&mut self.random);
-            self.log(Level::Notice, format!("This is the cluster node {id} now"));
+            self.log_about(
+                NodeKey::ME,
+                Level::Notice,
+                format!("This is the cluster node {id} now"),
+            );
         }
     }
 

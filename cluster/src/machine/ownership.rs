@@ -101,7 +101,7 @@ impl Machine {
                 "{} owns the slots now: this node becomes its replica",
                 self.label(next)
             );
-            self.log(Level::Notice, line);
+            self.log_about(next, Level::Notice, line);
             self.follow(next);
         } else if mine == NodeKey::ME {
             self.note_partial_successor(claimant);
@@ -140,7 +140,7 @@ impl Machine {
                 self.label(sender),
                 self.label(owner)
             );
-            self.log(Level::Verbose, line);
+            self.log_about(sender, Level::Verbose, line);
             self.send_to(sender, update);
         }
     }

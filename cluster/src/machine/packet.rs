@@ -127,7 +127,7 @@ impl Machine {
         match self.table.find(id) {
             Some(NodeKey::ME) => {
                 let line = format!("{} reports that this node has failed", self.label(sender));
-                self.log(Level::Warning, line);
+                self.log_about(sender, Level::Warning, line);
                 self.doubt_myself();
             }
             Some(failed) if !self.table[failed].is_failed() => {
@@ -136,7 +136,7 @@ impl Machine {
                     self.label(sender),
                     self.label(failed)
                 );
-                self.log(Level::Notice, line);
+                self.log_about(failed, Level::Notice, line);
                 self.mark_failed(failed);
             }
             _ => {}

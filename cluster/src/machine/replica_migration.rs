@@ -37,7 +37,7 @@ impl Machine {
         let first = richest.min_by_key(|(_, node)| node.id).map(|(key, _)| key);
         if let Some(target) = target.filter(|_| first == Some(NodeKey::ME)) {
             let line = format!("Migrating to {}, which has no replicas", self.label(target));
-            self.log(Level::Notice, line);
+            self.log_about(target, Level::Notice, line);
             self.follow(target);
         }
     }

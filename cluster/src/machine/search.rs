@@ -224,7 +224,7 @@ impl Machine {
         self.close_link(link);
         let Some(key) = self.table.find(&header.sender) else {
             let line = format!("{} at {at} is no node of this cluster", header.sender);
-            return self.log(Level::Verbose, line);
+            return self.log_for(Some(header.sender), Level::Verbose, line);
         };
         if self.missing().any(|(node, _)| node.id == header.sender) {
             let address = header.address.clone().or(Some(Address::from(at.ip())));

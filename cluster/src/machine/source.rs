@@ -125,7 +125,7 @@ impl Machine {
                  here, or CLUSTER RESET to give the data up",
                 self.label(primary)
             );
-            self.log(Level::Warning, line);
+            self.log_about(primary, Level::Warning, line);
             // An earlier request for votes has lacked the flag without which a live primary refuses its own.
             if let Election::Asking {
                 cause: Cause::Failure,

@@ -108,7 +108,7 @@ impl Machine {
             machine.load(file);
         }
         let line = format!("This is the cluster node {}", machine.id());
-        machine.log(Level::Notice, line);
+        machine.log_about(NodeKey::ME, Level::Notice, line);
         machine.durable = machine.claim();
         machine.configure(settings);
         machine.touch();

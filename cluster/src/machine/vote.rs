@@ -23,9 +23,9 @@ impl Machine {
         let epoch = request.current_epoch;
         match self.reason_against(candidate, request) {
             Some(reason) => {
-                let candidate = self.label(candidate);
-                let line = format!("No vote for {candidate} in epoch {epoch}: {reason}");
-                self.log(Level::Warning, line);
+                let label = self.label(candidate);
+                let line = format!("No vote for {label} in epoch {epoch}: {reason}");
+                self.log_about(candidate, Level::Warning, line);
             }
             None => {
                 let now = self.now.steady;
@@ -95,7 +95,7 @@ impl Machine {
             return;
         };
         let line = format!("Voting for {} in epoch {epoch}", self.label(to));
-        self.log(Level::Notice, line);
+        self.log_about(to, Level::Notice, line);
         let mut header = self.header();
         header.current_epoch = epoch;
         let body = Body::AuthAck;

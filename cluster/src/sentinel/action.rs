@@ -89,6 +89,8 @@ pub enum Action {
         level: Level,
         /// The text.
         line: String,
+        /// Host and port of the server or Sentinel that the line is about.
+        peer: Option<String>,
     },
     /// Change the parameter `loglevel` to this valid value.
     SetLogLevel(String),

@@ -1,5 +1,6 @@
 //! Address of a server or Sentinel: a host name or IP address, and a port.
 
+use std::fmt;
 use std::net::IpAddr;
 
 /// Length of the longest host name, in bytes.
@@ -61,6 +62,12 @@ impl Address {
     /// True if both have the same host and port as text.
     pub(super) fn is(&self, other: &Address) -> bool {
         self.port == other.port && self.host.eq_ignore_ascii_case(&other.host)
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&joined(&self.host, self.port))
     }
 }
 

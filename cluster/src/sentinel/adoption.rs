@@ -84,7 +84,7 @@ impl Group {
                 hello.primary.port(),
                 hello.config_epoch
             );
-            cx.log(Level::Warning, line);
+            cx.log_about(&hello.sender, Level::Warning, line);
             self.start_failover(Purpose::Reclaim, cx);
         }
     }
@@ -122,10 +122,9 @@ impl Group {
         }
         if let Some(peer) = peers.get(&source) {
             let message = notice::sentinel(self, &source, &peer.address, cx);
-            self.emit(notice::CONFIG_FROM, message, cx);
+            self.emit_about(&peer.address, notice::CONFIG_FROM, message, cx);
         }
-        let message = notice::switch(self, &adoption.address, cx);
-        self.emit(notice::SWITCH, message, cx);
+        self.emit_switch(&adoption.address, cx);
         self.run_reconfig_script("observer", &adoption.address, cx);
         self.switch_to(adoption.address, cx);
     }

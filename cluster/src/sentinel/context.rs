@@ -110,8 +110,17 @@ impl Context {
 
     /// Adds a line to the log.
     pub(super) fn log(&mut self, level: Level, line: impl Into<String>) {
-        let line = line.into();
-        self.out.push(Action::Log { level, line });
+        self.log_for(None, level, line.into());
+    }
+
+    /// Adds a line about a server or another Sentinel.
+    pub(super) fn log_about(&mut self, peer: &Address, level: Level, line: String) {
+        self.log_for(Some(peer.to_string()), level, line);
+    }
+
+    /// Adds a line about a peer whose `host:port` may be unknown or invalid.
+    pub(super) fn log_for(&mut self, peer: Option<String>, level: Level, line: String) {
+        self.out.push(Action::Log { level, line, peer });
     }
 
     /// Opens a connection.

@@ -52,7 +52,7 @@ impl Sentinel {
         group.voters.insert(hello.id.clone(), Voter::new(cx.now));
         cx.saves.need();
         let message = notice::sentinel(group, &hello.id, &hello.sender, cx);
-        group.emit(notice::SENTINEL_FOUND, message, cx);
+        group.emit_about(&hello.sender, notice::SENTINEL_FOUND, message, cx);
     }
 
     /// A known Sentinel has another address.
@@ -69,11 +69,11 @@ impl Sentinel {
         let (host, port) = (hello.sender.host(), hello.sender.port());
         let primary = notice::primary(group, cx);
         let message = format!("{primary} ip {host} port {port} for {}", hello.id);
-        group.emit(notice::SENTINEL_MOVED, message, cx);
+        group.emit_about(&hello.sender, notice::SENTINEL_MOVED, message, cx);
         if others > 0 {
             let sentinel = notice::sentinel(group, &hello.id, &hello.sender, cx);
             let message = format!("{sentinel} {others} additional matching instances");
-            group.emit(notice::SENTINEL_UPDATED, message, cx);
+            group.emit_about(&hello.sender, notice::SENTINEL_UPDATED, message, cx);
         }
         cx.saves.need();
     }
@@ -83,7 +83,7 @@ impl Sentinel {
         let cx = &mut self.cx;
         if let Some(group) = self.groups.get(&hello.group) {
             let message = notice::sentinel(group, old, &hello.sender, cx);
-            group.emit(notice::SENTINEL_REPLACED, message, cx);
+            group.emit_about(&hello.sender, notice::SENTINEL_REPLACED, message, cx);
         }
         for group in self.groups.values_mut() {
             if group.voters.remove(old).is_some() {
@@ -113,6 +113,6 @@ impl Sentinel {
             hello.sender.port()
         );
         self.twin = Some(hello.sender.clone());
-        self.cx.log(Level::Warning, line);
+        self.cx.log_about(&hello.sender, Level::Warning, line);
     }
 }

@@ -52,7 +52,7 @@ impl Group {
             notice::S_UP
         };
         let address = server.address.clone();
-        self.emit(topic, notice::server(self, &address, cx), cx);
+        self.emit_about(&address, topic, notice::server(self, &address, cx), cx);
     }
 
     /// True if the primary has reported the role of a replica for too long, or since its restart lacks data, is a stranger,
@@ -86,7 +86,12 @@ impl Group {
             } else {
                 notice::S_UP
             };
-            self.emit(topic, notice::sentinel(self, id, &peer.address, cx), cx);
+            self.emit_about(
+                &peer.address,
+                topic,
+                notice::sentinel(self, id, &peer.address, cx),
+                cx,
+            );
         }
     }
 
@@ -101,10 +106,10 @@ impl Group {
         let primary = notice::primary(self, cx);
         if is_down {
             let message = format!("{primary} #quorum {agreeing}/{quorum}");
-            self.emit(notice::O_DOWN, message, cx);
+            self.emit_about(&self.primary.address, notice::O_DOWN, message, cx);
         } else {
             self.delay.forget_losses();
-            self.emit(notice::O_UP, primary, cx);
+            self.emit_about(&self.primary.address, notice::O_UP, primary, cx);
         }
     }
 }

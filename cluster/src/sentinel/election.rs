@@ -8,6 +8,7 @@ use data::resp::value::Value;
 use data::time::SteadyMillis;
 
 use super::action::{Action, Level};
+use super::address::Address;
 use super::context::Context;
 use super::event::{ClientId, SaveId};
 use super::failover::Purpose;
@@ -208,13 +209,19 @@ impl Group {
     }
 
     /// Handles a reply to IS-MASTER-DOWN-BY-ADDR.
-    pub(super) fn take_opinion(&mut self, id: &str, reply: &Value, cx: &mut Context) {
+    pub(super) fn take_opinion(
+        &mut self,
+        id: &str,
+        peer: Option<&Address>,
+        reply: &Value,
+        cx: &mut Context,
+    ) {
         let Some(voter) = self.voters.get_mut(id) else {
             return;
         };
         if let Some(vote) = voter.answer(reply, cx.now).cloned() {
             let line = format!("{id} voted for {} {}", vote.leader, vote.epoch);
-            cx.log(Level::Notice, line);
+            cx.log_for(peer.map(Address::to_string), Level::Notice, line);
             self.learn_epoch(vote.epoch, cx);
         }
     }

@@ -249,7 +249,7 @@ impl Group {
                 "{}: the primary answers again, so it keeps its role",
                 self.name
             );
-            cx.log(Level::Notice, line);
+            cx.log_about(&self.primary.address, Level::Notice, line);
         }
         is_needless
     }
@@ -460,7 +460,8 @@ impl Group {
             "{}: a server refused to change its role: {refusal}",
             self.name
         );
-        cx.log(Level::Warning, line);
+        let peer = self.server(server).map(|server| server.address.to_string());
+        cx.log_for(peer, Level::Warning, line);
         if let Some(replica) = self.server_mut(server)
             && matches!(replica.reconf, Reconf::Sent(_))
         {
@@ -558,11 +559,9 @@ impl Group {
         }
         for (id, obstacle) in obstacles {
             if let Some(replica) = self.replica(*id) {
-                let replica = notice::replica(self, &replica.address, cx);
-                cx.log(
-                    Level::Notice,
-                    format!("Not suitable: {replica}: {obstacle}"),
-                );
+                let shown = notice::replica(self, &replica.address, cx);
+                let line = format!("Not suitable: {shown}: {obstacle}");
+                cx.log_about(&replica.address, Level::Notice, line);
             }
         }
     }
@@ -570,7 +569,12 @@ impl Group {
     /// Reports an event about a replica.
     pub(super) fn emit_about_replica(&self, topic: notice::Topic, id: ServerId, cx: &mut Context) {
         if let Some(replica) = self.replica(id) {
-            self.emit(topic, notice::replica(self, &replica.address, cx), cx);
+            self.emit_about(
+                &replica.address,
+                topic,
+                notice::replica(self, &replica.address, cx),
+                cx,
+            );
         }
     }
 }

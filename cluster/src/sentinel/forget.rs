@@ -56,7 +56,8 @@ impl Group {
                 "{}: Sentinel {gone} is forgotten, because it is gone",
                 self.name
             );
-            cx.log(Level::Warning, line);
+            let peer = peers.get(&gone).map(|peer| peer.address.to_string());
+            cx.log_for(peer, Level::Warning, line);
             self.voters.remove(&gone);
             peers.leave(&gone, cx);
             cx.saves.need();
@@ -87,7 +88,8 @@ impl Group {
         let mut server = self.replicas.remove(at);
         server.link.close(cx);
         let replica = notice::replica(self, &server.address, cx);
-        cx.log(
+        cx.log_about(
+            &server.address,
             Level::Warning,
             format!("Forgotten, because it is gone: {replica}"),
         );

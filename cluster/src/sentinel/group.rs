@@ -269,7 +269,7 @@ impl Group {
         let address = address.clone();
         self.config_epoch = epoch;
         if !address.is(&self.primary.address) {
-            self.emit(notice::SWITCH, notice::switch(self, &address, cx), cx);
+            self.emit_switch(&address, cx);
             self.switch_to(address, cx);
         }
     }
@@ -318,7 +318,7 @@ impl Group {
                 replica.is_stale = old.is_stale || old.down.is_down;
                 let address = replica.address.clone();
                 let message = notice::replica(self, &address, cx);
-                self.emit(notice::REPLICA_FOUND, message, cx);
+                self.emit_about(&address, notice::REPLICA_FOUND, message, cx);
             }
         }
         cx.saves.need();

@@ -33,7 +33,7 @@ impl Group {
     /// Ends a planned switch. Promoting a second replica would discard the writes of the first.
     pub(super) fn yield_to_other_switch(&mut self, cx: &mut Context) -> bool {
         let line = format!("{}: another switch replaces the primary already", self.name);
-        cx.log(Level::Notice, line);
+        cx.log_about(&self.primary.address, Level::Notice, line);
         self.abort(notice::NOT_ELECTED, cx)
     }
 
@@ -138,7 +138,7 @@ impl Group {
             "{}: the primary does not hand over its role, so the replica is promoted without: {why}",
             self.name
         );
-        cx.log(Level::Warning, line);
+        cx.log_about(&self.primary.address, Level::Warning, line);
         let (at, is_repeated) = (cx.now, true);
         self.enter(
             Step::Promoting {

@@ -60,7 +60,7 @@ impl Group {
         if server.mistaken.is_none() {
             let (named, other) = (server.address.host(), other.host());
             let line = format!("{named} leads to the server {other}, so it counts as unreachable");
-            cx.log(Level::Warning, line);
+            cx.log_about(&server.address, Level::Warning, line);
             (server.mistaken, server.info) = (Some(cx.now), None);
         }
         true
@@ -97,12 +97,11 @@ impl Group {
             }
         };
         if identity.is_stranger() && !server.identity.is_stranger() {
-            let address = joined(server.address.host(), server.address.port());
             let line = format!(
-                "{}: a server outside of the group has the address {address}",
-                self.name
+                "{}: a server outside of the group has the address {}",
+                self.name, server.address
             );
-            cx.log(Level::Warning, line);
+            cx.log_about(&server.address, Level::Warning, line);
         }
         if let Some(server) = self.server_mut(id) {
             server.identity = identity;

@@ -268,8 +268,8 @@ impl Link {
         if let Some((ip, since)) = other.zip(self.moved)
             && (!responds || cx.age(since) > SETTLING_TIME)
         {
-            let line = format!("{} is at {ip} now", joined(address.host(), address.port()));
-            cx.log(Level::Notice, line);
+            let line = format!("{address} is at {ip} now");
+            cx.log_about(address, Level::Notice, line);
             self.close(cx);
             (self.tried, self.moved) = (None, None);
             return;

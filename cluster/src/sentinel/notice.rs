@@ -61,7 +61,7 @@ pub(super) const NOT_ELECTED: Topic = warning("-failover-abort-not-elected");
 pub(super) const NO_GOOD_REPLICA: Topic = warning("-failover-abort-no-good-slave");
 pub(super) const REPLICA_TIMEOUT: Topic = warning("-failover-abort-slave-timeout");
 pub(super) const CONFIG_FROM: Topic = warning("+config-update-from");
-pub(super) const SWITCH: Topic = warning("+switch-master");
+const SWITCH: Topic = warning("+switch-master");
 pub(super) const SET: Topic = warning("+set");
 pub(super) const TILT: Topic = warning("+tilt");
 pub(super) const NO_TILT: Topic = warning("-tilt");
@@ -80,9 +80,19 @@ pub(super) const UNEXPECTED_ROLE: Topic = verbose("-role-change");
 
 impl Context {
     /// Logs and publishes an event, and runs `script` if the event is important.
-    pub(super) fn notify(&mut self, topic: Topic, script: Option<&str>, message: String) {
+    pub(super) fn notify(
+        &mut self,
+        topic: Topic,
+        script: Option<&str>,
+        peer: Option<&Address>,
+        message: String,
+    ) {
         let Topic { channel, level } = topic;
-        self.log(level, format!("{channel} {message}"));
+        self.log_for(
+            peer.map(Address::to_string),
+            level,
+            format!("{channel} {message}"),
+        );
         if let Some(path) = script.filter(|_| level == Level::Warning) {
             let arguments = vec![channel.to_owned(), message.clone()];
             self.scripts.add(path, arguments);
@@ -96,18 +106,35 @@ impl Group {
     /// Reports an event of this group.
     pub(super) fn emit(&self, topic: Topic, message: String, cx: &mut Context) {
         let script = self.options.notification_script.as_deref();
-        cx.notify(topic, script, message);
+        cx.notify(topic, script, None, message);
+    }
+
+    /// Reports an event about a server or Sentinel of this group.
+    pub(super) fn emit_about(
+        &self,
+        peer: &Address,
+        topic: Topic,
+        message: String,
+        cx: &mut Context,
+    ) {
+        let script = self.options.notification_script.as_deref();
+        cx.notify(topic, script, Some(peer), message);
+    }
+
+    /// Reports that the primary changes.
+    pub(super) fn emit_switch(&self, to: &Address, cx: &mut Context) {
+        self.emit_about(to, SWITCH, switch(self, to, cx), cx);
     }
 
     /// Reports that this group is monitored.
     pub(super) fn emit_monitor(&self, cx: &mut Context) {
         let message = format!("{} quorum {}", primary(self, cx), self.options.quorum);
-        self.emit(MONITOR, message, cx);
+        self.emit_about(&self.primary.address, MONITOR, message, cx);
     }
 
     /// Reports an event about the primary.
     pub(super) fn emit_about_primary(&self, topic: Topic, cx: &mut Context) {
-        self.emit(topic, primary(self, cx), cx);
+        self.emit_about(&self.primary.address, topic, primary(self, cx), cx);
     }
 }
 
@@ -139,7 +166,7 @@ pub(super) fn sentinel(group: &Group, id: &str, address: &Address, cx: &Context)
 }
 
 /// Change of a group's primary.
-pub(super) fn switch(group: &Group, to: &Address, cx: &Context) -> String {
+fn switch(group: &Group, to: &Address, cx: &Context) -> String {
     let from = group.predecessor(to, cx);
     let (old, new) = (cx.shown(from), cx.shown(to));
     format!("{} {old} {} {new} {}", group.name, from.port(), to.port())

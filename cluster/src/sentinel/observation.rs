@@ -71,7 +71,7 @@ impl Group {
         };
         let subject = notice::server(self, &server.address, cx);
         if changes.is_rebooted {
-            self.emit(notice::REBOOT, subject.clone(), cx);
+            self.emit_about(&server.address, notice::REBOOT, subject.clone(), cx);
             if is_primary && self.options.reboot_down_after != 0 {
                 self.primary.rebooted = Some(cx.now);
             }
@@ -84,7 +84,7 @@ impl Group {
                 notice::UNEXPECTED_ROLE
             };
             let message = format!("{subject} new reported role is {}", role.name());
-            self.emit(topic, message, cx);
+            self.emit_about(&server.address, topic, message, cx);
         }
     }
 
@@ -118,7 +118,7 @@ impl Group {
             };
             if self.add_replica(address.clone(), cx) {
                 let message = notice::replica(self, &address, cx);
-                self.emit(notice::REPLICA_FOUND, message, cx);
+                self.emit_about(&address, notice::REPLICA_FOUND, message, cx);
                 cx.saves.need();
             }
         }
@@ -133,7 +133,7 @@ impl Group {
         };
         let line = format!("{}: replica {host}:{port} is ignored: {hint}", self.name);
         if self.primary.link.is_news(&line, cx.now) {
-            cx.log(Level::Warning, line);
+            cx.log_for(Some(joined(host, port)), Level::Warning, line);
         }
     }
 

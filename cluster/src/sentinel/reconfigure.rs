@@ -118,7 +118,7 @@ impl Group {
             }
         }
         let to = self.current_address().clone();
-        self.emit(notice::SWITCH, notice::switch(self, &to, cx), cx);
+        self.emit_switch(&to, cx);
         let reported = self.replica(promoted).map(|one| (one.role, one.role_since));
         self.switch_to(to, cx);
         // If it has lost its role again, the time until it counts as down must not start anew.

@@ -177,7 +177,8 @@ impl Sentinel {
             }
             Request::Opinion { group } => {
                 if let Some(group) = self.groups.get_mut(group) {
-                    group.take_opinion(id, reply, cx);
+                    let peer = self.peers.get(id).map(|peer| &peer.address);
+                    group.take_opinion(id, peer, reply, cx);
                     group.proceed(&mut self.peers, cx);
                 }
             }
@@ -195,21 +196,21 @@ impl Sentinel {
         if !connections.is_news(&format!("{command} {code}"), now) {
             return;
         }
-        let place = |address: &super::address::Address| joined(address.host(), address.port());
-        let subject = match owner {
+        let (subject, address) = match owner {
             Owner::Server { group, server } => {
                 let servers = self.groups.get(group).map(|group| group.servers());
-                let address = servers.and_then(|mut all| all.find(|one| one.id == *server));
-                let address = address.map(|one| place(&one.address)).unwrap_or_default();
-                format!("{group}: server {address}")
+                let server = servers.and_then(|mut all| all.find(|one| one.id == *server));
+                (format!("{group}: server"), server.map(|one| &one.address))
             }
-            Owner::Peer(id) => {
-                let address = self.peers.get(id).map(|peer| place(&peer.address));
-                format!("Sentinel {}", address.unwrap_or_default())
-            }
+            Owner::Peer(id) => (
+                "Sentinel".to_owned(),
+                self.peers.get(id).map(|peer| &peer.address),
+            ),
         };
-        let line = format!("{subject}: {command}: {error}");
-        self.cx.log(Level::Notice, line);
+        let peer = address.map(ToString::to_string);
+        let place = peer.as_deref().unwrap_or_default();
+        let line = format!("{subject} {place}: {command}: {error}");
+        self.cx.log_for(peer, Level::Notice, line);
     }
 
     fn link_of(&mut self, owner: &Owner) -> Option<&mut Link> {

@@ -162,7 +162,7 @@ impl Context {
             }
         }
         for (script, message) in late {
-            self.notify(notice::SCRIPT_TIMEOUT, None, message);
+            self.notify(notice::SCRIPT_TIMEOUT, None, None, message);
             self.out.push(Action::KillScript { script });
         }
     }
@@ -196,6 +196,7 @@ impl Context {
         }
         self.notify(
             notice::SCRIPT_ERROR,
+            None,
             None,
             format!("{path} {signal} {code}"),
         );

@@ -87,7 +87,7 @@ impl Sentinel {
             return Some(Value::error(line));
         }
         let line = format!("A client requested a failover of {name}");
-        cx.log(Level::Notice, line);
+        cx.log_about(&group.primary.address, Level::Notice, line);
         group.start_failover(Purpose::Forced, cx);
         Some(Value::status("OK"))
     }

@@ -44,14 +44,14 @@ impl Context {
         self.tilt.last = self.now;
         if pause > self.periods.tilt_trigger {
             self.tilt.since = Some(self.now);
-            self.notify(notice::TILT, None, "#tilt mode entered".into());
+            self.notify(notice::TILT, None, None, "#tilt mode entered".into());
         } else if self
             .tilt
             .since
             .is_some_and(|at| self.age(at) >= self.periods.tilt)
         {
             self.tilt.since = None;
-            self.notify(notice::NO_TILT, None, "#tilt mode exited".into());
+            self.notify(notice::NO_TILT, None, None, "#tilt mode exited".into());
         }
         pause > PAUSE
     }

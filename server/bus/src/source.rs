@@ -6,14 +6,16 @@ use cluster::slots::SlotSet;
 use replication::replica::{Answer, Answers};
 
 /// Describes the server to which the replica's connection `attempt` leads. The caller adds the slots of its own keys.
+/// `peer` is its address, for the log.
 ///
 /// # Errors
 /// The server can't answer at present, so the replica has to try again.
-pub fn read_source(attempt: u64, answers: Answers) -> Result<Source, String> {
+pub fn read_source(attempt: u64, answers: Answers, peer: Option<String>) -> Result<Source, String> {
     let identity = identity(answers.id)?;
     let content = unless_withheld(answers.info)?.and_then(|info| Content::parse(&info));
     if content.is_none() {
         tracing::warn!(
+            peer,
             "The MASTER refuses INFO, so this replica can't tell whether it has lost its data. Allow INFO to masteruser"
         );
     }

@@ -143,7 +143,7 @@ impl Runner {
                     running.kill();
                 }
             }
-            Action::Log { level, line } => log(level, &line),
+            Action::Log { level, line, peer } => log(level, &line, peer.as_deref()),
             Action::SetLogLevel(level) => self.set_log_level(&level),
             Action::End { status } => std::process::exit(status),
             Action::Connect { .. }
@@ -206,11 +206,11 @@ impl Runner {
     }
 }
 
-fn log(level: Level, line: &str) {
+fn log(level: Level, line: &str, peer: Option<&str>) {
     match level {
-        Level::Debug => tracing::trace!("{line}"),
-        Level::Verbose => tracing::debug!("{line}"),
-        Level::Notice => tracing::info!("{line}"),
-        Level::Warning => tracing::warn!("{line}"),
+        Level::Debug => tracing::trace!(peer, "{line}"),
+        Level::Verbose => tracing::debug!(peer, "{line}"),
+        Level::Notice => tracing::info!(peer, "{line}"),
+        Level::Warning => tracing::warn!(peer, "{line}"),
     }
 }

@@ -250,7 +250,7 @@ fn translate_and_adopt(context: &mut CoreContext, snapshot: PathBuf, mark: Optio
             list_and_end(&mut core.context, mark, Ok(base));
         }
         Err(fault) => {
-            tracing::warn!("Can't write the AOF base file as commands: {fault}");
+            tracing::warn!(file = %commands.display(), "Can't write the AOF base file as commands: {fault}");
             list_and_end(&mut core.context, mark, Err(End::Failed));
         }
     };

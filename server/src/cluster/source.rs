@@ -3,6 +3,7 @@
 use super::core_state::tell_bus;
 use super::slot_keys::find_used_slots;
 use crate::core::context::CoreContext;
+use crate::replication::replica::primary_address;
 use bus::exchange::ToBus;
 use replication::replica::Answers;
 
@@ -15,7 +16,11 @@ pub(crate) fn check_source(
     attempt: u64,
     answers: Answers,
 ) -> Result<(), String> {
-    let mut source = Box::new(bus::read_source(attempt, answers)?);
+    let mut source = Box::new(bus::read_source(
+        attempt,
+        answers,
+        primary_address(context),
+    )?);
     find_used_slots(context, move |core, own_slots| {
         source.own_slots = own_slots;
         tell_bus(&core.context, ToBus::Reached(source));

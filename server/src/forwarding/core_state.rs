@@ -241,10 +241,10 @@ fn perform(core: &mut ServerCore, received: &[u8]) {
             Action::Count(Counter::Retries) => counts.forwarding_retries += 1,
             Action::Count(Counter::Timeouts) => counts.forwarding_timeouts += 1,
             Action::Count(Counter::Uncertain) => counts.forwarding_uncertain += 1,
-            Action::LogLostFeed(why) => {
-                tracing::warn!("Subscribers of plain-port may miss messages from {why}")
+            Action::LogLostFeed(peer, why) => {
+                tracing::warn!(%peer, "Subscribers of plain-port may miss messages from {why}")
             }
-            Action::LogFailure(why) => tracing::debug!("Can't forward to {why}"),
+            Action::LogFailure(peer, why) => tracing::debug!(%peer, "Can't forward to {why}"),
         }
     }
     let (state, _) = current(core);

@@ -154,8 +154,9 @@ fn abort_failover(core: &mut ServerCore, why: &str) -> bool {
     match was {
         Failover::Idle => return false,
         Failover::Waits { order, .. } => {
-            let to = order.target.map(|target| format!(" to {target}"));
-            tracing::info!("Aborting failover{}: {why}", to.unwrap_or_default());
+            let peer = order.target.map(|target| target.to_string());
+            let to = peer.as_ref().map(|peer| format!(" to {peer}"));
+            tracing::info!(peer, "Aborting failover{}: {why}", to.unwrap_or_default());
             resume_writes(&mut core.context, Reason::Failover);
         }
         Failover::HandsOver(target) => {

@@ -90,13 +90,14 @@ fn load_again(core: &mut ServerCore, reload: Reload, locks: Exclusive, waiting: 
 }
 
 fn reloaded(context: &mut CoreContext, result: Result<Brought, LoadFault>, waiting: Waiting) {
+    let file = &context.settings.snapshot.dbfilename;
     let result = match result {
         Ok(_) => {
-            tracing::warn!("DB reloaded by DEBUG RELOAD");
+            tracing::warn!(%file, "DB reloaded by DEBUG RELOAD");
             Ok(())
         }
         Err(fault) => {
-            tracing::warn!("{fault}");
+            tracing::warn!(%file, "{fault}");
             Err(CANNOT_LOAD)
         }
     };

@@ -190,7 +190,7 @@ impl Machine {
             "Move {name}: {} slots from {source} to {target}",
             slots.len()
         );
-        self.log(Level::Notice, line);
+        self.log_for(Some(self.partner(&report)), Level::Notice, line);
         self.add_strays(slots);
         self.transfers.running = Some(Running {
             report,
@@ -283,6 +283,14 @@ impl Machine {
         self.file_report(report, outcome);
     }
 
+    /// The node at the other end of a move.
+    fn partner(&self, report: &JobReport) -> NodeId {
+        match report.job.source == self.id() {
+            true => report.job.target,
+            false => report.job.source,
+        }
+    }
+
     fn file_report(&mut self, mut report: JobReport, outcome: Outcome) {
         let (level, state, message) = match outcome {
             Outcome::Success => (Level::Notice, "success", String::new()),
@@ -290,7 +298,11 @@ impl Machine {
             Outcome::Failed(why) => (Level::Warning, "failed", why),
         };
         let line = format!("Move {}: {state}. {message}", report.job.name);
-        self.log(level, line.trim_end().to_owned());
+        self.log_for(
+            Some(self.partner(&report)),
+            level,
+            line.trim_end().to_owned(),
+        );
         (report.state, report.message, report.updated) = (state, message, self.now.wall);
         if self.transfers.finished.len() == HISTORY {
             self.transfers.finished.pop_front();

@@ -29,7 +29,7 @@ impl Machine {
                 "{} has replaced this node during a move, and gets the moved slots, too",
                 self.label(claimant)
             );
-            self.log(Level::Notice, line);
+            self.log_about(claimant, Level::Notice, line);
             self.transfers.rejoin = Some(Rejoin {
                 slots,
                 next_attempt: self.now.steady,
@@ -53,7 +53,11 @@ impl Machine {
             if let Err(why) =
                 self.queue_exports(vec![(rejoin.slots.clone(), self.table[successor].id)])
             {
-                return self.log(Level::Warning, format!("This node stays a primary: {why}"));
+                return self.log_about(
+                    successor,
+                    Level::Warning,
+                    format!("This node stays a primary: {why}"),
+                );
             }
         }
         self.transfers.rejoin = Some(rejoin);

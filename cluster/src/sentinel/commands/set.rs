@@ -33,7 +33,7 @@ pub(super) fn run(sentinel: &mut Sentinel, words: &[&[u8]], client: ClientId) ->
                         values = "******".to_owned();
                     }
                     let message = format!("{} {option} {values}", notice::primary(group, cx));
-                    group.emit(notice::SET, message, cx);
+                    group.emit_about(&group.primary.address, notice::SET, message, cx);
                     rest = &arguments[count..];
                     continue;
                 }

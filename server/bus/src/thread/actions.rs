@@ -78,11 +78,14 @@ impl Bus {
                 is_sharded,
             } => self.for_core.push(ToCore::Deliver(publication, is_sharded)),
             Action::Reply { client, reply } => self.reply(client, reply),
-            Action::Log { level, line } => match level {
-                Level::Verbose => tracing::debug!("{line}"),
-                Level::Notice => tracing::info!("{line}"),
-                Level::Warning => tracing::warn!("{line}"),
-            },
+            Action::Log { level, line, node } => {
+                let node = node.map(tracing::field::display);
+                match level {
+                    Level::Verbose => tracing::debug!(node, "{line}"),
+                    Level::Notice => tracing::info!(node, "{line}"),
+                    Level::Warning => tracing::warn!(node, "{line}"),
+                }
+            }
         }
     }
 

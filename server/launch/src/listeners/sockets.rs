@@ -103,9 +103,9 @@ fn open_path(path: &Arc<Path>, settings: &Settings) -> Result<Socket, CannotList
 pub fn close_unix(settings: &Settings) {
     let path = settings.network.unixsocket.as_ref();
     if let Some(path) = path.filter(|path| !path.is_empty()) {
-        tracing::info!("Removing the unix socket file.");
+        tracing::info!(file = %path, "Removing the unix socket file.");
         if let Err(error) = std::fs::remove_file(path.as_path()) {
-            tracing::warn!("Can't remove the unix socket file {path}: {error}");
+            tracing::warn!(file = %path, "Can't remove the unix socket file {path}: {error}");
         }
     }
 }

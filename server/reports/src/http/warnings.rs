@@ -206,7 +206,7 @@ pub(super) const WARNINGS: &[Warning] = &[
         name: "memory_limit_low",
         severity: Severity::Warning,
         problem: "The container or machine has too little memory for maxmemory and the buffers",
-        remedy: "Give it at least mem_container_minimum of INFO memory, or lower maxmemory or shards.",
+        remedy: "Give it at least mem_container_minimum of INFO memory, or lower maxmemory or cores.",
         applies: |Facts { report, .. }| {
             container_minimum(&report.settings, report.threads.cores) > available_memory()
         },

@@ -28,7 +28,7 @@ pub fn warn_of_low_limit(settings: &Settings, cores: u16) {
     let (needed, available) = (container_minimum(settings, cores), available_memory());
     if needed > available {
         tracing::warn!(
-            "maxmemory and the buffers of {cores} shards may take {} MiB, but the container or machine has {} MiB. Lower maxmemory or shards",
+            "maxmemory and the buffers of {cores} cores may take {} MiB, but the container or machine has {} MiB. Lower maxmemory or cores",
             needed >> 20,
             available >> 20
         );

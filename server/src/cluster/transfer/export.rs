@@ -30,6 +30,8 @@ const SCRIPT_RESTARTS: usize = 2;
 
 pub(in crate::cluster) struct Export {
     pub(super) name: JobName,
+    /// Address of the target, for the log.
+    peer: String,
     stage: Stage,
     /// The mark of the cut, until the log has reached it.
     mark: Option<u64>,
@@ -88,6 +90,11 @@ pub(super) fn begin(core: &mut ServerCore, name: JobName, slots: SlotSet, endpoi
     let mark = core.context.process.storage.append_only.next_mark();
     node(&mut core.cluster).export = Some(Export {
         name,
+        peer: format!(
+            "{}:{}",
+            endpoint.address_text(),
+            endpoint.port_for(core.context.settings.tls.replication)
+        ),
         stage: Stage::CatchingUp(usize::MAX),
         mark: Some(mark),
         tail: Tail::new(slots.clone()),
@@ -179,7 +186,7 @@ pub(crate) fn tap_log(core: &mut ServerCore, batch: &Batch) {
         Ok(()) if limit == 0 || running.memory() as u64 <= limit => return,
         Ok(()) => "The writes during the copy exceed client-output-buffer-limit for replicas. Move fewer slots at a time".to_owned(),
     };
-    tracing::warn!("Move {name}: {why}");
+    tracing::warn!(peer = running.peer, "Move {name}: {why}");
     fail(core, name, why);
 }
 

@@ -63,10 +63,12 @@ pub(crate) fn rewrite_configuration(context: &CoreContext, everything: bool) -> 
         users: Some(declared_users(context)),
         everything,
     };
-    let written = rewrite::rewrite(&context.settings, &context.process.instance.source, &extras);
+    let source = &context.process.instance.source;
+    let written = rewrite::rewrite(&context.settings, source, &extras);
+    let file = source.path().map(|path| path.display().to_string());
     match &written {
-        Ok(()) => tracing::info!("CONFIG REWRITE executed with success."),
-        Err(fault) => tracing::warn!("CONFIG REWRITE failed: {fault}"),
+        Ok(()) => tracing::info!(file, "CONFIG REWRITE executed with success."),
+        Err(fault) => tracing::warn!(file, "CONFIG REWRITE failed: {fault}"),
     }
     written
 }

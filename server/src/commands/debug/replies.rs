@@ -8,8 +8,12 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use replication::primary::LogStatus;
 
 /// DEBUG LOG message
-pub(super) fn log(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    tracing::warn!("DEBUG LOG: {}", String::from_utf8_lossy(args.at(2)));
+pub(super) fn log(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    tracing::warn!(
+        client = call.connection.id,
+        "DEBUG LOG: {}",
+        String::from_utf8_lossy(args.at(2))
+    );
     reply.ok();
     Ok(Answered::Now)
 }

@@ -9,6 +9,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::replica::link::{kill_link, own_member_name};
+use crate::replication::replica::primary_address;
 use engine::order::ShardId;
 use replication::members::{Membership, Notice};
 use replication::primary::Product;
@@ -60,7 +61,10 @@ pub(in crate::replication) fn take_invitation(context: &mut CoreContext, name: S
         state.membership = Some(Membership::new(replication.new_member()));
         state.guest = Some(Guest::Following);
         drop(state);
-        tracing::info!("The primary has replicas-before-reply, and needs this replica as a member");
+        tracing::info!(
+            peer = primary_address(&core.context),
+            "The primary has replicas-before-reply, and needs this replica as a member"
+        );
         // A member introduces itself in the handshake.
         kill_link(core);
     });

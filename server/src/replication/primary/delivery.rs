@@ -101,7 +101,7 @@ fn fill_replica(context: &mut CoreContext, connection: &mut Connection) -> Deliv
             .replica
             .as_mut()
             .and_then(|it| it.screen.as_mut())
-            && let Some(delivery) = pass_screen(context, screen, &mut connection.out)
+            && let Some(delivery) = pass_screen(context, screen, connection.id, &mut connection.out)
         {
             return delivery;
         }
@@ -155,7 +155,12 @@ fn fill_replica(context: &mut CoreContext, connection: &mut Connection) -> Deliv
 }
 
 /// Sends the commands that the replica can run. Returns None if the screen may get more bytes.
-fn pass_screen(context: &CoreContext, screen: &mut Screen, out: &mut Outgoing) -> Option<Delivery> {
+fn pass_screen(
+    context: &CoreContext,
+    screen: &mut Screen,
+    client: u64,
+    out: &mut Outgoing,
+) -> Option<Delivery> {
     let following = &context.process.replication.following;
     let source = match following.is_replica() {
         true => following.json_source(&context.settings),
@@ -169,6 +174,7 @@ fn pass_screen(context: &CoreContext, screen: &mut Screen, out: &mut Outgoing) -
             Ok(need) => screen.grant(need.witness),
             Err(_) => {
                 tracing::warn!(
+                    client,
                     "A replica is disconnected: its offset is not the start of a command"
                 );
                 return Some(Delivery::Broken);

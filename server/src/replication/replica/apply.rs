@@ -12,6 +12,7 @@
 //! - For the commands applied, an expired key exists until the primary deletes it.
 
 use super::link::replace_history;
+use super::primary_address;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
@@ -479,6 +480,7 @@ fn check_applied(context: &mut CoreContext, command: usize, reply: &[u8]) -> Opt
 #[cold]
 fn log_failure(context: &mut CoreContext, name: &str, error: &str) {
     tracing::warn!(
+        peer = primary_address(context),
         "== CRITICAL == This replica is sending an error to its master: '{error}' after processing the command '{name}'"
     );
     context.statistics.counts.unexpected_errors += 1;

@@ -8,6 +8,7 @@
 
 use super::link::{replace_history, with_followed};
 use super::load::{follow_loaded, log_transfer, part_from_primary, restart_log};
+use super::primary_address;
 use crate::aof::rewrite::switch_log;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -40,9 +41,12 @@ pub(super) fn load_beside(
     size: Option<u64>,
     incoming: Incoming,
 ) {
-    log_transfer(size, "parser");
+    log_transfer(context, size, "parser");
     let serves = known.id == context.process.replication.history().id();
-    tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
+    tracing::info!(
+        peer = primary_address(context),
+        "MASTER <-> REPLICA sync: Loading DB in memory"
+    );
     let began = Began::now(size.unwrap_or(0));
     let loading = &context.process.storage.loading;
     loading.begin(began, Destination::Stage { serves });
@@ -70,7 +74,10 @@ fn loaded_beside(core: &mut ServerCore, attempt: u64, result: Result<Loaded, Loa
     match result {
         Ok(loaded) => take_stages(&mut core.context, attempt, loaded),
         Err(fault) => {
-            tracing::warn!("Internal error in RDB reading from the MASTER: {fault}");
+            tracing::warn!(
+                peer = primary_address(&core.context),
+                "Internal error in RDB reading from the MASTER: {fault}"
+            );
             with_followed(core, attempt, |_, followed| {
                 followed.note_load_fault(&fault)
             });
@@ -115,7 +122,11 @@ fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
         };
         let libraries = &core.context.process.scripting.libraries;
         if let Err(error) = libraries.restore(loaded.libraries, Restore::Flush) {
-            tracing::warn!("Failed creating the functions library: {}", error.line());
+            tracing::warn!(
+                peer = primary_address(&core.context),
+                "Failed creating the functions library: {}",
+                error.line()
+            );
         }
         let following = &core.context.process.replication.following;
         following.set_json_source(loaded.brought.author.of_stream());

@@ -122,8 +122,7 @@ impl Followed {
 
     /// Host and port of the primary, for the log.
     fn address(&self) -> String {
-        let host = String::from_utf8_lossy(self.primary.host.as_bytes());
-        format!("{host}:{}", self.primary.port)
+        peers::login::shown(&self.primary)
     }
 
     /// False if a command or a snapshot of the primary could not be applied.

@@ -7,6 +7,7 @@
 
 use super::diskless_load::load_beside;
 use super::link::{Followed, carry_out, replace_history, with_followed};
+use super::primary_address;
 use crate::aof::rebase;
 use crate::aof::rewrite::switch_log;
 use crate::core::ServerCore;
@@ -65,7 +66,7 @@ fn load_from_file(
     incoming: Incoming,
     has_data: bool,
 ) {
-    log_transfer(size, "disk");
+    log_transfer(&core.context, size, "disk");
     let path = PathBuf::from(core.context.settings.snapshot.dbfilename.as_path());
     let databases = core.context.settings.general.databases;
     let work =
@@ -121,7 +122,10 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
         // Clients wait from now on, so that none sees partly loaded data.
         core.context.process.storage.loading.announce();
         core.context.process.scripting.libraries.flush();
-        tracing::info!("MASTER <-> REPLICA sync: Flushing old data");
+        tracing::info!(
+            peer = primary_address(&core.context),
+            "MASTER <-> REPLICA sync: Flushing old data"
+        );
         let empty = |_| {
             Some(ShardTask::new(|shard: &mut Shard, now| {
                 shard.log.suspend();
@@ -135,7 +139,7 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
 }
 
 fn load_of_primary(core: &mut ServerCore, attempt: u64, path: PathBuf) {
-    tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
+    tracing::info!(peer = primary_address(&core.context), file = %path.display(), "MASTER <-> REPLICA sync: Loading DB in memory");
     let settings = Arc::clone(&core.context.settings);
     let work = move |process: &Process| load_stored(&process.loader(&settings), &path);
     let then = move |core: &mut ServerCore, Loaded { result, is_base }| match is_base {
@@ -175,7 +179,7 @@ fn loaded_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Brought
             brought.position.db()
         }
         Err(fault) => {
-            tracing::warn!("{fault}");
+            tracing::warn!(peer = primary_address(&core.context), "{fault}");
             with_followed(core, attempt, |_, followed| {
                 followed.note_load_fault(&fault)
             });
@@ -219,12 +223,15 @@ pub(super) fn follow_loaded(core: &mut ServerCore, is_resumable: bool, is_good: 
 }
 
 /// Logs that a snapshot begins to arrive.
-pub(super) fn log_transfer(size: Option<u64>, whereto: &str) {
+pub(super) fn log_transfer(context: &CoreContext, size: Option<u64>, whereto: &str) {
+    let peer = primary_address(context);
     match size {
         Some(size) => tracing::info!(
+            peer,
             "MASTER <-> REPLICA sync: receiving {size} bytes from master to {whereto}"
         ),
         None => tracing::info!(
+            peer,
             "MASTER <-> REPLICA sync: receiving streamed RDB from master with EOF to {whereto}"
         ),
     }

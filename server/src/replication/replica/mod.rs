@@ -18,3 +18,11 @@ pub(crate) mod gates;
 pub(crate) mod link;
 pub(super) mod load;
 pub(crate) mod role;
+
+use crate::core::context::CoreContext;
+
+/// Host and port of the primary, as a field of the log.
+pub(crate) fn primary_address(context: &CoreContext) -> Option<String> {
+    let primary = context.settings.replication.replicaof.as_ref();
+    primary.map(peers::login::shown)
+}

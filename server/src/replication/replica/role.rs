@@ -10,6 +10,7 @@
 
 use super::apply::{Applying, apply_rest};
 use super::link::{Followed, disconnect, dismiss_replicas};
+use super::primary_address;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
@@ -27,6 +28,7 @@ use engine::time::{SteadyMillis, UnixMillis};
 use launch::logging::{
     Role, {self},
 };
+use peers::login::shown;
 use runtime::waiting::Waiting;
 use std::sync::Arc;
 use storage::replication::replica::following::{ReplicationRole, Report};
@@ -76,6 +78,7 @@ impl CoreReplication {
             Some(former) => (former.applying, former.is_resumable, former.is_unrelated),
             None => {
                 tracing::info!(
+                    peer = shown(&primary),
                     "Before turning into a replica, using my own master parameters to synthesize a cached master: I may be \
                      able to synchronize with the new master with just a partial transfer."
                 );
@@ -162,6 +165,7 @@ fn begin_requested_change(
     let present = &core.context.settings.replication.replicaof;
     if wanted.is_some() && *present == wanted && !is_halted {
         tracing::info!(
+            peer = primary_address(&core.context),
             "REPLICAOF would result into synchronization with the master we are already connected with. No operation \
              performed."
         );
@@ -169,12 +173,17 @@ fn begin_requested_change(
     }
     match &wanted {
         Some(primary) => {
-            let host = String::from_utf8_lossy(primary.host.as_bytes());
-            let port = primary.port;
-            tracing::info!(peer = %format_args!("{host}:{port}"), "REPLICAOF {host}:{port} enabled (user request from '{from}')");
+            let peer = shown(primary);
+            tracing::info!(
+                peer,
+                "REPLICAOF {peer} enabled (user request from '{from}')"
+            );
         }
         None if present.is_some() => {
-            tracing::info!("MASTER MODE enabled (user request from '{from}')");
+            tracing::info!(
+                peer = primary_address(&core.context),
+                "MASTER MODE enabled (user request from '{from}')"
+            );
         }
         None => {}
     }
@@ -188,7 +197,7 @@ fn check_promotion(core: &mut ServerCore) -> Result<(), CommandError> {
         return Ok(());
     };
     if let Err(why) = apply_rest(core, &mut followed.applying) {
-        tracing::warn!("{why}");
+        tracing::warn!(peer = shown(&followed.primary), "{why}");
     }
     let is_allowed = core.context.settings.replication.promote_incomplete
         || core.context.settings.cluster.enabled;
@@ -230,7 +239,7 @@ fn leave_primary(core: &mut ServerCore) {
         return;
     };
     if let Err(why) = apply_rest(core, &mut followed.applying) {
-        tracing::warn!("{why}");
+        tracing::warn!(peer = shown(&followed.primary), "{why}");
     }
     disconnect(core, &mut followed);
     followed.link.stop();

@@ -151,7 +151,7 @@ pub fn load_files(
     storage.append_only.replay.end();
     result?;
     let seconds = began.elapsed().as_secs_f64();
-    tracing::info!("DB loaded from append only file: {seconds:.3} seconds");
+    tracing::info!(file = %settings.append_only.appenddirname, "DB loaded from append only file: {seconds:.3} seconds");
     Ok(())
 }
 

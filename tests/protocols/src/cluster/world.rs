@@ -151,12 +151,11 @@ impl World {
     /// The log, with the numbers of the servers instead of their ids.
     pub(super) fn into_trace(self) -> Vec<String> {
         let ids = self.servers.iter().enumerate();
-        let ids = ids.filter_map(|(number, server)| Some((format!("{} ()", server.id()?), number)));
+        let ids = ids.filter_map(|(number, server)| Some((server.id()?.to_string(), number)));
         let ids: Vec<(String, usize)> = ids.collect();
         let name = |line: String| {
             let replace = |line: String, (id, number): &(String, usize)| {
                 line.replace(id, &format!("#{number}"))
-                    .replace(&id[..40], &format!("#{number}"))
             };
             ids.iter().fold(line, replace)
         };

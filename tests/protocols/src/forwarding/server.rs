@@ -170,12 +170,12 @@ impl World {
                 Action::Count(Counter::Retries) => self.figures.count(Figure::Retry),
                 Action::Count(Counter::Timeouts) => self.figures.count(Figure::Timeout),
                 Action::Count(Counter::Uncertain) => self.figures.count(Figure::Uncertain),
-                Action::LogFailure(why) => self.trace(format_args!("server {server}: {why}")),
+                Action::LogFailure(_, why) => self.trace(format_args!("server {server}: {why}")),
                 Action::Message(..)
                 | Action::Dismiss(..)
                 | Action::Invalidate(..)
                 | Action::Confirmed(..)
-                | Action::LogLostFeed(_) => unreachable!("no client subscribes"),
+                | Action::LogLostFeed(..) => unreachable!("no client subscribes"),
             }
         }
     }
