@@ -460,7 +460,8 @@ impl Group {
             "{}: a server refused to change its role: {refusal}",
             self.name
         );
-        let peer = self.server(server).map(|server| server.address.to_string());
+        let refuser = self.servers().find(|one| one.id == server);
+        let peer = refuser.map(|one| one.address.to_string());
         cx.log_for(peer, Level::Warning, line);
         if let Some(replica) = self.server_mut(server)
             && matches!(replica.reconf, Reconf::Sent(_))

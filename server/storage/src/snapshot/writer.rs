@@ -12,6 +12,7 @@ use persistence::snapshot::header::Header;
 use persistence::snapshot::sequence::Sequence;
 use persistence::snapshot::stream::SnapshotStream;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
@@ -81,9 +82,9 @@ fn to_file(
     chunks: &mut Chunks<'_>,
     transfer: &Transfer,
 ) -> Result<Outcome, ()> {
-    let name = target.temp.display().to_string();
+    let (name, path) = (target.temp.display().to_string(), target.path.clone());
     match SnapshotFile::create(disk, target, header) {
-        Ok(file) => fill(file, chunks, transfer).map_err(|error| {
+        Ok(file) => fill(file, &path, chunks, transfer).map_err(|error| {
             tracing::warn!(file = %name, "Write error saving DB on disk: {error}");
         }),
         Err(error) => {
@@ -118,6 +119,7 @@ fn to_function(
 
 fn fill(
     mut file: SnapshotFile<'_>,
+    path: &Path,
     chunks: &mut Chunks<'_>,
     transfer: &Transfer,
 ) -> io::Result<Outcome> {
@@ -125,7 +127,7 @@ fn fill(
         return Ok(transfer.given_up());
     }
     file.finish()?;
-    tracing::info!("DB saved on disk");
+    tracing::info!(file = %path.display(), "DB saved on disk");
     Ok(Outcome::Saved)
 }
 
