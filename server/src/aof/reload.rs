@@ -5,6 +5,7 @@
 //! ```
 
 use crate::core::ServerCore;
+use crate::core::background::thread_result;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
@@ -48,11 +49,13 @@ fn on_thread_for(
     wait: impl FnOnce(&Process) + Send + 'static,
     then: impl FnOnce(&mut ServerCore) + 'static,
 ) {
-    if let Err(error) = core.context.on_thread(wait, |core, ()| then(core)) {
-        tracing::warn!("Can't start a thread: {error}");
+    core.context.on_thread(wait, move |core, result| {
+        if thread_result(result).is_some() {
+            return then(core);
+        }
         core.context.process.storage.loading.end();
         core.reply_to(waiting, |_, _| Err(CommandError::new("ERR")));
-    }
+    });
 }
 
 fn reload_whole_log(context: &mut CoreContext, waiting: Waiting) {
@@ -83,7 +86,8 @@ fn empty_and_replay(
     work: impl FnOnce(&Process) -> Result<(), String> + Send + 'static,
     waiting: Waiting,
 ) {
-    let then = move |core: &mut ServerCore, result: Result<(), String>| {
+    let then = move |core: &mut ServerCore, result: std::io::Result<Result<(), String>>| {
+        let result = result.unwrap_or_else(|error| Err(format!("Can't start a thread: {error}")));
         if let Err(why) = result {
             tracing::warn!("{why}");
             std::process::exit(1);
@@ -97,12 +101,7 @@ fn empty_and_replay(
         }))
     };
     context.process.scripting.libraries.flush();
-    context.unlock_everything(locks, empty, move |core| {
-        if let Err(error) = core.context.on_thread(work, then) {
-            tracing::warn!("Can't start a thread: {error}");
-            std::process::exit(1);
-        }
-    });
+    context.unlock_everything(locks, empty, move |core| core.context.on_thread(work, then));
 }
 
 fn record_again(context: &mut CoreContext, waiting: Waiting) {

@@ -5,6 +5,7 @@
 //! meanwhile.
 
 use crate::core::ServerCore;
+use crate::core::background::thread_result;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
@@ -135,24 +136,22 @@ fn open_and_begin(context: &mut CoreContext) {
         let manifest = load::manifest(&process.storage, &settings)?;
         start::open_writer(&process.storage, manifest.unwrap_or_default())
     };
-    let then = move |core: &mut ServerCore, opened: Result<(), String>| match opened {
-        Ok(())
+    let then = move |core: &mut ServerCore, opened| match thread_result(opened) {
+        Some(Ok(()))
             if phase != Phase::Off
                 && core.context.process.storage.append_only.phase() == Phase::Off =>
         {
             end_rewrite(&mut core.context, End::Unwanted);
         }
-        Ok(()) if may_snapshot(&core.context) => begin_base(&mut core.context),
-        Ok(()) => schedule_rewrite(&core.context),
-        Err(why) => {
+        Some(Ok(())) if may_snapshot(&core.context) => begin_base(&mut core.context),
+        Some(Ok(())) => schedule_rewrite(&core.context),
+        Some(Err(why)) => {
             tracing::warn!("{why}");
             end_rewrite(&mut core.context, End::Failed);
         }
+        None => end_rewrite(&mut core.context, End::Failed),
     };
-    if let Err(error) = context.on_thread(open, then) {
-        tracing::warn!("Can't start a thread: {error}");
-        end_rewrite(context, End::Failed);
-    }
+    context.on_thread(open, then);
 }
 
 /// The AOF may be switched off while the snapshot waits for its cores or locks.
@@ -241,23 +240,21 @@ fn translate_and_adopt(context: &mut CoreContext, snapshot: PathBuf, mark: Optio
         let _ = process.storage.disk.remove(&snapshot);
         result
     };
-    let then = move |core: &mut ServerCore, result| match result {
-        Ok(()) => {
+    let then = move |core: &mut ServerCore, result| match thread_result(result) {
+        None => end_rewrite(&mut core.context, End::Failed),
+        Some(Ok(())) => {
             let base = WholeBase {
                 temp: commands,
                 is_snapshot: false,
             };
             list_and_end(&mut core.context, mark, Ok(base));
         }
-        Err(fault) => {
+        Some(Err(fault)) => {
             tracing::warn!(file = %commands.display(), "Can't write the AOF base file as commands: {fault}");
             list_and_end(&mut core.context, mark, Err(End::Failed));
         }
     };
-    if let Err(error) = context.on_thread(work, then) {
-        tracing::warn!("Can't start a thread: {error}");
-        end_rewrite(context, End::Failed);
-    }
+    context.on_thread(work, then);
 }
 
 /// Ends the rewrite after the writer thread has listed its files. So a client that sees the end finds them in the folder.
@@ -275,12 +272,9 @@ fn list_and_end(context: &mut CoreContext, mark: Option<u64>, written: Result<Wh
         // The file was closed meanwhile.
         Err(_) => End::Unwanted,
     };
-    if let Err(error) =
-        context.on_thread(wait, |core, result| end_rewrite(&mut core.context, result))
-    {
-        tracing::warn!("Can't start a thread: {error}");
-        end_rewrite(context, End::Failed);
-    }
+    context.on_thread(wait, |core, end| {
+        end_rewrite(&mut core.context, thread_result(end).unwrap_or(End::Failed));
+    });
 }
 
 fn end_rewrite(context: &mut CoreContext, end: End) {

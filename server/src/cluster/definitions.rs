@@ -88,9 +88,9 @@ pub(super) fn fetch(
     let (own, settings) = (own_version(&core.context), core.context.settings.clone());
     let source = request.from.id;
     let work = move |process: &Process| read(process, &settings, &request, own);
-    let take = move |core: &mut ServerCore, result: io::Result<Fetched>| {
+    let take = move |core: &mut ServerCore, result: io::Result<io::Result<Fetched>>| {
         let state = &mut node(&mut core.cluster).definitions;
-        let fetched = match result {
+        let fetched = match result.flatten() {
             Ok(fetched) => {
                 state.failure = None;
                 fetched
@@ -109,7 +109,7 @@ pub(super) fn fetch(
             add_libraries(core, fetched.libraries, then)
         });
     };
-    core.context.on_thread_or_fail(work, take);
+    core.context.on_thread(work, take);
 }
 
 /// Asks the other node, and compiles the libraries that this one lacks or has in another version. This blocks.

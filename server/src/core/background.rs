@@ -5,6 +5,7 @@ use super::context::CoreContext;
 use super::process::Process;
 use crate::snapshot::save::end_saves;
 use std::collections::VecDeque;
+use std::io;
 use std::sync::mpsc;
 
 type Then = Box<dyn FnOnce(&mut ServerCore)>;
@@ -25,49 +26,30 @@ impl Awaited {
 }
 
 impl CoreContext {
-    /// Runs `work` on another thread, then calls `then` on this core with the result. Fails if no thread can be created.
+    /// Runs `work` on another thread, then calls `then` on this core with the result, or with the error of a thread that can't be
+    /// created. `then` never runs before this function has returned.
     pub(crate) fn on_thread<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&Process) -> T + Send + 'static,
-        then: impl FnOnce(&mut ServerCore, T) + 'static,
-    ) -> std::io::Result<()> {
+        then: impl FnOnce(&mut ServerCore, io::Result<T>) + 'static,
+    ) {
         let (sender, result) = mpsc::channel();
-        let (process, me) = (self.process.clone(), self.me());
+        let (process, me, of_thread) = (self.process.clone(), self.me(), sender.clone());
         let work = move || {
             process.threads.allocations.note_thread();
-            let _ = sender.send(work(&process));
+            let _ = of_thread.send(Ok(work(&process)));
             process.threads.wake(me);
         };
-        self.process.threads.workers.run(work)?;
+        if let Err(error) = self.process.threads.workers.run(work) {
+            let _ = sender.send(Err(error));
+            self.process.threads.wake(me);
+        }
         let mut then = Some(then);
         self.tasks.background.threads.push(Box::new(move || {
             let result = result.try_recv().ok()?;
             let then = then.take()?;
             Some(Box::new(move |core: &mut ServerCore| then(core, result)) as Then)
         }));
-        Ok(())
-    }
-
-    /// As [`CoreContext::on_thread`], but `then` also gets the error of a thread that can't be created.
-    pub(crate) fn on_thread_or_fail<T: Send + 'static>(
-        &mut self,
-        work: impl FnOnce(&Process) -> std::io::Result<T> + Send + 'static,
-        then: impl FnOnce(&mut ServerCore, std::io::Result<T>) + 'static,
-    ) {
-        let then = std::rc::Rc::new(std::cell::Cell::new(Some(then)));
-        let call = move |core: &mut ServerCore, result| {
-            if let Some(then) = then.take() {
-                then(core, result);
-            }
-        };
-        if let Err(error) = self.on_thread(work, call.clone()) {
-            let mut failure = Some((call, error));
-            self.tasks.background.threads.push(Box::new(move || {
-                let (call, error) = failure.take()?;
-                Some(Box::new(move |core: &mut ServerCore| call(core, Err(error))) as Then)
-            }));
-            self.process.threads.wake(self.me());
-        }
     }
 
     /// Runs `work` as soon as no snapshot is in progress, at the end of this tick at the earliest.
@@ -109,4 +91,11 @@ impl ServerCore {
             work(self);
         }
     }
+}
+
+/// Logs that the thread of [`CoreContext::on_thread`] can't be created, and returns the result of one that has run.
+pub(crate) fn thread_result<T>(result: io::Result<T>) -> Option<T> {
+    result
+        .inspect_err(|error| tracing::warn!("Can't start a thread: {error}"))
+        .ok()
 }

@@ -139,7 +139,7 @@ fn send_dumps(
             Ok(if was_there { "OK" } else { "NOKEY" }),
         );
     }
-    let (options, sender) = (moving.options.clone(), (moving.clone(), watching.clone()));
+    let options = moving.options.clone();
     let work = move |process: &Process| {
         let delivery = deliver(
             &process.links.idle,
@@ -151,13 +151,14 @@ fn send_dumps(
         process.threads.allocations.note_thread();
         delivery
     };
-    let then = move |core: &mut ServerCore, delivery| {
-        handed_over(core, moving, watching, delivery);
-    };
-    if let Err(error) = core.context.on_thread(work, then) {
-        let error = CommandError::with(format!("IOERR there is no thread for it: {error}"));
-        end_moving(core, &sender.0, sender.1, Err(error));
-    }
+    core.context
+        .on_thread(work, move |core, result| match result {
+            Ok(delivery) => handed_over(core, moving, watching, delivery),
+            Err(error) => {
+                let error = CommandError::with(format!("IOERR there is no thread for it: {error}"));
+                end_moving(core, &moving, watching, Err(error));
+            }
+        });
 }
 
 fn handed_over(

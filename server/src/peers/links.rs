@@ -53,13 +53,11 @@ impl Links {
             self.table.resolved(id, Ok(vec![address]), timeout);
             return id;
         }
-        let work = move |_: &Process| resolve(&host, port).map_err(|error| error.to_string());
-        let then = move |core: &mut ServerCore, addresses| {
+        let work = move |_: &Process| resolve(&host, port);
+        context.on_thread(work, move |core, addresses| {
+            let addresses = addresses.flatten().map_err(|error| error.to_string());
             core.peers.table.resolved(id, addresses, timeout);
-        };
-        if let Err(error) = context.on_thread(work, then) {
-            self.table.resolved(id, Err(error.to_string()), timeout);
-        }
+        });
         id
     }
 

@@ -21,7 +21,11 @@ pub(super) fn begin_corrections(context: &mut CoreContext, mut inquiry: Inquiry)
 fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
     let settings = context.settings.clone();
     let work = move |_: &Process| (inquiry.ask_again(&settings), inquiry);
-    let then = |core: &mut ServerCore, (answer, mut inquiry): (Option<Answer>, Inquiry)| {
+    context.on_thread(work, |core, result| {
+        let (answer, mut inquiry) = match result {
+            Ok(asked) => asked,
+            Err(error) => return tracing::warn!("Can't ask the Sentinels again: {error}"),
+        };
         let replication = &core.context.process.replication;
         let is_overruled = replication.guard.is_ordered()
             || replication.failover().is_under_way()
@@ -41,10 +45,7 @@ fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
             true => ask_again(&mut core.context, inquiry),
             false => replication.guard.record_answer(0, false),
         }
-    };
-    if let Err(error) = context.on_thread(work, then) {
-        tracing::warn!("Can't ask the Sentinels again: {error}");
-    }
+    });
 }
 
 fn take_answer(context: &mut CoreContext, inquiry: &mut Inquiry, answer: Answer) {
@@ -70,15 +71,16 @@ fn check_address(context: &mut CoreContext, named: Named) {
     let (settings, primary) = (context.settings.clone(), named.primary.clone());
     let work =
         move |process: &Process| leads_here(&named, &login, &process.instance.run_id, &settings);
-    let then = move |core: &mut ServerCore, is_own: bool| {
+    context.on_thread(work, move |core, result| {
+        let is_own = match result {
+            Ok(is_own) => is_own,
+            Err(error) => return tracing::warn!("Can't check the address of the primary: {error}"),
+        };
         let follows = core.context.settings.replication.replicaof.as_ref() == Some(&primary);
         if is_own && follows {
             let primary = shown(&primary);
             tracing::info!(peer = %primary, "{primary} is this server, so it becomes the primary");
             follow_named(&mut core.context, None);
         }
-    };
-    if let Err(error) = context.on_thread(work, then) {
-        tracing::warn!("Can't check the address of the primary: {error}");
-    }
+    });
 }

@@ -75,18 +75,19 @@ fn load_again(core: &mut ServerCore, reload: Reload, locks: Exclusive, waiting: 
         let path = settings.snapshot.dbfilename.as_path();
         load(&process.loader(&settings), path, reload.duplicates)
     };
-    let then = move |core: &mut ServerCore, result| {
-        core.context.unlock_everything(
-            locks,
-            |_| None,
-            move |core| reloaded(&mut core.context, result, waiting),
-        );
-    };
-    if let Err(error) = core.context.on_thread(work, then) {
-        tracing::warn!("Can't load: {error}");
-        core.context.unlock_everything(locks, |_| None, |_| ());
-        core.reply_to(waiting, |_, _| Err(CANNOT_LOAD));
-    }
+    core.context
+        .on_thread(work, move |core, result| match result {
+            Ok(result) => core.context.unlock_everything(
+                locks,
+                |_| None,
+                move |core| reloaded(&mut core.context, result, waiting),
+            ),
+            Err(error) => {
+                tracing::warn!("Can't load: {error}");
+                core.context.unlock_everything(locks, |_| None, |_| ());
+                core.reply_to(waiting, |_, _| Err(CANNOT_LOAD));
+            }
+        });
 }
 
 fn reloaded(context: &mut CoreContext, result: Result<Brought, LoadFault>, waiting: Waiting) {

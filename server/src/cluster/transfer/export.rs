@@ -203,11 +203,12 @@ pub(super) fn send_tail(core: &mut ServerCore) {
     let commands = std::mem::take(&mut running.tail.commands);
     let (size, began) = (commands.len(), Instant::now());
     (running.is_sending, running.round_bytes) = (true, size);
-    let end = move |core: &mut ServerCore, result| {
+    let end = move |core: &mut ServerCore, result: std::io::Result<Result<u64, String>>| {
         let Some(running) = export(core, name) else {
             return;
         };
         (running.is_sending, running.round_bytes) = (false, 0);
+        let result = result.unwrap_or_else(|error| Err(format!("Can't start a thread: {error}")));
         match (result, stage) {
             (Err(why), _) => fail(core, name, why),
             (Ok(bytes), Stage::CatchingUp(last))
@@ -224,12 +225,8 @@ pub(super) fn send_tail(core: &mut ServerCore) {
             (Ok(_), Stage::Following | Stage::Sent) => {}
         }
     };
-    if let Err(error) = core
-        .context
-        .on_thread(move |_| link.lock().complete(&commands), end)
-    {
-        fail(core, name, format!("Can't start a thread: {error}"));
-    }
+    core.context
+        .on_thread(move |_| link.lock().complete(&commands), end);
 }
 
 /// Closes the tail after the last command that was admitted before the pause.

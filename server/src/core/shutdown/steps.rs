@@ -60,13 +60,14 @@ fn fail_over(core: &mut ServerCore, attempt: Attempt) {
         let is_awaited = || process.shutdown.state() == state;
         find_successor(process, &settings, &is_awaited).map(|()| await_end_of_links(process))
     };
-    let then = move |core: &mut ServerCore, result: Result<(), &'static str>| {
-        let why = result.err().unwrap_or("this server was promoted again");
+    context.on_thread(work, move |core, result| {
+        let why = match result {
+            Ok(Ok(())) => "this server was promoted again",
+            Ok(Err(why)) => why,
+            Err(error) => &format!("can't start a thread: {error}"),
+        };
         on_failover_ended(core, attempt.number, why);
-    };
-    if let Err(error) = context.on_thread(work, then) {
-        end_failover(core, attempt, &format!("can't start a thread: {error}"));
-    }
+    });
 }
 
 /// Goes on after the wait for a failover. Logs `why` if this server is still a primary.

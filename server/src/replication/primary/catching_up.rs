@@ -1,6 +1,7 @@
 //! Partial resync from log files, for a replica that was disconnected for longer than the backlog reaches back. A thread copies
 //! the missing part from the files to the replica; then the stream continues from the backlog.
 
+use crate::core::background::thread_result;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use replication::primary::ReplicaId;
@@ -20,8 +21,6 @@ pub(super) fn supply_older(context: &mut CoreContext, id: ReplicaId, older: Vec<
     };
     let read =
         move |process: &Process| copy_older(&*process.storage.disk, &older, PipeWriter::new(pipe));
-    if let Err(error) = context.on_thread(read, |_, ()| ()) {
-        tracing::warn!("Can't start a thread: {error}");
-    }
+    context.on_thread(read, |_, result| _ = thread_result(result));
     Supply::Before(reader)
 }

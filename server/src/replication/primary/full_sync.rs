@@ -10,6 +10,7 @@
 use super::delivery::supply;
 use crate::aof::rewrite::may_snapshot;
 use crate::core::ServerCore;
+use crate::core::background::thread_result;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::{expect_member, request_member_tasks};
@@ -339,10 +340,8 @@ impl CoreReplication {
                 ));
                 open_pipe(context, &sync.members, &pipe);
                 let copy = move |_: &_| copy_file(size, file, PipeWriter::new(pipe));
-                if let Err(error) = context.on_thread(copy, |_, ()| ()) {
-                    // The pipe is broken, so its readers' connections are closed.
-                    tracing::warn!("Can't start a thread: {error}");
-                }
+                // Without a thread the pipe is broken, so its readers' connections are closed.
+                context.on_thread(copy, |_, result| _ = thread_result(result));
             }
             Way::Disk(Stored::Not) => {}
         }

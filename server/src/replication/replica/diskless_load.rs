@@ -11,6 +11,7 @@ use super::load::{follow_loaded, log_transfer, part_from_primary, restart_log};
 use super::primary_address;
 use crate::aof::rewrite::switch_log;
 use crate::core::ServerCore;
+use crate::core::background::thread_result;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
@@ -63,11 +64,10 @@ pub(super) fn load_beside(
         let libraries = brought.libraries()?;
         Ok(Loaded { brought, libraries })
     };
-    let then = move |core: &mut ServerCore, result| loaded_beside(core, attempt, result);
-    if let Err(error) = context.on_thread(work, then) {
-        tracing::warn!("Can't start a thread: {error}");
-        clear_stages(context, attempt);
-    }
+    context.on_thread(work, move |core, result| match thread_result(result) {
+        Some(result) => loaded_beside(core, attempt, result),
+        None => clear_stages(&mut core.context, attempt),
+    });
 }
 
 fn loaded_beside(core: &mut ServerCore, attempt: u64, result: Result<Loaded, LoadFault>) {

@@ -71,10 +71,9 @@ fn load_from_file(
     let databases = core.context.settings.general.databases;
     let work =
         move |process: &Process| incoming.write_to(&process.storage, &path, databases, has_data);
-    let then = move |core: &mut ServerCore, stored| snapshot_stored(core, attempt, stored);
-    if let Err(error) = core.context.on_thread(work, then) {
-        snapshot_stored(core, attempt, Stored::Failed(error));
-    }
+    core.context.on_thread(work, move |core, stored| {
+        snapshot_stored(core, attempt, stored.unwrap_or_else(Stored::Failed));
+    });
 }
 
 pub(super) fn part_from_primary(core: &mut ServerCore, followed: &mut Followed, why: &str) {
@@ -142,15 +141,16 @@ fn load_of_primary(core: &mut ServerCore, attempt: u64, path: PathBuf) {
     tracing::info!(peer = primary_address(&core.context), file = %path.display(), "MASTER <-> REPLICA sync: Loading DB in memory");
     let settings = Arc::clone(&core.context.settings);
     let work = move |process: &Process| load_stored(&process.loader(&settings), &path);
-    let then = move |core: &mut ServerCore, Loaded { result, is_base }| match is_base {
-        true => rebase::resume(&mut core.context, move |core| {
-            loaded_of_primary(core, attempt, result)
-        }),
-        false => end_load_of_primary(core, attempt, result),
-    };
-    if let Err(error) = core.context.on_thread(work, then) {
-        end_load_of_primary(core, attempt, Err(LoadFault::Disk(error)));
-    }
+    core.context
+        .on_thread(work, move |core, loaded| match loaded {
+            Ok(Loaded { result, is_base }) if is_base => {
+                rebase::resume(&mut core.context, move |core| {
+                    loaded_of_primary(core, attempt, result)
+                })
+            }
+            Ok(Loaded { result, .. }) => end_load_of_primary(core, attempt, result),
+            Err(error) => end_load_of_primary(core, attempt, Err(LoadFault::Disk(error))),
+        });
 }
 
 pub(super) fn restart_log(context: &mut CoreContext) {
