@@ -42,9 +42,7 @@ type Names = HashMap<Name, Listeners>;
 /// All channels and patterns with subscribers.
 #[derive(Debug, Default)]
 pub struct Directory {
-    channels: RwLock<Names>,
-    patterns: RwLock<Names>,
-    shard_channels: RwLock<Names>,
+    by_kind: [RwLock<Names>; Kind::ALL.len()],
 }
 
 /// Recipients of a message.
@@ -141,20 +139,12 @@ impl Directory {
         list
     }
 
-    fn names(&self, kind: Kind) -> &RwLock<Names> {
-        match kind {
-            Kind::Channel => &self.channels,
-            Kind::Pattern => &self.patterns,
-            Kind::ShardChannel => &self.shard_channels,
-        }
-    }
-
     fn read(&self, kind: Kind) -> RwLockReadGuard<'_, Names> {
-        self.names(kind).read()
+        self.by_kind[kind as usize].read()
     }
 
     fn write(&self, kind: Kind) -> RwLockWriteGuard<'_, Names> {
-        self.names(kind).write()
+        self.by_kind[kind as usize].write()
     }
 }
 

@@ -11,26 +11,16 @@ type Names = HashMap<Box<[u8]>, HashSet<ConnId>>;
 /// Clients by the channels and patterns they subscribed to.
 #[derive(Debug, Default)]
 pub struct Subscriptions {
-    channels: Names,
-    patterns: Names,
-    shard_channels: Names,
+    by_kind: [Names; Kind::ALL.len()],
 }
 
 impl Subscriptions {
     fn names(&self, kind: Kind) -> &Names {
-        match kind {
-            Kind::Channel => &self.channels,
-            Kind::Pattern => &self.patterns,
-            Kind::ShardChannel => &self.shard_channels,
-        }
+        &self.by_kind[kind as usize]
     }
 
     fn names_mut(&mut self, kind: Kind) -> &mut Names {
-        match kind {
-            Kind::Channel => &mut self.channels,
-            Kind::Pattern => &mut self.patterns,
-            Kind::ShardChannel => &mut self.shard_channels,
-        }
+        &mut self.by_kind[kind as usize]
     }
 
     pub(super) fn add(&mut self, kind: Kind, name: &[u8], conn: ConnId) {
@@ -62,9 +52,7 @@ impl Subscriptions {
 /// Subscriptions of one client.
 #[derive(Debug, Default)]
 pub struct Subscribed {
-    channels: HashSet<Box<[u8]>>,
-    patterns: HashSet<Box<[u8]>>,
-    shard_channels: HashSet<Box<[u8]>>,
+    by_kind: [HashSet<Box<[u8]>>; Kind::ALL.len()],
     /// Messages that the running command has published to this client itself, in RESP2 and RESP3. See
     /// [`Connection::send_own_messages`].
     ///
@@ -74,19 +62,11 @@ pub struct Subscribed {
 
 impl Subscribed {
     fn names_mut(&mut self, kind: Kind) -> &mut HashSet<Box<[u8]>> {
-        match kind {
-            Kind::Channel => &mut self.channels,
-            Kind::Pattern => &mut self.patterns,
-            Kind::ShardChannel => &mut self.shard_channels,
-        }
+        &mut self.by_kind[kind as usize]
     }
 
     pub(super) fn names(&self, kind: Kind) -> &HashSet<Box<[u8]>> {
-        match kind {
-            Kind::Channel => &self.channels,
-            Kind::Pattern => &self.patterns,
-            Kind::ShardChannel => &self.shard_channels,
-        }
+        &self.by_kind[kind as usize]
     }
 
     /// Adds a subscription. Returns true if it is new.
@@ -113,8 +93,8 @@ impl Subscribed {
     /// Count reported in a confirmation: shard channels alone, or channels and patterns together.
     pub fn confirmed_count(&self, kind: Kind) -> usize {
         match kind {
-            Kind::Channel | Kind::Pattern => self.channels.len() + self.patterns.len(),
-            Kind::ShardChannel => self.shard_channels.len(),
+            Kind::Channel | Kind::Pattern => self.len(Kind::Channel) + self.len(Kind::Pattern),
+            Kind::ShardChannel => self.len(kind),
         }
     }
 
@@ -147,7 +127,7 @@ mod tests {
         assert_eq!(listeners(&all, Kind::ShardChannel), 0);
         all.remove(Kind::Channel, b"news", one);
         all.remove(Kind::Channel, b"news", two);
-        assert!(all.channels.is_empty());
+        assert!(all.names(Kind::Channel).is_empty());
     }
 
     #[test]
