@@ -103,10 +103,7 @@ impl Parameter {
             } else {
                 "\"\""
             };
-            lines.push(ValueLine {
-                text: text.into(),
-                needed: true,
-            });
+            lines.push(ValueLine::needed(text.into()));
         }
         lines
     }

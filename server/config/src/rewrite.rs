@@ -56,6 +56,15 @@ pub struct Extras {
     pub everything: bool,
 }
 
+impl Extras {
+    /// The rules of the file's `user` lines; None if these stay unchanged.
+    pub(crate) fn user_lines(&self, settings: &Settings) -> Option<&[Vec<u8>]> {
+        let users = self.users.as_deref()?;
+        let has_own_file = !settings.security.aclfile.is_empty();
+        Some(if has_own_file { &[] } else { users })
+    }
+}
+
 /// Reasons to leave the file unchanged. `Display` is the text of the error reply, without the leading `-`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
@@ -202,16 +211,8 @@ fn put_parameters(
         };
         page.put(row.name, written, lines);
     }
-    if let Some(users) = &extras.users {
-        let users = if settings.security.aclfile.is_empty() {
-            users.as_slice()
-        } else {
-            &[]
-        };
-        let line = |rule: &Vec<u8>| ValueLine {
-            text: rule.clone(),
-            needed: true,
-        };
+    if let Some(users) = extras.user_lines(settings) {
+        let line = |rule: &Vec<u8>| ValueLine::needed(rule.clone());
         page.put("user", "user", users.iter().map(line).collect());
     }
 }

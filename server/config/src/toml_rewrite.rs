@@ -28,12 +28,7 @@ pub(crate) fn text(old: &[u8], settings: &Settings, extras: &Extras) -> Result<S
     for row in catalogue::rows() {
         page.put_parameter(row, settings, &default, extras.everything)?;
     }
-    if let Some(users) = &extras.users {
-        let users = if settings.security.aclfile.is_empty() {
-            users.as_slice()
-        } else {
-            &[]
-        };
+    if let Some(users) = extras.user_lines(settings) {
         page.put(
             "user",
             (!users.is_empty()).then(|| array(users)).transpose()?,

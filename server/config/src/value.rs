@@ -44,6 +44,13 @@ pub struct ValueLine {
     pub needed: bool,
 }
 
+impl ValueLine {
+    /// A line that is added to a file that has none.
+    pub fn needed(text: Vec<u8>) -> Self {
+        ValueLine { text, needed: true }
+    }
+}
+
 /// Type of a parameter's value.
 pub trait Value: Sized + PartialEq {
     /// Sets the value from words.
@@ -234,10 +241,7 @@ impl Value for Option<Text> {
 
     fn lines(&self, _default: &Self, _kind: &Kind) -> Vec<ValueLine> {
         self.iter()
-            .map(|text| ValueLine {
-                text: quote(&text.0),
-                needed: true,
-            })
+            .map(|text| ValueLine::needed(quote(&text.0)))
             .collect()
     }
 }

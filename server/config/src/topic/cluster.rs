@@ -164,10 +164,7 @@ impl Value for Vec<Seed> {
     }
 
     fn lines(&self, _default: &Self, _kind: &Kind) -> Vec<ValueLine> {
-        let line = ValueLine {
-            text: self.show(),
-            needed: true,
-        };
+        let line = ValueLine::needed(self.show());
         Vec::from_iter((!self.is_empty()).then_some(line))
     }
 }

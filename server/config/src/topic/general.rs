@@ -198,10 +198,7 @@ impl Value for Directory {
     }
 
     fn lines(&self, _default: &Self, _kind: &Kind) -> Vec<ValueLine> {
-        vec![ValueLine {
-            text: quote(&self.show()),
-            needed: true,
-        }]
+        vec![ValueLine::needed(quote(&self.show()))]
     }
 }
 

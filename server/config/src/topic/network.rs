@@ -93,6 +93,6 @@ impl Value for Addresses {
         } else {
             self.show()
         };
-        vec![ValueLine { text, needed: true }]
+        vec![ValueLine::needed(text)]
     }
 }

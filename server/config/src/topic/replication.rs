@@ -188,10 +188,7 @@ impl Value for Option<SentinelGroup> {
 
     fn lines(&self, _default: &Self, _kind: &Kind) -> Vec<ValueLine> {
         self.iter()
-            .map(|_| ValueLine {
-                text: self.show(),
-                needed: true,
-            })
+            .map(|_| ValueLine::needed(self.show()))
             .collect()
     }
 }
@@ -254,10 +251,7 @@ impl Value for Option<Primary> {
 
     fn lines(&self, _default: &Self, _kind: &Kind) -> Vec<ValueLine> {
         self.iter()
-            .map(|_| ValueLine {
-                text: self.show(),
-                needed: true,
-            })
+            .map(|_| ValueLine::needed(self.show()))
             .collect()
     }
 }

@@ -83,7 +83,7 @@ impl Value for Percentiles {
         } else {
             self.show()
         };
-        vec![ValueLine { text, needed: true }]
+        vec![ValueLine::needed(text)]
     }
 }
 

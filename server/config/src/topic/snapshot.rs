@@ -124,10 +124,7 @@ impl Value for SavePoints {
 
     /// Writes one line for each save point, even for the defaults: a file without a `save` line would restore them.
     fn lines(&self, _default: &Self, _kind: &Kind) -> Vec<ValueLine> {
-        let line = |text: String| ValueLine {
-            text: text.into_bytes(),
-            needed: true,
-        };
+        let line = |text: String| ValueLine::needed(text.into_bytes());
         if self.0.is_empty() {
             return vec![line("\"\"".to_owned())];
         }

@@ -83,10 +83,7 @@ impl Value for ProcessorList {
     }
 
     fn lines(&self, _default: &Self, _kind: &Kind) -> Vec<ValueLine> {
-        let lines = (!self.text.is_empty()).then(|| ValueLine {
-            text: quote(self.text.as_bytes()),
-            needed: true,
-        });
+        let lines = (!self.text.is_empty()).then(|| ValueLine::needed(quote(self.text.as_bytes())));
         lines.into_iter().collect()
     }
 }
