@@ -1,5 +1,6 @@
 //! Subcommands that report the state, and the one by which Sentinels vote.
 
+use crate::sentinel::group::Group;
 use data::resp::value::Value;
 use data::value::string::parse_int;
 
@@ -28,32 +29,35 @@ pub(super) fn primaries(sentinel: &mut Sentinel, _: &[&[u8]], _: ClientId) -> Op
 
 /// MASTER name
 pub(super) fn primary(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId) -> Option<Value> {
-    let group = sentinel.group(words[0]);
-    let report = group.map(|group| report::primary(group, &sentinel.cx));
-    Some(report.unwrap_or_else(|error| error))
+    about_group(sentinel, words, |group| {
+        report::primary(group, &sentinel.cx)
+    })
 }
 
 /// REPLICAS name
 pub(super) fn replicas(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId) -> Option<Value> {
-    let group = match sentinel.group(words[0]) {
-        Ok(group) => group,
-        Err(error) => return Some(error),
-    };
-    let announced = group.replicas.iter().filter(|replica| replica.is_announced);
-    let reports = announced.map(|replica| report::replica(group, replica, &sentinel.cx));
-    Some(Value::Array(reports.collect()))
+    about_group(sentinel, words, |group| {
+        let announced = group.replicas.iter().filter(|replica| replica.is_announced);
+        let reports = announced.map(|replica| report::replica(group, replica, &sentinel.cx));
+        Value::Array(reports.collect())
+    })
 }
 
 /// SENTINELS name
 pub(super) fn sentinels(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId) -> Option<Value> {
-    let group = match sentinel.group(words[0]) {
-        Ok(group) => group,
-        Err(error) => return Some(error),
-    };
-    let report = |id: &String| report::sentinel(group, id, &sentinel.peers, &sentinel.cx);
-    Some(Value::Array(
-        group.voters.keys().filter_map(report).collect(),
-    ))
+    about_group(sentinel, words, |group| {
+        let report = |id: &String| report::sentinel(group, id, &sentinel.peers, &sentinel.cx);
+        Value::Array(group.voters.keys().filter_map(report).collect())
+    })
+}
+
+/// The reply about the group that the first word names, or the error for an unknown name.
+fn about_group(
+    sentinel: &Sentinel,
+    words: &[&[u8]],
+    reply: impl FnOnce(&Group) -> Value,
+) -> Option<Value> {
+    Some(sentinel.group(words[0]).map_or_else(|error| error, reply))
 }
 
 /// GET-MASTER-ADDR-BY-NAME name
@@ -69,15 +73,11 @@ pub(super) fn address(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId) -> 
 
 /// CKQUORUM name
 pub(super) fn check_quorum(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId) -> Option<Value> {
-    let group = match sentinel.group(words[0]) {
-        Ok(group) => group,
-        Err(error) => return Some(error),
-    };
-    Some(
+    about_group(sentinel, words, |group| {
         group
             .check_quorum()
-            .map_or_else(Value::error, Value::status),
-    )
+            .map_or_else(Value::error, Value::status)
+    })
 }
 
 /// PENDING-SCRIPTS

@@ -7,7 +7,7 @@
 //! loaded.
 
 use super::link::{replace_history, with_followed};
-use super::load::{follow_loaded, log_transfer, part_from_primary, restart_log};
+use super::load::{follow_loaded, log_transfer, part_from_primary, restart_log, take_arriving};
 use super::primary_address;
 use crate::aof::rewrite::switch_log;
 use crate::core::ServerCore;
@@ -104,12 +104,7 @@ fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
         switch_log(context, false);
     }
     context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
-        let followed = core
-            .replication
-            .followed
-            .as_mut()
-            .filter(|it| it.attempt == attempt);
-        let Some(known) = followed.and_then(|followed| followed.arriving.take()) else {
+        let Some(known) = take_arriving(core, attempt) else {
             // The link was closed or the role changed meanwhile, so this snapshot is obsolete.
             return core.context.unlock_everything(
                 locks,

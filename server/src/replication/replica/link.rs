@@ -19,6 +19,7 @@ use engine::order::ShardId;
 use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 use peers::links::{Ends, PeerEvent, PeerId, Route};
+use peers::login::shown;
 use persistence::snapshot::LoadFault;
 use replication::members::{Hello, MemberId, Welcome};
 use replication::position::Position;
@@ -114,15 +115,10 @@ impl Followed {
         };
         let (reason, seconds) = (refusal.reason(), self.link.refuse_snapshot());
         tracing::warn!(
-            peer = %self.address(), "Replication has stopped at a snapshot that this server can't load ({reason}). This replica lacks writes and won't \
+            peer = %shown(&self.primary), "Replication has stopped at a snapshot that this server can't load ({reason}). This replica lacks writes and won't \
              be promoted. It requests a full resync in {seconds} seconds"
         );
         self.applying.refusal = Some(refusal);
-    }
-
-    /// Host and port of the primary, for the log.
-    fn address(&self) -> String {
-        peers::login::shown(&self.primary)
     }
 
     /// False if a command or a snapshot of the primary could not be applied.
@@ -438,8 +434,8 @@ pub(super) fn carry_out(core: &mut ServerCore, followed: &mut Followed, actions:
                 followed.applying.durable.refresh();
             }
             Action::TookOver(takes) => end_failover(&mut core.context, takes),
-            Action::Note(line) => tracing::info!(peer = %followed.address(), "{line}"),
-            Action::Warn(line) => tracing::warn!(peer = %followed.address(), "{line}"),
+            Action::Note(line) => tracing::info!(peer = %shown(&followed.primary), "{line}"),
+            Action::Warn(line) => tracing::warn!(peer = %shown(&followed.primary), "{line}"),
         }
     }
 }
@@ -543,7 +539,7 @@ fn connect(core: &mut ServerCore, followed: &mut Followed) {
     followed.attempt = core.context.process.replication.next_attempt();
     let primary = &followed.primary;
     let host = String::from_utf8_lossy(primary.host.as_bytes()).into_owned();
-    let peer = followed.address();
+    let peer = shown(&followed.primary);
     tracing::info!(%peer, "Connecting to MASTER {peer}");
     tracing::info!(%peer, "MASTER <-> REPLICA sync started");
     let source = core.context.settings.network.bind_source_addr.as_ref();

@@ -186,16 +186,17 @@ fn loaded_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Brought
             DbIndex(0)
         }
     };
-    let followed = core
-        .replication
-        .followed
-        .as_mut()
-        .filter(|it| it.attempt == attempt);
-    let arriving = followed.and_then(|followed| followed.arriving.take());
+    let arriving = take_arriving(core, attempt);
     // Data without a known history cannot be continued: the next attempt requests a full resync.
     let known = arriving.filter(|_| is_good);
     replace_history(&mut core.context, known);
     follow_loaded(core, known.is_some(), is_good, db);
+}
+
+/// Takes the history and offset of the snapshot that has arrived, unless the link has started another attempt since.
+pub(super) fn take_arriving(core: &mut ServerCore, attempt: u64) -> Option<Known> {
+    let followed = core.replication.followed.as_mut()?;
+    followed.arriving.take_if(|_| followed.attempt == attempt)
 }
 
 /// Continues with the stream after the loaded snapshot, with `db` selected.
