@@ -4,7 +4,7 @@
 //! continue its data either, that is a *stranger*: clients must not be sent to it, and its data must not be replaced.
 
 use super::action::Level;
-use super::address::{Address, joined};
+use super::address::Address;
 use super::context::Context;
 use super::group::Group;
 use super::info::{Info, Role};

@@ -12,7 +12,7 @@ use data::time::SteadyMillis;
 
 use super::access::Access;
 use super::action::{Action, Level};
-use super::address::{Address, joined};
+use super::address::Address;
 use super::context::{Context, Owner};
 use super::event::LinkId;
 use super::names::Lookup;

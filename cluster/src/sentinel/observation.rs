@@ -1,7 +1,7 @@
 //! Consequences of a server's reply to INFO: new replicas, and changes of roles.
 
 use super::action::Level;
-use super::address::Address;
+use super::address::{Address, joined};
 use super::context::Context;
 use super::group::Group;
 use super::info::{Info, Role};
@@ -69,9 +69,10 @@ impl Group {
         let Some(server) = self.servers().find(|server| server.id == id) else {
             return;
         };
-        let subject = notice::server(self, &server.address, cx);
+        let address = server.address.clone();
+        let subject = notice::server(self, &address, cx);
         if changes.is_rebooted {
-            self.emit_about(&server.address, notice::REBOOT, subject.clone(), cx);
+            self.emit_about(&address, notice::REBOOT, subject.clone(), cx);
             if is_primary && self.options.reboot_down_after != 0 {
                 self.primary.rebooted = Some(cx.now);
             }
@@ -84,7 +85,7 @@ impl Group {
                 notice::UNEXPECTED_ROLE
             };
             let message = format!("{subject} new reported role is {}", role.name());
-            self.emit_about(&server.address, topic, message, cx);
+            self.emit_about(&address, topic, message, cx);
         }
     }
 

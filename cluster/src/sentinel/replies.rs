@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use data::resp::value::Value;
 
 use super::action::Level;
-use super::address::joined;
 use super::context::Owner;
 use super::event::LinkId;
 use super::link::{Link, Pong, Request};

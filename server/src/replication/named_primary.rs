@@ -1,6 +1,5 @@
 //! Corrections of the role after the start, on core 0, by later answers of the Sentinels: see [`peers::named_primary`].
 
-use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::replication::replica::role::change_role;

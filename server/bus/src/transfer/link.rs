@@ -3,6 +3,7 @@
 //! The commands form one stream of bytes, which is cut anywhere. So no limit of a request applies to a value.
 
 use crate::peer::connect_and_log_in;
+use crate::settings::tls_between_servers;
 use cluster::nodes::Endpoint;
 use cluster::slots::{JobName, Slot, SlotSet};
 use config::Settings;
@@ -71,6 +72,16 @@ impl Link {
             next_offer: Instant::now(),
             fault: None,
         }
+    }
+
+    /// Host and port of the target, for the log.
+    pub fn target(&self) -> String {
+        let uses_tls = tls_between_servers(&self.settings).is_used_for(&self.endpoint);
+        format!(
+            "{}:{}",
+            self.endpoint.address_text(),
+            self.endpoint.port_for(uses_tls)
+        )
     }
 
     /// Sends encoded commands, and waits until the target has applied everything. Returns the number of all bytes so far.

@@ -90,11 +90,7 @@ pub(super) fn begin(core: &mut ServerCore, name: JobName, slots: SlotSet, endpoi
     let mark = core.context.process.storage.append_only.next_mark();
     node(&mut core.cluster).export = Some(Export {
         name,
-        peer: format!(
-            "{}:{}",
-            endpoint.address_text(),
-            endpoint.port_for(core.context.settings.tls.replication)
-        ),
+        peer: link.target(),
         stage: Stage::CatchingUp(usize::MAX),
         mark: Some(mark),
         tail: Tail::new(slots.clone()),

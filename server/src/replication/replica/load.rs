@@ -138,7 +138,8 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
 }
 
 fn load_of_primary(core: &mut ServerCore, attempt: u64, path: PathBuf) {
-    tracing::info!(peer = primary_address(&core.context), file = %path.display(), "MASTER <-> REPLICA sync: Loading DB in memory");
+    let peer = primary_address(&core.context);
+    tracing::info!(peer, file = %path.display(), "MASTER <-> REPLICA sync: Loading DB in memory");
     let settings = Arc::clone(&core.context.settings);
     let work = move |process: &Process| load_stored(&process.loader(&settings), &path);
     core.context
