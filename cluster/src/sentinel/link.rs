@@ -12,7 +12,7 @@ use data::time::SteadyMillis;
 
 use super::access::Access;
 use super::action::{Action, Level};
-use super::address::{Address, joined};
+use super::address::Address;
 use super::context::{Context, Owner};
 use super::event::LinkId;
 use super::names::Lookup;
@@ -268,8 +268,8 @@ impl Link {
         if let Some((ip, since)) = other.zip(self.moved)
             && (!responds || cx.age(since) > SETTLING_TIME)
         {
-            let line = format!("{} is at {ip} now", joined(address.host(), address.port()));
-            cx.log(Level::Notice, line);
+            let line = format!("{address} is at {ip} now");
+            cx.log_about(address, Level::Notice, line);
             self.close(cx);
             (self.tried, self.moved) = (None, None);
             return;

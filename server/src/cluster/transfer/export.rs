@@ -30,6 +30,8 @@ const SCRIPT_RESTARTS: usize = 2;
 
 pub(in crate::cluster) struct Export {
     pub(super) name: JobName,
+    /// Address of the target, for the log.
+    peer: String,
     stage: Stage,
     /// The mark of the cut, until the log has reached it.
     mark: Option<u64>,
@@ -88,6 +90,7 @@ pub(super) fn begin(core: &mut ServerCore, name: JobName, slots: SlotSet, endpoi
     let mark = core.context.process.storage.append_only.next_mark();
     node(&mut core.cluster).export = Some(Export {
         name,
+        peer: link.target(),
         stage: Stage::CatchingUp(usize::MAX),
         mark: Some(mark),
         tail: Tail::new(slots.clone()),
@@ -179,7 +182,7 @@ pub(crate) fn tap_log(core: &mut ServerCore, batch: &Batch) {
         Ok(()) if limit == 0 || running.memory() as u64 <= limit => return,
         Ok(()) => "The writes during the copy exceed client-output-buffer-limit for replicas. Move fewer slots at a time".to_owned(),
     };
-    tracing::warn!("Move {name}: {why}");
+    tracing::warn!(peer = running.peer, "Move {name}: {why}");
     fail(core, name, why);
 }
 
@@ -196,11 +199,12 @@ pub(super) fn send_tail(core: &mut ServerCore) {
     let commands = std::mem::take(&mut running.tail.commands);
     let (size, began) = (commands.len(), Instant::now());
     (running.is_sending, running.round_bytes) = (true, size);
-    let end = move |core: &mut ServerCore, result| {
+    let end = move |core: &mut ServerCore, result: std::io::Result<Result<u64, String>>| {
         let Some(running) = export(core, name) else {
             return;
         };
         (running.is_sending, running.round_bytes) = (false, 0);
+        let result = result.unwrap_or_else(|error| Err(format!("Can't start a thread: {error}")));
         match (result, stage) {
             (Err(why), _) => fail(core, name, why),
             (Ok(bytes), Stage::CatchingUp(last))
@@ -217,12 +221,8 @@ pub(super) fn send_tail(core: &mut ServerCore) {
             (Ok(_), Stage::Following | Stage::Sent) => {}
         }
     };
-    if let Err(error) = core
-        .context
-        .on_thread(move |_| link.lock().complete(&commands), end)
-    {
-        fail(core, name, format!("Can't start a thread: {error}"));
-    }
+    core.context
+        .on_thread(move |_| link.lock().complete(&commands), end);
 }
 
 /// Closes the tail after the last command that was admitted before the pause.

@@ -7,9 +7,11 @@
 //! loaded.
 
 use super::link::{replace_history, with_followed};
-use super::load::{follow_loaded, log_transfer, part_from_primary, restart_log};
+use super::load::{follow_loaded, log_transfer, part_from_primary, restart_log, take_arriving};
+use super::primary_address;
 use crate::aof::rewrite::switch_log;
 use crate::core::ServerCore;
+use crate::core::background::thread_result;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
@@ -40,9 +42,12 @@ pub(super) fn load_beside(
     size: Option<u64>,
     incoming: Incoming,
 ) {
-    log_transfer(size, "parser");
+    log_transfer(context, size, "parser");
     let serves = known.id == context.process.replication.history().id();
-    tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
+    tracing::info!(
+        peer = primary_address(context),
+        "MASTER <-> REPLICA sync: Loading DB in memory"
+    );
     let began = Began::now(size.unwrap_or(0));
     let loading = &context.process.storage.loading;
     loading.begin(began, Destination::Stage { serves });
@@ -59,18 +64,20 @@ pub(super) fn load_beside(
         let libraries = brought.libraries()?;
         Ok(Loaded { brought, libraries })
     };
-    let then = move |core: &mut ServerCore, result| loaded_beside(core, attempt, result);
-    if let Err(error) = context.on_thread(work, then) {
-        tracing::warn!("Can't start a thread: {error}");
-        clear_stages(context, attempt);
-    }
+    context.on_thread(work, move |core, result| match thread_result(result) {
+        Some(result) => loaded_beside(core, attempt, result),
+        None => clear_stages(&mut core.context, attempt),
+    });
 }
 
 fn loaded_beside(core: &mut ServerCore, attempt: u64, result: Result<Loaded, LoadFault>) {
     match result {
         Ok(loaded) => take_stages(&mut core.context, attempt, loaded),
         Err(fault) => {
-            tracing::warn!("Internal error in RDB reading from the MASTER: {fault}");
+            tracing::warn!(
+                peer = primary_address(&core.context),
+                "Internal error in RDB reading from the MASTER: {fault}"
+            );
             with_followed(core, attempt, |_, followed| {
                 followed.note_load_fault(&fault)
             });
@@ -97,12 +104,7 @@ fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
         switch_log(context, false);
     }
     context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
-        let followed = core
-            .replication
-            .followed
-            .as_mut()
-            .filter(|it| it.attempt == attempt);
-        let Some(known) = followed.and_then(|followed| followed.arriving.take()) else {
+        let Some(known) = take_arriving(core, attempt) else {
             // The link was closed or the role changed meanwhile, so this snapshot is obsolete.
             return core.context.unlock_everything(
                 locks,
@@ -115,7 +117,11 @@ fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
         };
         let libraries = &core.context.process.scripting.libraries;
         if let Err(error) = libraries.restore(loaded.libraries, Restore::Flush) {
-            tracing::warn!("Failed creating the functions library: {}", error.line());
+            tracing::warn!(
+                peer = primary_address(&core.context),
+                "Failed creating the functions library: {}",
+                error.line()
+            );
         }
         let following = &core.context.process.replication.following;
         following.set_json_source(loaded.brought.author.of_stream());

@@ -7,6 +7,7 @@
 
 use super::diskless_load::load_beside;
 use super::link::{Followed, carry_out, replace_history, with_followed};
+use super::primary_address;
 use crate::aof::rebase;
 use crate::aof::rewrite::switch_log;
 use crate::core::ServerCore;
@@ -65,15 +66,14 @@ fn load_from_file(
     incoming: Incoming,
     has_data: bool,
 ) {
-    log_transfer(size, "disk");
+    log_transfer(&core.context, size, "disk");
     let path = PathBuf::from(core.context.settings.snapshot.dbfilename.as_path());
     let databases = core.context.settings.general.databases;
     let work =
         move |process: &Process| incoming.write_to(&process.storage, &path, databases, has_data);
-    let then = move |core: &mut ServerCore, stored| snapshot_stored(core, attempt, stored);
-    if let Err(error) = core.context.on_thread(work, then) {
-        snapshot_stored(core, attempt, Stored::Failed(error));
-    }
+    core.context.on_thread(work, move |core, stored| {
+        snapshot_stored(core, attempt, stored.unwrap_or_else(Stored::Failed));
+    });
 }
 
 pub(super) fn part_from_primary(core: &mut ServerCore, followed: &mut Followed, why: &str) {
@@ -121,7 +121,10 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
         // Clients wait from now on, so that none sees partly loaded data.
         core.context.process.storage.loading.announce();
         core.context.process.scripting.libraries.flush();
-        tracing::info!("MASTER <-> REPLICA sync: Flushing old data");
+        tracing::info!(
+            peer = primary_address(&core.context),
+            "MASTER <-> REPLICA sync: Flushing old data"
+        );
         let empty = |_| {
             Some(ShardTask::new(|shard: &mut Shard, now| {
                 shard.log.suspend();
@@ -135,18 +138,20 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
 }
 
 fn load_of_primary(core: &mut ServerCore, attempt: u64, path: PathBuf) {
-    tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
+    let peer = primary_address(&core.context);
+    tracing::info!(peer, file = %path.display(), "MASTER <-> REPLICA sync: Loading DB in memory");
     let settings = Arc::clone(&core.context.settings);
     let work = move |process: &Process| load_stored(&process.loader(&settings), &path);
-    let then = move |core: &mut ServerCore, Loaded { result, is_base }| match is_base {
-        true => rebase::resume(&mut core.context, move |core| {
-            loaded_of_primary(core, attempt, result)
-        }),
-        false => end_load_of_primary(core, attempt, result),
-    };
-    if let Err(error) = core.context.on_thread(work, then) {
-        end_load_of_primary(core, attempt, Err(LoadFault::Disk(error)));
-    }
+    core.context
+        .on_thread(work, move |core, loaded| match loaded {
+            Ok(Loaded { result, is_base }) if is_base => {
+                rebase::resume(&mut core.context, move |core| {
+                    loaded_of_primary(core, attempt, result)
+                })
+            }
+            Ok(Loaded { result, .. }) => end_load_of_primary(core, attempt, result),
+            Err(error) => end_load_of_primary(core, attempt, Err(LoadFault::Disk(error))),
+        });
 }
 
 pub(super) fn restart_log(context: &mut CoreContext) {
@@ -175,23 +180,24 @@ fn loaded_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Brought
             brought.position.db()
         }
         Err(fault) => {
-            tracing::warn!("{fault}");
+            tracing::warn!(peer = primary_address(&core.context), "{fault}");
             with_followed(core, attempt, |_, followed| {
                 followed.note_load_fault(&fault)
             });
             DbIndex(0)
         }
     };
-    let followed = core
-        .replication
-        .followed
-        .as_mut()
-        .filter(|it| it.attempt == attempt);
-    let arriving = followed.and_then(|followed| followed.arriving.take());
+    let arriving = take_arriving(core, attempt);
     // Data without a known history cannot be continued: the next attempt requests a full resync.
     let known = arriving.filter(|_| is_good);
     replace_history(&mut core.context, known);
     follow_loaded(core, known.is_some(), is_good, db);
+}
+
+/// Takes the history and offset of the snapshot that has arrived, unless the link has started another attempt since.
+pub(super) fn take_arriving(core: &mut ServerCore, attempt: u64) -> Option<Known> {
+    let followed = core.replication.followed.as_mut()?;
+    followed.arriving.take_if(|_| followed.attempt == attempt)
 }
 
 /// Continues with the stream after the loaded snapshot, with `db` selected.
@@ -219,12 +225,15 @@ pub(super) fn follow_loaded(core: &mut ServerCore, is_resumable: bool, is_good: 
 }
 
 /// Logs that a snapshot begins to arrive.
-pub(super) fn log_transfer(size: Option<u64>, whereto: &str) {
+pub(super) fn log_transfer(context: &CoreContext, size: Option<u64>, whereto: &str) {
+    let peer = primary_address(context);
     match size {
         Some(size) => tracing::info!(
+            peer,
             "MASTER <-> REPLICA sync: receiving {size} bytes from master to {whereto}"
         ),
         None => tracing::info!(
+            peer,
             "MASTER <-> REPLICA sync: receiving streamed RDB from master with EOF to {whereto}"
         ),
     }
