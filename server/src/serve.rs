@@ -14,9 +14,7 @@ pub use cores::{Parts, RunningCores, StoredData};
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
 use launch::listeners::{LISTENERS, sockets};
-use launch::logging::{
-    Role, {self},
-};
+use launch::logging::{self, Role};
 use launch::{Ended, banner, listeners, open_files};
 use peers::named_primary;
 use runtime::event_loop::available_cores;

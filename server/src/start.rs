@@ -8,13 +8,9 @@
 
 use crate::commands;
 use acl::start;
-use config::command_line::{
-    Request, {self},
-};
+use config::command_line::{self, Request};
 use config::directive::Fatal;
-use config::load::{
-    Loaded, {self},
-};
+use config::load::{self, Loaded};
 use config::{Settings, help};
 use engine::command::table::Mode;
 use launch::{Ended, Prepared, banner, logging, oom_score, title, version_line};

@@ -28,28 +28,36 @@ pub struct WriteEffect {
 
 impl WriteEffect {
     /// A write that is undone from a copy of its keys, and may remove anything.
-    pub const BY_COPY: Self = Self::unchecked(Undo::Copy, Removes::Anything);
-    /// A write that is undone from a copy of its keys, and removes nothing that they need to exist.
-    pub const KEEPS_KEY_BY_COPY: Self = Self::unchecked(Undo::Copy, Removes::Nothing);
-    /// A write whose handler saves what it changes, and that may remove anything.
-    pub const IN_PLACE: Self = Self::unchecked(Undo::InPlace, Removes::Anything);
-    /// A write whose handler saves what it changes, and that removes nothing that the key needs to exist.
-    pub const KEEPS_KEY_IN_PLACE: Self = Self::unchecked(Undo::InPlace, Removes::Nothing);
-    /// A write that only deletes keys.
-    pub const DELETION: Self = Self::unchecked(Undo::Deletion, Removes::Anything);
+    pub const fn by_copy(check: Option<Check>) -> Self {
+        Self::new(Undo::Copy, Removes::Anything, check)
+    }
 
-    const fn unchecked(undo: Undo, removes: Removes) -> Self {
+    /// A write that is undone from a copy of its keys, and removes nothing that they need to exist.
+    pub const fn keeps_key_by_copy(check: Option<Check>) -> Self {
+        Self::new(Undo::Copy, Removes::Nothing, check)
+    }
+
+    /// A write whose handler saves what it changes, and that may remove anything.
+    pub const fn in_place(check: Option<Check>) -> Self {
+        Self::new(Undo::InPlace, Removes::Anything, check)
+    }
+
+    /// A write whose handler saves what it changes, and that removes nothing that the key needs to exist.
+    pub const fn keeps_key_in_place(check: Option<Check>) -> Self {
+        Self::new(Undo::InPlace, Removes::Nothing, check)
+    }
+
+    /// A write that only deletes keys.
+    pub const fn deletion(check: Option<Check>) -> Self {
+        Self::new(Undo::Deletion, Removes::Anything, check)
+    }
+
+    const fn new(undo: Undo, removes: Removes, check: Option<Check>) -> Self {
         WriteEffect {
             undo,
             removes,
-            check: None,
+            check,
         }
-    }
-
-    /// Adds the check of the arguments, which a write with options or limits needs.
-    pub const fn checked_by(mut self, check: Check) -> Self {
-        self.check = Some(check);
-        self
     }
 }
 

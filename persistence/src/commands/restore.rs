@@ -28,7 +28,7 @@ use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::Value;
 
-const EFFECT: WriteEffect = WriteEffect::BY_COPY.checked_by(check);
+const EFFECT: WriteEffect = WriteEffect::by_copy(Some(check));
 
 const BUSY_KEY: CommandError = CommandError::new("BUSYKEY Target key name already exists.");
 const BAD_PAYLOAD: CommandError =

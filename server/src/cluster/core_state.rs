@@ -1,8 +1,6 @@
 //! State of cluster mode on one core.
 
-use super::definitions::{
-    CoreDefinitions, {self},
-};
+use super::definitions::{self, CoreDefinitions};
 use super::lost_slots::delete_lost_keys;
 use super::open_slots::{OpenSlots, use_turns};
 use super::slot_keys::count_in_slot;

@@ -5,9 +5,7 @@ use super::{ServerCore, modules};
 use crate::monitoring::latency::{end_timing, start_timing};
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
-use runtime::allocator::{
-    Retention, {self},
-};
+use runtime::allocator::{self, Retention};
 use runtime::clock::Instant;
 use std::time::Duration;
 

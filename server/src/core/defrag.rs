@@ -10,9 +10,7 @@ use engine::defrag::Mover;
 use engine::order::ShardId;
 use engine::shard::defrag::ShardPass;
 use engine::time::SteadyMillis;
-use runtime::allocator::{
-    Compaction, {self},
-};
+use runtime::allocator::{self, Compaction};
 use runtime::clock::Instant;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;

@@ -3,9 +3,7 @@
 use super::defrag::Rounds;
 use crate::balance::Balance;
 use crate::core::hanging::Turns;
-use crate::core::shutdown::{
-    Shutdown, {self},
-};
+use crate::core::shutdown::{self, Shutdown};
 use crate::peers::SharedLinks;
 use crate::pubsub::directory::Directory;
 use crate::scripting::SharedScripting;

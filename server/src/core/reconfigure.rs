@@ -16,9 +16,7 @@ use crate::sessions::users::published_users;
 use acl::published::Version;
 use acl::start::password;
 use acl::users::Users;
-use config::change::{
-    Access, Changed, Fault, {self},
-};
+use config::change::{self, Access, Changed, Fault};
 use config::topic::general::os_text;
 use config::{Settings, query};
 use engine::limits::Limits;

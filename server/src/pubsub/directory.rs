@@ -5,9 +5,7 @@
 //! confirmation therefore reaches the client.
 
 use super::{Kind, Scope};
-use engine::key::glob::{
-    Case, {self},
-};
+use engine::key::glob::{self, Case};
 use engine::order::{CoreSet, ShardId};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::HashMap;

@@ -1,9 +1,7 @@
 //! The work of search on one core.
 
 use super::changes::Changes;
-use super::temporary::{
-    Temporary, {self},
-};
+use super::temporary::{self, Temporary};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::forwarding::own_jobs::ask_primaries;

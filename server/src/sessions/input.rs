@@ -5,9 +5,7 @@
 mod buffer;
 mod large;
 
-use super::batch::{
-    Batch, Known, {self},
-};
+use super::batch::{self, Batch, Known};
 use super::budgets::Buffer;
 use super::{Connection, Hold};
 use crate::core::ServerCore;

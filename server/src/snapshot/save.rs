@@ -17,9 +17,7 @@ use replication::position::Position;
 use replication::primary::Content;
 use runtime::clock::since_epoch;
 use std::sync::Arc;
-use std::sync::mpsc::{
-    Sender, {self},
-};
+use std::sync::mpsc::{self, Sender};
 use storage::snapshot::job::{AtCut, Destination, Ended, Job, Purpose};
 use storage::snapshot::transfer::Transfer;
 use storage::snapshot::writer;

@@ -14,8 +14,9 @@ use crate::shard::context::{ShardContext, Ttl};
 
 pub(super) const SETBIT: Command = Command {
     head: Head::write("setbit", Needs::Value, Route::ByKey).effect(
-        WriteEffect::KEEPS_KEY_IN_PLACE
-            .checked_by(|args, limits| BitOffset::parse(args.at(2), limits).map(drop)),
+        WriteEffect::keeps_key_in_place(Some(|args, limits| {
+            BitOffset::parse(args.at(2), limits).map(drop)
+        })),
     ),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),

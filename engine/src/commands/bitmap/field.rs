@@ -62,10 +62,9 @@ const WRITE: Argument = Argument::new(
 
 pub(super) const BITFIELD: Command = Command {
     head: Head::write("bitfield", Needs::Value, Route::ByKey)
-        .effect(
-            WriteEffect::KEEPS_KEY_IN_PLACE
-                .checked_by(|args, limits| FieldOperation::parse_all(args, limits).map(drop)),
-        )
+        .effect(WriteEffect::keeps_key_in_place(Some(|args, limits| {
+            FieldOperation::parse_all(args, limits).map(drop)
+        })))
         .find_keys(find_keys),
     arity: Arity::AtLeast(2),
     keys: &[KeySpec::at(

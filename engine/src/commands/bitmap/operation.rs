@@ -19,7 +19,9 @@ use data::vector::Vectors;
 
 pub(super) const BITOP: Command = Command {
     head: Head::write("bitop", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(|args, _| Operation::parse(args).map(drop)))
+        .effect(WriteEffect::by_copy(Some(|args, _| {
+            Operation::parse(args).map(drop)
+        })))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(4),
     keys: &[

@@ -21,8 +21,9 @@ const EXPANSION: Argument = Argument::new("expansion", ArgumentKind::Integer)
 const NONSCALING: Argument = Argument::word("nonscaling", "NONSCALING").optional();
 
 pub(super) const RESERVE: Command = row(
-    Head::write("bf.reserve", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| Options::of_reserve(args).map(drop))),
+    Head::write("bf.reserve", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(Some(
+        |args, _| Options::of_reserve(args).map(drop),
+    ))),
     Arity::AtLeast(4),
     ADDS,
     reserve,
@@ -34,7 +35,7 @@ pub(super) const RESERVE: Command = row(
 );
 
 pub(super) const ADD: Command = row(
-    Head::write("bf.add", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+    Head::write("bf.add", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(None)),
     Arity::Exactly(3),
     ADDS,
     |context, args, reply| add(&Options::DEFAULT, context, args, reply).map(drop),
@@ -46,7 +47,8 @@ pub(super) const ADD: Command = row(
 );
 
 pub(super) const MADD: Command = row(
-    Head::write("bf.madd", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+    Head::write("bf.madd", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::keeps_key_in_place(None)),
     Arity::AtLeast(3),
     ADDS,
     |context, args, reply| add_many(&Options::DEFAULT, context, args, reply),
@@ -58,9 +60,9 @@ pub(super) const MADD: Command = row(
 );
 
 pub(super) const INSERT: Command = row(
-    Head::write("bf.insert", Needs::Value, Route::ByKey).effect(
-        WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| Options::of_insert(args).map(drop)),
-    ),
+    Head::write("bf.insert", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(
+        Some(|args, _| Options::of_insert(args).map(drop)),
+    )),
     Arity::AtLeast(4),
     ADDS,
     |context, args, reply| add_many(&Options::of_insert(args)?, context, args, reply),

@@ -28,7 +28,7 @@ pub(super) const SCANDUMP: Command = row(
 );
 
 pub(super) const LOADCHUNK: Command = row(
-    Head::write("bf.loadchunk", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
+    Head::write("bf.loadchunk", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
     Arity::Exactly(4),
     WRITES,
     load,

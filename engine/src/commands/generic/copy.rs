@@ -21,7 +21,7 @@ const TARGET: usize = 2;
 
 pub(super) const COPY: Command = Command {
     head: Head::write("copy", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(check))
+        .effect(WriteEffect::by_copy(Some(check)))
         .databases(Databases::TargetOption(3)),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM),

@@ -28,7 +28,7 @@ const ARGUMENTS: &[Argument] = &[Argument::key().multiple()];
 
 pub(super) const DEL: Command = Command {
     head: Head::write("del", Needs::Outline, Route::ByKey)
-        .effect(WriteEffect::DELETION)
+        .effect(WriteEffect::deletion(None))
         .with(Traits::LOGS_EXPIRY),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE,
@@ -48,7 +48,7 @@ pub(super) const DEL: Command = Command {
 
 pub(super) const UNLINK: Command = Command {
     head: Head::write("unlink", Needs::Outline, Route::ByKey)
-        .effect(WriteEffect::DELETION)
+        .effect(WriteEffect::deletion(None))
         .with(Traits::LOGS_EXPIRY),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),

@@ -23,7 +23,7 @@ use crate::time::UnixMillis;
 const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))];
 const HISTORY: &[(&str, &str)] = &[("7.0.0", "Takes the options `NX`, `XX`, `GT` and `LT`.")];
 
-const EFFECT: WriteEffect = WriteEffect::IN_PLACE.checked_by(CHECK);
+const EFFECT: WriteEffect = WriteEffect::in_place(Some(CHECK));
 
 pub(super) const EXPIRE: Command = row(
     Head::write("expire", Needs::Outline, Route::ByKey).effect(EFFECT),

@@ -14,9 +14,9 @@ use crate::shard::context::ShardContext;
 
 pub(super) const MOVE: Command = Command {
     head: Head::write("move", Needs::Value, Route::ByKey)
-        .effect(
-            WriteEffect::BY_COPY.checked_by(|args, limits| target_db(args.at(2), limits).map(drop)),
-        )
+        .effect(WriteEffect::by_copy(Some(|args, limits| {
+            target_db(args.at(2), limits).map(drop)
+        })))
         .known_as(Known::Move)
         .databases(Databases::Target(2)),
     arity: Arity::Exactly(3),

@@ -22,7 +22,7 @@ const ARGUMENTS: &[Argument] = &[
 ];
 
 pub(super) const RENAME: Command = Command {
-    head: Head::write("rename", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
+    head: Head::write("rename", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE,
     acl: Acl::KEYSPACE,
@@ -44,7 +44,7 @@ pub(super) const RENAME: Command = Command {
 };
 
 pub(super) const RENAMENX: Command = Command {
-    head: Head::write("renamenx", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
+    head: Head::write("renamenx", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::FAST),
     keys: &[

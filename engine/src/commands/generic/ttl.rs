@@ -62,7 +62,7 @@ pub(super) const PERSIST: Command = Command {
     flags: Flags::WRITE.union(Flags::FAST),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
     ..row(
-        Head::write("persist", Needs::Outline, Route::ByKey).effect(WriteEffect::IN_PLACE),
+        Head::write("persist", Needs::Outline, Route::ByKey).effect(WriteEffect::in_place(None)),
         docs("2.2.0", "Removes the expiration of a key"),
         persist,
     )

@@ -15,7 +15,7 @@ use crate::value::sorted_set::{Added, Addition, Condition, SortedSet};
 
 pub(super) const GEOADD: Command = Command {
     head: Head::write("geoadd", Needs::Value, Route::ByKey).effect(
-        WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| Places::parse(args).map(drop)),
+        WriteEffect::keeps_key_in_place(Some(|args, _| Places::parse(args).map(drop))),
     ),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),

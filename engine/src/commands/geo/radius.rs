@@ -69,7 +69,7 @@ const WRITING: Flags = Flags::WRITE
 
 pub(super) const GEORADIUS: Command = Command {
     head: Head::write("georadius", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(super::query::CHECK_RADIUS)),
+        .effect(WriteEffect::by_copy(Some(super::query::CHECK_RADIUS))),
     arity: Arity::AtLeast(6),
     flags: WRITING,
     keys: RADIUS_KEYS,
@@ -131,7 +131,7 @@ pub(super) const GEORADIUS_RO: Command = Command {
 
 pub(super) const GEORADIUSBYMEMBER: Command = Command {
     head: Head::write("georadiusbymember", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(super::query::CHECK_BY_MEMBER)),
+        .effect(WriteEffect::by_copy(Some(super::query::CHECK_BY_MEMBER))),
     arity: Arity::AtLeast(5),
     keys: MEMBER_KEYS,
     docs: Docs::new(

@@ -51,7 +51,7 @@ pub(super) const GEOSEARCH: Command = Command {
 
 pub(super) const GEOSEARCHSTORE: Command = Command {
     head: Head::write("geosearchstore", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(super::query::CHECK_SEARCH))
+        .effect(WriteEffect::by_copy(Some(super::query::CHECK_SEARCH)))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(8),
     keys: &[

@@ -23,7 +23,7 @@ use crate::value::hash::{Fate, Hash};
 
 pub(super) const EVENT: Event = Event::hash("hexpire");
 
-const EFFECT: WriteEffect = WriteEffect::IN_PLACE.checked_by(CHECK);
+const EFFECT: WriteEffect = WriteEffect::in_place(Some(CHECK));
 
 pub(super) const HEXPIRE: Command = row(
     Head::write("hexpire", Needs::Value, Route::ByKey).effect(EFFECT),

@@ -14,7 +14,7 @@ use crate::shard::context::ShardContext;
 use crate::value::hash::{Hash, NewExpiry};
 
 pub(super) const HINCRBYFLOAT: Command = Command {
-    head: Head::write("hincrbyfloat", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+    head: Head::write("hincrbyfloat", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(None)),
     docs: Docs::new(
         "hash",
         "2.6.0",

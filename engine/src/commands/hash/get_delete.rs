@@ -14,7 +14,7 @@ use crate::value::hash::Hash;
 
 pub(super) const HGETDEL: Command = Command {
     head: Head::write("hgetdel", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(super::persist::CHECK)),
+        .effect(WriteEffect::in_place(Some(super::persist::CHECK))),
     arity: Arity::AtLeast(5),
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_DELETE)],
     docs: Docs::new(

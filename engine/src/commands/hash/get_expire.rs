@@ -18,9 +18,9 @@ use crate::time::UnixMillis;
 use crate::value::hash::{Fate, Hash};
 
 pub(super) const HGETEX: Command = Command {
-    head: Head::write("hgetex", Needs::Value, Route::ByKey).effect(
-        WriteEffect::IN_PLACE.checked_by(|args, _| parse(args, UnixMillis::default()).map(drop)),
-    ),
+    head: Head::write("hgetex", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(Some(
+        |args, _| parse(args, UnixMillis::default()).map(drop),
+    ))),
     arity: Arity::AtLeast(5),
     keys: &[
         KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE).note("RW and UPDATE because it changes the TTL")

@@ -14,7 +14,7 @@ use crate::value::hash::{Hash, NewExpiry};
 
 pub(super) const HINCRBY: Command = Command {
     head: Head::write("hincrby", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+        .effect(WriteEffect::keeps_key_in_place(None)),
     arity: Arity::Exactly(4),
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
     docs: Docs::new(

@@ -17,7 +17,7 @@ pub(super) const EVENT: Event = Event::hash("hpersist");
 
 pub(super) const HPERSIST: Command = Command {
     head: Head::write("hpersist", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(CHECK)),
+        .effect(WriteEffect::in_place(Some(CHECK))),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
     docs: Docs::new(

@@ -23,7 +23,7 @@ const EVENT: Event = Event::hash("hset");
 
 pub(super) const HSET: Command = Command {
     head: Head::write("hset", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(key_and_pairs)),
+        .effect(WriteEffect::keeps_key_in_place(Some(key_and_pairs))),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::HASH,
@@ -47,7 +47,7 @@ pub(super) const HSET: Command = Command {
 
 pub(super) const HMSET: Command = Command {
     head: Head::write("hmset", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(key_and_pairs)),
+        .effect(WriteEffect::keeps_key_in_place(Some(key_and_pairs))),
     docs: Docs::new(
         "hash",
         "2.0.0",
@@ -65,7 +65,8 @@ pub(super) const HMSET: Command = Command {
 };
 
 pub(super) const HSETNX: Command = Command {
-    head: Head::write("hsetnx", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+    head: Head::write("hsetnx", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::keeps_key_in_place(None)),
     arity: Arity::Exactly(4),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::INSERT))],
     docs: Docs::new(

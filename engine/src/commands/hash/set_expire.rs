@@ -24,10 +24,9 @@ use crate::value::hash::{Hash, NewExpiry};
 
 pub(super) const HSETEX: Command = Command {
     head: Head::write("hsetex", Needs::Value, Route::ByKey)
-        .effect(
-            WriteEffect::IN_PLACE
-                .checked_by(|args, _| Options::parse(args, UnixMillis::default()).map(drop)),
-        )
+        .effect(WriteEffect::in_place(Some(|args, _| {
+            Options::parse(args, UnixMillis::default()).map(drop)
+        })))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(6),
     docs: Docs::new(

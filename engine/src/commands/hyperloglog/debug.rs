@@ -12,7 +12,7 @@ use crate::shard::context::ShardContext;
 use crate::shard::string_guard::StringGuard;
 
 pub(super) const PFDEBUG: Command = Command {
-    head: Head::write("pfdebug", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
+    head: Head::write("pfdebug", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::ADMIN),
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::ACCESS))],

@@ -15,7 +15,8 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
 
 pub(super) const PFMERGE: Command = Command {
-    head: Head::write("pfmerge", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_BY_COPY),
+    head: Head::write("pfmerge", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::keeps_key_by_copy(None)),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     keys: &[

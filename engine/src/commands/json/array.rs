@@ -20,7 +20,7 @@ use crate::value::json::{Kind, Node, Source};
 
 pub(super) const ARRAPPEND: Command = row(
     Head::write("json.arrappend", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_BY_COPY.checked_by(check_path)),
+        .effect(WriteEffect::keeps_key_by_copy(Some(check_path))),
     Arity::AtLeast(4),
     GROWS,
     |context, args, reply| insert(None, context, args, reply),
@@ -32,7 +32,7 @@ pub(super) const ARRAPPEND: Command = row(
 
 pub(super) const ARRINSERT: Command = row(
     Head::write("json.arrinsert", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(check_path)),
+        .effect(WriteEffect::by_copy(Some(check_path))),
     Arity::AtLeast(5),
     GROWS,
     |context, args, reply| insert(Some(access::integer(args.at(3))?), context, args, reply),
@@ -43,8 +43,9 @@ pub(super) const ARRINSERT: Command = row(
 );
 
 pub(super) const ARRPOP: Command = row(
-    Head::write("json.arrpop", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(|args, _| pop_arguments(args).map(drop))),
+    Head::write("json.arrpop", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(Some(
+        |args, _| pop_arguments(args).map(drop),
+    ))),
     Arity::AtLeast(2),
     Flags::WRITE,
     pop,
@@ -56,7 +57,7 @@ pub(super) const ARRPOP: Command = row(
 
 pub(super) const ARRTRIM: Command = row(
     Head::write("json.arrtrim", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(check_path)),
+        .effect(WriteEffect::by_copy(Some(check_path))),
     Arity::Exactly(5),
     Flags::WRITE,
     trim,

@@ -18,7 +18,7 @@ use crate::value::json::{Json, Kind, Node, Number, Source};
 const DELETED: Event = Event::module("json.del");
 
 const EFFECT: WriteEffect =
-    WriteEffect::BY_COPY.checked_by(|args, _| access::last_path(args, 2).map(drop));
+    WriteEffect::by_copy(Some(|args, _| access::last_path(args, 2).map(drop)));
 
 pub(super) const DEL: Command = row(
     Head::write("json.del", Needs::Value, Route::ByKey).effect(EFFECT),

@@ -22,7 +22,7 @@ const WITH_NUMBER: &[Argument] = &[KEY, PATH, Argument::new("number", ArgumentKi
 
 pub(super) const NUMINCRBY: Command = row(
     Head::write("json.numincrby", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_BY_COPY.checked_by(check_path)),
+        .effect(WriteEffect::keeps_key_by_copy(Some(check_path))),
     Arity::Exactly(4),
     Flags::WRITE,
     |context, args, reply| SUM.run(context, args, reply),
@@ -31,7 +31,7 @@ pub(super) const NUMINCRBY: Command = row(
 
 pub(super) const NUMMULTBY: Command = row(
     Head::write("json.nummultby", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(check_path)),
+        .effect(WriteEffect::by_copy(Some(check_path))),
     Arity::Exactly(4),
     Flags::WRITE,
     |context, args, reply| PRODUCT.run(context, args, reply),
@@ -40,7 +40,7 @@ pub(super) const NUMMULTBY: Command = row(
 
 pub(super) const NUMPOWBY: Command = row(
     Head::write("json.numpowby", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(check_path)),
+        .effect(WriteEffect::by_copy(Some(check_path))),
     Arity::Exactly(4),
     Flags::WRITE,
     |context, args, reply| POWER.run(context, args, reply),
@@ -49,7 +49,7 @@ pub(super) const NUMPOWBY: Command = row(
 
 pub(super) const TOGGLE: Command = row(
     Head::write("json.toggle", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(check_path)),
+        .effect(WriteEffect::by_copy(Some(check_path))),
     Arity::Exactly(3),
     Flags::WRITE,
     toggle,
@@ -57,8 +57,9 @@ pub(super) const TOGGLE: Command = row(
 );
 
 pub(super) const STRAPPEND: Command = row(
-    Head::write("json.strappend", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_BY_COPY.checked_by(|args, _| append_path(args).map(drop))),
+    Head::write("json.strappend", Needs::Value, Route::ByKey).effect(
+        WriteEffect::keeps_key_by_copy(Some(|args, _| append_path(args).map(drop))),
+    ),
     Arity::AtLeast(3),
     GROWS,
     append,

@@ -22,9 +22,9 @@ use crate::value::{NewValue, Value, ValueRef};
 const CONDITIONS: &[Argument] = &[Argument::word("nx", "NX"), Argument::word("xx", "XX")];
 
 pub(super) const SET: Command = row(
-    Head::write("json.set", Needs::Value, Route::ByKey).effect(
-        WriteEffect::KEEPS_KEY_BY_COPY.checked_by(|args, _| Request::parse(args).map(drop)),
-    ),
+    Head::write("json.set", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_by_copy(
+        Some(|args, _| Request::parse(args).map(drop)),
+    )),
     Arity::AtLeast(4),
     GROWS,
     set,
@@ -44,7 +44,7 @@ pub(super) const SET: Command = row(
 
 pub(super) const MERGE: Command = row(
     Head::write("json.merge", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(check_path))
+        .effect(WriteEffect::by_copy(Some(check_path)))
         .known_as(Known::JsonMerge),
     Arity::Exactly(4),
     GROWS,
@@ -57,7 +57,7 @@ pub(super) const MERGE: Command = row(
 
 pub(super) const MSET: Command = Command {
     head: Head::write("json.mset", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(|args, _| check_triples(args))),
+        .effect(WriteEffect::by_copy(Some(|args, _| check_triples(args)))),
     keys: &[KeySpec::range(1, -1, 3, WRITTEN_KEY)],
     docs: docs(
         "Sets values in several documents",

@@ -56,13 +56,15 @@ const FIRST: Waits = Waits {
 };
 
 pub(super) const BLPOP: Command = row(
-    Head::write("blpop", Needs::List(pieces::first), Route::ByKey).effect(WriteEffect::IN_PLACE),
+    Head::write("blpop", Needs::List(pieces::first), Route::ByKey)
+        .effect(WriteEffect::in_place(None)),
     "Removes and returns the first element of the first non-empty list, or waits for one",
     &FIRST,
 );
 
 pub(super) const BRPOP: Command = row(
-    Head::write("brpop", Needs::List(pieces::last), Route::ByKey).effect(WriteEffect::IN_PLACE),
+    Head::write("brpop", Needs::List(pieces::last), Route::ByKey)
+        .effect(WriteEffect::in_place(None)),
     "Removes and returns the last element of the first non-empty list, or waits for one",
     &Waits {
         steps: Steps {
@@ -76,7 +78,7 @@ pub(super) const BRPOP: Command = row(
 
 pub(super) const BLMPOP: Command = Command {
     head: Head::write("blmpop", Needs::List(pieces::pop_many::<2>), Route::ByKey)
-        .effect(WriteEffect::IN_PLACE),
+        .effect(WriteEffect::in_place(None)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE
         .union(Flags::BLOCKING)

@@ -32,7 +32,7 @@ const WAITS: Waits = Waits {
 
 pub(super) const BLMOVE: Command = Command {
     head: Head::write("blmove", Needs::List(pieces::end_of_source), Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(super::transfer::CHECK)),
+        .effect(WriteEffect::in_place(Some(super::transfer::CHECK))),
     arity: Arity::Exactly(6),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::BLOCKING),
     keys: KEYS,
@@ -59,7 +59,7 @@ pub(super) const BRPOPLPUSH: Command = Command {
         Needs::List(pieces::last_of_source),
         Route::ByKey,
     )
-    .effect(WriteEffect::IN_PLACE),
+    .effect(WriteEffect::in_place(None)),
     arity: Arity::Exactly(4),
     docs: Docs::new(
         "list",

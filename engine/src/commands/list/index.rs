@@ -38,7 +38,7 @@ pub(super) const LINDEX: Command = Command {
 
 pub(super) const LSET: Command = Command {
     head: Head::write("lset", Needs::List(pieces::replaced), Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+        .effect(WriteEffect::keeps_key_in_place(None)),
     arity: Arity::Exactly(4),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
     docs: Docs::new(

@@ -14,8 +14,9 @@ use crate::value::collection::Collection;
 use crate::value::list::{List, NodeLimit, Side};
 
 pub(super) const LINSERT: Command = Command {
-    head: Head::write("linsert", Needs::List(pieces::up_to_pivot), Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| side(args).map(drop))),
+    head: Head::write("linsert", Needs::List(pieces::up_to_pivot), Route::ByKey).effect(
+        WriteEffect::keeps_key_in_place(Some(|args, _| side(args).map(drop))),
+    ),
     arity: Arity::Exactly(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::LIST,

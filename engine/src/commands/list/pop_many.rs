@@ -22,8 +22,9 @@ use crate::value::list::{End, List};
 use crate::value::string::parse_int;
 
 pub(super) const LMPOP: Command = Command {
-    head: Head::write("lmpop", Needs::List(pieces::pop_many::<1>), Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| PopMany::parse(args, 1).map(drop))),
+    head: Head::write("lmpop", Needs::List(pieces::pop_many::<1>), Route::ByKey).effect(
+        WriteEffect::in_place(Some(|args, _| PopMany::parse(args, 1).map(drop))),
+    ),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
     keys: &[KeySpec::counted(1, KeyFlags::RW_ACCESS_DELETE)],

@@ -18,7 +18,7 @@ const ARGUMENTS: &[Argument] = &[
     Argument::new("element", ArgumentKind::String).multiple(),
 ];
 
-const EFFECT: WriteEffect = WriteEffect::KEEPS_KEY_IN_PLACE;
+const EFFECT: WriteEffect = WriteEffect::keeps_key_in_place(None);
 
 const fn row(head: Head, docs: Docs, handler: Handler) -> Command {
     Command {

@@ -35,7 +35,7 @@ pub(super) const LRANGE: Command = Command {
 
 pub(super) const LTRIM: Command = Command {
     head: Head::write("ltrim", Needs::List(pieces::trimmed), Route::ByKey)
-        .effect(WriteEffect::IN_PLACE),
+        .effect(WriteEffect::in_place(None)),
     arity: Arity::Exactly(4),
     docs: Docs::new(
         "list",

@@ -15,7 +15,7 @@ use crate::value::list::{End, List, NodeLimit};
 
 pub(super) const LREM: Command = Command {
     head: Head::write("lrem", Needs::List(pieces::removed), Route::ByKey)
-        .effect(WriteEffect::IN_PLACE),
+        .effect(WriteEffect::in_place(None)),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,
     acl: Acl::LIST,

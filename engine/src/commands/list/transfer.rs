@@ -35,7 +35,7 @@ pub(super) const NAMES: [Argument; 2] = [
 
 pub(super) const LMOVE: Command = Command {
     head: Head::write("lmove", Needs::List(pieces::end_of_source), Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(CHECK)),
+        .effect(WriteEffect::in_place(Some(CHECK))),
     arity: Arity::Exactly(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::LIST,
@@ -63,7 +63,7 @@ pub(super) const RPOPLPUSH: Command = Command {
         Needs::List(pieces::last_of_source),
         Route::ByKey,
     )
-    .effect(WriteEffect::IN_PLACE),
+    .effect(WriteEffect::in_place(None)),
     arity: Arity::Exactly(3),
     docs: Docs::new(
         "list",

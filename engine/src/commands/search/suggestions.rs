@@ -26,8 +26,9 @@ const fn row(head: Head, arity: Arity, flags: Flags, handler: Handler, docs: Doc
 }
 
 pub(super) const SUGADD: Command = row(
-    Head::write("ft.sugadd", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_BY_COPY.checked_by(|args, _| addition(args).map(drop))),
+    Head::write("ft.sugadd", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_by_copy(
+        Some(|args, _| addition(args).map(drop)),
+    )),
     Arity::AtLeast(4),
     Flags::WRITE.union(Flags::DENYOOM),
     add,

@@ -30,7 +30,7 @@ pub(super) const SDIFF: Command = answering(
 );
 
 pub(super) const SDIFFSTORE: Command = storing(
-    Head::write("sdiffstore", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
+    Head::write("sdiffstore", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
     Docs::new(
         "set",
         "1.0.0",

@@ -41,7 +41,7 @@ pub(super) const SINTERSTORE: Command = Command {
         SOURCES,
     ],
     ..storing(
-        Head::write("sinterstore", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
+        Head::write("sinterstore", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
         Docs::new(
             "set",
             "1.0.0",

@@ -17,7 +17,7 @@ const DESTINATION: usize = 2;
 const MEMBER: usize = 3;
 
 pub(super) const SMOVE: Command = Command {
-    head: Head::write("smove", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
+    head: Head::write("smove", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(None)),
     arity: Arity::Exactly(4),
     keys: &[
         KeySpec::at(SOURCE, KeyFlags::RW_ACCESS_DELETE),

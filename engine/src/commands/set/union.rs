@@ -24,7 +24,7 @@ pub(super) const SUNION: Command = answering(
 );
 
 pub(super) const SUNIONSTORE: Command = storing(
-    Head::write("sunionstore", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
+    Head::write("sunionstore", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
     Docs::new(
         "set",
         "1.0.0",

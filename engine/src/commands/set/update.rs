@@ -20,7 +20,8 @@ const ARGUMENTS: &[Argument] = &[
 const HISTORY: &[(&str, &str)] = &[("2.4.0", "Takes several members.")];
 
 pub(super) const SADD: Command = Command {
-    head: Head::write("sadd", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+    head: Head::write("sadd", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::keeps_key_in_place(None)),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::SET,

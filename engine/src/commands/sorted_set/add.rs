@@ -13,7 +13,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::sorted_set::{Added, Addition, Comparison, Condition, SortedSet};
 
-const EFFECT: WriteEffect = WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(CHECK);
+const EFFECT: WriteEffect = WriteEffect::keeps_key_in_place(Some(CHECK));
 
 pub(super) const ZADD: Command = Command {
     head: Head::write("zadd", Needs::Value, Route::ByKey).effect(EFFECT),

@@ -56,13 +56,13 @@ const LOWEST: Waits = Waits {
 };
 
 pub(super) const BZPOPMIN: Command = row(
-    Head::write("bzpopmin", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
+    Head::write("bzpopmin", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(None)),
     "Removes and returns the lowest-scored member of the first non-empty sorted set, or waits for one",
     &LOWEST,
 );
 
 pub(super) const BZPOPMAX: Command = row(
-    Head::write("bzpopmax", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
+    Head::write("bzpopmax", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(None)),
     "Removes and returns the highest-scored member of the first non-empty sorted set, or waits for one",
     &Waits {
         steps: Steps {
@@ -77,7 +77,7 @@ pub(super) const BZPOPMAX: Command = row(
 );
 
 pub(super) const BZMPOP: Command = Command {
-    head: Head::write("bzmpop", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
+    head: Head::write("bzmpop", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(None)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE
         .union(Flags::BLOCKING)

@@ -168,10 +168,9 @@ pub(super) const ZINTERCARD: Command = reading(
 
 pub(super) const ZUNIONSTORE: Command = storing(
     Head::write("zunionstore", Needs::Value, Route::ByKey)
-        .effect(
-            WriteEffect::BY_COPY
-                .checked_by(|args, _| check_store(Operation::Union, "zunionstore", args)),
-        )
+        .effect(WriteEffect::by_copy(Some(|args, _| {
+            check_store(Operation::Union, "zunionstore", args)
+        })))
         .requires(Requires::ForOptions(release_of_options)),
     Docs::new(
         "sorted-set",
@@ -191,7 +190,7 @@ pub(super) const ZUNIONSTORE: Command = storing(
 
 pub(super) const ZINTERSTORE: Command = storing(
     Head::write("zinterstore", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(CHECK_INTERSECTION))
+        .effect(WriteEffect::by_copy(Some(CHECK_INTERSECTION)))
         .requires(Requires::ForOptions(release_of_options)),
     Docs::new(
         "sorted-set",
@@ -216,10 +215,9 @@ pub(super) const ZINTERSTORE: Command = storing(
 );
 
 pub(super) const ZDIFFSTORE: Command = storing(
-    Head::write("zdiffstore", Needs::Value, Route::ByKey).effect(
-        WriteEffect::BY_COPY
-            .checked_by(|args, _| check_store(Operation::Difference, "zdiffstore", args)),
-    ),
+    Head::write("zdiffstore", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(Some(
+        |args, _| check_store(Operation::Difference, "zdiffstore", args),
+    ))),
     Docs::new(
         "sorted-set",
         "6.2.0",

@@ -22,7 +22,7 @@ pub(super) const WHERE: Argument = Argument::new(
 );
 
 pub(super) const ZMPOP: Command = Command {
-    head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE.checked_by(|args, _| MultiPop::parse(args, COUNT_AT).map(drop))),
+    head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(Some(|args, _| MultiPop::parse(args, COUNT_AT).map(drop)))),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
     keys: &[KeySpec::counted(

@@ -26,9 +26,9 @@ const GRAMMAR: Grammar = Grammar {
 };
 
 pub(super) const ZRANGESTORE: Command = Command {
-    head: Head::write("zrangestore", Needs::Value, Route::ByKey).effect(
-        WriteEffect::BY_COPY.checked_by(|args, _| RangeQuery::parse(args, GRAMMAR).map(drop)),
-    ),
+    head: Head::write("zrangestore", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(
+        Some(|args, _| RangeQuery::parse(args, GRAMMAR).map(drop)),
+    )),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     keys: &[

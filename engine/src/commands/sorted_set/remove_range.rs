@@ -30,7 +30,7 @@ const fn row(head: Head, docs: Docs, run: Run) -> Command {
 const COMPLEXITY: &str = "O(log(N)+M) with N members, M of them removed";
 
 pub(super) const ZREMRANGEBYRANK: Command = row(
-    Head::write("zremrangebyrank", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
+    Head::write("zremrangebyrank", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(None)),
     Docs::new(
         "sorted-set",
         "2.0.0",
@@ -46,7 +46,7 @@ pub(super) const ZREMRANGEBYRANK: Command = row(
 );
 
 pub(super) const ZREMRANGEBYSCORE: Command = row(
-    Head::write("zremrangebyscore", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
+    Head::write("zremrangebyscore", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(None)),
     Docs::new(
         "sorted-set",
         "1.2.0",
@@ -58,7 +58,7 @@ pub(super) const ZREMRANGEBYSCORE: Command = row(
 );
 
 pub(super) const ZREMRANGEBYLEX: Command = row(
-    Head::write("zremrangebylex", Needs::Value, Route::ByKey).effect(WriteEffect::IN_PLACE),
+    Head::write("zremrangebylex", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(None)),
     Docs::new(
         "sorted-set",
         "2.8.9",

@@ -13,8 +13,9 @@ use crate::shard::context::ShardContext;
 use crate::value::stream::Stream;
 
 pub(super) const XACK: Command = Command {
-    head: Head::write("xack", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| check(args.skip(3).iter()))),
+    head: Head::write("xack", Needs::Stream(pieces::none), Route::ByKey).effect(
+        WriteEffect::keeps_key_in_place(Some(|args, _| check(args.skip(3).iter()))),
+    ),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STREAM,

@@ -33,7 +33,9 @@ const TOO_LARGE: CommandError = CommandError::new("ERR Elements are too large to
 
 pub(super) const XADD: Command = Command {
     head: Head::write("xadd", Needs::Stream(pieces::trimmed_by_add), Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| parse(args, true).map(drop)))
+        .effect(WriteEffect::keeps_key_in_place(Some(|args, _| {
+            parse(args, true).map(drop)
+        })))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),

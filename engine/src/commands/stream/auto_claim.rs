@@ -31,8 +31,9 @@ const INSPECTED_PER_CLAIM: i64 = 10;
 
 pub(super) const XAUTOCLAIM: Command = Command {
     head: Head::write("xautoclaim", Needs::Stream(pieces::claimed), Route::ByKey).effect(
-        WriteEffect::KEEPS_KEY_IN_PLACE
-            .checked_by(|args, _| AutoClaim::parse(args, UnixMillis::default()).map(drop)),
+        WriteEffect::keeps_key_in_place(Some(|args, _| {
+            AutoClaim::parse(args, UnixMillis::default()).map(drop)
+        })),
     ),
     arity: Arity::AtLeast(6),
     tips: &["nondeterministic_output"],

@@ -21,8 +21,9 @@ use crate::value::stream::id::StreamId;
 
 pub(super) const XCLAIM: Command = Command {
     head: Head::write("xclaim", Needs::Stream(pieces::by_ids), Route::ByKey).effect(
-        WriteEffect::KEEPS_KEY_IN_PLACE
-            .checked_by(|args, _| Claim::parse(args, UnixMillis::default()).map(drop)),
+        WriteEffect::keeps_key_in_place(Some(|args, _| {
+            Claim::parse(args, UnixMillis::default()).map(drop)
+        })),
     ),
     arity: Arity::AtLeast(6),
     tips: &["nondeterministic_output"],

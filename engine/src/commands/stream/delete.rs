@@ -14,8 +14,9 @@ use crate::shard::context::ShardContext;
 use crate::value::stream::Stream;
 
 pub(super) const XDEL: Command = Command {
-    head: Head::write("xdel", Needs::Stream(pieces::deleted), Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(|args, _| check(args.skip(2).iter()))),
+    head: Head::write("xdel", Needs::Stream(pieces::deleted), Route::ByKey).effect(
+        WriteEffect::keeps_key_in_place(Some(|args, _| check(args.skip(2).iter()))),
+    ),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STREAM,

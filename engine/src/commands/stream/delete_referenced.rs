@@ -27,8 +27,9 @@ const DELETED: i64 = 1;
 const SPARED: i64 = 2;
 
 pub(super) const XDELEX: Command = Command {
-    head: Head::write("xdelex", Needs::Stream(pieces::deleted), Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| parse(args, 2).map(drop))),
+    head: Head::write("xdelex", Needs::Stream(pieces::deleted), Route::ByKey).effect(
+        WriteEffect::in_place(Some(|args, _| parse(args, 2).map(drop))),
+    ),
     arity: Arity::AtLeast(5),
     docs: Docs::new(
         "stream",
@@ -42,8 +43,9 @@ pub(super) const XDELEX: Command = Command {
 };
 
 pub(super) const XACKDEL: Command = Command {
-    head: Head::write("xackdel", Needs::Stream(pieces::deleted), Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| parse(args, 3).map(drop))),
+    head: Head::write("xackdel", Needs::Stream(pieces::deleted), Route::ByKey).effect(
+        WriteEffect::in_place(Some(|args, _| parse(args, 3).map(drop))),
+    ),
     arity: Arity::AtLeast(6),
     keys: &[KeySpec::at(
         1,

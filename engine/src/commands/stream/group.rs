@@ -67,10 +67,9 @@ pub(super) const XGROUP: Command = container(
 
 const CREATE: Command = Command {
     head: Head::write("create", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(
-            WriteEffect::BY_COPY
-                .checked_by(|args, _| Options::parse(args, true).and(check_count(args, 8))),
-        )
+        .effect(WriteEffect::by_copy(Some(|args, _| {
+            Options::parse(args, true).and(check_count(args, 8))
+        })))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
@@ -95,10 +94,9 @@ const CREATE: Command = Command {
 
 const SETID: Command = Command {
     head: Head::write("setid", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(
-            WriteEffect::BY_COPY
-                .checked_by(|args, _| Options::parse(args, false).and(check_count(args, 7))),
-        )
+        .effect(WriteEffect::by_copy(Some(|args, _| {
+            Options::parse(args, false).and(check_count(args, 7))
+        })))
         .requires(Requires::ForOptions(release_of_options)),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::UPDATE))],
@@ -116,7 +114,7 @@ const SETID: Command = Command {
 
 const DESTROY: Command = Command {
     head: Head::write("destroy", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect::BY_COPY),
+        .effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::DELETE))],
@@ -133,7 +131,7 @@ const DESTROY: Command = Command {
 
 const CREATECONSUMER: Command = Command {
     head: Head::write("createconsumer", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect::BY_COPY),
+        .effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(5),
     docs: Docs::new(
         "stream",
@@ -148,7 +146,7 @@ const CREATECONSUMER: Command = Command {
 
 const DELCONSUMER: Command = Command {
     head: Head::write("delconsumer", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect::BY_COPY),
+        .effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(5),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::DELETE))],

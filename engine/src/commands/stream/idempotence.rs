@@ -88,8 +88,9 @@ pub(super) fn record(
 
 pub(super) const XCFGSET: Command = Command {
     head: Head::write("xcfgset", Needs::Stream(pieces::none), Route::ByKey).effect(
-        WriteEffect::IN_PLACE
-            .checked_by(|args, _| parse_retention(args, Retention::default()).map(drop)),
+        WriteEffect::in_place(Some(|args, _| {
+            parse_retention(args, Retention::default()).map(drop)
+        })),
     ),
     arity: Arity::AtLeast(2),
     docs: Docs::new(
@@ -169,8 +170,9 @@ fn xcfgset(
 }
 
 pub(super) const XIDMPRECORD: Command = Command {
-    head: Head::write("xidmprecord", Needs::Stream(pieces::by_ids), Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| parse_record(args).map(drop))),
+    head: Head::write("xidmprecord", Needs::Stream(pieces::by_ids), Route::ByKey).effect(
+        WriteEffect::in_place(Some(|args, _| parse_record(args).map(drop))),
+    ),
     arity: Arity::Exactly(5),
     flags: XACK.flags.union(Flags::DENYOOM),
     docs: Docs::new(

@@ -36,7 +36,7 @@ pub(super) const XREADGROUP: Command = Command {
         Needs::Stream(pieces::read_by_group),
         Route::ByKey,
     )
-    .effect(WriteEffect::KEEPS_KEY_IN_PLACE)
+    .effect(WriteEffect::keeps_key_in_place(None))
     .with(Traits::BLOCK_OPTION),
     arity: Arity::AtLeast(7),
     flags: Flags::WRITE

@@ -23,8 +23,9 @@ const NEGATIVE_COUNT: CommandError =
     CommandError::new("ERR Invalid RETRYCOUNT value, must be >= 0");
 
 pub(super) const XNACK: Command = Command {
-    head: Head::write("xnack", Needs::Stream(pieces::by_ids), Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| Release::parse(args).map(drop))),
+    head: Head::write("xnack", Needs::Stream(pieces::by_ids), Route::ByKey).effect(
+        WriteEffect::in_place(Some(|args, _| Release::parse(args).map(drop))),
+    ),
     arity: Arity::AtLeast(7),
     docs: Docs::new(
         "stream",

@@ -31,9 +31,9 @@ const BELOW_LENGTH: CommandError = CommandError::new(
 
 pub(super) const XSETID: Command = Command {
     head: Head::write("xsetid", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(
-            WriteEffect::IN_PLACE.checked_by(|args, _| options(args, id(args.at(2))?).map(drop)),
-        )
+        .effect(WriteEffect::in_place(Some(|args, _| {
+            options(args, id(args.at(2))?).map(drop)
+        })))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),

@@ -16,10 +16,9 @@ use crate::value::stream::Stream;
 
 pub(super) const XTRIM: Command = Command {
     head: Head::write("xtrim", Needs::Stream(pieces::trimmed), Route::ByKey)
-        .effect(
-            WriteEffect::KEEPS_KEY_IN_PLACE
-                .checked_by(|args, _| Options::parse(args, Purpose::Trim, true).map(drop)),
-        )
+        .effect(WriteEffect::keeps_key_in_place(Some(|args, _| {
+            Options::parse(args, Purpose::Trim, true).map(drop)
+        })))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE,

@@ -13,7 +13,8 @@ use crate::shard::context::{ShardContext, Ttl};
 use crate::value::NewValue;
 
 pub(super) const APPEND: Command = Command {
-    head: Head::write("append", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+    head: Head::write("append", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::keeps_key_in_place(None)),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STRING,

@@ -24,8 +24,9 @@ const INFINITE_VALUE: CommandError = CommandError::new("ERR value cannot be Infi
 const OVERFLOW: CommandError = CommandError::new("ERR applied increment would overflow");
 
 pub(super) const INCREX: Command = Command {
-    head: Head::write("increx", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(|args, _| Options::parse(args).map(drop))),
+    head: Head::write("increx", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(Some(
+        |args, _| Options::parse(args).map(drop),
+    ))),
     arity: Arity::AtLeast(2),
     docs: Docs::new(
         "string",

@@ -18,7 +18,7 @@ const NO_CONDITION: CommandError =
 
 pub(super) const DELEX: Command = Command {
     head: Head::write("delex", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::DELETION.checked_by(CHECK))
+        .effect(WriteEffect::deletion(Some(CHECK)))
         .find_keys(find_keys),
     arity: Arity::AtLeast(2),
     keys: &[KeySpec::at(
@@ -46,7 +46,7 @@ pub(super) const DELEX: Command = Command {
 };
 
 pub(super) const DELIFEQ: Command = Command {
-    head: Head::write("delifeq", Needs::Value, Route::ByKey).effect(WriteEffect::DELETION),
+    head: Head::write("delifeq", Needs::Value, Route::ByKey).effect(WriteEffect::deletion(None)),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::RM.union(KeyFlags::DELETE))],
     docs: Docs::new(

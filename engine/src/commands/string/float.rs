@@ -13,7 +13,7 @@ use crate::value::NewValue;
 
 pub(super) const INCRBYFLOAT: Command = Command {
     head: Head::write("incrbyfloat", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_BY_COPY),
+        .effect(WriteEffect::keeps_key_by_copy(None)),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
     docs: Docs::new(

@@ -60,7 +60,7 @@ fn strlen(
 }
 
 pub(super) const GETDEL: Command = Command {
-    head: Head::write("getdel", Needs::Value, Route::ByKey).effect(WriteEffect::DELETION),
+    head: Head::write("getdel", Needs::Value, Route::ByKey).effect(WriteEffect::deletion(None)),
     arity: Arity::Exactly(2),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STRING,

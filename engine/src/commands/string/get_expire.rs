@@ -16,7 +16,7 @@ use crate::time::UnixMillis;
 
 pub(super) const GETEX: Command = Command {
     head: Head::write("getex", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::IN_PLACE.checked_by(|args, _| parse(args).map(drop))),
+        .effect(WriteEffect::in_place(Some(|args, _| parse(args).map(drop)))),
     arity: Arity::AtLeast(2),
     keys: &[
         KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE).note("RW and UPDATE because it changes the TTL")

@@ -25,7 +25,7 @@ const fn counter(head: Head, arity: usize, docs: Docs, handler: Handler) -> Comm
 }
 
 pub(super) const INCR: Command = counter(
-    Head::write("incr", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+    Head::write("incr", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(None)),
     2,
     Docs::new(
         "string",
@@ -38,7 +38,7 @@ pub(super) const INCR: Command = counter(
 );
 
 pub(super) const DECR: Command = counter(
-    Head::write("decr", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+    Head::write("decr", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(None)),
     2,
     Docs::new(
         "string",
@@ -51,7 +51,7 @@ pub(super) const DECR: Command = counter(
 );
 
 pub(super) const INCRBY: Command = counter(
-    Head::write("incrby", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+    Head::write("incrby", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(None)),
     3,
     Docs::new(
         "string",
@@ -67,7 +67,7 @@ pub(super) const INCRBY: Command = counter(
 );
 
 pub(super) const DECRBY: Command = counter(
-    Head::write("decrby", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_IN_PLACE),
+    Head::write("decrby", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(None)),
     3,
     Docs::new(
         "string",

@@ -18,7 +18,7 @@ use crate::shard::parcel::Parcel;
 use crate::value::string::StringValue;
 use crate::value::{NewValue, Value};
 
-const EFFECT: WriteEffect = WriteEffect::BY_COPY.checked_by(CHECK);
+const EFFECT: WriteEffect = WriteEffect::by_copy(Some(CHECK));
 
 pub(super) const MGET: Command = Command {
     head: Head::read("mget", Needs::Value, Route::ByKey),

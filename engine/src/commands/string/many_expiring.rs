@@ -23,7 +23,7 @@ const TOO_FEW_PAIRS: CommandError = CommandError::new("ERR wrong number of key-v
 
 pub(super) const MSETEX: Command = Command {
     head: Head::write("msetex", Needs::Outline, Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(|args, _| parse(args).map(drop))),
+        .effect(WriteEffect::by_copy(Some(|args, _| parse(args).map(drop)))),
     arity: Arity::AtLeast(4),
     flags: MSET.flags.union(Flags::MOVABLE_KEYS),
     keys: &[KeySpec {

@@ -17,7 +17,7 @@ use std::ops::Range;
 
 pub(super) const SETRANGE: Command = Command {
     head: Head::write("setrange", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::KEEPS_KEY_IN_PLACE.checked_by(CHECK)),
+        .effect(WriteEffect::keeps_key_in_place(Some(CHECK))),
     arity: Arity::Exactly(4),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
     docs: Docs::new(

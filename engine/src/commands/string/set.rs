@@ -23,7 +23,9 @@ const VALUE: Argument = Argument::new("value", ArgumentKind::String);
 
 pub(super) const SET: Command = Command {
     head: Head::write("set", Needs::ValueIf(reads_old_value), Route::ByKey)
-        .effect(WriteEffect::BY_COPY.checked_by(|args, _| SetOptions::parse(args, 3).map(drop)))
+        .effect(WriteEffect::by_copy(Some(|args, _| {
+            SetOptions::parse(args, 3).map(drop)
+        })))
         .find_keys(find_keys)
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(3),
@@ -177,7 +179,7 @@ fn log_with_expiry(context: &mut ShardContext<'_>, key: &[u8], value: &[u8], at:
 }
 
 pub(super) const SETNX: Command = Command {
-    head: Head::write("setnx", Needs::Outline, Route::ByKey).effect(WriteEffect::BY_COPY),
+    head: Head::write("setnx", Needs::Outline, Route::ByKey).effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::OW.union(KeyFlags::INSERT))],
     docs: Docs::new(
@@ -206,7 +208,7 @@ fn setnx(
 }
 
 pub(super) const SETEX: Command = Command {
-    head: Head::write("setex", Needs::Outline, Route::ByKey).effect(WriteEffect::BY_COPY),
+    head: Head::write("setex", Needs::Outline, Route::ByKey).effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(4),
     keys: &[KeySpec::at(1, KeyFlags::OW_UPDATE)],
     docs: Docs::new(
@@ -228,7 +230,7 @@ pub(super) const SETEX: Command = Command {
 };
 
 pub(super) const PSETEX: Command = Command {
-    head: Head::write("psetex", Needs::Outline, Route::ByKey).effect(WriteEffect::BY_COPY),
+    head: Head::write("psetex", Needs::Outline, Route::ByKey).effect(WriteEffect::by_copy(None)),
     docs: Docs::new(
         "string",
         "2.6.0",
@@ -263,7 +265,7 @@ fn store_for(
 }
 
 pub(super) const GETSET: Command = Command {
-    head: Head::write("getset", Needs::Value, Route::ByKey).effect(WriteEffect::BY_COPY),
+    head: Head::write("getset", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
     docs: Docs::new(

@@ -12,9 +12,9 @@ use crate::value::vector_set::{DEFAULT_DEGREE, Quantization, VectorSet};
 const MAX_PROJECTION: usize = 1 << 24;
 
 pub(super) const VADD: Command = row(
-    Head::write("vadd", Needs::Value, Route::ByKey).effect(
-        WriteEffect::KEEPS_KEY_BY_COPY.checked_by(|args, _| Addition::parse(args).map(drop)),
-    ),
+    Head::write("vadd", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_by_copy(Some(
+        |args, _| Addition::parse(args).map(drop),
+    ))),
     Arity::AtLeast(5),
     Flags::WRITE.union(Flags::DENYOOM),
     add,
@@ -72,7 +72,8 @@ pub(super) const VREM: Command = row(
 );
 
 pub(super) const VSETATTR: Command = row(
-    Head::write("vsetattr", Needs::Value, Route::ByKey).effect(WriteEffect::KEEPS_KEY_BY_COPY),
+    Head::write("vsetattr", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::keeps_key_by_copy(None)),
     Arity::Exactly(4),
     Flags::WRITE.union(Flags::FAST),
     |context, args, reply| {

@@ -4,9 +4,7 @@ use super::HANDLER;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Route};
 use engine::command::row::row;
-use engine::command::spec::Arity::{
-    AtLeast, Exactly, {self},
-};
+use engine::command::spec::Arity::{self, AtLeast, Exactly};
 use engine::command::spec::{Argument, ArgumentKind, Command, Docs};
 use engine::command::traits::Traits;
 

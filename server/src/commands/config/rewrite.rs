@@ -5,9 +5,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use acl::file::declaration;
 use config::commands::ADMIN;
-use config::rewrite::{
-    Extras, Fault, {self},
-};
+use config::rewrite::{self, Extras, Fault};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};

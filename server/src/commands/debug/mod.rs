@@ -18,9 +18,7 @@ use engine::command::head::{Head, Known, Route};
 use engine::command::row::{container, joined};
 use engine::command::spec::{Arity, Command, Docs};
 use engine::commands::keyspace_admin::DEBUG_ROWS;
-use engine::session::debug::{
-    FLAGS, row, {self},
-};
+use engine::session::debug::{self, FLAGS, row};
 
 pub(super) const DEBUG: Command = Command {
     flags: FLAGS,

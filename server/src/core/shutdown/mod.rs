@@ -20,9 +20,7 @@ use config::topic::general::{SaveOnSignal, SignalShutdown};
 use engine::command::error::CommandError;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
-use launch::shutdown_signals::{
-    Signal, {self},
-};
+use launch::shutdown_signals::{self, Signal};
 use replicas::replicas_are_in_sync;
 pub(crate) use state::Caller;
 pub use state::{Attempt, Shutdown, State};

@@ -25,9 +25,7 @@ use engine::order::{Exclusive, ShardId, ShardTask};
 use engine::shard::Shard;
 use engine::shard::context::Caller;
 use engine::time::{SteadyMillis, UnixMillis};
-use launch::logging::{
-    Role, {self},
-};
+use launch::logging::{self, Role};
 use peers::login::shown;
 use runtime::waiting::Waiting;
 use std::sync::Arc;

@@ -39,10 +39,9 @@ const SOURCE: usize = 1;
 
 pub(super) const SORT: Command = Command {
     head: Head::write("sort", Needs::List(pieces::all_of_source), Route::ByKey)
-        .effect(
-            WriteEffect::BY_COPY
-                .checked_by(|args, _| Options::parse(args, Storing::Allowed).map(drop)),
-        )
+        .effect(WriteEffect::by_copy(Some(|args, _| {
+            Options::parse(args, Storing::Allowed).map(drop)
+        })))
         .with(Traits::SORT_OPTIONS),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE
