@@ -49,12 +49,12 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// The directory with Lua's source. The crate can only build it, so the compiler is asked for
-/// rules of `make`, which name its inputs.
+/// rules of `make`, which name its inputs. It only preprocesses, as this build is not used.
 fn find_source(scratch: &Path) -> Result<PathBuf, Box<dyn Error>> {
     let flags = env::var("CFLAGS").unwrap_or_default();
     // SAFETY: this program has no other thread at either call.
     let set_flags = |flags: &str| unsafe { env::set_var("CFLAGS", flags) };
-    set_flags(&format!("{flags} -MD"));
+    set_flags(&format!("{flags} -MD -E"));
     let _ = fs::remove_dir_all(scratch);
     let built = lua_src::Build::new()
         .out_dir(scratch)
