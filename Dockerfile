@@ -9,9 +9,9 @@ RUN export DEBIAN_FRONTEND=noninteractive && apt-get update && apt-get upgrade -
 WORKDIR /source
 COPY . .
 ARG DARTER_COMMIT
-RUN cargo build --release --locked --bin darter \
-    && strip --strip-debug target/release/darter \
-    && packages/image/build target/release/darter --folder /image \
+RUN cargo build --profile dist --locked --bin darter \
+    && strip --strip-debug target/dist/darter \
+    && packages/image/build target/dist/darter --folder /image \
     && rm -r target
 
 FROM scratch

@@ -3,12 +3,30 @@
 # The steps of tests/run that call cargo. They select the whole workspace: with a single package the features of dependencies
 # would differ, and cargo would build those again.
 
-# Fails if clippy does.
-lint_steps() {
-    task "format" cargo fmt --all --check
-    task "clippy" nice timeout 1500 cargo clippy --workspace --all-targets -- -D warnings || return
-    task "docs" nice timeout 900 env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --lib --no-deps --keep-going
-    return 0
+clippy() {
+    timeout 1500 cargo clippy --workspace --all-targets -- -D warnings
+}
+
+docs() {
+    timeout 900 env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --lib --no-deps --keep-going
+}
+
+# beside_lints COMMAND..: clippy and rustdoc have no time limits that matter, so they can take just the processor time that the
+# command's steps leave.
+beside_lints() {
+    launch hidden task "clippy and docs" lints_at_lowest_priority
+    local lint_step=$step_count
+    # The command counts the steps in `running` against its limit, and waits for all of them.
+    background[lint_step]=${running[lint_step]}
+    unset "running[lint_step]"
+    "$@"
+    running[lint_step]=${background[lint_step]}
+    unset "background[lint_step]"
+    report_hidden "$lint_step"
+}
+
+lints_at_lowest_priority() {
+    renice -n 19 -p "$BASHPID" >/dev/null && clippy && docs
 }
 
 dependencies() {

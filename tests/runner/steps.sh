@@ -6,8 +6,9 @@ readonly SKIPPED=77
 # Time for interrupted steps to remove their containers and clusters.
 readonly CLEANUP_SECONDS=30
 passed=0 failed=0 skipped=0 failures='' skips='' durations=''
-# Steps are numbered, and their numbers index these arrays. `running` has the process IDs of the unreported steps.
-step_count=0 step_names=() step_kinds=() running=()
+# Steps are numbered, and their numbers index these arrays. `running` has the process IDs of the unreported steps, except for
+# those in `background`, which run beside several phases.
+step_count=0 step_names=() step_kinds=() running=() background=()
 max_jobs=1
 
 # Tests of files need a disk, and /tmp may be in memory. Some tests run programs as other users.
@@ -138,7 +139,7 @@ process_trees() {
 end_processes() {
     local ids before='' id end=$((SECONDS + CLEANUP_SECONDS))
     # Stopped processes start no others, so the list becomes complete.
-    while ids=$(process_trees "${running[@]}"); [ "$ids" != "$before" ]; do
+    while ids=$(process_trees "${running[@]}" "${background[@]}"); [ "$ids" != "$before" ]; do
         kill -STOP $ids
         before=$ids
     done

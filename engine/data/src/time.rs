@@ -8,6 +8,7 @@ pub struct UnixMillis(pub i64);
 
 impl UnixMillis {
     /// Seconds since 1970, rounded down.
+    #[inline]
     pub fn seconds(self) -> i64 {
         self.0.div_euclid(1000)
     }

@@ -31,6 +31,7 @@ impl LogicalTime {
     /// Advances L to a clock reading and returns it.
     ///
     /// The caller guarantees that no further message with a timestamp below the reading becomes visible.
+    #[inline]
     pub fn take(&mut self, reading: Stamp) -> Stamp {
         debug_assert!(
             self.may_take(reading),

@@ -162,6 +162,7 @@ impl Meter {
     }
 
     /// Reads the clock, even if the meter is off.
+    #[inline]
     pub fn now(&self) -> u64 {
         (self.clock)()
     }

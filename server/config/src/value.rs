@@ -279,6 +279,7 @@ pub enum MemoryShare {
 
 impl MemoryShare {
     /// The amount in bytes for this `maxmemory`; 0 means no limit.
+    #[inline]
     pub fn of(self, maxmemory: u64) -> u64 {
         match self {
             Self::Bytes(bytes) => bytes,

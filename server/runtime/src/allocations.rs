@@ -79,6 +79,7 @@ impl Allocations {
     }
 
     /// Publishes the memory use of core `me`. The caller is the thread of that core.
+    #[inline]
     pub fn note(&self, me: ShardId) {
         let own = &self.shares[me.index()].allocated;
         own.store(allocator::thread_allocated(), Ordering::Relaxed);

@@ -124,6 +124,7 @@ fn unused_in_slabs() -> i64 {
 
 /// Bytes this thread has allocated minus those it has freed, including blocks of other threads. Exact, and as cheap as a few
 /// loads. Negative on a thread that frees what others allocated. Of a slab of the keyspace, only the entries count.
+#[inline]
 pub fn thread_allocated() -> i64 {
     let own = COUNTERS.with(|counters| {
         counters.map_or(0, |(allocated, freed)| {

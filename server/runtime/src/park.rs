@@ -94,6 +94,7 @@ impl Waker {
     }
 
     /// Called before a tick, which does all work announced so far.
+    #[inline]
     pub(super) fn begin_tick(&self) {
         if self.is_notified() {
             self.shared.is_notified.swap(false, Ordering::Acquire);

@@ -50,6 +50,7 @@ impl ClientPubsub {
     }
 
     /// Memory use in bytes.
+    #[inline]
     pub(crate) fn memory(&self) -> usize {
         self.subscribed.as_ref().map_or(0, |own| own.memory())
     }

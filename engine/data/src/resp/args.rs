@@ -91,6 +91,7 @@ impl<'a> Args<'a> {
     }
 
     /// The argument at `index`, `None` if there are fewer.
+    #[inline]
     pub fn get(&self, index: usize) -> Option<&'a [u8]> {
         Some(self.word(*self.spans.get(index)?))
     }

@@ -108,6 +108,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// Appends a count as an integer.
+    #[inline]
     pub fn count(&mut self, value: usize) {
         self.header(b':', value as i64);
     }
@@ -151,6 +152,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// Appends the header of an array of `len` elements.
+    #[inline]
     pub fn array(&mut self, len: usize) {
         self.header(b'*', len as i64);
     }

@@ -67,6 +67,7 @@ pub fn hash(bytes: &[u8], seed: HashSeed) -> u64 {
 }
 
 /// Hashes more than 16 bytes.
+#[inline]
 fn fold_blocks(bytes: &[u8], left: u64, right: u64) -> u64 {
     let mut state = right;
     let mut rest = bytes;

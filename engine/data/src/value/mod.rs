@@ -39,6 +39,7 @@ const SMALL: usize = 64;
 
 impl ValueRef<'_> {
     /// True if freeing or copying the value takes noticeable time.
+    #[inline]
     pub fn is_large(&self) -> bool {
         self.elements() > SMALL
     }

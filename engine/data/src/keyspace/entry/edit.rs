@@ -102,6 +102,7 @@ impl<'a> EntryMut<'a> {
     }
 
     /// Returns the expiry time, if the key expires.
+    #[inline]
     pub fn expiry(&self) -> Option<UnixMillis> {
         self.entry().expiry()
     }
