@@ -1,4 +1,4 @@
-//! The binary `darter`: cores, sockets, sessions, configuration. See README.md.
+//! All that runs on a core: its tick, its clients, and a module for each feature. See README.md.
 
 pub mod aof;
 pub mod balance;

@@ -17,7 +17,7 @@ SECTIONS {
         /* The allocator */
         *(.text._rjem_malloc* .text._rjem_sdallocx .text._rjem_realloc .text._rjem_rallocx .text.do_rallocx* .text.*_arena_ralloc*)
         /* Threads that wait */
-        *(.text.*obey_signals* .text.*6server5serve3run* .text.*12RunningCores4join* .text.*3std6thread* .text.*catch_unwind*)
+        *(.text.*15ShutdownSignals* .text.*6server5serve3run* .text.*12RunningCores4join* .text.*3std6thread* .text.*catch_unwind*)
         *(.text.*4sync4mpmc*4recv* .text.*4sync4mpmc5waker*)
         /* INFO */
         *(.text.*6server4info* .text.*7reports4info* .text.*6server8commands4info* .text.*EvictionPolicy*)

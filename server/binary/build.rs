@@ -56,7 +56,7 @@ fn report_commit() {
     println!("cargo::rerun-if-env-changed=DARTER_COMMIT");
     let git = |words: &[&str]| {
         let output = Command::new("git")
-            .args(["--git-dir=../.git", "rev-parse"])
+            .args(["--git-dir=../../.git", "rev-parse"])
             .args(words)
             .output()
             .ok()?;
