@@ -1,38 +1,12 @@
-//! Links release builds with `serving.ld`, if the linker accepts it. Refuses to build an allocator that this machine can't run.
-//! Finds the commit that the server reports.
+//! Refuses to build an allocator that this machine can't run, and finds the commit that the server reports.
 
 use std::env;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::Path;
+use std::process::Command;
 
 fn main() {
     check_page_size();
     report_commit();
-    println!("cargo::rerun-if-changed=serving.ld");
-    let folder = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
-    let argument = format!("-T{}", folder.join("serving.ld").display());
-    if env::var("PROFILE").as_deref() == Ok("release") && links_with(&argument) == Some(true) {
-        println!("cargo::rustc-link-arg-bins={argument}");
-    }
-}
-
-/// Links an empty program as the server will be linked. GNU ld and lld accept the script; gold and mold do not.
-fn links_with(argument: &str) -> Option<bool> {
-    let source = Path::new(&env::var_os("OUT_DIR")?).join("empty.rs");
-    std::fs::write(&source, "fn main() {}").ok()?;
-    let flags = env::var("CARGO_ENCODED_RUSTFLAGS").ok()?;
-    let linker = env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}"));
-    let status = Command::new(env::var_os("RUSTC")?)
-        .arg(&source)
-        .arg("-o")
-        .arg(source.with_extension(""))
-        .args(["--target", &env::var("TARGET").ok()?])
-        .args(flags.split_terminator('\x1f'))
-        .args(linker)
-        .arg(format!("-Clink-arg={argument}"))
-        .stderr(Stdio::null())
-        .status();
-    Some(status.ok()?.success())
 }
 
 /// Fails if jemalloc is built for smaller pages than this machine has: the server would abort at its start.
@@ -65,7 +39,7 @@ fn report_commit() {
             .success()
             .then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
-    // Otherwise each commit would make developers compile the server again.
+    // Otherwise each commit would make developers link the binary again.
     let is_release = env::var("PROFILE").as_deref() == Ok("release");
     if let Some(log) =
         git(&["--git-path", "logs/HEAD"]).filter(|it| is_release && Path::new(it).exists())
