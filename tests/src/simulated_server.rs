@@ -21,8 +21,8 @@ use runtime::net::ListenerKind;
 use runtime::simulation::{ClientSocket, Conditions, Simulation};
 use server::core::ServerCore;
 use server::core::process::Process;
+use server::cores::{Parts, RunningCores};
 use server::driver::Driver;
-use server::serve::{Parts, RunningCores};
 
 use crate::memory_tier::MemoryTier;
 

@@ -1,5 +1,8 @@
 //! Starts the server, or one of the command-line tools.
 
+mod serve;
+mod start;
+
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -11,8 +14,8 @@ fn main() -> ExitCode {
     if let Some(status) = tools::run(&program, &arguments, server::commands::register) {
         return status;
     }
-    match server::start::launch(&program, arguments) {
-        Ok(launched) => server::serve::serve(launched),
+    match start::launch(&program, arguments) {
+        Ok(launched) => serve::serve(launched),
         Err(ended) => ended.report(),
     }
 }

@@ -1,4 +1,4 @@
-//! The log: a `tracing` subscriber that writes each event as one line, in one of the formats of [`crate::log_line`].
+//! The log: a `tracing` subscriber that writes each event as one line, in one of the formats of `log_line.rs`.
 //!
 //! The levels are `trace!` for debug, `debug!` for verbose, `info!` for notice, `warn!` and `error!` for warning. An event about a
 //! server, a cluster node, a client or a file names it in the field `peer`, `node`, `client` or `file`. The message must be complete

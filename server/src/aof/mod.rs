@@ -13,7 +13,6 @@ pub(crate) mod reload;
 pub mod rewrite;
 
 use crate::core::modules::Module;
-pub(crate) use storage::aof::start;
 
 /// Starts rewrites, and follows the setting `appendonly`.
 pub(crate) const MODULE: Module = Module {

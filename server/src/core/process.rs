@@ -43,7 +43,7 @@ pub struct Process {
     /// State of replication.
     pub replication: Arc<ReplicationState>,
     /// Connection between the cores and the bus thread, on a node of a cluster.
-    pub(crate) cluster: Option<Arc<Exchange>>,
+    pub cluster: Option<Arc<Exchange>>,
     /// Connection between core 0 and the HTTP thread, if `http-port` is set.
     pub(crate) http: OnceLock<Arc<reports::http::Exchange>>,
     /// Number of subscribers of each channel and pattern, by core.
@@ -57,7 +57,7 @@ pub struct Process {
     /// Links of MIGRATE and `plain-port`.
     pub(crate) links: SharedLinks,
     /// Certificates and handshakes.
-    pub(crate) tls: Arc<SharedTls>,
+    pub tls: Arc<SharedTls>,
     /// Memory held by clients, for `maxmemory-clients`.
     pub client_sizes: SharedClientSizes,
     /// The cores that the load needs.

@@ -55,7 +55,7 @@ fn sources(process: &Arc<Process>) -> Sources {
 ///
 /// # Errors
 /// The reason why it can't.
-pub(crate) fn check_child(sentinel: &Settings, server: &Settings) -> Result<(), String> {
+pub fn check_child(sentinel: &Settings, server: &Settings) -> Result<(), String> {
     match sentinel.http.port {
         0 => Ok(()),
         port if port == server.http.port => {

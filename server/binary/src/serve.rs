@@ -1,16 +1,11 @@
 //! Starts the cores of a launched process, and cleans up after they have ended.
 
-mod cores;
-
-use crate::aof;
-use crate::core::process::Process;
 use crate::start::Launched;
 use acl::start;
 use bus::Node;
 use bus::exchange::Exchange;
 use config::Settings;
 use config::resources::automatic_cores;
-pub use cores::{Parts, RunningCores, StoredData};
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
 use launch::listeners::{LISTENERS, sockets};
@@ -21,6 +16,8 @@ use runtime::event_loop::available_cores;
 use runtime::random::random_bytes;
 use runtime::{allocator, code};
 use sentinel::ChildSentinel;
+use server::core::process::Process;
+use server::cores::{Parts, RunningCores};
 use std::ffi::CString;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -29,7 +26,7 @@ use storage::snapshot::job::unfinished_name;
 use tls::{Certificates, SharedTls};
 
 /// Runs the server until shutdown. Returns the exit status.
-pub fn serve(mut launched: Launched) -> ExitCode {
+pub(crate) fn serve(mut launched: Launched) -> ExitCode {
     match run(&mut launched) {
         Ok(()) => {
             launched.prepared.supervisor.stopping();
@@ -144,7 +141,10 @@ fn new_process(
 
 /// Removes the files of snapshots and base files that were still being written at the end of the process.
 fn remove_unfinished(process: &Process, settings: &Settings) {
-    let files = [unfinished_name().into(), aof::start::target(settings).temp];
+    let files = [
+        unfinished_name().into(),
+        storage::aof::start::target(settings).temp,
+    ];
     for file in files {
         // Usually there are none.
         let _ = process.storage.disk.remove(&file);

@@ -6,7 +6,6 @@
 //! Invariant: all code here runs while the process has a single thread. The fork into the background requires that, and
 //! io_uring instances created before it would stay with the parent.
 
-use crate::commands;
 use acl::start;
 use config::command_line::{self, Request};
 use config::directive::Fatal;
@@ -15,28 +14,29 @@ use config::{Settings, help};
 use engine::command::table::Mode;
 use launch::{Ended, Prepared, banner, logging, oom_score, title, version_line};
 use persistence::disk::Mapping;
+use server::commands;
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::Path;
 
 /// A process that is ready to start its cores.
 #[derive(Debug)]
-pub struct Launched {
+pub(crate) struct Launched {
     /// Configuration.
-    pub loaded: Loaded,
+    pub(crate) loaded: Loaded,
     /// The Sentinel, in Sentinel mode.
-    pub sentinel: Option<sentinel::Prepared>,
+    pub(crate) sentinel: Option<sentinel::Prepared>,
     /// The Sentinel that the server runs beside itself.
-    pub child: Option<sentinel::ChildSentinel>,
+    pub(crate) child: Option<sentinel::ChildSentinel>,
     /// Supervisor, signals and PID file. It comes last, as the PID file must be removed last.
-    pub prepared: Prepared,
+    pub(crate) prepared: Prepared,
 }
 
 /// Prepares the process according to its arguments. `program` is the name by which it was started.
 ///
 /// # Errors
 /// [`Ended`], also for `--version` and `--help`.
-pub fn launch(
+pub(crate) fn launch(
     program: &OsStr,
     arguments: impl IntoIterator<Item = OsString>,
 ) -> Result<Launched, Ended> {
@@ -76,7 +76,7 @@ pub fn launch(
     };
     let child = loaded.settings.replication.with_sentinel.as_ref();
     let child = child.map(|file| {
-        sentinel::ChildSentinel::check(file.as_path(), &loaded.settings, crate::http::check_child)
+        sentinel::ChildSentinel::check(file.as_path(), &loaded.settings, server::http::check_child)
     });
     let child = child.transpose().map_err(Ended::Failed)?;
     // SAFETY: there is one thread, as the module requires.

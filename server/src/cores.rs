@@ -26,7 +26,8 @@ use storage::tier::file::ShardFile;
 pub struct Parts {
     listeners: Vec<Vec<Opened>>,
     tier: Vec<ShardFile>,
-    pub(super) sentinel: Option<sentinel::Prepared>,
+    /// The Sentinel, in Sentinel mode.
+    pub sentinel: Option<sentinel::Prepared>,
     /// Largest number of flushes in transit between two cores. The next flush waits for the receiver.
     pub mesh_capacity: usize,
 }
