@@ -4,9 +4,10 @@ use super::ServerCore;
 use super::context::CoreContext;
 use super::process::Process;
 use crate::snapshot::save::end_saves;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::io;
-use std::sync::mpsc;
+use std::sync::Arc;
 
 type Then = Box<dyn FnOnce(&mut ServerCore)>;
 type Poll = Box<dyn FnMut() -> Option<Then>>;
@@ -33,20 +34,22 @@ impl CoreContext {
         work: impl FnOnce(&Process) -> T + Send + 'static,
         then: impl FnOnce(&mut ServerCore, io::Result<T>) + 'static,
     ) {
-        let (sender, result) = mpsc::channel();
-        let (process, me, of_thread) = (self.process.clone(), self.me(), sender.clone());
+        // A channel would generate much more code for each type of result.
+        let result = Arc::new(Mutex::new(None));
+        let (process, me, of_thread) = (self.process.clone(), self.me(), result.clone());
         let work = move || {
             process.threads.allocations.note_thread();
-            let _ = of_thread.send(Ok(work(&process)));
+            let done = work(&process);
+            *of_thread.lock() = Some(Ok(done));
             process.threads.wake(me);
         };
         if let Err(error) = self.process.threads.workers.run(work) {
-            let _ = sender.send(Err(error));
+            *result.lock() = Some(Err(error));
             self.process.threads.wake(me);
         }
         let mut then = Some(then);
         self.tasks.background.threads.push(Box::new(move || {
-            let result = result.try_recv().ok()?;
+            let result = result.lock().take()?;
             let then = then.take()?;
             Some(Box::new(move |core: &mut ServerCore| then(core, result)) as Then)
         }));
