@@ -135,13 +135,17 @@ fn split(words: &str) -> Result<Vec<Vec<u8>>, String> {
     data::resp::words::split(words.as_bytes()).map_err(|_| "unbalanced quotes".to_owned())
 }
 
-/// Reads all transcripts under `folder`, ordered by name.
+/// Reads the transcripts under `folder` that have `word` in their path below it, ordered by name.
 ///
 /// # Errors
 /// Those of all malformed files.
-pub fn read_all(folder: &Path) -> Result<Vec<Transcript>, Vec<String>> {
+pub fn read_all(folder: &Path, word: &str) -> Result<Vec<Transcript>, Vec<String>> {
     let (mut transcripts, mut errors) = (Vec::new(), Vec::new());
     for path in files(folder) {
+        let below = path.strip_prefix(folder).unwrap_or(&path);
+        if !below.to_string_lossy().contains(word) {
+            continue;
+        }
         let text =
             fs::read_to_string(&path).map_err(|error| format!("{}: {error}", path.display()));
         match text.and_then(|text| Transcript::read(&path, &text)) {

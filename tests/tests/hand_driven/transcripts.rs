@@ -36,8 +36,8 @@ fn name<'t>(transcript: &'t Transcript, folder: &Path) -> std::borrow::Cow<'t, s
 /// The transcripts that `TRANSCRIPT` selects, and the word that it has.
 fn picked(folder: &Path) -> (Vec<Transcript>, String) {
     let word = std::env::var("TRANSCRIPT").unwrap_or_default();
-    let mut transcripts = read_all(folder).unwrap_or_else(|errors| panic!("{}", errors.join("\n")));
-    transcripts.retain(|transcript| name(transcript, folder).contains(&word));
+    let transcripts =
+        read_all(folder, &word).unwrap_or_else(|errors| panic!("{}", errors.join("\n")));
     assert!(
         !transcripts.is_empty(),
         "no transcript has {word:?} in its path"
@@ -129,7 +129,8 @@ fn own_commands(transcript: &Transcript) -> BTreeSet<String> {
 fn every_command_has_a_transcript() {
     server::commands::register();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
-    let transcripts = read_all(&folder).unwrap_or_else(|errors| panic!("{}", errors.join("\n")));
+    let transcripts =
+        read_all(&folder, "").unwrap_or_else(|errors| panic!("{}", errors.join("\n")));
     let said: BTreeSet<String> = transcripts.iter().flat_map(own_commands).collect();
     let missing: Vec<String> = table()
         .ids()
