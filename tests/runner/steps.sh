@@ -7,7 +7,7 @@ readonly SKIPPED=77
 readonly CLEANUP_SECONDS=30
 passed=0 failed=0 skipped=0 failures='' skips='' durations=''
 # Steps are numbered, and their numbers index these arrays. `running` has the process IDs of the unreported steps, except for
-# those in `background`, which run beside several phases.
+# those in `background`, which run beside a whole phase.
 step_count=0 step_names=() step_kinds=() running=() background=()
 max_jobs=1
 
