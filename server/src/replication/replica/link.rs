@@ -212,7 +212,9 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
         && followed.link.state() == LinkState::Connect;
     let following = &context.process.replication.following;
     // The primary lists members by the node ID in their handshake. Without the ID it would not recognize a former member.
-    let lacks_node_id = context.process.cluster.is_some() && following.node_id.lock().is_none();
+    let lacks_node_id = followed.link.state() == LinkState::Connect
+        && context.process.cluster.is_some()
+        && following.node_id.lock().is_none();
     let is_starting = is_loading || following.is_starting() || lacks_node_id;
     if followed.is_paused {
         followed.link.noise(context.steady);
