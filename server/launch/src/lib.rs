@@ -1,4 +1,4 @@
-//! The start of Darter's process, and what it sets up for the process as a whole.
+//! The start of Darter's process, and its process-wide facilities, such as the log and signal handlers.
 //!
 //! ```text
 //! background -> log -> crash reports -> supervisor -> signals -> PID file -> title -> banner -> limit of open files -> listeners

@@ -1,4 +1,4 @@
-//! What Darter reports about itself: INFO, metrics, warnings and the status page.
+//! Reports on the server's state: INFO, metrics, warnings and the status page.
 //!
 //! ```text
 //!   cores ── figures ──> info::Report ──┬──> sections of INFO, on the client's core

@@ -12,7 +12,7 @@
 //! - [`load`]: processor time of a thread, and the time that other programs leave.
 //! - [`run_delay`]: measures how long a core waits for a processor.
 //! - [`allocator`]: the global allocator and its statistics.
-//! - [`threads`]: what all threads of a server share: [`allocations`], [`workers`], [`latency`] events, and a way to wake cores.
+//! - [`threads`]: state shared by all threads: [`allocations`], [`workers`], [`latency`] events, and a way to wake cores.
 //! - [`stopwatch`]: the cheapest clock for the duration of commands.
 //! - [`random`]: random bytes of the operating system.
 //! - [`code`]: releases the memory of code that is no longer needed.

@@ -1,4 +1,5 @@
-//! What all threads of one server share, whatever their job. A thread beside the cores gets this and the state of its own subject.
+//! State that all threads of one server share: memory counts, thread pools, latency events, and the means to wake a core.
+//! A background thread, such as the AOF writer, gets [`Threads`] instead of the server's whole state.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
