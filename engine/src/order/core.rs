@@ -61,7 +61,7 @@ pub enum Submitted {
     Pending,
     /// As `Pending`, for a command that may block. The id is needed to unblock it, see [`Core::leave`].
     Waiting(WaiterId),
-    /// As `Pending`, for a query, or a script that may have to run again. Until it is answered, the caller must not
+    /// As `Pending`, for a query, a SCAN, or a script that may have to run again. Until it is answered, the caller must not
     /// submit later commands of its connection.
     PendingAlone,
     /// A script that needs more than one shard. The caller has to run it under all locks, see
@@ -545,10 +545,7 @@ impl Core {
         transaction.is_exec = is_exec;
         transaction.waiter = waiter;
         transaction.linked = self.links_behind(&transaction);
-        let has_steps = transaction
-            .units
-            .iter()
-            .any(|unit| matches!(unit.plan, Plan::Steps(_)));
+        let has_steps = transaction.units.iter().any(|unit| unit.plan.has_hops());
         let is_linked = !transaction.linked.is_empty();
         if !(is_exec || has_steps || is_linked) {
             // Each shard has only one part, so nothing has to be kept together.
@@ -742,7 +739,7 @@ impl Core {
     fn advance(&mut self, transaction: &mut Transaction) {
         let mut next = match transaction.stage {
             Stage::OneHop | Stage::Turns | Stage::Settling => return,
-            Stage::Walking { first } => return self.walk_on(transaction, first),
+            Stage::Walking => return self.walk_on(transaction, 0),
             _ if !transaction.clean || transaction.is_refused => return,
             Stage::Locking => usize::from(transaction.gathers_first()),
             Stage::Running { next, .. } => next,
@@ -750,7 +747,7 @@ impl Core {
         let is_gathered = match transaction.stage {
             Stage::Locking => transaction.gathers_first(),
             Stage::Running { gathering, .. } => gathering,
-            Stage::OneHop | Stage::Walking { .. } | Stage::Turns | Stage::Settling => false,
+            Stage::OneHop | Stage::Walking | Stage::Turns | Stage::Settling => false,
         };
         if is_gathered && !self.settle(transaction, next - 1) {
             let gathering = true;
@@ -760,12 +757,12 @@ impl Core {
         // Units that need no results of each other go in one hop; the shards run them in order.
         let mut gathering = false;
         while next < transaction.units.len() && !gathering {
-            gathering = matches!(transaction.units[next].plan, Plan::Steps(_));
+            gathering = transaction.units[next].plan.has_hops();
             if gathering && transaction.remaining > 0 {
                 gathering = false;
                 break;
             }
-            if gathering {
+            if matches!(transaction.units[next].plan, Plan::Steps(_)) {
                 self.send_gathers(transaction, next, None);
             } else {
                 self.send_parts(transaction, next, None, OpKind::RunHeld);
@@ -778,6 +775,10 @@ impl Core {
     /// Decides a unit when all its keys have been read, and sends the decisions. Returns false if further keys must be
     /// read first.
     fn settle(&mut self, transaction: &mut Transaction, index: usize) -> bool {
+        if matches!(transaction.units[index].plan, Plan::Walk(_)) {
+            self.walk_on(transaction, index);
+            return transaction.remaining == 0;
+        }
         if transaction.units[index]
             .command
             .is_some_and(super::queries::is_query)

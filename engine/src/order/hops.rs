@@ -59,7 +59,9 @@ impl Core {
             match &unit.plan {
                 Plan::One(shard) => shards.push(*shard),
                 Plan::Split(owners) => shards.extend(owners.iter()),
-                Plan::Everywhere => shards.extend((0..self.placement.shards()).map(ShardId)),
+                Plan::Everywhere | Plan::Walk(_) => {
+                    shards.extend((0..self.placement.shards()).map(ShardId))
+                }
                 Plan::Steps(keys) => {
                     let reach = unit.reach();
                     let all = ShardId::first(self.placement.shards());
@@ -151,6 +153,12 @@ impl Core {
         match plan {
             Plan::One(shard) if wanted(*shard) => {
                 self.requests[*shard].push_args(kind, db, caller, reply_to(0), &args);
+                sent = 1;
+            }
+            Plan::Walk(first) => {
+                debug_assert!(only.is_none(), "a SCAN is not sent in a group");
+                let block = &mut self.requests[self.placement.holder(*first)];
+                block.push_args(kind, db, caller, reply_to(0), &args);
                 sent = 1;
             }
             Plan::Split(owners) => {

@@ -27,6 +27,15 @@ pub enum Plan {
     /// The coordinator reads the keys, decides, and sends the decisions. The pairs are the index of each key among the
     /// words, and its shard.
     Steps(Vec<(usize, ShardId)>),
+    /// A SCAN begins in this partition, and may continue on other shards, see `super::walk`.
+    Walk(Partition),
+}
+
+impl Plan {
+    /// True if a hop of the command depends on the answers to an earlier one.
+    pub(super) fn has_hops(&self) -> bool {
+        matches!(self, Plan::Steps(_) | Plan::Walk(_))
+    }
 }
 
 /// The shard of each key of a split command, in the order of the keys.
@@ -84,9 +93,13 @@ pub fn plan(
             (waits.timeout)(args)?;
             Ok(steps(command, args, placement, here))
         }
-        Run::Walk(walk) => Ok(Plan::One(
-            placement.holder(cursor_partition(args.get(walk.cursor), placement)),
-        )),
+        Run::Walk(walk) => {
+            let first = cursor_partition(args.get(walk.cursor), placement);
+            Ok(match placement.borders_after(first).next() {
+                Some(_) => Plan::Walk(first),
+                None => Plan::One(placement.holder(first)),
+            })
+        }
         Run::Query(_) if placement.shards() == 1 => Ok(Plan::One(here)),
         // It is parsed where another command would gather its first key.
         Run::Query(_) => Ok(Plan::Steps(vec![(1, here)])),
@@ -191,7 +204,7 @@ pub(super) fn placed_keys(
 
 /// The partition that a SCAN cursor points to. The handler rejects invalid cursors, so any
 /// partition will do for them.
-pub(super) fn cursor_partition(word: Option<&[u8]>, placement: &Placement) -> Partition {
+fn cursor_partition(word: Option<&[u8]>, placement: &Placement) -> Partition {
     let cursor = word
         .and_then(|word| std::str::from_utf8(word).ok()?.parse::<u64>().ok())
         .unwrap_or(0);

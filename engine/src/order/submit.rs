@@ -109,10 +109,8 @@ impl Core {
         if matches!(row.run, Run::Blocking(_)) && timeout(row, args) != Timeout::None {
             return self.submit_blocking(request, command, args, plan, out);
         }
-        if let Some(first) = self.walk_across_shards(row, args) {
-            return self.begin_walk(request, command, args, first);
-        }
         match plan {
+            Plan::Walk(_) => self.begin_walk(request, command, args, plan),
             plan if self.is_linked(row, args) => self.begin_single(request, command, args, plan),
             Plan::One(shard) => self.submit_to(shard, None, request, command, args, out),
             Plan::Split(_) | Plan::Everywhere => self.scatter(request, command, args, plan),

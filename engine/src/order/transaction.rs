@@ -24,7 +24,6 @@ use crate::command::execute::may_repeat_keys;
 use crate::command::payload::Payload;
 use crate::command::spec::{Command, Join, Reach, Run};
 use crate::command::table::{CommandId, table};
-use crate::key::partition::Partition;
 use crate::key::placement::Placement;
 use crate::resp::elements::{array_elements, integer, is_error};
 use crate::resp::reply::ReplyWriter;
@@ -111,7 +110,7 @@ impl Unit {
         shards: u16,
     ) -> Self {
         let (parts, payloads) = match &plan {
-            Plan::One(_) => (1, 0),
+            Plan::One(_) | Plan::Walk(_) => (1, 0),
             Plan::Split(_) | Plan::Everywhere => (shards as usize, 0),
             Plan::Steps(keys) => (0, keys.len()),
         };
@@ -192,7 +191,7 @@ impl Unit {
             Plan::Split(_) | Plan::Everywhere => {
                 join_parts(row, &self.plan, &self.parts, caller, &mut self.reply)
             }
-            Plan::Steps(_) => {}
+            Plan::Steps(_) | Plan::Walk(_) => {}
         }
     }
 
@@ -308,8 +307,8 @@ fn join_by_key(plan: &Plan, parts: &[Vec<u8>], reply: &mut ReplyWriter<'_>) {
 pub(super) enum Stage {
     /// Everything was sent in one hop.
     OneHop,
-    /// A step of a SCAN was sent to this shard, or to all shards after it.
-    Walking { first: Partition },
+    /// A hop of a single SCAN was sent.
+    Walking,
     /// The locks are requested.
     Locking,
     /// Units before `next` are sent or done. With `gathering`, the keys of unit `next - 1` are being read.

@@ -1,22 +1,24 @@
 //! Steps of SCAN that reach the end of their shard's range of slots.
 //!
-//! If such a step has found fewer keys than requested, all later shards are asked for a step at once. As many of their
-//! answers are used, in the order of the slots, as are needed. So a small database is scanned in one call, as clients
-//! of Redis expect, and in two hops with any number of shards. In a large database only the ends of the ranges are
-//! scanned twice.
+//! If such a step has found fewer keys than requested, its shard and all later ones are asked for a step at once. As
+//! many of their answers are used, in the order of the slots, as are needed. So a small database is scanned in one
+//! call, as clients of Redis expect, and in two hops with any number of shards. In a large database only the ends of
+//! the ranges are scanned twice.
 //!
-//! Invariant: if the keys of a step are dropped, so is its cursor, and the scan visits them again.
+//! In a transaction or script both hops run under its locks. A single SCAN locks nothing, and its client's later
+//! commands wait for its reply.
 //!
-//! This does not happen within EXEC, where a step ends with its shard's range, as the hops of a transaction must be
-//! known beforehand. Commands that a client sends after SCAN may run between its two hops, as between two steps.
+//! Invariants:
+//! - All keys of a reply come from one hop, so the reply shows one position of the order.
+//! - If the keys of a step are dropped, so is its cursor, and the scan visits them again.
 
 use super::block::{OpKind, ReplyTo};
 use super::core::{Core, Request, Submitted};
-use super::plan::{Plan, cursor_partition};
+use super::plan::Plan;
 use super::transaction::{Stage, Transaction, Unit};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::cursor;
-use crate::command::spec::{Command, Walk};
+use crate::command::spec::Walk;
 use crate::command::table::CommandId;
 use crate::key::partition::Partition;
 use crate::key::placement::Placement;
@@ -24,81 +26,78 @@ use crate::resp::elements::{array_elements, bulk};
 use crate::resp::reply::{Protocol, ReplyWriter};
 
 impl Core {
-    /// The partition at which a SCAN begins, if it may continue on other shards.
-    #[inline]
-    pub(super) fn walk_across_shards(&self, row: &Command, args: &Args<'_>) -> Option<Partition> {
-        let walk = row.run.walk().filter(|_| self.placement.shards() > 1)?;
-        let first = cursor_partition(args.get(walk.cursor), &self.placement);
-        self.placement.borders_after(first).next().map(|_| first)
-    }
-
-    /// Sends a step to the shard of the partition `first`.
+    /// Sends the first step of a single SCAN.
     pub(super) fn begin_walk(
         &mut self,
         request: Request,
         command: CommandId,
         args: &Args<'_>,
-        first: Partition,
+        plan: Plan,
     ) -> Submitted {
-        let (plan, shards) = (
-            Plan::One(self.placement.holder(first)),
-            self.placement.shards(),
-        );
+        let shards = self.placement.shards();
         let unit = Unit::new(command, request.db, OwnedArgs::copy(args), plan, shards);
         let mut transaction = self.new_transaction(request, vec![unit]);
         transaction.is_exec = false;
-        transaction.stage = Stage::Walking { first };
+        transaction.stage = Stage::Walking;
         self.send_parts(&mut transaction, 0, None, OpKind::Run);
         self.keep_or_finish(transaction);
-        Submitted::Pending
+        Submitted::PendingAlone
     }
 
-    /// Joins the answers of the later shards to that of `first`, or requests them if keys are missing.
-    pub(super) fn walk_on(&mut self, transaction: &mut Transaction, first: Partition) {
-        let unit = &mut transaction.units[0];
-        let Some(walk) = unit.row().and_then(|row| row.run.walk()) else {
+    /// Writes the reply of the unit `index` after a hop, or sends its second hop if keys are missing.
+    pub(super) fn walk_on(&mut self, transaction: &mut Transaction, index: usize) {
+        let unit = &mut transaction.units[index];
+        let (Some(walk), Plan::Walk(first)) =
+            (unit.row().and_then(|row| row.run.walk()), &unit.plan)
+        else {
             return;
         };
+        let first = *first;
         let wanted = (walk.wanted)(&unit.args.as_args());
-        if unit.parts.len() > 1 {
-            let step = join(&unit.parts, first, wanted, &self.placement);
-            step.write(&mut unit.reply, transaction.caller.protocol);
-        } else if Step::read(&unit.parts[0])
-            .is_some_and(|step| step.goes_on(first, wanted, &self.placement))
-        {
-            self.send_steps(transaction, first, walk);
+        match Step::read(&unit.parts[0]) {
+            Some(_) if unit.parts.len() > 1 => {
+                let step = join(&unit.parts, first, wanted, &self.placement);
+                step.write(&mut unit.reply, transaction.caller.protocol);
+            }
+            Some(step) if step.goes_on(first, wanted, &self.placement) => {
+                self.send_steps(transaction, index, first, walk);
+            }
+            _ => unit.reply = std::mem::take(&mut unit.parts[0]),
         }
     }
 
-    /// Requests a step from the start of its range from every shard after `first`.
-    fn send_steps(&mut self, transaction: &mut Transaction, first: Partition, walk: &Walk) {
-        let (id, caller) = (transaction.id, transaction.caller);
-        let unit = &mut transaction.units[0];
-        let Some(command) = unit.command else { return };
-        debug_assert_eq!(unit.parts.len(), 1, "the others are asked once");
-        let args = unit.args.as_args();
+    /// Repeats the step at `first`, and requests one from the start of each later range.
+    fn send_steps(
+        &mut self,
+        transaction: &mut Transaction,
+        index: usize,
+        first: Partition,
+        walk: &Walk,
+    ) {
+        let kind = match transaction.stage {
+            Stage::Walking => OpKind::Run,
+            _ => OpKind::RunHeld,
+        };
         self.requests.begin();
+        transaction.units[index].parts[0].clear();
+        self.send_parts(transaction, index, None, kind);
+        let number = transaction.number(index);
+        let unit = &mut transaction.units[index];
+        let Some(command) = unit.command else { return };
+        let args = unit.args.as_args();
         for border in self.placement.borders_after(first) {
-            let mut number = itoa::Buffer::new();
-            let cursor = number
-                .format(cursor::start_of(
-                    self.placement.partitioning().first_slot(border),
-                ))
-                .as_bytes();
+            let slot = self.placement.partitioning().first_slot(border);
+            let mut digits = itoa::Buffer::new();
+            let cursor = digits.format(cursor::start_of(slot)).as_bytes();
             let word = |(at, word)| if at == walk.cursor { cursor } else { word };
             let reply_to = ReplyTo::Transaction {
-                id,
-                unit: 0,
+                id: transaction.id,
+                unit: number,
                 part: unit.parts.len() as u32,
             };
             let words = args.iter().enumerate().map(word);
-            self.requests[self.placement.holder(border)].push(
-                OpKind::Run(command),
-                unit.db,
-                caller,
-                reply_to,
-                words,
-            );
+            let block = &mut self.requests[self.placement.holder(border)];
+            block.push(kind(command), unit.db, transaction.caller, reply_to, words);
             unit.parts.push(Vec::new());
             transaction.remaining += 1;
         }
