@@ -8,6 +8,7 @@ use crate::hyperloglog::Registers;
 use crate::shard::context::Ttl;
 use crate::shard::parcel::{Loan, Parcel};
 use crate::shard::shard_task::ShardTask;
+use crate::time::UnixMillis;
 use crate::value::set::PackedMembers;
 #[cfg(doc)]
 use crate::value::set::Set;
@@ -66,6 +67,13 @@ pub enum Payload {
     After(StreamId),
     /// Read: entries of a stream for a member of a consumer group. Decision: record them as delivered.
     Delivery(Box<Delivery>),
+    /// A shard has granted the locks of a transaction.
+    Grant {
+        /// The shard's time.
+        now: UnixMillis,
+        /// True if clients cache keys of the shard.
+        is_tracked: bool,
+    },
     /// A query that has just been parsed.
     Query(Box<search::Query>),
     /// A task of a query, before or after one of its steps.

@@ -24,6 +24,7 @@ use std::borrow::Cow;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use super::frozen_time::HopTime;
 use super::packed::Packable;
 use crate::command::args::{Args, OwnedArgs, SharedWords, Span};
 use crate::command::flags::Flags;
@@ -172,6 +173,8 @@ pub struct Block {
     pub(super) is_split: bool,
     /// Submission number of operations pushed from now on, see [`Op::submission`].
     pub(super) submission: u32,
+    /// The times of transactions that hold their locks, in the order of their operations.
+    pub(super) hop_times: Vec<HopTime>,
     /// Results of the operations. Shorter than `ops` while the last operations have not run.
     done: Vec<Done>,
     spans: Vec<Span>,
@@ -707,6 +710,7 @@ impl Block {
         self.done.clear();
         self.growths.clear();
         self.groups.clear();
+        self.hop_times.clear();
         self.replies.clear();
         self.large.clear();
         self.spans.clear();

@@ -37,7 +37,6 @@ use crate::key::placement::Placement;
 use crate::key::slot::Slot;
 use crate::keyspace::key::Key;
 use crate::profile::Profile;
-use crate::resp::elements::integer;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::Caller;
 use crate::shard::known_key::KnownKey;
@@ -577,6 +576,7 @@ impl Core {
             is_exclusive: false,
             is_undoable: false,
             is_refused: false,
+            now: UnixMillis::default(),
             ran: 0,
             own: units.len(),
             units,
@@ -598,6 +598,7 @@ impl Core {
     /// Continues a transaction after a complete hop: sends the next hop or finishes.
     pub(super) fn go_on(&mut self, mut transaction: Box<Transaction>) {
         self.advance(&mut transaction);
+        self.freeze_time(&transaction);
         self.keep_or_finish(transaction);
     }
 
@@ -704,9 +705,7 @@ impl Core {
         } else if part == TURN {
             transaction.ready = reply.try_into().ok().map(u64::from_le_bytes).map(WaiterId);
         } else if part == GROUP {
-            let answer = integer(reply).unwrap_or_default();
-            transaction.clean &= answer > 0;
-            transaction.settles |= answer > 1;
+            transaction.take_group_answer(reply, &payload);
         } else if part != UNLOCKED && part != APPLIED {
             let index = transaction.index(unit);
             let unit = &mut transaction.units[index];

@@ -12,6 +12,7 @@ mod cold;
 pub mod core;
 mod core_set;
 pub mod exclusive;
+mod frozen_time;
 mod hops;
 pub mod inbox;
 mod links;

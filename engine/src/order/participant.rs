@@ -85,8 +85,6 @@ pub struct Participant {
     pub(super) held: Vec<Held>,
     pub(super) links: Links,
     pub(super) now: Now,
-    /// The last holder that locked the whole shard, and the time at which its operations run.
-    stopped: Option<(Holder, UnixMillis)>,
     /// The interpreter of scripts.
     pub(super) script_runner: Option<Box<dyn ScriptRunner>>,
     /// The script that is paused here.
@@ -116,7 +114,6 @@ impl Participant {
             held: Vec::new(),
             links: Links::default(),
             now: Now::default(),
-            stopped: None,
             script_runner: None,
             paused: None,
             script_states: HashMap::default(),
@@ -361,9 +358,11 @@ impl Participant {
             OpKind::RunHeld(_)
             | OpKind::Gather { .. }
             | OpKind::LookUp(_)
-            | OpKind::Apply { .. }
-            | OpKind::Enqueue { .. }
-            | OpKind::ShardTask => self.run_ops(block, first, count, turn),
+            | OpKind::Apply { .. } => {
+                let now = block.frozen_time(first).unwrap_or(now);
+                self.run_ops(block, first, count, Turn { now, ..turn });
+            }
+            OpKind::Enqueue { .. } | OpKind::ShardTask => self.run_ops(block, first, count, turn),
             // These operations release others that wait, so they must not wait for a lock themselves.
             OpKind::Serve(_)
             | OpKind::StillBlocked(_)
@@ -597,33 +596,6 @@ impl Participant {
         goes_on
     }
 
-    /// Returns the time at which an operation runs. While one holder has locked the whole shard, time stands still for
-    /// its operations, so that all commands of a script agree on which keys have expired.
-    #[inline]
-    pub(super) fn time_of(&mut self, kind: OpKind, now: UnixMillis) -> UnixMillis {
-        if !matches!(
-            kind,
-            OpKind::RunHeld(_) | OpKind::Gather { .. } | OpKind::LookUp(_) | OpKind::Apply { .. }
-        ) {
-            return now;
-        }
-        self.stopped_time(now)
-    }
-
-    /// Returns the time of the first operation of the holder that has locked the whole shard; `now` if there is none.
-    pub(super) fn stopped_time(&mut self, now: UnixMillis) -> UnixMillis {
-        let Some(holder) = self.locks.holder_of_everything() else {
-            return now;
-        };
-        match self.stopped {
-            Some((stopped_by, at)) if stopped_by == holder => at,
-            _ => {
-                self.stopped = Some((holder, now));
-                now
-            }
-        }
-    }
-
     /// Returns false if the rest of the group must not run.
     #[inline]
     fn run_op(&mut self, block: &mut Block, index: usize, now: UnixMillis) -> bool {
@@ -632,7 +604,6 @@ impl Participant {
             block.ops[index].db,
             block.ops[index].caller,
         );
-        let now = self.time_of(kind, now);
         let asker = |id, command| Asker {
             id,
             command,
@@ -650,6 +621,10 @@ impl Participant {
                 self.run_query_op(command, block, index, now)
             }
             OpKind::Group(group) => {
+                if block.group(group).keep_for.is_some() {
+                    let is_tracked = self.shard.tracking.is_used();
+                    block.set_payload(index, Payload::Grant { now, is_tracked });
+                }
                 let watcher = block.group(group).watcher;
                 return self.check_watch(block, watcher, now);
             }

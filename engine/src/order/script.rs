@@ -254,17 +254,11 @@ impl<'a> ScriptShard<'a> {
         let mut called = Called::Elsewhere;
         let mut on_lender = |lender: &mut Core| {
             let lender = &mut lender.participant;
-            let (now, reach) = match &mut self.reach {
-                Reach::Everything(place, ran) => (
-                    lender.stopped_time(self.now),
-                    Reach::Everything(*place, ran),
-                ),
+            let reach = match &mut self.reach {
+                Reach::Everything(place, ran) => Reach::Everything(*place, ran),
                 Reach::Declared(holder, _, place, ran) => {
                     match lender.script_states.get_mut(holder) {
-                        Some(writes) => (
-                            writes.time(self.now),
-                            Reach::Declared(*holder, writes, *place, ran),
-                        ),
+                        Some(writes) => Reach::Declared(*holder, writes, *place, ran),
                         None => return,
                     }
                 }
@@ -274,7 +268,7 @@ impl<'a> ScriptShard<'a> {
                 &mut lender.shard,
                 &lender.locks,
                 reach,
-                now,
+                self.now,
             ));
         };
         if let Some(borrowed) = &mut self.borrowed {
@@ -375,6 +369,11 @@ impl Core {
         borrowed: &'a mut dyn Borrowed,
     ) -> Option<ScriptShard<'a>> {
         let transaction = self.transactions.get_mut(&exclusive.id())?;
+        if transaction.is_undoable {
+            // Since the grant of its locks, the script may have waited for a slow one on other keys.
+            transaction.now = transaction.now.max(now);
+        }
+        let now = transaction.now;
         let participant = &mut self.participant;
         let holder = Holder(exclusive.id().0);
         let place = participant.locks.position_of(holder);

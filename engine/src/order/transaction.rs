@@ -31,6 +31,7 @@ use crate::shard::DbIndex;
 use crate::shard::context::Caller;
 use crate::shard::tiering::UNREADABLE;
 use crate::shard::waiting::WaiterId;
+use crate::time::UnixMillis;
 use crate::value::string::shared::SharedBytes;
 
 /// Most bytes that are copied to give each key of a command its words. Longer commands are shared,
@@ -331,6 +332,8 @@ pub(super) struct Transaction {
     pub is_undoable: bool,
     /// True if a shard could not run an operation, as it would not be undoable.
     pub is_refused: bool,
+    /// The time of the commands under its locks, see [`super::frozen_time`].
+    pub now: UnixMillis,
     /// Number of commands that have run and were removed from `units`.
     pub ran: u32,
     pub units: Vec<Unit>,
@@ -364,6 +367,18 @@ impl Transaction {
     /// The properties of the client that a unit belongs to.
     pub(super) fn caller_of(&self, index: usize) -> Caller {
         self.units[index].caller.unwrap_or(self.caller)
+    }
+
+    /// Takes a shard's answer to a group, see [`super::block::Group`].
+    pub(super) fn take_group_answer(&mut self, reply: &[u8], payload: &Payload) {
+        let answer = integer(reply).unwrap_or_default();
+        self.clean &= answer > 0;
+        self.settles |= answer > 1;
+        if let Payload::Grant { now, is_tracked } = *payload {
+            self.now = self.now.max(now);
+            // The invalidations of a script are sent when it commits, and must not follow its reply.
+            self.settles |= self.is_undoable && (is_tracked || self.caller.tracks);
+        }
     }
 
     /// True if all shards are locked as a whole.

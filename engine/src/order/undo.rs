@@ -44,7 +44,6 @@ pub(super) struct Uncommitted {
     stats: ShardStats,
     /// Counters of the shard at the last `begin`.
     before: Before,
-    now: Option<UnixMillis>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -56,11 +55,6 @@ struct Before {
 }
 
 impl Uncommitted {
-    /// Returns the time at which all of the script's commands run on this shard: that of the first one.
-    pub(super) fn time(&mut self, now: UnixMillis) -> UnixMillis {
-        *self.now.get_or_insert(now)
-    }
-
     /// Begins a series of the script's own operations.
     pub(super) fn begin(&mut self, shard: &mut Shard) {
         self.before = Before {
@@ -175,7 +169,6 @@ impl Participant {
         let goes_on = match uncommitted.keep_for(&mut self.shard, block, op) {
             true => {
                 uncommitted.begin(&mut self.shard);
-                let now = uncommitted.time(now);
                 let goes_on = self.run_and_record(block, index, changes, now);
                 uncommitted.end(&mut self.shard);
                 goes_on

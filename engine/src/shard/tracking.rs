@@ -129,10 +129,16 @@ impl TrackTable {
         debug_assert!(readers.is_sorted());
     }
 
+    /// True if a change of a key may cause an invalidation.
+    #[inline]
+    pub(crate) fn is_used(&self) -> bool {
+        self.keys > 0 || !self.prefixes.is_empty()
+    }
+
     /// Records a change of a key.
     #[inline]
     pub(crate) fn touch(&mut self, key: &[u8]) {
-        if self.keys > 0 || !self.prefixes.is_empty() {
+        if self.is_used() {
             self.invalidate(key);
         }
     }

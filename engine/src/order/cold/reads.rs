@@ -249,7 +249,7 @@ impl Participant {
         let Some(keys) = take_keys(&self.shard, row, op.db, &args, turn.now) else {
             return false;
         };
-        let (now, reply_to) = (self.time_of(op.kind, turn.now), op.reply_to);
+        let (now, reply_to) = (turn.now, op.reply_to);
         let mut read = Read {
             from: turn.from,
             command,
