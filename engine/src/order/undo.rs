@@ -21,7 +21,6 @@ use crate::effect::notice::Notice;
 use crate::effect::stream::LogStream;
 use crate::shard::stats::ShardStats;
 use crate::shard::undo_record::UndoRecord;
-use crate::shard::watch::WatcherId;
 use crate::shard::{DbIndex, Shard};
 use crate::time::UnixMillis;
 
@@ -37,8 +36,6 @@ pub(super) struct Uncommitted {
     /// Log entries of the script. Between `begin` and `end` this holds the entries of all others instead.
     log: LogStream,
     notices: Vec<Notice>,
-    /// Watchers of the keys that the script has changed.
-    seen_by: Vec<WatcherId>,
     changes: u64,
     more_elements: i64,
     stats: ShardStats,
@@ -64,16 +61,12 @@ impl Uncommitted {
             stats: shard.stats,
         };
         self.exchange_log(shard);
-        shard.watch.begin_notes();
         shard.begin_recording(self.record.take());
     }
 
     /// Ends the series; later operations are not the script's.
     pub(super) fn end(&mut self, shard: &mut Shard) {
         self.record = shard.end_recording();
-        let seen_by = shard.watch.end_notes();
-        shard.watch.forget(&seen_by);
-        self.seen_by.extend(seen_by);
         self.exchange_log(shard);
         self.notices
             .extend(shard.split_notices(self.before.notices));
@@ -124,12 +117,12 @@ impl Uncommitted {
         self.keep(shard, table().row(command), op.db, &block.args(op), key)
     }
 
-    /// Makes the writes permanent and visible: passes on log entries, notifications and changes of watched keys.
+    /// Makes the writes permanent and visible: passes on log entries, notifications and the uses of watched and cached keys.
     pub(super) fn commit(self, shard: &mut Shard) {
         shard.log.append(self.log);
         shard.add_notices(self.notices);
-        shard.watch.remember(&self.seen_by);
         if let Some(record) = self.record {
+            shard.report_held_uses(&record);
             shard.discard_record(record);
         }
     }

@@ -157,7 +157,7 @@ impl<'a> ShardContext<'a> {
         if let Some(reader) = self.caller.origin().filter(|_| self.caller.tracks)
             && self.shard.owned_slots.holds(key)
         {
-            self.shard.tracking.remember(key, reader);
+            self.shard.report_read(key, reader);
         }
     }
 
@@ -288,16 +288,23 @@ impl<'a> ShardContext<'a> {
             random,
             eviction,
             stats,
+            undo,
             ..
         } = &mut *self.shard;
         let database: *mut Database = &mut databases[self.db.0 as usize];
         let (now, due_by, no_touch) = (self.now, self.due_by, self.caller.no_touch);
+        let db = self.db;
         let touch = |old| {
             if no_touch {
-                old
-            } else {
-                access::touched(old, limits, now, random, &mut eviction.evidence)
+                return old;
             }
+            let new = access::touched(old, limits, now, random, &mut eviction.evidence);
+            if let Some(record) = undo
+                && new != old
+            {
+                record.keep_access(db, key, old);
+            }
+            new
         };
         // SAFETY: the database is borrowed from `self.shard`, which is borrowed for as long as the returned entry. The
         // borrow checker does not see that the borrow ends in the branches that return `None`.
@@ -373,10 +380,16 @@ impl<'a> ShardContext<'a> {
             limits,
             random,
             eviction,
+            undo,
             ..
         } = &mut *self.shard;
         if let Some(mut entry) = databases[db].get_to_touch(key) {
             let bits = access::touched(entry.access(), limits, now, random, &mut eviction.evidence);
+            if let Some(record) = undo
+                && bits != entry.access()
+            {
+                record.keep_access(self.db, key, entry.access());
+            }
             entry.set_access(bits);
         }
     }
@@ -504,6 +517,7 @@ impl<'a> ShardContext<'a> {
             limits,
             random,
             eviction,
+            undo,
             ..
         } = &mut *self.shard;
         let mut entry = databases[self.db.0 as usize].get_mut(key)?;
@@ -528,6 +542,9 @@ impl<'a> ShardContext<'a> {
                 ),
             );
             if old != new {
+                if let Some(record) = undo {
+                    record.keep_access(self.db, key, old);
+                }
                 entry.set_access(new);
             }
         }

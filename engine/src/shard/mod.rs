@@ -281,11 +281,7 @@ impl Shard {
             "a shard changes keys of its own"
         );
         self.changes += 1;
-        if !self.watch.is_empty() {
-            let exists = self.database(db).get(key).is_some();
-            self.watch.touch(db, key.bytes(), exists);
-        }
-        self.tracking.touch(key.bytes());
+        self.report_write(db, key);
         self.index_write(db, key);
         self.note_own_expiry(db, key);
         self.note_write_time(db, key);
@@ -305,7 +301,12 @@ impl Shard {
     #[cold]
     fn store_write_time(&mut self, db: DbIndex, key: Key<'_>) {
         let bits = access::fresh(&self.limits, self.command_time);
-        if let Some(mut entry) = self.database_mut(db).get_to_touch(key) {
+        if let Some(mut entry) = self.databases[db.0 as usize].get_to_touch(key) {
+            if let Some(record) = &mut self.undo
+                && bits != entry.access()
+            {
+                record.keep_access(db, key, entry.access());
+            }
             entry.set_access(bits);
         }
     }

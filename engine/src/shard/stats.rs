@@ -54,6 +54,7 @@ impl ShardStats {
 
     /// Subtracts what was counted for commands that were undone.
     pub(crate) fn take_back(&mut self, other: ShardStats) {
-        *self = self.each(other, u64::wrapping_sub);
+        // CONFIG RESETSTAT may have come in between.
+        *self = self.each(other, u64::saturating_sub);
     }
 }

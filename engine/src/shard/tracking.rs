@@ -105,6 +105,11 @@ impl TrackTable {
         std::mem::replace(&mut self.writer, writer)
     }
 
+    /// The connection that runs the current command.
+    pub(super) fn writer(&self) -> Option<Origin> {
+        self.writer
+    }
+
     /// True if a client's command is running.
     #[inline]
     pub(crate) fn is_of_client(&self) -> bool {

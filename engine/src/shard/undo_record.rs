@@ -9,14 +9,16 @@
 //! | of a string in place | [`super::string_guard::StringGuard`] |
 //! | deletion, also by expiry | [`Shard::remove_now`] |
 //! | of an expiry | [`super::context::ShardContext::set_expiry`] |
+//! | of the access bits | [`UndoRecord::keep_access`] |
 //! | expiry of fields | [`Shard::keep_due_fields`] |
 //! | a value replaces another one, or moves | [`Shard::keep_for_command`] before the command, so that SET pays nothing |
 //!
 //! Invariant: reversing the steps from the last to the first restores elements, their order, encodings, the nodes of
-//! lists and streams, and expiries. Spare capacity and the time of the last access may differ.
+//! lists and streams, expiries, and access bits. Spare capacity may differ.
 
 mod commands;
 mod former;
+mod observers;
 #[cfg(test)]
 mod tests;
 
@@ -52,7 +54,8 @@ pub(crate) struct UndoRecord {
     bytes: Vec<u8>,
     /// Hash and index of the steps that restore a whole entry.
     whole: HashTable<(u64, usize)>,
-    /// Memory of all other steps, without `bytes`.
+    uses: Vec<observers::HeldUse>,
+    /// Memory of all other steps and of `uses`, without `bytes`.
     part_bytes: usize,
 }
 
@@ -106,6 +109,15 @@ impl UndoRecord {
         let old = old.map(|(value, at)| (value.with_bytes(|value| self.store(value)), at));
         let name = self.store(name);
         self.push(db, key, Former::Field(name, old));
+    }
+
+    /// Saves the access bits of `key`, which are about to change. Nothing stops a script that only reads, so a full record
+    /// omits them.
+    #[inline(never)]
+    pub(super) fn keep_access(&mut self, db: DbIndex, key: Key<'_>, bits: u32) {
+        if !self.is_full() && !self.has_whole(db, key) {
+            self.push(db, key, Former::Access(bits));
+        }
     }
 
     fn is_full(&self) -> bool {
@@ -226,8 +238,11 @@ impl Shard {
         assert!(self.undo.is_none(), "a rollback is not recorded");
         while let Some(Step { db, key, former }) = record.steps.pop() {
             let key = Key::new(&record.bytes[key], self.seed);
+            let was_written = !matches!(former, Former::Access(_));
             former.restore(self, db, key, &record.bytes);
-            self.index_again(db, key);
+            if was_written {
+                self.index_again(db, key);
+            }
         }
         self.discard_record(record);
     }
@@ -243,9 +258,11 @@ impl Shard {
                 self.retired.push(Retired::of_value(parcel.value));
             }
         }
-        if record.steps.capacity() <= REUSED_STEPS && record.bytes.capacity() <= REUSED_BYTES {
+        let steps = record.steps.capacity().max(record.uses.capacity());
+        if steps <= REUSED_STEPS && record.bytes.capacity() <= REUSED_BYTES {
             record.bytes.clear();
             record.whole.clear();
+            record.uses.clear();
             record.part_bytes = 0;
             self.spare_undo = Some(record);
         }

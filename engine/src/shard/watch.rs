@@ -44,8 +44,6 @@ pub struct WatchTable {
     by_key: Map<KeyName, Vec<Watch>>,
     keys_of: Map<WatcherId, Vec<KeyName>>,
     dirty: HashSet<WatcherId, foldhash::fast::RandomState>,
-    /// Watchers that became dirty since [`WatchTable::begin_notes`].
-    noted: Option<Vec<WatcherId>>,
     /// The same changes end the tokens of compare-and-swap.
     tokens: ByPartition<Tokens>,
 }
@@ -169,37 +167,10 @@ impl WatchTable {
             if watch.expired && !exists {
                 // The key counted as missing, and it is missing now.
                 watch.expired = false;
-            } else if self.dirty.insert(watch.watcher) {
-                self.noted
-                    .iter_mut()
-                    .for_each(|noted| noted.push(watch.watcher));
+            } else {
+                self.dirty.insert(watch.watcher);
             }
         }
-    }
-
-    /// Starts to list the watchers of changes that may be undone.
-    pub(crate) fn begin_notes(&mut self) {
-        debug_assert!(self.noted.is_none(), "notes are not nested");
-        self.noted = Some(Vec::new());
-    }
-
-    /// Returns the watchers of keys that have changed since [`WatchTable::begin_notes`].
-    pub(crate) fn end_notes(&mut self) -> Vec<WatcherId> {
-        debug_assert!(self.noted.is_some(), "notes end once");
-        self.noted.take().unwrap_or_default()
-    }
-
-    /// Marks these watchers as clean, as the changes are undone or not committed yet.
-    pub(crate) fn forget(&mut self, noted: &[WatcherId]) {
-        for watcher in noted {
-            self.dirty.remove(watcher);
-        }
-    }
-
-    /// Marks those of these connections as dirty that still have watches.
-    pub(crate) fn remember(&mut self, noted: &[WatcherId]) {
-        let watches = |watcher: &&WatcherId| self.keys_of.contains_key(*watcher);
-        self.dirty.extend(noted.iter().filter(watches).copied());
     }
 
     /// Records that all keys of `db` were replaced at once (FLUSHDB, SWAPDB). `before` and `after` return the state of
@@ -224,11 +195,7 @@ impl WatchTable {
                     Presence::Expired if watch.expired => {}
                     Presence::Expired if was == Presence::Missing => watch.expired = true,
                     _ => {
-                        if self.dirty.insert(watch.watcher) {
-                            self.noted
-                                .iter_mut()
-                                .for_each(|noted| noted.push(watch.watcher));
-                        }
+                        self.dirty.insert(watch.watcher);
                     }
                 }
             }

@@ -35,6 +35,8 @@ pub(in crate::shard) enum Former {
     Cold(Cold, Option<UnixMillis>, u32),
     /// The expiry of the key.
     Expiry(Option<UnixMillis>),
+    /// The access bits of the key.
+    Access(u32),
     /// The length of a string, and its bytes from an offset on.
     Bytes { len: usize, at: usize, old: Stored },
     /// A field of a hash table, with value and expiry.
@@ -88,6 +90,11 @@ impl Former {
             }
             Former::Cold(cold, expiry, access) => database.put_cold(key, cold, expiry, access),
             Former::Expiry(expiry) => drop(database.set_expiry(key, expiry)),
+            Former::Access(bits) => {
+                if let Some(mut entry) = database.get_to_touch(key) {
+                    entry.set_access(bits);
+                }
+            }
             Former::Bytes { len, at, old } => {
                 let entry = database.get_mut(key).expect("the string is restored");
                 let range = at..at + old.len();
