@@ -10,10 +10,12 @@ use engine::command::table::CommandId;
 use engine::effect::readers::Readers;
 use engine::resp::reply::Protocol;
 
+use crate::held_log::HeldLog;
 use crate::host::{Call, Environment, Host};
 use crate::libraries::json_settings::Settings;
 use crate::library::Function;
 use crate::lua_ref::LuaRef;
+use crate::random::RunRandom;
 
 /// Reason for which a script yields its core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +50,10 @@ pub(crate) struct CallContext {
     pub client_protocol: Protocol,
     /// Limits and options of `cjson`.
     pub json: Settings,
+    /// Lines of `redis.log`.
+    pub log: HeldLog,
+    /// The use of `math.random`.
+    pub random: RunRandom,
     /// Functions registered so far by the library that is being loaded; None while none is.
     pub registered: Option<Vec<Registered>>,
     /// Error with which the script has to terminate.
@@ -76,11 +82,23 @@ impl CallContext {
             text: Vec::new(),
             client_protocol: Protocol::Resp2,
             json: Settings::default(),
+            log: HeldLog::default(),
+            random: RunRandom::default(),
             registered: None,
             ends: None,
             busy_threshold: None,
             steps: 0,
         }
+    }
+
+    /// The next number of `math.random`, in `0.0..1.0`.
+    pub(crate) fn next_fraction(&mut self) -> f64 {
+        self.random.next_fraction(&self.environment.random)
+    }
+
+    /// Writes the lines of `redis.log` that have waited long enough.
+    pub(crate) fn write_due_lines(&mut self) {
+        self.log.write_if_due(self.environment.now);
     }
 
     /// The host, with the current command and the buffer for its reply. None while no script runs.

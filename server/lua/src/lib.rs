@@ -12,6 +12,7 @@ mod call_context;
 pub mod commands;
 mod context_ptr;
 mod heap;
+mod held_log;
 mod host;
 mod interpreter;
 mod libraries;

@@ -1,5 +1,6 @@
 //! Libraries in one Lua machine. A machine loads a library at the first call of one of its functions, and again after any
-//! library has changed.
+//! library has changed. It also runs the library's code again after an undone call, whose changes of the library's variables
+//! would mislead the repeated call.
 
 use std::collections::HashMap;
 use std::ffi::CStr;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use engine::command::error::CommandError;
 
 use super::call_context::Registered;
+use super::held_log::HeldLog;
 use super::host::Environment;
 use super::library::{Function, Library, Named};
 use super::machine::{Machine, finish, push_words, text_of};
@@ -32,29 +34,55 @@ thread_local! {
     static READER: Cell<Option<Machine>> = const { Cell::new(None) };
 }
 
-/// Functions that a machine has loaded, by their lower-case names.
+/// The libraries that a machine has loaded.
 #[derive(Default)]
 pub(super) struct Loaded {
-    functions: HashMap<Vec<u8>, LuaRef>,
+    /// The compiled code of libraries, by their names.
+    libraries: HashMap<Vec<u8>, LuaRef>,
+    /// Functions by their lower-case names.
+    functions: HashMap<Vec<u8>, LoadedFunction>,
+    /// The code of the library to which the last run belongs; None for a script.
+    pub called: Option<LuaRef>,
     generation: u64,
 }
 
+struct LoadedFunction {
+    callback: LuaRef,
+    library: LuaRef,
+}
+
 impl Machine {
-    /// Runs the code of a library and returns the functions it registered; the caller releases their references. The error is
-    /// Lua's message.
-    pub(super) fn load_library(&mut self, code: &[u8]) -> Result<Vec<Registered>, String> {
+    fn on_call_stack<T>(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> Result<T, String>,
+    ) -> Result<T, String> {
         // The stack of the current thread may be too small for the calls that Lua can nest.
         let mut stack = self
             .call_stack
             .take()
             .or_else(new_stack)
             .ok_or("not enough memory")?;
-        let registered = corosensei::on_stack(&mut stack, || self.run_library(code));
+        let result = corosensei::on_stack(&mut stack, || work(self));
         self.call_stack = Some(stack);
-        registered
+        result
     }
 
-    fn run_library(&mut self, code: &[u8]) -> Result<Vec<Registered>, String> {
+    /// Compiles a library; the caller releases the reference. The error is Lua's message.
+    fn compile_library(&mut self, code: &[u8]) -> Result<LuaRef, String> {
+        let mut result = Err(String::from("not enough memory"));
+        self.protected(&mut |stack| {
+            result = match stack.load(code, FUNCTION) {
+                true => Ok(LuaRef(stack.make_ref())),
+                false => Err(format!("Error compiling function: {}", text_of(stack))),
+            };
+        });
+        self.reset();
+        result
+    }
+
+    /// Runs the code of a library and returns the functions it registered; the caller releases their references. The error is
+    /// Lua's message.
+    fn run_library(&mut self, code: LuaRef) -> Result<Vec<Registered>, String> {
         let mut context = self.context();
         context.registered = Some(Vec::new());
         context.ends = None;
@@ -63,10 +91,7 @@ impl Machine {
         let mut fault = Some(String::from("not enough memory"));
         let (handler, begin) = (self.handler(), self.loading());
         self.protected(&mut |stack| {
-            if !stack.load(code, FUNCTION) {
-                fault = Some(format!("Error compiling function: {}", text_of(stack)));
-                return;
-            }
+            stack.push_ref(code.0);
             stack.push_ref(handler.0);
             stack.push_ref(begin.0);
             stack.push_boolean(true);
@@ -99,8 +124,12 @@ impl Machine {
     }
 
     /// Loads a library only to learn which functions it registers.
-    pub(super) fn try_library(&mut self, code: &[u8]) -> Result<Vec<Function>, String> {
-        let registered = self.load_library(code)?;
+    fn try_library(&mut self, code: &[u8]) -> Result<Vec<Function>, String> {
+        let code = self.compile_library(code)?;
+        let registered = self.run_library(code);
+        self.commit();
+        self.drop_refs(std::iter::once(code));
+        let registered = registered?;
         self.drop_refs(registered.iter().map(|registered| registered.callback));
         Ok(registered
             .into_iter()
@@ -118,18 +147,56 @@ impl Machine {
     ) -> Result<LuaRef, String> {
         if self.loaded.generation != generation {
             let former = std::mem::take(&mut self.loaded);
-            self.drop_refs(former.functions.into_values());
+            self.drop_refs(former.functions.values().map(|function| function.callback));
+            self.drop_refs(former.libraries.into_values());
             self.loaded.generation = generation;
         }
         let name = name.to_ascii_lowercase();
         if !self.loaded.functions.contains_key(&name) {
-            for Registered { function, callback } in self.load_library(library.code())? {
-                let name = function.name.to_ascii_lowercase();
-                self.loaded.functions.insert(name, callback);
-            }
+            self.on_call_stack(|machine| machine.load_library(library))?;
         }
-        let found = self.loaded.functions.get(&name).copied();
-        found.ok_or_else(|| String::from("Function not found"))
+        let found = self
+            .loaded
+            .functions
+            .get(&name)
+            .ok_or("Function not found")?;
+        self.loaded.called = Some(found.library);
+        Ok(found.callback)
+    }
+
+    fn load_library(&mut self, library: &Library) -> Result<(), String> {
+        let code = match self.loaded.libraries.get(&library.name) {
+            Some(code) => *code,
+            None => self.compile_library(library.code())?,
+        };
+        self.loaded.libraries.insert(library.name.clone(), code);
+        // FUNCTION LOAD has written the library's lines.
+        self.context().log = HeldLog::muted();
+        let registered = self.run_library(code);
+        self.context().log = HeldLog::default();
+        for Registered { function, callback } in registered? {
+            let loaded = LoadedFunction {
+                callback,
+                library: code,
+            };
+            self.loaded
+                .functions
+                .insert(function.name.to_ascii_lowercase(), loaded);
+        }
+        Ok(())
+    }
+
+    /// Forgets the functions of the library that was called last, and with them its variables.
+    pub(super) fn reset_called_library(&mut self) {
+        let Some(library) = self.loaded.called.take() else {
+            return;
+        };
+        let functions = self
+            .loaded
+            .functions
+            .extract_if(|_, function| function.library.0 == library.0);
+        let callbacks: Vec<LuaRef> = functions.map(|(_, function)| function.callback).collect();
+        self.drop_refs(callbacks.into_iter());
     }
 
     /// Runs a loaded function with the context's `words` as its arguments, and leaves its reply in the context.
@@ -179,7 +246,7 @@ impl Library {
                 Machine::new(0, environment).ok_or(CommandError::new("ERR not enough memory"))?
             }
         };
-        let functions = machine.try_library(named.code(source));
+        let functions = machine.on_call_stack(|machine| machine.try_library(named.code(source)));
         let functions = functions.map_err(|why| CommandError::with(format!("ERR {why}")))?;
         READER.set(Some(machine).filter(|it| it.used_memory() < MAX_READER_BYTES));
         if functions.is_empty() {

@@ -170,6 +170,7 @@ impl Machine {
     pub(super) fn run_script(&mut self, script: LuaRef, name: Sha, keys: usize) {
         let (globals, handler, mut context) = (self.globals, self.handler, self.context());
         self.has_script_arguments = true;
+        self.loaded.called = None;
         let fine = self.protected(&mut |stack| {
             stack.push_ref(globals.0);
             let words = context.call.words.as_args();
@@ -210,6 +211,13 @@ impl Machine {
             self.stack().truncate(0);
         }
         self.used_before = self.used_memory();
+    }
+
+    /// Lets the last run take effect outside the machine: in the log, and on the generator of `math.random`.
+    pub fn commit(&mut self) {
+        let context = &mut *self.context();
+        context.log.write();
+        std::mem::take(&mut context.random).commit(&context.environment.random);
     }
 
     /// Returns the reply of the last run. Small buffers stay for the next run; large ones are released.

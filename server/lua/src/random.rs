@@ -2,7 +2,7 @@
 //! on every server.
 //!
 //! It is the 48-bit linear congruential generator that POSIX defines for `lrand48`. All scripts of the process share its state,
-//! which is never reset.
+//! which is never reset. Scripts run at the same time, so one that sets a seed has a state of its own until it ends.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -24,35 +24,68 @@ impl Default for ScriptRandom {
     }
 }
 
-impl ScriptRandom {
+/// The use of the generator by one run.
+#[derive(Default)]
+pub(crate) struct RunRandom {
+    /// The run's own state, once it has set a seed.
+    seeded: Option<u64>,
+    /// The latest draws from the shared state between which no other run has drawn.
+    draws: Option<Draws>,
+}
+
+/// The shared state around a series of draws.
+#[derive(Clone, Copy)]
+struct Draws {
+    before: u64,
+    after: u64,
+}
+
+fn step(state: u64) -> u64 {
+    state.wrapping_mul(MULTIPLIER).wrapping_add(INCREMENT) & STATE
+}
+
+impl RunRandom {
     /// Returns the next number in `0.0..1.0`.
-    pub(crate) fn next_fraction(&self) -> f64 {
+    pub(crate) fn next_fraction(&mut self, shared: &ScriptRandom) -> f64 {
         const GREATEST: u64 = (1 << DRAWN) - 1;
-        let step = |state: u64| state.wrapping_mul(MULTIPLIER).wrapping_add(INCREMENT) & STATE;
+        self.seeded = self.seeded.map(step);
+        let state = self.seeded.unwrap_or_else(|| self.advance(shared));
+        ((state >> (48 - DRAWN)) % GREATEST) as f64 / GREATEST as f64
+    }
+
+    /// Advances the shared state, and returns it.
+    fn advance(&mut self, shared: &ScriptRandom) -> u64 {
         let next = |state| Some(step(state));
-        // `fetch_update` can't fail, as the closure always returns a state.
-        let former = self
-            .0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
-        let drawn = step(former.unwrap_or_default()) >> (48 - DRAWN);
-        (drawn % GREATEST) as f64 / GREATEST as f64
-    }
-
-    /// Current state, for [`ScriptRandom::restore`].
-    pub fn state(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    /// Returns to an earlier state.
-    pub fn restore(&self, state: u64) {
-        self.0.store(state, Ordering::Relaxed);
+        let (Ok(former) | Err(former)) =
+            shared
+                .0
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let series = self.draws.filter(|draws| draws.after == former);
+        let before = series.map_or(former, |draws| draws.before);
+        let after = step(former);
+        self.draws = Some(Draws { before, after });
+        after
     }
 
     /// Seeds the generator with the low 32 bits of the integer part of `seed`.
-    pub(crate) fn seed(&self, seed: f64) {
-        let seed = seed as i64 as u32;
-        let state = u64::from(seed) << 16 | SEEDED;
-        self.0.store(state, Ordering::Relaxed);
+    pub(crate) fn seed(&mut self, seed: f64) {
+        self.seeded = Some(u64::from(seed as i64 as u32) << 16 | SEEDED);
+    }
+
+    /// Lets later scripts continue the sequence of this run's seed.
+    pub(crate) fn commit(self, shared: &ScriptRandom) {
+        if let Some(state) = self.seeded {
+            shared.0.store(state, Ordering::Relaxed);
+        }
+    }
+
+    /// Gives the numbers back, unless another run has drawn since: its numbers would come a second time.
+    pub(crate) fn undo(self, shared: &ScriptRandom) {
+        if let Some(Draws { before, after }) = self.draws {
+            _ = shared
+                .0
+                .compare_exchange(after, before, Ordering::Relaxed, Ordering::Relaxed);
+        }
     }
 }
 
@@ -61,7 +94,20 @@ mod tests {
     use super::*;
 
     fn first_three(random: &ScriptRandom) -> [f64; 3] {
-        std::array::from_fn(|_| random.next_fraction())
+        std::array::from_fn(|_| RunRandom::default().next_fraction(random))
+    }
+
+    #[test]
+    fn an_undone_run_gives_back_only_its_own_numbers() {
+        let shared = ScriptRandom::default();
+        let mut run = RunRandom::default();
+        let first = run.next_fraction(&shared);
+        run.next_fraction(&shared);
+        std::mem::take(&mut run).undo(&shared);
+        assert_eq!(run.next_fraction(&shared), first);
+        let of_others = first_three(&shared);
+        run.undo(&shared);
+        assert!(!first_three(&shared).contains(&of_others[0]));
     }
 
     #[test]
@@ -87,7 +133,9 @@ mod tests {
                 [0.041630344484760586, 0.4544924448498024, 0.8348172185173338],
             ),
         ] {
-            random.seed(seed);
+            let mut run = RunRandom::default();
+            run.seed(seed);
+            run.commit(&random);
             assert_eq!(first_three(&random), expected, "{seed}");
         }
     }

@@ -16,6 +16,7 @@ use mlua_sys as ffi;
 
 use super::call_context::{CallContext, Pause};
 use super::context_ptr::ContextPtr;
+use super::held_log::HeldLog;
 use super::host::{Call, Host};
 use super::lua_ref::LuaRef;
 use super::machine::Machine;
@@ -68,7 +69,7 @@ pub struct Invocation<'a> {
 
 /// Result of starting or resuming a script.
 pub enum Turn {
-    /// The script has ended; [`Machine::take_reply`] returns its reply.
+    /// The script has ended; [`Machine::take_reply`] returns its reply, and [`Machine::commit`] has to follow.
     Ended(Machine),
     /// The script yielded: it waits for a command, or its time slice is over.
     Paused(Running, Pause),
@@ -137,6 +138,7 @@ impl Running {
             context.reply.clear();
             context.reply.extend_from_slice(reply);
         }
+        context.write_due_lines();
         context.busy_threshold = Some(TURN);
         context.turn_began = (context.environment.now)();
         self.turn(host)
@@ -152,6 +154,19 @@ impl Running {
                 Turn::Paused(running, _) => self = running,
             }
         }
+    }
+
+    /// As [`Running::end`], for a run that will be repeated. It leaves no line in the log, no used random number, and no
+    /// change of its library's variables.
+    pub fn undo(mut self, why: &'static str, host: &mut dyn Host) -> Machine {
+        // The script may catch the error, and log it.
+        self.context().log = HeldLog::muted();
+        let mut machine = self.end(why, host);
+        machine.reset_called_library();
+        let context = &mut *machine.context();
+        context.log = HeldLog::default();
+        std::mem::take(&mut context.random).undo(&context.environment.random);
+        machine
     }
 
     fn turn(mut self, host: &mut dyn Host) -> Turn {
@@ -222,6 +237,7 @@ impl ContextPtr {
     /// Suspends the script if its time slice is over. Returns false if it has to terminate.
     #[cold]
     fn check_time(&mut self) -> bool {
+        self.write_due_lines();
         if self.ends.is_none() && self.is_impatient() && !self.yielder.is_null() {
             CallContext::pause(self, Pause::Long);
         }

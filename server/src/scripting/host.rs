@@ -66,8 +66,6 @@ pub(super) struct RunContext {
     pub has_written: bool,
     /// Time since 1970 that the script read first. TIME returns the same value until the script ends or is slow.
     pub time: Option<Duration>,
-    /// State of `math.random` when the script began, restored if the run is rolled back.
-    pub random_before: u64,
     /// Records which arguments the script uses as keys; None if that is not needed.
     pub key_recorder: Option<KeyRecorder>,
     /// Start of the run, by [`uptime`].

@@ -268,6 +268,7 @@ impl Pool {
 
     fn end(&mut self, mut machine: Machine, mut traces: Traces) -> Step {
         self.process.scripting.busy.clear(self.core);
+        machine.commit();
         let reply = machine.take_reply();
         self.traces.append(&mut traces);
         self.keep(machine, traces);
@@ -294,10 +295,8 @@ impl Pool {
     pub fn undo(&mut self, waits: SuspendedScript) {
         self.process.scripting.busy.clear(self.core);
         let mut context = waits.context;
-        let machine = waits.running.end(UNDONE, &mut context.host(None));
+        let machine = waits.running.undo(UNDONE, &mut context.host(None));
         context.traces.clear();
-        // The second run gets the same sequence of random numbers.
-        self.process.scripting.random.restore(context.random_before);
         self.keep(machine, context.traces);
     }
 
@@ -338,7 +337,6 @@ impl Pool {
             restrictions,
             has_written: false,
             time: None,
-            random_before: self.process.scripting.random.state(),
             key_recorder: learns.then(|| KeyRecorder::of(&OwnedArgs::copy(&words))),
             began: uptime(),
             traces,

@@ -2,10 +2,12 @@
 
 use std::ffi::c_int;
 
+use tracing::Level;
+
 use super::super::context_ptr::ContextPtr;
 use super::super::stack::{Kind, Raised, Stack};
 
-/// Writes a line to the server's log, with the level as first argument.
+/// Adds a line for the server's log, with the level as first argument.
 pub(super) fn log(stack: &Stack, context: &mut ContextPtr) -> Result<c_int, Raised> {
     let count = stack.len();
     if count < 2 {
@@ -46,12 +48,10 @@ pub(super) fn log(stack: &Stack, context: &mut ContextPtr) -> Result<c_int, Rais
         }
         context.text.extend_from_slice(word);
     }
-    let text = String::from_utf8_lossy(&context.text);
-    match level as u8 {
-        0 => tracing::trace!("{text}"),
-        1 => tracing::debug!("{text}"),
-        2 => tracing::info!("{text}"),
-        _ => tracing::warn!("{text}"),
-    }
+    let level = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN][level as usize];
+    let context = &mut **context;
+    context
+        .log
+        .add(level, &context.text, context.environment.now);
     Ok(0)
 }

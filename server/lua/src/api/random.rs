@@ -7,13 +7,13 @@ use super::super::stack::{Raised, Stack};
 
 type Done = Result<c_int, Raised>;
 
-/// `math.random`: draws from the generator that all scripts of the process share.
+/// `math.random`.
 pub(super) fn random(stack: &Stack, context: &mut ContextPtr) -> Done {
     let count = stack.len();
     let bound = |index| stack.check_int(index) as f64;
     let (low, high) = match count {
         0 => {
-            stack.push_number(context.environment.random.next_fraction());
+            stack.push_number(context.next_fraction());
             return Ok(1);
         }
         1 => (1.0, bound(1)),
@@ -23,13 +23,13 @@ pub(super) fn random(stack: &Stack, context: &mut ContextPtr) -> Done {
     if low > high {
         stack.fail_argument(count, c"interval is empty");
     }
-    let fraction = context.environment.random.next_fraction();
+    let fraction = context.next_fraction();
     stack.push_number((fraction * (high - low + 1.0)).floor() + low);
     Ok(1)
 }
 
 /// `math.randomseed`.
 pub(super) fn randomseed(stack: &Stack, context: &mut ContextPtr) -> Done {
-    context.environment.random.seed(stack.check_int(1) as f64);
+    context.random.seed(stack.check_int(1) as f64);
     Ok(0)
 }
