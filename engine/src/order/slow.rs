@@ -139,7 +139,8 @@ impl Core {
 
     /// Records the commands of a transaction. Blocked commands are skipped here, as their words may have changed.
     pub(super) fn note_units(&mut self, transaction: &Transaction) {
-        if !transaction.clean || transaction.waiter.is_some() {
+        // The commands of a script that may be undone count only for the script, or they could appear twice.
+        if !transaction.clean || transaction.waiter.is_some() || transaction.is_undoable {
             return;
         }
         // Units on several shards may end in any order, but the client sees them one after the other.
