@@ -328,7 +328,12 @@ impl Participant {
             if needs.is_empty() {
                 return Admission::Runs;
             }
-            if self.detach_read(block, index, turn, |block| block.split_out(index, 1)) {
+            // A detached read would count and touch its keys outside the script's undo record.
+            let may_be_undone =
+                holder.is_some_and(|holder| self.script_states.contains_key(&holder));
+            if !may_be_undone
+                && self.detach_read(block, index, turn, |block| block.split_out(index, 1))
+            {
                 return Admission::Settled;
             }
         }
