@@ -204,6 +204,7 @@ impl ScriptHost<'_, '_> {
                     Err(error) => writer.error(error.line()),
                 }
             }
+            Some(Known::Ping) if args.len() > 2 => writer.error(CommandError::arity("ping").line()),
             Some(Known::Ping) => match args.get(1) {
                 Some(word) => writer.bulk(word),
                 None => writer.simple("PONG"),
