@@ -32,11 +32,6 @@ impl Call {
         String::from_utf8_lossy(name).to_ascii_uppercase()
     }
 
-    /// True for SCAN, which needs several calls if there are several shards.
-    pub(super) fn is_key_scan(&self) -> bool {
-        matches!(self.promise, Promise::Scan) && self.name() == "SCAN"
-    }
-
     /// Argument at `index`; empty if there is none.
     pub(super) fn word(&self, index: usize) -> &[u8] {
         self.words.get(index).map_or(&[], |word| word)

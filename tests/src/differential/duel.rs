@@ -34,32 +34,6 @@ impl Side {
         Side { server, client }
     }
 
-    /// Continues a scan until its end, and appends all results to `reply`.
-    fn scan_on(&mut self, call: &Call, reply: &mut Reply) -> Result<()> {
-        loop {
-            let Reply::Array(Some(so_far)) = reply else {
-                return Ok(());
-            };
-            let Some(Reply::Bulk(Some(cursor))) =
-                so_far.first().filter(|cursor| cursor.number() != Some(0))
-            else {
-                return Ok(());
-            };
-            let mut words = call.words.clone();
-            words[1].clone_from(cursor);
-            self.client.queue_words(&words);
-            let next = self.client.flush()?.remove(0);
-            let (Some(Reply::Array(Some(all))), [cursor, Reply::Array(Some(more))]) =
-                (so_far.get_mut(1), next.elements())
-            else {
-                *reply = next;
-                return Ok(());
-            };
-            all.extend_from_slice(more);
-            so_far[0] = cursor.clone();
-        }
-    }
-
     fn reconnect(&mut self) -> Result<()> {
         self.client = Client::connect(self.server.address())?;
         Ok(())
@@ -79,6 +53,11 @@ pub(super) struct Played {
 }
 
 impl Played {
+    /// Darter's reply to the command at `index`, if that was compared.
+    pub(super) fn ours(&self, index: usize) -> Option<&Reply> {
+        self.replies.get(index).map(|(ours, _)| ours)
+    }
+
     /// Replies of both servers to the command at `index`, as text.
     pub(super) fn texts(&self, index: usize) -> (String, String) {
         let silence = || self.silence.clone().unwrap_or_default();
@@ -111,9 +90,15 @@ impl Duel {
         } else {
             &["--redis-version", "7.2.4"]
         };
+        let cores = options.shards.to_string();
+        let layout: &[&str] = if options.is_spread {
+            &["--serving-cores", &cores]
+        } else {
+            &[]
+        };
         let ours = Side::new(Server::with_options(
             options.shards,
-            &[&debug, version].concat(),
+            &[&debug, version, layout].concat(),
         ));
         Duel {
             ours,
@@ -283,13 +268,8 @@ impl Duel {
             }
             side.client.send()?;
         }
-        let mut theirs = self.theirs.client.flush()?;
-        let mut ours = self.ours.client.flush()?;
-        if let Some(call) = calls.last().filter(|call| call.is_key_scan()) {
-            let last = calls.len() - 1;
-            self.ours.scan_on(call, &mut ours[last])?;
-            self.theirs.scan_on(call, &mut theirs[last])?;
-        }
+        let theirs = self.theirs.client.flush()?;
+        let ours = self.ours.client.flush()?;
         Ok((ours, theirs))
     }
 
@@ -329,7 +309,7 @@ impl Duel {
 /// Number of `calls` in the next batch. A command that needs a follow-up ends it, and one whose check needs the next reply is
 /// sent together with the next command.
 fn batch_length(calls: &[Call]) -> usize {
-    let is_last = |call: &Call| matches!(call.promise, Promise::Popped) || call.is_key_scan();
+    let is_last = |call: &Call| matches!(call.promise, Promise::Popped);
     let most = calls.iter().take(BATCH).position(is_last);
     let mut length = most.map_or(calls.len().min(BATCH), |last| last + 1);
     while length < calls.len() && needs_next_reply(&calls[length - 1]) {

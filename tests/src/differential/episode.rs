@@ -99,16 +99,25 @@ impl Episode {
         }
     }
 
+    /// An episode with valid commands of one group on a few keys, in RESP2.
+    pub(super) fn of_group(repertoire: &Repertoire, group: usize, seed: u64, number: u64) -> Self {
+        let name = repertoire.groups[group].name;
+        Episode {
+            keys: keys(4),
+            // Generic commands create no data, so the first group does.
+            groups: vec![if name == "generic" { 0 } else { group }],
+            sorts: name == "sort",
+            member_count: 6,
+            bulk: 6,
+            spoiled: 0,
+            protocol: 2,
+            ..Episode::new(repertoire, seed, number)
+        }
+    }
+
     /// Commands of the episode; the same at each call.
     pub(super) fn calls(&self, repertoire: &Repertoire) -> Vec<Call> {
-        let mut writer = Writer {
-            episode: self,
-            repertoire,
-            pool: Pool::new(self),
-            random: Random::new(self.seed ^ self.number.rotate_left(40) ^ 0x5eed),
-            calls: Vec::new(),
-            database: 0,
-        };
+        let mut writer = Writer::new(self, repertoire);
         let mut looked = 0;
         while writer.calls.len() < CALLS {
             writer.next();
@@ -211,7 +220,8 @@ fn is_beyond_32_bits(word: &[u8]) -> bool {
     number.is_some_and(|number| i32::try_from(number).is_err())
 }
 
-struct Writer<'e> {
+/// Generates the commands of an episode.
+pub(super) struct Writer<'e> {
     episode: &'e Episode,
     repertoire: &'e Repertoire,
     pool: Pool<'e>,
@@ -221,7 +231,18 @@ struct Writer<'e> {
     database: usize,
 }
 
-impl Writer<'_> {
+impl<'e> Writer<'e> {
+    pub(super) fn new(episode: &'e Episode, repertoire: &'e Repertoire) -> Self {
+        Writer {
+            episode,
+            repertoire,
+            pool: Pool::new(episode),
+            random: Random::new(episode.seed ^ episode.number.rotate_left(40) ^ 0x5eed),
+            calls: Vec::new(),
+            database: 0,
+        }
+    }
+
     fn compare_all_data(&mut self) {
         let has = |name: &str| self.repertoire.has(name);
         self.calls
@@ -244,7 +265,7 @@ impl Writer<'_> {
     }
 
     /// A random command, with the commands that must follow it.
-    fn random_calls(&mut self, queued: bool) -> Vec<Call> {
+    pub(super) fn random_calls(&mut self, queued: bool) -> Vec<Call> {
         loop {
             let place = self.random.below(self.episode.groups.len() as u64) as usize;
             let group = &self.repertoire.groups[self.episode.groups[place]];
@@ -274,7 +295,8 @@ impl Writer<'_> {
         &group.rows[0]
     }
 
-    fn of_row(&mut self, row: &Row) -> Vec<Call> {
+    /// A command of `row`, with the commands that must follow it.
+    pub(super) fn of_row(&mut self, row: &Row) -> Vec<Call> {
         let mut words = row.template.line(&mut self.pool, &mut self.random);
         if row.may_be_spoiled() && self.random.below(100) < self.episode.spoiled {
             self.make_invalid(&mut words);

@@ -10,6 +10,7 @@
 //!   to those of 7.2.
 //! - Redis 8 and Valkey 9 also get the commands of `repertoire::newer`.
 //! - `known` and `known_newer` list all intended differences with their reasons.
+//! - `places` runs each command of the table in a transaction and in a script.
 //! - After a mismatch the commands are run again with fewer and fewer of them, until a short sequence remains.
 
 mod call;
@@ -18,6 +19,7 @@ mod episode;
 mod known;
 mod known_newer;
 mod mismatch;
+mod places;
 mod pool;
 mod promise;
 mod reference;
@@ -29,6 +31,7 @@ mod template;
 
 pub use duel::Duel;
 pub use mismatch::Mismatch;
+pub use places::compare_places;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -46,6 +49,8 @@ pub struct Options {
     pub commands: u64,
     /// Number of Darter's shards.
     pub shards: u16,
+    /// True if all cores serve, whatever the load.
+    pub is_spread: bool,
     /// Number of mismatches after which the run ends. Only one is counted for each command name.
     pub mismatches: usize,
     /// Runs only this episode.
@@ -68,6 +73,7 @@ impl Default for Options {
             seed: 1,
             commands: 100_000,
             shards: 3,
+            is_spread: false,
             mismatches: 1,
             episode: None,
             only_newer: false,

@@ -2,6 +2,8 @@
 //!
 //! Invariant: errors are always compared completely.
 
+use regex::Regex;
+
 use super::call::Call;
 use super::known;
 use super::known_newer::STRICTER;
@@ -36,6 +38,10 @@ pub(super) enum Promise {
     Success,
     /// Each element complies with the guarantee of its queued command (EXEC).
     Each,
+    /// The same for the reply of a script that has called these commands.
+    Called(Vec<Call>),
+    /// The texts of the replies have the same matches of this pattern.
+    Matches(Regex),
 }
 
 /// Replies of both servers to a command.
@@ -65,10 +71,12 @@ pub(super) fn judge(
     next: Option<Both<'_>>,
     queued: &[Call],
 ) -> Verdict {
-    if let (Promise::Each, Reply::Array(Some(ours)), Reply::Array(Some(theirs))) =
-        (&call.promise, both.ours, both.theirs)
-    {
-        return judge_each(reference, queued, ours, theirs);
+    if let (Reply::Array(Some(ours)), Reply::Array(Some(theirs))) = (both.ours, both.theirs) {
+        match &call.promise {
+            Promise::Each => return judge_each(reference, queued, ours, theirs),
+            Promise::Called(calls) => return judge_each(reference, calls, ours, theirs),
+            _ => {}
+        }
     }
     if is_queued(both.ours) && is_queued(both.theirs) || keeps(call, both, next) {
         return Verdict::Same;
@@ -122,7 +130,8 @@ fn keeps(call: &Call, both: Both<'_>, next: Option<Both<'_>>) -> bool {
         return ours == theirs;
     }
     match call.promise {
-        Promise::Exact | Promise::Each => ours == theirs,
+        Promise::Exact | Promise::Each | Promise::Called(_) => ours == theirs,
+        Promise::Matches(ref pattern) => matches_in(ours, pattern) == matches_in(theirs, pattern),
         Promise::Unordered if ours.elements().is_empty() => ours == theirs,
         Promise::Unordered => alike(ours, theirs) && sorted(ours) == sorted(theirs),
         Promise::Pairs if ours.elements().is_empty() => ours == theirs,
@@ -142,6 +151,13 @@ fn keeps(call: &Call, both: Both<'_>, next: Option<Both<'_>>) -> bool {
         Promise::Success => true,
         Promise::Timeless => timeless(call, ours) == timeless(call, theirs),
     }
+}
+
+fn matches_in(reply: &Reply, pattern: &Regex) -> Vec<String> {
+    pattern
+        .find_iter(&reply.to_string())
+        .map(|found| found.as_str().to_owned())
+        .collect()
 }
 
 /// True if both have the same type and length.

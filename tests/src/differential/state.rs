@@ -56,3 +56,31 @@ pub(super) fn calls(episode: &Episode, database: usize, has: &dyn Fn(&str) -> bo
     }
     calls
 }
+
+/// Commands that show what a command of `group` does to the keys whose bits are set in `keys`, or to all if none is.
+pub(super) fn observers(episode: &Episode, group: &str, keys: u64) -> Vec<Call> {
+    let contents = match group {
+        "string" | "bitmap" | "hyperloglog" | "generic" => "GET",
+        "list" | "sort" => "LRANGE",
+        "set" => "SMEMBERS",
+        "hash" => "HGETALL",
+        "stream" | "producers" => "XINFO STREAM",
+        "sorted_set" | "lex" | "geo" => "ZRANGE",
+        _ => panic!("no command observes the group {group}"),
+    };
+    let mut calls = Vec::new();
+    for (index, key) in episode.keys.iter().enumerate() {
+        for (line, promise) in OF_KEY {
+            let observes = line.starts_with(contents) || line.starts_with("PEXPIRETIME");
+            if observes && (keys == 0 || keys & (1 << index) != 0) {
+                let line = line.replace('$', &String::from_utf8_lossy(key));
+                calls.push(Call {
+                    keys: 1 << index,
+                    promise: promise.clone(),
+                    ..Call::plain(&line)
+                });
+            }
+        }
+    }
+    calls
+}

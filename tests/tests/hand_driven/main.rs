@@ -14,6 +14,7 @@ mod hanging_core;
 mod info;
 mod loaded_times;
 mod memory_limit;
+mod one_server;
 mod periodic;
 mod recorded_commands;
 mod references;

@@ -33,6 +33,7 @@ mod lua_library;
 mod memory;
 mod migrate;
 mod newer_differential;
+mod newer_places;
 mod order;
 mod recorded_commands;
 mod recovery;

@@ -10,7 +10,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use darter_tests::real::crowd::{Count, ask, at_once, connect, flush};
-use darter_tests::real::{Client, Reply, Server};
+use darter_tests::real::replicas::until;
+use darter_tests::real::{Client, Reply, Scene, Server};
 
 const ACCOUNTS: u64 = 6;
 
@@ -47,7 +48,7 @@ fn eval(client: &mut Client, script: &str, keys: &[&str], args: &[&str]) -> Repl
 const LASTS: &str = "redis.call('SET', KEYS[1], 1) redis.call('SET', KEYS[2], 1, 'PX', 100000) \
     return redis.call('PEXPIRETIME', KEYS[2])";
 
-/// A script sees one time on each shard, however long it runs.
+/// A script sees one time, however long it runs.
 #[test]
 #[ignore = "starts the server"]
 fn a_key_expires_at_the_time_that_the_script_saw() {
@@ -223,4 +224,99 @@ fn elements_pushed_by_scripts_are_popped_once() {
     );
     println!("queues: {} elements, {by_clients} taken", all.len());
     assert!(by_clients > 0);
+}
+
+/// A server with four serving cores, and its log.
+struct Logged {
+    server: Server,
+    scene: Scene,
+}
+
+impl Logged {
+    fn start(name: &str, busy_millis: &str) -> Self {
+        let scene = Scene::new(name);
+        let options = [
+            "--serving-cores",
+            "4",
+            "--logfile",
+            &scene.path("log"),
+            "--busy-reply-threshold",
+            busy_millis,
+        ];
+        Logged {
+            server: Server::with_options(4, &options),
+            scene,
+        }
+    }
+
+    fn lines_with(&self, text: &str) -> usize {
+        let log = std::fs::read_to_string(self.scene.path("log"));
+        log.expect("the log exists").matches(text).count()
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_line_is_logged_once_however_often_its_code_runs() {
+    let logged = Logged::start("script-lines", "5000");
+    let mut client = connect(logged.server.address());
+    let code = "redis.log(3, 'begun') for i = 1, 20 do \
+        if not pcall(redis.call, 'INCR', 'job' .. i) then redis.log(3, 'caught') end end";
+    eval(&mut client, code, &["a"], &[]);
+    eval(
+        &mut client,
+        &format!("{code} error('fails')"),
+        &["a", "b"],
+        &[],
+    );
+    let library = format!(
+        "#!lua name=jobs\nredis.log(3, 'registering') redis.register_function('work', function() {code} end)"
+    );
+    flush(client.queue_words(&["FUNCTION", "LOAD", &library]));
+    ask(&mut client, "FCALL work 1 a");
+    assert_eq!(ask(&mut client, "GET job1").number(), Some(3));
+    assert_eq!(
+        ["begun", "caught", "registering"].map(|text| logged.lines_with(text)),
+        [3, 0, 1]
+    );
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn an_endless_script_gets_its_lines_out() {
+    for busy_millis in ["0", "10"] {
+        let logged = Logged::start("endless-lines", busy_millis);
+        let mut client = connect(logged.server.address());
+        let words = ["EVAL", "redis.log(3, 'spinning') while true do end", "0"];
+        client.queue_words(&words).send().expect("the server reads");
+        until("the line is written", || logged.lines_with("spinning") > 0);
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_killed_script_gets_its_lines_out() {
+    let logged = Logged::start("killed-lines", "10");
+    let [mut client, mut killer] = [(); 2].map(|()| connect(logged.server.address()));
+    let words = ["EVAL", "redis.log(3, 'spinning') while true do end", "0"];
+    client.queue_words(&words).send().expect("the server reads");
+    until("the script is killed", || {
+        ask(&mut killer, "SCRIPT KILL").is_ok()
+    });
+    flush(&mut client);
+    assert_eq!(logged.lines_with("spinning"), 1);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_slow_script_has_one_time_on_all_shards() {
+    let server = Server::spread(4);
+    let mut client = connect(server.address());
+    let script = "local ends = {} for i, key in ipairs {'a', 'b', 'c', 'd'} do \
+        redis.call('SET', key, 1, 'PX', 100000) ends[i] = redis.call('PEXPIRETIME', key) \
+        local later = os.clock() + 0.01 while os.clock() < later do end end return ends";
+    for declared in [&["a", "b", "c", "d"][..], &[]] {
+        let ends = eval(&mut client, script, declared, &[]).numbers();
+        assert_eq!(ends, [ends[0]; 4]);
+    }
 }

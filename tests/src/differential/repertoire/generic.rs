@@ -32,8 +32,7 @@ pub(super) fn group() -> Group {
             row(2, "KEYS <pattern>").unordered(),
             row(2, "SCAN 0 COUNT 100000 [ MATCH <pattern> ] [ TYPE <type> ]")
                 .promises(Promise::Scan)
-                .unspoiled()
-                .outside(),
+                .unspoiled(),
             // Expired keys count until they are accessed.
             row(1, "EXISTS <allkeys>").then("DBSIZE"),
             row(1, "SWAPDB ( 0 1 | 1 0 | 0 0 )"),
