@@ -22,6 +22,7 @@ use crate::core::{ServerCore, borrowing};
 use crate::listeners::{Accept, accept_for};
 use crate::log::shipping::waits_for_disk;
 use crate::peers::links::{link_closed, link_connected, open_links};
+use crate::pubsub::progress::deliver_complete;
 use crate::sessions::input::Awaited;
 use crate::sessions::users::log_in_by_certificate;
 use crate::tier::io::TierIo;
@@ -142,6 +143,7 @@ impl Driver {
             return;
         }
         self.begun = true;
+        self.core.pubsub.progress.begin_work(&self.core.context);
         // Times and shared flags, such as that of MONITOR, must not be older than the messages.
         let visible = self.port.collect();
         self.read_times();
@@ -240,6 +242,9 @@ impl Driver {
         core.wake_waiting_cores();
         let blocked = port.has_unsent();
         core.context.set_flush_blocked(blocked);
+        if !blocked {
+            core.pubsub.progress.report(&core.context);
+        }
         !blocked
     }
 
@@ -497,6 +502,7 @@ impl CoreTask for Driver {
         }
         self.reconfigure(ops);
         loans::ask_for_log(self, peers);
+        deliver_complete(&mut self.core, || self.port.has_mail());
         self.core.send_off_clients(|conn| ops.detach(conn));
         if self.flush() {
             self.core.context.clock.moment = now;

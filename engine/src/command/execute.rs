@@ -87,6 +87,11 @@ pub(crate) fn execute_in(
         }
         Run::Query(begin) => begin(context, args)
             .map(|query| super::query::run_at_once(query, context, reply.buffer())),
+        Run::Publish(scope) => {
+            let db = context.db();
+            reply.count(context.shard().publish_message(scope, db, caller, args));
+            Ok(())
+        }
         Run::Script | Run::Session(_) => {
             Err(CommandError::new("ERR this command needs a connection"))
         }

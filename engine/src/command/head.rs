@@ -340,7 +340,8 @@ const fn check_row(row: &Command) {
     }
     match row.needs() {
         Needs::Nothing | Needs::KeyNames => assert!(
-            row.keys.is_empty() || matches!(row.run, Run::Session(_) | Run::Script),
+            row.keys.is_empty()
+                || matches!(row.run, Run::Session(_) | Run::Script | Run::Publish(_)),
             "a handler with keys needs at least their outline"
         ),
         Needs::Value | Needs::ValueIf(_) => assert!(

@@ -20,8 +20,6 @@ impl CommandId {
 /// row claims each. A property of several commands is no list of these: it belongs in their rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Known {
-    /// ACL SETUSER.
-    AclSetUser,
     /// AUTH.
     Auth,
     /// CLIENT.
@@ -36,10 +34,6 @@ pub enum Known {
     ConfigSet,
     /// DEBUG.
     Debug,
-    /// DEBUG SLEEP.
-    DebugSleep,
-    /// DEBUG SLEEP-ON-SHARDS.
-    DebugSleepOnShards,
     /// DEBUG TRIM-SLOTS.
     DebugTrimSlots,
     /// ECHO.

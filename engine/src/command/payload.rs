@@ -66,6 +66,8 @@ pub enum Payload {
     After(StreamId),
     /// Read: entries of a stream for a member of a consumer group. Decision: record them as delivered.
     Delivery(Box<Delivery>),
+    /// For a part of a split command: the rank of each of its keys among all keys, by which keyspace notifications are ordered.
+    Ranks(Vec<u32>),
     /// A query that has just been parsed.
     Query(Box<search::Query>),
     /// A task of a query, before or after one of its steps.

@@ -10,6 +10,7 @@ use super::keys::KeySpec;
 use super::payload::Payload;
 pub use super::steps::Steps;
 use super::waits::Waits;
+use crate::effect::message::Scope;
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
 use crate::order::stamp::ShardId;
@@ -348,6 +349,8 @@ pub enum Run {
     Walk(&'static Walk),
     /// Reads a search index on all shards, in steps; see [`crate::order::queries`].
     Query(BeginQuery),
+    /// Publishes a message, on the shard of the client's core or of its transaction; see [`crate::effect::message`].
+    Publish(Scope),
     /// A script or function, whose accesses are not known in advance; see [`crate::order::script`].
     Script,
     /// Runs on the core of the client's connection, without access to data.

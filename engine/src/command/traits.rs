@@ -13,8 +13,8 @@ bitflags::bitflags! {
         const ENDS_MULTI = 1 << 1 | Self::NOT_QUEUED.bits();
         /// Allowed for a subscribed RESP2 client.
         const WHILE_SUBSCRIBED = 1 << 2;
-        /// Changes which of the client's reads are tracked.
-        const CHANGES_TRACKING = 1 << 3;
+        /// Runs outside shards, and neither other clients nor the commands beside it in a transaction can tell when it has run.
+        const PRIVATE = 1 << 3;
         /// Runs outside shards, but needs no client: an AOF or a replication stream may contain it.
         const REPLAYED = 1 << 4;
         /// Has forms that a primary of a cluster sends to its replicas.
@@ -31,6 +31,8 @@ bitflags::bitflags! {
         const SORT_OPTIONS = 1 << 10;
         /// Turns the connection into that of a replica.
         const STARTS_SYNC = 1 << 11;
+        /// Runs outside shards, and waits for work that needs their locks. So a transaction can't hold these meanwhile.
+        const AWAITS_LOCKS = 1 << 12;
     }
 }
 

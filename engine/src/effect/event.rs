@@ -45,6 +45,17 @@ pub struct Event {
 }
 
 impl Event {
+    /// True if a command reports this before its own event for the same key.
+    pub(crate) fn is_preliminary(self) -> bool {
+        matches!(
+            self.class,
+            EventClass::Expired
+                | EventClass::New
+                | EventClass::Overwritten
+                | EventClass::TypeChanged
+        )
+    }
+
     /// The key was deleted.
     pub const DEL: Event = Event::generic("del");
     /// The key got an expiry.

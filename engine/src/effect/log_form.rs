@@ -4,6 +4,7 @@
 //! order of a table, its handler logs a command with a fixed result instead. Nothing is copied while the log has no
 //! reader.
 
+use super::message::MessagePosition;
 use super::readers::{Reader, Readers};
 use super::stream::{LogStream, Part};
 use crate::command::args::{Args, OwnedArgs};
@@ -45,6 +46,8 @@ pub enum EntryPosition {
 pub struct ShardLog {
     /// True if the log has a reader.
     pub is_read: bool,
+    /// True if the server has subscribers, who get messages in the order of the log.
+    pub has_subscribers: bool,
     /// True if clients wait until their writes are durable. Then a reply may leave only after all shards have recorded
     /// the command's writes.
     pub is_awaited: bool,
@@ -82,6 +85,12 @@ impl ShardLog {
     pub(crate) fn copy_readers(&mut self, other: &ShardLog) {
         (self.is_read, self.readers, self.is_tapped) =
             (other.is_read, other.readers, other.is_tapped);
+    }
+
+    /// True if commands have to set their positions.
+    #[inline]
+    pub(crate) fn needs_positions(&self) -> bool {
+        self.is_read | self.has_subscribers
     }
 
     /// The readers of the log.
@@ -221,11 +230,13 @@ impl ShardLog {
         }
     }
 
-    /// Logs a PUBLISH for replicas.
-    pub(crate) fn message(&mut self, place: LogPosition, db: DbIndex, words: &Args<'_>) {
-        self.alone += 1;
-        let part = Part::Message(self.alone);
-        self.stream.push(place, part, db, words);
+    /// Logs the running PUBLISH for replicas, if there are any.
+    pub(crate) fn message(&mut self, db: DbIndex, words: &Args<'_>) {
+        if self.is_read && self.readers.has(Reader::Replicas) {
+            let position = MessagePosition::from(self.position);
+            self.stream
+                .push(position.unit, Part::message(position.command), db, words);
+        }
     }
 
     /// Marks the position of the running command, see [`LogStream::mark`].

@@ -3,6 +3,7 @@
 pub mod event;
 pub mod log_form;
 pub mod log_position;
+pub mod message;
 pub mod notice;
 pub mod readers;
 pub mod stream;

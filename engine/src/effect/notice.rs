@@ -1,7 +1,9 @@
-//! Keyspace notifications (`notify-keyspace-events`) that the server has not published yet.
+//! Keyspace notifications (`notify-keyspace-events`) and messages that the server has not taken from their shard yet.
 
 use super::event::{Event, EventClass};
+use super::message::{Message, MessagePosition};
 use crate::keyspace::DbIndex;
+use std::sync::Arc;
 
 /// A set of event classes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,9 +24,37 @@ impl EventMask {
     }
 }
 
-/// A keyspace notification.
+/// Something that subscribers will hear of.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
+    /// Its place among the notices of all shards.
+    pub position: MessagePosition,
+    /// What has happened.
+    pub subject: Subject,
+}
+
+/// The subject of a notice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Subject {
+    /// An event of a key.
+    Key(KeyEvent),
+    /// A PUBLISH or SPUBLISH.
+    Message(Arc<Message>),
+}
+
+impl Notice {
+    /// The event, unless this is a message.
+    pub fn key_event(&mut self) -> Option<&mut KeyEvent> {
+        match &mut self.subject {
+            Subject::Key(event) => Some(event),
+            Subject::Message(_) => None,
+        }
+    }
+}
+
+/// A keyspace notification.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyEvent {
     /// The database.
     pub db: DbIndex,
     /// The key.

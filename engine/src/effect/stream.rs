@@ -8,7 +8,7 @@
 //! Invariant: an entry has the position at which its command was requested, so positions may decrease along the stream.
 //! The code that merges the streams must wait until no older request is unfinished.
 
-use super::readers::Readers;
+use super::readers::{Reader, Readers};
 use crate::command::args::Args;
 use crate::effect::log_position::LogPosition;
 use crate::keyspace::DbIndex;
@@ -21,18 +21,39 @@ pub enum Part {
     Unit {
         /// Number of the command within the unit.
         command: u32,
-        /// False for deletions of expired keys, which come before the command. True for the command itself, which
-        /// several shards may log.
+        /// True for a write itself, which several shards may log. False for deletions of expired keys, which come before the
+        /// command and go to all readers, and for a [message](Part::message).
         is_own: bool,
         /// The readers that get the command.
         readers: Readers,
     },
     /// A unit of its own after that: a served blocked client, or an expired key. The shard numbers them.
     Alone(u64),
-    /// A PUBLISH. It changes no data, and files leave it out.
+    /// A PUBLISH in the journal of an earlier release, where it was a unit of its own.
     Message(u64),
     /// No command, but a mark, see [`LogStream::mark`].
     Mark(u64),
+}
+
+impl Part {
+    /// A PUBLISH with this number within its unit. It changes no data, and files leave it out.
+    pub fn message(command: u32) -> Part {
+        Part::Unit {
+            command,
+            is_own: false,
+            readers: Reader::Replicas.into(),
+        }
+    }
+
+    /// True for a PUBLISH.
+    #[inline]
+    pub fn is_message(self) -> bool {
+        match self {
+            Part::Unit { command, .. } => self == Part::message(command),
+            Part::Message(_) => true,
+            Part::Alone(_) | Part::Mark(_) => false,
+        }
+    }
 }
 
 /// Each entry holds one.

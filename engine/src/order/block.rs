@@ -168,6 +168,8 @@ pub struct Block {
     pub heavy_batch: Option<std::num::NonZeroU16>,
     /// True if the server counts this block among those that other writes may depend on. The receiver clears it.
     pub is_counted: bool,
+    /// True if messages to subscribers wait until this block has run. The receiver clears it.
+    pub holds_messages: bool,
     /// True if it has taken operations out of another block. It is not kept for reuse, as it has not come from the spares.
     pub(super) is_split: bool,
     /// Submission number of operations pushed from now on, see [`Op::submission`].
@@ -481,6 +483,11 @@ impl Block {
     pub(super) fn set_payload(&mut self, op: usize, payload: Payload) {
         self.payloads.push(payload);
         self.ops[op].payload = NonZeroU32::new(self.payloads.len() as u32);
+    }
+
+    /// The payload of an operation, if it has one.
+    pub(super) fn payload(&self, op: &Op) -> Option<&Payload> {
+        self.payloads.get(op.payload?.get() as usize - 1)
     }
 
     /// Takes the payload of an operation.

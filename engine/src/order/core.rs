@@ -31,7 +31,6 @@ use crate::command::payload::Payload;
 use crate::command::spec::Command;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_position::LogPosition;
-use crate::effect::readers::Reader;
 use crate::key::partition::Partition;
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
@@ -263,13 +262,6 @@ impl Core {
         self.participant.expire_some(now, most)
     }
 
-    /// Logs a PUBLISH for replicas, if there are any. The words are the command.
-    pub fn log_message(&mut self, db: DbIndex, words: &Args<'_>) {
-        if self.participant.shard.log.readers().has(Reader::Replicas) {
-            self.participant.record_message(db, words);
-        }
-    }
-
     /// Runs `work`, which loads keys from a file. Keys that had already expired are logged as deleted.
     pub fn load<T>(&mut self, work: impl FnOnce(&mut Shard) -> T) -> T {
         self.begin_own();
@@ -284,7 +276,7 @@ impl Core {
     /// Marks the next operation as one of this core's own clients, for its log position.
     #[inline]
     pub(super) fn begin_own(&mut self) {
-        if self.participant.shard.log.is_read {
+        if self.participant.shard.log.needs_positions() {
             self.participant.begin_own();
         }
     }
@@ -456,7 +448,8 @@ impl Core {
         queue: Vec<Queued>,
         watching: Option<Watching>,
     ) {
-        let units = self.units_of(queue);
+        let mut units = self.units_of(queue);
+        super::messages::join_other_commands(&mut units);
         self.begin(request, units, true, watching, None);
     }
 

@@ -26,6 +26,7 @@ use crate::command::payload::Payload;
 use crate::command::spec::{Command, Reach, Run};
 use crate::command::table::{CommandId, table};
 use crate::effect::log_form::EntryPosition;
+use crate::effect::message::MessagePosition;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
 use crate::shard::shard_task::ShardTask;
@@ -164,17 +165,23 @@ impl Core {
         self.run_under(exclusive, queue);
     }
 
+    /// Takes the position of the next command under these locks, for a command that runs outside the shards.
+    pub fn take_position_under(&mut self, exclusive: Exclusive) -> Option<MessagePosition> {
+        let unit = self.participant.locks.position_of(Holder(exclusive.0.0))?;
+        let transaction = self.transactions.get_mut(&exclusive.0)?;
+        transaction.ran += 1;
+        Some(MessagePosition::new(unit, transaction.ran - 1))
+    }
+
     /// Logs a command that the holder of the locks has run outside the shards, and counts it as a change.
     pub fn log_under(&mut self, exclusive: Exclusive, db: DbIndex, words: &Args<'_>) {
-        let participant = &mut self.participant;
-        let shard = &mut participant.shard;
-        shard.changes += 1;
-        if !shard.log.is_read {
-            return;
-        }
-        if let Some(place) = participant.locks.position_of(Holder(exclusive.0.0)) {
-            shard.log.position = EntryPosition::Unit(place, 0);
-            shard.log.record(1, db, words);
+        self.shard().changes += 1;
+        if self.shard_ref().log.is_read
+            && let Some(position) = self.take_position_under(exclusive)
+        {
+            let log = &mut self.shard().log;
+            log.position = EntryPosition::Unit(position.unit, position.command);
+            log.record(1, db, words);
         }
     }
 
@@ -212,11 +219,20 @@ impl Core {
             block.attach(Payload::ShardTask(task));
         }
         transaction.outcome = Some(Outcome::Released(exclusive));
-        // The end of a script waits only for clients that it has unblocked, as with any transaction, and for the log.
-        let awaits_log = self.participant.shard.log.is_awaited;
+        // The end of a script waits only for clients that it has unblocked, as with any transaction, for the log, and for
+        // its events, which the shards hold back until the unlock.
+        let log = &self.participant.shard.log;
+        let awaits_log =
+            log.is_awaited || self.publishes_events() || self.has_uncommitted_notices(exclusive);
         let settles = !transaction.is_undoable || transaction.settles || awaits_log;
         self.participant.shard.log.has_writes_under_way |= !settles;
         self.unlock(transaction, settles);
+    }
+
+    /// True if a script has published something on this core's shard that waits for its commit.
+    fn has_uncommitted_notices(&self, exclusive: Exclusive) -> bool {
+        let uncommitted = self.participant.script_states.get(&Holder(exclusive.0.0));
+        uncommitted.is_some_and(|uncommitted| uncommitted.has_notices())
     }
 
     /// Reports to the holder of the locks that its commands have run.

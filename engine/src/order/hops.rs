@@ -168,10 +168,14 @@ impl Core {
                     }
                     block.add_words(&args.few(first + key * width, width));
                 }
+                let has_events = self.publishes_events();
                 for shard in owners.iter().filter(|shard| wanted(*shard)) {
                     let block = &mut self.requests[shard];
                     if block.has_loose_words() {
                         block.push_words(kind, db, caller, reply_to(u32::from(shard.0)));
+                        if has_events {
+                            block.attach(super::messages::ranks_on(shard, owners));
+                        }
                         sent += 1;
                     }
                 }
@@ -306,11 +310,13 @@ impl Core {
     }
 
     /// Sends the decisions about a unit's keys. A script may run its next command directly on a shard, so it waits for
-    /// the answers. So does every transaction if clients wait for the log.
+    /// the answers. So does every transaction if clients wait for the log, or if its events have to be on their way before its reply.
     pub(super) fn send_applies(&mut self, transaction: &mut Transaction, index: usize) {
         let (caller, number) = (transaction.caller_of(index), transaction.number(index));
         let id = transaction.id;
-        let is_awaited = transaction.is_exclusive || self.participant.shard.log.is_awaited;
+        let is_awaited = transaction.is_exclusive
+            || self.participant.shard.log.is_awaited
+            || self.publishes_events();
         let unit = &mut transaction.units[index];
         let (Some(command), Plan::Steps(keys)) = (unit.command, &unit.plan) else {
             return;

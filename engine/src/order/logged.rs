@@ -1,7 +1,7 @@
 //! The log positions of a shard's operations, and the position below which its log is complete.
 //!
 //! Invariants:
-//! - While the log is read, its position is set before a command runs.
+//! - While the log is read or there are subscribers, its position is set before a command runs.
 //! - No entry is recorded below the position that [`Participant::logged_below`] has returned: unfinished requests are
 //!   in the lock table with their positions, and later requests have later positions.
 //! - A blocked client that is served at a key gets a position after all earlier operations on the key, and before those
@@ -98,6 +98,7 @@ impl Participant {
             (
                 OpKind::RunHeld(_)
                 | OpKind::Gather { .. }
+                | OpKind::LookUp(_)
                 | OpKind::Apply { .. }
                 | OpKind::ServeBlocked(_),
                 ReplyTo::Transaction { id, unit, .. },
@@ -134,6 +135,9 @@ impl Participant {
                 self.shard.log.keep_own_for(op.caller.readers());
             }
             self.record(changes, op.db, &block.args(op));
+            if self.shard.has_notices() {
+                self.rank_notices(block, op);
+            }
         }
     }
 
@@ -152,15 +156,6 @@ impl Participant {
         if self.shard.log.is_read {
             self.shard.log.record_deletions(self.now.place);
         }
-    }
-
-    /// Records a PUBLISH as one of the core's own operations, whatever is running.
-    pub(super) fn record_message(&mut self, db: DbIndex, words: &Args<'_>) {
-        let (unit, standing) = (self.now.unit, self.shard.log.position);
-        self.begin_own();
-        self.shard.log.message(self.now.place, db, words);
-        self.now.unit = unit;
-        self.shard.log.position = standing;
     }
 
     /// The log position of a client that is served at a key now.

@@ -21,6 +21,7 @@ mod logged;
 pub mod logical_time;
 mod lookahead;
 mod lookups;
+mod messages;
 pub mod packed;
 pub mod participant;
 mod paused_script;

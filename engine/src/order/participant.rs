@@ -270,14 +270,14 @@ impl Participant {
         now: UnixMillis,
     ) {
         let (start, changes) = (block.replies.len(), self.shard.changes);
-        if self.shard.log.is_read {
+        if self.shard.log.needs_positions() {
             self.set_position(&block.ops[index]);
         }
         block.prefetch_room();
         let data_before = self.shard.limited_bytes();
         self.run_command(command, block, index, known, now, true);
         self.note_growth(block, index, data_before);
-        if self.shard.log.is_read {
+        if self.shard.log.needs_positions() {
             self.record_op(changes, block, index);
         }
         match self.shard.shared_reply.take() {
@@ -558,7 +558,9 @@ impl Participant {
             }
             let (start, changes) = (block.replies.len(), self.shard.changes);
             // A server task may start to record the log.
-            if self.shard.log.is_read || matches!(block.ops[index].kind, OpKind::ShardTask) {
+            if self.shard.log.needs_positions()
+                || matches!(block.ops[index].kind, OpKind::ShardTask)
+            {
                 self.set_position(&block.ops[index]);
             }
             if matches!(block.ops[index].kind, OpKind::Script(_)) {
@@ -591,7 +593,7 @@ impl Participant {
         now: UnixMillis,
     ) -> bool {
         let goes_on = self.run_op(block, index, now);
-        if self.shard.log.is_read {
+        if self.shard.log.needs_positions() {
             self.record_op(changes, block, index);
         }
         goes_on

@@ -90,6 +90,7 @@ pub fn plan(
         Run::Query(_) if placement.shards() == 1 => Ok(Plan::One(here)),
         // It is parsed where another command would gather its first key.
         Run::Query(_) => Ok(Plan::Steps(vec![(1, here)])),
+        Run::Publish(_) => Ok(Plan::One(here)),
         Run::Script => Ok(steps(command, args, placement, here)),
         Run::Session(_) => Err(CommandError::new("ERR this command needs a connection")),
         Run::Container => Err(CommandError::arity(command.name())),
@@ -109,6 +110,8 @@ pub(super) fn plan_on(
         Run::Follow(_) if shard.tier.is_some() && command.run.reach(args) != Reach::Nowhere => {
             Ok(Plan::Steps(placed_keys(command, args, slots.placement())))
         }
+        // It needs no keys, so a core without partitions runs it, too.
+        Run::Publish(_) => Ok(Plan::One(slots.me())),
         _ => plan(
             command,
             args,

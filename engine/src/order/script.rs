@@ -296,7 +296,7 @@ impl<'a> ScriptShard<'a> {
         }
         let changes = self.shard.changes;
         let is_logged = self.shard.log.is_read;
-        if is_logged {
+        if self.shard.log.needs_positions() {
             self.set_position();
         }
         execute(self.shard, row, db, caller, self.now, args, out);

@@ -67,8 +67,21 @@ impl Core {
         match table().row(command).run {
             Run::OneShard(_) => self.submit_by_key(request, command, args, out),
             Run::Query(_) => self.submit_query(request, command, args, out),
+            Run::Publish(_) => self.submit_here(request, command, args, out),
             _ => self.submit_planned(request, command, args, out),
         }
+    }
+
+    /// As [`Core::submit`], for a command that any shard can run.
+    #[inline(never)]
+    fn submit_here(
+        &mut self,
+        request: Request,
+        command: CommandId,
+        args: &Args<'_>,
+        out: &mut Vec<u8>,
+    ) -> Submitted {
+        self.submit_to(self.me(), None, request, command, args, out)
     }
 
     /// As [`Core::submit`], for a command that runs on the shard of its key. The slot of this key is the whole plan.

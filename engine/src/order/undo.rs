@@ -92,6 +92,11 @@ impl Uncommitted {
         self.stats.add(shard.stats.since(self.before.stats));
     }
 
+    /// True if the script has caused messages or notifications.
+    pub(super) fn has_notices(&self) -> bool {
+        !self.notices.is_empty()
+    }
+
     fn exchange_log(&mut self, shard: &mut Shard) {
         let own = std::mem::take(&mut self.log);
         self.log = shard.log.exchange_stream(own);

@@ -24,7 +24,7 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::effect::event::{Event, EventClass};
 use crate::effect::log_form::ShardLog;
-use crate::effect::notice::Notified;
+use crate::effect::notice::{Notice, Notified};
 use crate::keyspace::database::{Database, Look};
 use crate::keyspace::entry::{Entry, EntryHandle, EntryMut};
 use crate::keyspace::key::{HashSeed, Key};
@@ -142,7 +142,8 @@ impl<'a> ShardContext<'a> {
     pub fn notifying<T>(&mut self, notified: Notified, work: impl FnOnce(&mut Self) -> T) -> T {
         let before = self.shard.notices.len();
         let result = work(self);
-        for notice in self.shard.notices.iter_mut().skip(before) {
+        let new = self.shard.notices.iter_mut().skip(before);
+        for notice in new.filter_map(Notice::key_event) {
             if notice.notified == Notified::All && notice.event.class != EventClass::Expired {
                 notice.notified = notified;
             }

@@ -13,6 +13,7 @@ pub mod indexes;
 pub mod known_key;
 pub mod load;
 pub mod meter;
+mod notices;
 pub mod own_expiries;
 pub mod owned_slots;
 pub mod parcel;
@@ -28,10 +29,10 @@ pub(crate) mod undo_record;
 pub mod waiting;
 pub mod watch;
 
-use crate::effect::event::{Event, EventClass};
+use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
+use crate::effect::message::Subscribers;
 use crate::effect::notice::Notice;
-use crate::effect::notice::Notified;
 pub use crate::keyspace::DbIndex;
 use crate::keyspace::database::Database;
 use crate::keyspace::database::Discarded;
@@ -103,6 +104,8 @@ pub struct Shard {
     command_time: UnixMillis,
     random: Random,
     notices: Vec<Notice>,
+    /// The subscriptions of the server, for PUBLISH.
+    pub subscribers: Option<std::sync::Arc<dyn Subscribers>>,
     /// Messages for the server's log, with details that clients don't get.
     warnings: Vec<String>,
     eviction: Eviction,
@@ -159,6 +162,7 @@ impl Shard {
             command_time: UnixMillis::default(),
             random: Random::new(random_seed),
             notices: Vec::new(),
+            subscribers: None,
             warnings: Vec::new(),
             eviction: Eviction::new(Ledger::new(1, 0).into(), ShardId(0)),
             retired: Vec::new(),
@@ -320,73 +324,6 @@ impl Shard {
         if let Some(event) = event {
             self.notify(db, key, event);
         }
-    }
-
-    /// Queues a notification if its class is enabled. A command with two events passes one to `commit` and the other
-    /// one here.
-    #[inline]
-    pub(crate) fn notify(&mut self, db: DbIndex, key: Key<'_>, event: Event) {
-        if self.limits.notify.contains(event.class) {
-            self.queue_notice(db, key.bytes(), event);
-        }
-    }
-
-    #[inline(never)]
-    fn queue_notice(&mut self, db: DbIndex, key: &[u8], event: Event) {
-        self.notices.push(Notice {
-            db,
-            key: key.into(),
-            event,
-            fields: Box::default(),
-            notified: if self.hidden.hides(key) {
-                Notified::Nobody
-            } else {
-                Notified::All
-            },
-        });
-    }
-
-    /// True if the notifications of hashes name their fields.
-    #[inline]
-    pub(crate) fn reports_fields(&self) -> bool {
-        self.limits.notify.contains(EventClass::Fields)
-    }
-
-    /// Adds fields to the notification of a hash that was just queued.
-    #[inline]
-    pub(crate) fn name_fields<'a, I: IntoIterator<Item = &'a [u8]>>(
-        &mut self,
-        names: impl FnOnce() -> I,
-    ) {
-        let is_of_hash = |notice: &&mut Notice| notice.event.class == EventClass::Hash;
-        if self.reports_fields()
-            && let Some(notice) = self.notices.iter_mut().rfind(is_of_hash)
-        {
-            notice.fields = names().into_iter().map(Box::from).collect();
-        }
-    }
-
-    /// Takes the notifications since the last call, in order.
-    pub fn take_notices(&mut self) -> Vec<Notice> {
-        std::mem::take(&mut self.notices)
-    }
-
-    pub(crate) fn notices_len(&self) -> usize {
-        self.notices.len()
-    }
-
-    /// Takes all but the first `kept` notifications.
-    pub(crate) fn split_notices(&mut self, kept: usize) -> Vec<Notice> {
-        self.notices.split_off(kept.min(self.notices.len()))
-    }
-
-    pub(crate) fn add_notices(&mut self, notices: Vec<Notice>) {
-        self.notices.extend(notices);
-    }
-
-    /// True if there are notifications to publish.
-    pub fn has_notices(&self) -> bool {
-        !self.notices.is_empty()
     }
 
     /// Adds a line to the server's log.

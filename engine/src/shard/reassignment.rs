@@ -81,6 +81,7 @@ impl Shard {
             command_time: _,
             random: _,
             notices: _,
+            subscribers: _,
             warnings: _,
             eviction: _,
             retired: _,

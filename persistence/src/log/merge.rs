@@ -116,16 +116,20 @@ impl Writer {
         };
         let readers = [Reader::AppendOnlyFile, Reader::Replicas].into_iter();
         let readers: Readers = readers.filter(gets_several).collect();
-        write_for(readers, true, batch, |out| word(b"MULTI", out));
+        // Replicas can catch up from a file that lacks only messages, and the MULTI that these have made necessary.
+        let changes_data = unit
+            .iter()
+            .any(|item| item.readers() != Readers::ALL && !item.part.is_message());
+        write_for(readers, changes_data, batch, |out| word(b"MULTI", out));
         unit.iter().for_each(|item| self.command(item, batch));
-        write_for(readers, true, batch, |out| word(b"EXEC", out));
+        write_for(readers, changes_data, batch, |out| word(b"EXEC", out));
     }
 
     #[inline(always)]
     fn command(&mut self, item: &Item<'_>, batch: &mut Batch) {
         // For all readers: what follows relies on it.
         self.select(item.db, &mut batch.bytes);
-        let changes_data = !matches!(item.part, Part::Message(_));
+        let changes_data = !item.part.is_message();
         write_for(item.readers(), changes_data, batch, |out| {
             out.extend_from_slice(item.bytes);
         });

@@ -1,6 +1,5 @@
 //! Receivers of answers from other cores.
 
-use engine::effect::readers::Readers;
 use engine::order::Exclusive;
 use engine::order::block::Client;
 
@@ -13,8 +12,8 @@ pub enum Waiting {
     Client(Client),
     /// A command of EXEC, identified by its index.
     Piece(ConnId, usize),
-    /// A script that holds all locks, and the log readers of its writes.
-    Script(Exclusive, Readers),
+    /// A script that holds all locks.
+    Script(Exclusive),
     /// No receiver: only the effect of the work matters.
     NoReply,
 }

@@ -114,6 +114,7 @@ impl Balance {
             .append_only
             .horizon
             .expect_only(&layout.active);
+        process.pubsub.horizon.expect_only(&layout.active);
         let mut current = self.layout();
         if current.round != layout.round {
             self.dealt.lock().clear();

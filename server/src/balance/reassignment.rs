@@ -11,6 +11,7 @@ pub(crate) fn is_ready(core: &ServerCore, layout: &Layout) -> bool {
     let (context, engine) = (&core.context, &core.context.engine);
     let may_move = engine.shard_ref().may_move_partitions() && !core.snapshot.is_within_batch();
     engine.is_at_rest()
+        && core.pubsub.is_at_rest(context)
         && !context.has_mail()
         && !context.connections.has_arriving()
         && (may_move || *engine.placement() == layout.placement)

@@ -7,7 +7,6 @@ use super::slot_keys::count_in_slot;
 use super::transfer::{Export, Import, begin_task, continue_transfer};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::pubsub::delivery::Message;
 use crate::pubsub::{Kind, Ports, Scope};
 use crate::replication::replica::link::{kill_link, take_verdict};
 use crate::sessions::Hold;
@@ -260,17 +259,19 @@ fn take_bus_messages(core: &mut ServerCore) {
         match message {
             ToCore::View(_) => {}
             ToCore::Deliver(publication, is_sharded) => {
-                let message = Message {
-                    scope: if is_sharded {
-                        Scope::Shard
-                    } else {
-                        Scope::Global
-                    },
-                    channel: publication.channel.into(),
-                    payload: publication.message.into(),
-                    ports: if is_sharded { Ports::Main } else { Ports::All },
+                let scope = if is_sharded {
+                    Scope::Shard
+                } else {
+                    Scope::Global
                 };
-                core.pubsub.publish(&mut core.context, None, message);
+                let ports = if is_sharded { Ports::Main } else { Ports::All };
+                core.pubsub.publish(
+                    &mut core.context,
+                    scope,
+                    &publication.channel,
+                    &publication.message,
+                    ports,
+                );
             }
             ToCore::Describe(asker, question, description) => {
                 core.context.tell_one(asker.core, move |core| {
@@ -391,7 +392,8 @@ fn end_subscriptions(core: &mut ServerCore, is_lost: impl Fn(Slot) -> bool) {
         for channel in channels.iter().filter(|it| is_lost(Slot::of(it))) {
             let left = core
                 .pubsub
-                .unsubscribe(context, &mut client, Kind::ShardChannel, channel);
+                .unsubscribe(&mut client, Kind::ShardChannel, channel);
+            core.pubsub.commit_changes(context, &mut client);
             let mut bytes = Vec::new();
             let mut message = ReplyWriter::new(&mut bytes, client.protocol);
             message.push(3);

@@ -76,8 +76,8 @@ fn read_slot<T: Send + 'static>(
     read: impl Fn(&Database) -> T + Clone + Send + 'static,
     then: impl FnOnce(&mut ServerCore, Waiting, T) + Send + 'static,
 ) {
-    // A script holds all locks, so the command whose turn it is may be waiting for the script.
-    let turn = Some(slot).filter(|_| !matches!(waiting, Waiting::Script(..)));
+    // A script or transaction holds all locks, for which the command whose turn it is may be waiting.
+    let turn = Some(slot).filter(|_| !matches!(waiting, Waiting::Script(..) | Waiting::Piece(..)));
     between_commands_on(core, turn, move |core| {
         let task =
             move |core: &mut ServerCore| read(core.context.engine.shard_ref().database(DbIndex(0)));

@@ -26,8 +26,9 @@ pub mod transaction;
 
 use ::config::directive::{Directive, Fatal};
 use engine::command::head::checked;
-use engine::command::spec::Command;
+use engine::command::spec::{Command, Run};
 use engine::command::table::{CommandTable, Mode, RenameError, install, install_changed};
+use engine::effect::message::Scope;
 use engine::session::{command, module};
 use reports::commands::{latency, memory, slow_log};
 
@@ -73,7 +74,13 @@ pub fn register() {
 /// # Errors
 /// The first invalid line.
 pub fn register_renamed(lines: &[Directive], mode: Mode) -> Result<(), Fatal> {
-    install_changed(&FAMILIES.concat(), mode, |table| {
+    let mut rows = FAMILIES.concat();
+    for row in &mut rows {
+        if mode == Mode::Sentinel && matches!(row.run, Run::Publish(Scope::Global)) {
+            *row = &pubsub::publish::PUBLISH_TO_SENTINEL;
+        }
+    }
+    install_changed(&rows, mode, |table| {
         lines.iter().try_for_each(|line| rename(table, line))
     })?;
     Ok(())

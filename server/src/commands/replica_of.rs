@@ -10,6 +10,7 @@ use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 
 const FLAGS: Flags = Flags::ADMIN
@@ -36,7 +37,7 @@ const ARGUMENTS: &[Argument] = &[Argument::new(
 
 /// REPLICAOF host port | NO ONE
 pub(super) const REPLICAOF: Command = row(
-    Head::server("replicaof", Route::Refused),
+    Head::server("replicaof", Route::Refused).with(Traits::AWAITS_LOCKS),
     &Handler(replica_of),
     Arity::Exactly(3),
     FLAGS,
@@ -51,7 +52,7 @@ pub(super) const REPLICAOF: Command = row(
 
 /// SLAVEOF host port | NO ONE
 pub(super) const SLAVEOF: Command = row(
-    Head::server("slaveof", Route::Refused),
+    Head::server("slaveof", Route::Refused).with(Traits::AWAITS_LOCKS),
     &Handler(replica_of),
     Arity::Exactly(3),
     FLAGS,

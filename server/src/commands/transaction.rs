@@ -60,7 +60,9 @@ const DISCARD: Command = row(
     ),
 );
 const UNWATCH: Command = row(
-    Head::server("unwatch", Route::Local).with(Traits::ANY_SERVER),
+    Head::server("unwatch", Route::Local)
+        .with(Traits::PRIVATE)
+        .with(Traits::ANY_SERVER),
     &Handler(unwatch),
     Arity::Exactly(1),
     ANYTIME,

@@ -79,6 +79,7 @@ impl ServerCore {
                     expect_growth(&mut self.context, growth);
                 }
             }
+            Answer::Messages(entries) => self.pubsub.receive(entries),
             Answer::Log(shipment) => self.log.take_shipment(*shipment),
             Answer::Ask { ask, from, result } => self.take_ask_answer(ask, from, result),
         }
@@ -97,10 +98,6 @@ impl ServerCore {
         for (client, outcome) in self.context.engine.take_finished() {
             match outcome {
                 outcome if is_own(client) => self.end_own_unit(client.place, outcome),
-                Outcome::Executed(pieces) if is_stream(client) => {
-                    self.replication
-                        .applied_pieces(&mut self.context, client.place, &pieces);
-                }
                 Outcome::Reply(reply) if is_stream(client) => {
                     self.replication
                         .applied(&mut self.context, client.place, &reply)

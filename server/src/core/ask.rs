@@ -200,7 +200,7 @@ impl ServerCore {
                 self.context.release(conn, Hold::Answer);
             }
             Waiting::Piece(conn, piece) => self.take_piece(conn, piece, bytes),
-            Waiting::Script(exclusive, _) => take_script_reply(self, exclusive, bytes),
+            Waiting::Script(exclusive) => take_script_reply(self, exclusive, bytes),
             Waiting::NoReply => {}
         }
     }

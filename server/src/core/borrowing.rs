@@ -41,7 +41,7 @@ pub(crate) fn errand(context: &CoreContext) -> Option<Errand> {
     context.engine.errand().filter(|_| !has_message(context))
 }
 
-/// True if a request other than a block waits for the flush, such as a published message or a line for MONITOR. Lenders flush
+/// True if a request other than a block waits for the flush, such as an invalidation or a line for MONITOR. Lenders flush
 /// before their borrower, so the effects of a delivered command would overtake it.
 fn has_message(context: &CoreContext) -> bool {
     let mut mail = context.outgoing.mail.iter();
@@ -72,6 +72,7 @@ pub(crate) fn may_run(request: &Request) -> bool {
 pub(crate) fn begin(core: &mut ServerCore, loan: LoanRole) {
     core.context.engine.set_loan(loan);
     core.log.journaling.hold_horizon(&core.context);
+    core.pubsub.progress.begin_work(&core.context);
 }
 
 /// Delivers the collected requests, and handles their answers. Returns false if they have to be sent as messages.

@@ -4,7 +4,7 @@
 use super::ServerCore;
 use super::context::CoreContext;
 use engine::order::block::Client;
-use engine::order::core::{Queued, Request};
+use engine::order::core::{Queued, Request, Watching};
 use engine::order::{Exclusive, ExecReply, ShardId, ShardTask};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
@@ -39,8 +39,25 @@ impl CoreContext {
             must_travel: true,
             now: self.now,
         };
-        let exclusive = self.engine.submit_exclusive(request);
+        self.lock_everything_if(request, None, then);
+    }
+
+    /// As [`CoreContext::lock_everything`], for an EXEC. If a watched key has changed, the EXEC is aborted instead, and has to call
+    /// [`CoreContext::forget_exclusive`].
+    pub(crate) fn lock_everything_if(
+        &mut self,
+        request: Request,
+        watching: Option<&Watching>,
+        then: impl FnOnce(&mut ServerCore, Exclusive, Vec<ExecReply>) + 'static,
+    ) -> Exclusive {
+        let exclusive = self.engine.submit_exclusive_if(request, watching);
         self.tasks.exclusives.open.insert(exclusive, Box::new(then));
+        exclusive
+    }
+
+    /// Drops the continuation for locks that will not be granted.
+    pub(crate) fn forget_exclusive(&mut self, exclusive: Exclusive) {
+        self.tasks.exclusives.open.remove(&exclusive);
     }
 
     /// Runs commands under the locks, one after the other, then calls `then` with their replies.

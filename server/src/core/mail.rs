@@ -3,6 +3,7 @@
 //! Requests are handled in the order of their timestamps. Answers need no order and are handled on arrival.
 
 use super::ServerCore;
+use crate::pubsub::queue::Entry;
 use crate::sessions::handover::Handover;
 use engine::order::ShardId;
 use engine::order::block::Block;
@@ -58,6 +59,8 @@ pub enum Answer {
     Block(Block),
     /// Log records of the sender's shard, for core 0, which merges the log.
     Log(Box<Shipment>),
+    /// Messages for the receiver's subscribers. They carry their own positions.
+    Messages(Vec<Entry>),
     /// The result of a task.
     Ask {
         /// Number of the question, as in [`Request::Ask`].

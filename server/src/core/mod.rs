@@ -150,6 +150,7 @@ impl ServerCore {
         context.outgoing.is_paused = context.process.balance.is_paused();
         context.engine.begin_tick(logical);
         context.engine.shard().log.is_awaited = holds_replies(context);
+        context.engine.shard().log.has_subscribers = context.process.pubsub.has_listeners();
         refresh_monitored(self);
         if self.context.clock.tick_began.is_none() {
             self.context.clock.tick_began = Some(self.context.engine.shard_ref().meter.now());
@@ -212,6 +213,7 @@ impl ServerCore {
         let context = &mut self.context;
         context.statistics.blocks += 1;
         self.log.journaling.note_received(&mut block);
+        self.pubsub.progress.note_received(&mut block);
         context.engine.run_block(tag, block, context.now);
     }
 
@@ -267,8 +269,13 @@ impl ServerCore {
         );
         let is_replica = self.replication.is_following();
         let count = self.log.journaling.begin_flush(log, is_replica, state);
+        let holds_messages = crate::pubsub::progress::is_counted(context);
         context.engine.take_requests(|to, mut block| {
             count(&mut block, to);
+            if holds_messages {
+                block.holds_messages = true;
+                context.process.pubsub.horizon.count_block(to);
+            }
             send(to, Mail::Request(Request::Block(block)));
         });
         context
@@ -292,6 +299,6 @@ impl ServerCore {
 
     /// True if output that has waited for other cores or for the disk can leave now.
     pub(crate) fn has_output_to_release(&self) -> bool {
-        self.log.has_output_to_release(&self.context)
+        self.log.has_output_to_release(&self.context) || self.pubsub.has_due_messages(&self.context)
     }
 }

@@ -5,7 +5,7 @@ use crate::balance::Balance;
 use crate::core::hanging::Turns;
 use crate::core::shutdown::{self, Shutdown};
 use crate::peers::SharedLinks;
-use crate::pubsub::directory::Directory;
+use crate::pubsub::shared::SharedPubsub;
 use crate::scripting::SharedScripting;
 use crate::sessions::client_memory::SharedClientSizes;
 use crate::tracking::shared::SharedTracking;
@@ -46,8 +46,8 @@ pub struct Process {
     pub cluster: Option<Arc<Exchange>>,
     /// Connection between core 0 and the HTTP thread, if `http-port` is set.
     pub(crate) http: OnceLock<Arc<reports::http::Exchange>>,
-    /// Number of subscribers of each channel and pattern, by core.
-    pub directory: Directory,
+    /// Subscriptions, and the order of messages.
+    pub(crate) pubsub: SharedPubsub,
     /// Shared state of client tracking (CLIENT TRACKING).
     pub tracking: SharedTracking,
     /// The memory that counts towards `maxmemory`.
@@ -89,7 +89,7 @@ impl Process {
             seed,
             cluster: None,
             http: OnceLock::new(),
-            directory: Directory::default(),
+            pubsub: SharedPubsub::new(cores),
             tracking: SharedTracking::new(cores),
             ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
             defrag: Rounds::default(),

@@ -70,8 +70,13 @@ pub(super) fn deliver(driver: &mut Driver, ops: &mut NetOps, peers: &Peers<Drive
 #[inline]
 pub(super) fn ask_for_log(driver: &mut Driver, peers: &Peers<Driver>) {
     let report = |lender: &mut Driver| {
+        if !borrowing::is_possible(&lender.core.context) {
+            return None;
+        }
+        // The end of a loan may evict keys, of which subscribers hear. A lender that has mail reports after its own next tick.
+        lender.core.pubsub.progress.begin_work(&lender.core.context);
         let visible = lender.port.collect();
-        (borrowing::is_possible(&lender.core.context) && !lender.port.has_mail()).then(|| {
+        (!lender.port.has_mail()).then(|| {
             lender.take_blocks(visible);
             lender.core.log.request_shipment();
             lender.end_loan(ShardId(0))

@@ -29,6 +29,7 @@ use engine::command::head::{Head, Known, Route, ScriptBy};
 use engine::command::listing::{is_script, listed};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::table::{CommandId, table};
+use engine::command::traits::Traits;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use lua::Sha;
 use peers::link_login::{Grant, may_run};
@@ -40,7 +41,9 @@ use std::time::Duration;
 
 /// FORWARD request [argument ..]; see [`cluster::forwarding::wire`].
 pub(crate) const FORWARD: Command = Command {
-    head: Head::server("forward", Route::Refused).known_as(Known::Forward),
+    head: Head::server("forward", Route::Refused)
+        .with(Traits::PRIVATE)
+        .known_as(Known::Forward),
     arity: Arity::AtLeast(2),
     flags: Flags::ADMIN
         .union(Flags::NOSCRIPT)

@@ -78,6 +78,11 @@ pub(super) fn pass_changes(core: &mut ServerCore) {
 
 /// Handles FORWARD LISTEN.
 pub(super) fn listen(candidate: &mut Candidate<'_>) -> Option<Stop> {
+    if !candidate.core.pubsub.listen(&mut candidate.core.context) {
+        return Some(Stop::Hold(
+            candidate.core.sessions.turns.hold(candidate.connection),
+        ));
+    }
     let (context, link, args) = (
         &candidate.core.context,
         &mut *candidate.connection,

@@ -132,9 +132,9 @@ impl Moment {
         let process = &self.process;
         ProcessCounts {
             evicted_scripts: process.scripting.cache.evicted(),
-            channels: process.directory.len(Kind::Channel),
-            patterns: process.directory.len(Kind::Pattern),
-            shard_channels: process.directory.len(Kind::ShardChannel),
+            channels: process.pubsub.directory.len(Kind::Channel),
+            patterns: process.pubsub.directory.len(Kind::Pattern),
+            shard_channels: process.pubsub.directory.len(Kind::ShardChannel),
             migrate_sockets: process.links.idle.count(),
             defrag_total_millis: process.defrag.total_time(self.steady),
             defrag_current_millis: process.defrag.current_time(self.steady),

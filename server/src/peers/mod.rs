@@ -4,7 +4,6 @@ pub(crate) mod links;
 
 use crate::core::modules::Module;
 use crate::core::output::Output;
-use crate::pubsub::directory::Directory;
 use peers::migrate::IdleLinks;
 use std::sync::atomic::AtomicUsize;
 
@@ -17,8 +16,6 @@ pub(crate) struct SharedLinks {
     pub(crate) incoming: AtomicUsize,
     /// Number of links by which this server forwards commands.
     pub(crate) outgoing: AtomicUsize,
-    /// Number of subscribers of `plain-port` on other servers, by the core of their feed.
-    pub(crate) subscribers: Directory,
 }
 
 /// Gives up addresses that do not answer.

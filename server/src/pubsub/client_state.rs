@@ -2,6 +2,8 @@
 
 use super::Kind;
 use super::subscriptions::Subscribed;
+use engine::resp::reply::Protocol;
+use std::collections::VecDeque;
 
 /// Subscriptions of a client, and the messages in its output.
 #[derive(Debug, Default)]
@@ -12,6 +14,23 @@ pub(crate) struct ClientPubsub {
     pub(super) messages: usize,
     /// True if these messages are delayed, to be sent together with later ones.
     pub(super) is_delayed: bool,
+    /// The fences in the client's pipeline, if there are any.
+    fences: Option<Box<Fences>>,
+}
+
+/// An empty slot in a client's pipeline. The replies behind it wait until the client has the messages before their commands.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Fence {
+    pub(super) place: u32,
+    /// The protocol of these messages. HELLO or RESET may be behind the fence.
+    pub(super) protocol: Protocol,
+}
+
+#[derive(Debug, Default)]
+struct Fences {
+    closed: VecDeque<Fence>,
+    /// True if one of them belongs to a change of the subscriptions.
+    has_change: bool,
 }
 
 impl ClientPubsub {
@@ -42,6 +61,30 @@ impl ClientPubsub {
     #[inline]
     pub(crate) fn note_sent(&mut self) -> bool {
         std::mem::take(&mut self.messages) > 0
+    }
+
+    pub(super) fn add_fence(&mut self, fence: Fence) {
+        self.fences.get_or_insert_default().closed.push_back(fence);
+    }
+
+    pub(super) fn first_fence(&self) -> Option<Fence> {
+        self.fences.as_ref()?.closed.front().copied()
+    }
+
+    pub(super) fn take_fence(&mut self) -> Option<Fence> {
+        let first = self.fences.as_mut()?.closed.pop_front();
+        self.fences.take_if(|fences| fences.closed.is_empty());
+        first
+    }
+
+    /// Notes that the last fence belongs to a change of the subscriptions.
+    pub(super) fn note_change(&mut self) {
+        self.fences.get_or_insert_default().has_change = true;
+    }
+
+    /// True if the client's core has yet to reach the position at which its subscriptions change.
+    pub(super) fn is_changing(&self) -> bool {
+        self.fences.as_ref().is_some_and(|fences| fences.has_change)
     }
 
     /// Ends the delay of messages.

@@ -1,29 +1,20 @@
-//! Delivers published messages to subscribers.
+//! Takes the entries of a core's queue in their order, and passes the messages to the subscribers.
 
 use super::core_state::CorePubsub;
-use super::directory::{Audience, Name};
+use super::directory::kind_of_channel;
+use super::queue::{Entry, Item, Recipients};
 use super::subscriptions::Subscriptions;
-use super::{Kind, Ports, Scope};
+use super::{Kind, Scope};
+use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
-use cluster::forwarding::Topic;
-use engine::order::ShardId;
+use engine::effect::message::Message;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use runtime::net::ConnId;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-/// A published message.
-#[derive(Debug)]
-pub struct Message {
-    /// Namespace of the channel.
-    pub scope: Scope,
-    /// Name of the channel.
-    pub channel: Box<[u8]>,
-    /// Content.
-    pub payload: Box<[u8]>,
-    /// The subscribers that get it.
-    pub ports: Ports,
-}
+/// Bytes in a core's queue from which writers and publishers wait. The queue only grows while a slow command holds it back.
+const FULL_QUEUE_BYTES: usize = 16 << 20;
 
 /// A message encoded for each RESP version at its first use.
 struct Encoded<'a> {
@@ -76,231 +67,149 @@ fn encode(message: &Message, pattern: Option<&[u8]>, protocol: Protocol) -> Vec<
     bytes
 }
 
+/// Sends the notices of this core's shard to the cores of their subscribers, and delivers what is known to be complete.
+#[inline]
+pub(super) fn publish_and_deliver(core: &mut ServerCore) {
+    core.pubsub.publish_notices(&mut core.context);
+    if !core.pubsub.queue.is_empty() {
+        deliver_due(core);
+    }
+}
+
+pub(super) fn deliver_due(core: &mut ServerCore) {
+    if core.pubsub.deliver_due(&mut core.context) {
+        // A message may report writes of shards from which this core has had no mail.
+        core.log.journaling.learn(&core.context);
+    }
+}
+
 impl CorePubsub {
-    /// Publishes a message to the subscribers on all cores. `served` is the connection whose command is running, if any.
-    /// Returns the number of deliveries.
-    pub(crate) fn publish(
-        &mut self,
-        context: &mut CoreContext,
-        served: Option<&mut Connection>,
-        message: Message,
-    ) -> usize {
-        let (process, message) = (&context.process, Arc::new(message));
-        let audience = process.directory.audience(message.scope, &message.channel);
-        let mut count = audience.count;
-        let counts_remote = served.as_ref().is_some_and(|it| it.forwarding.takes_part());
-        if counts_remote || message.ports == Ports::WithFeeds {
-            let remote = process
-                .links
-                .subscribers
-                .audience(message.scope, &message.channel);
-            count += usize::from(counts_remote) * remote.count;
-            if message.ports == Ports::WithFeeds {
-                self.send(context, None, message.clone(), remote, |it| {
-                    &it.remote.feeds
-                });
-            }
-        }
-        self.send(context, served, message, audience, |it| &it.subscriptions);
-        count
+    /// Queues the messages that another core has sent.
+    pub(crate) fn receive(&mut self, entries: Vec<Entry>) {
+        entries.into_iter().for_each(|entry| self.queue.push(entry));
     }
 
-    /// Lets the cores of `audience` deliver a message to the connections in their `table`.
-    fn send(
-        &self,
-        context: &mut CoreContext,
-        served: Option<&mut Connection>,
-        message: Arc<Message>,
-        audience: Audience,
-        table: fn(&CorePubsub) -> &Subscriptions,
-    ) {
-        let (me, patterns) = (context.me(), audience.patterns);
-        if audience.cores.contains(me) {
-            deliver(context, served, table(self), &message, &patterns);
-        }
-        let elsewhere = audience.cores.iter().filter(|core| *core != me);
-        context.tell(elsewhere, move |core| {
-            deliver(
-                &mut core.context,
-                None,
-                table(&core.pubsub),
-                &message,
-                &patterns,
-            );
-        });
+    /// True if no message waits on this core.
+    pub(crate) fn is_at_rest(&self, context: &CoreContext) -> bool {
+        self.queue.is_empty()
+            && self.set_aside.is_empty()
+            && !context.engine.shard_ref().has_notices()
     }
 
-    /// Subscribes `connection`. Returns the number of subscriptions for the confirmation.
-    pub(crate) fn subscribe(
-        &mut self,
-        context: &mut CoreContext,
-        connection: &mut Connection,
-        kind: Kind,
-        name: &[u8],
-    ) -> usize {
-        if connection.pubsub.subscribed.is_none() {
-            connection.pubsub.subscribed = Some(Box::default());
-            connection.update_gates();
-        }
-        let subscribed = connection.pubsub.subscribed.get_or_insert_default();
-        if subscribed.add(kind, name) {
-            self.subscriptions.add(kind, name, connection.conn);
-            let directory = &context.process.directory;
-            directory.add(context.engine.me(), kind, name);
-            if let identity @ Some(_) = connection.forwarding.identity() {
-                self.plain_changes.push((
-                    connection.conn,
-                    Topic(kind, name.into()),
-                    identity.cloned(),
-                ));
-            }
-        }
-        subscribed.confirmed_count(kind)
-    }
-
-    /// Removes a subscription of `connection`, if it exists. Returns the number of subscriptions for the confirmation.
-    pub(crate) fn unsubscribe(
-        &mut self,
-        context: &mut CoreContext,
-        connection: &mut Connection,
-        kind: Kind,
-        name: &[u8],
-    ) -> usize {
-        let Some(subscribed) = &mut connection.pubsub.subscribed else {
-            return 0;
-        };
-        if subscribed.remove(kind, name) {
-            self.subscriptions.remove(kind, name, connection.conn);
-            let directory = &context.process.directory;
-            directory.remove(context.engine.me(), kind, name);
-            if connection.forwarding.is_plain() {
-                self.plain_changes
-                    .push((connection.conn, Topic(kind, name.into()), None));
-            }
-        }
-        let count = subscribed.confirmed_count(kind);
-        if subscribed.is_empty() {
-            connection.pubsub.subscribed = None;
-            connection.update_gates();
-        }
-        count
-    }
-
-    /// Removes all subscriptions of `connection` without sending confirmations.
-    pub(crate) fn unsubscribe_from_all(
-        &mut self,
-        context: &mut CoreContext,
-        connection: &mut Connection,
-    ) {
-        for kind in Kind::ALL {
-            for name in connection.pubsub.list(kind) {
-                self.unsubscribe(context, connection, kind, &name);
-            }
-        }
-    }
-
-    /// Lets publishers send a client's messages to the core `to`, which will take it over.
-    pub(crate) fn pass_on(
-        &mut self,
-        context: &CoreContext,
-        connection: &mut Connection,
-        to: ShardId,
-    ) {
-        connection.pubsub.end_delay();
-        for kind in Kind::ALL {
-            for name in connection.pubsub.list(kind) {
-                self.subscriptions.remove(kind, &name, connection.conn);
-                if to != context.me() {
-                    context.process.directory.add(to, kind, &name);
-                    context.process.directory.remove(context.me(), kind, &name);
+    /// Delivers the entries before which no other can arrive. Returns true if there were any.
+    fn deliver_due(&mut self, context: &mut CoreContext) -> bool {
+        let end = self.progress.complete_below(context);
+        let mut has_delivered = false;
+        while let Some(Entry { position, item, .. }) = self.queue.pop_before(end) {
+            has_delivered = true;
+            match item {
+                Item::Message(message, Recipients::Bus) => {
+                    if let Some(bus) = &context.process.cluster {
+                        bus.publish(
+                            &message.channel,
+                            &message.payload,
+                            message.scope == Scope::Shard,
+                        );
+                    }
                 }
+                Item::Message(message, to @ Recipients::Feeds) => {
+                    deliver(context, &self.remote.feeds, &message, to)
+                }
+                Item::Message(message, to) => deliver(context, &self.subscriptions, &message, to),
+                Item::Changes(conn, changes) => {
+                    context
+                        .process
+                        .pubsub
+                        .directory
+                        .settle(context.me(), &changes, position);
+                    changes
+                        .iter()
+                        .for_each(|change| self.subscriptions.change(conn, change));
+                }
+                Item::Fence(conn) => open_fence(context, conn),
             }
         }
+        if self.is_full != (self.queue.bytes() >= FULL_QUEUE_BYTES) {
+            self.toggle_full(context);
+        }
+        has_delivered
     }
 
-    /// Delivers the messages of a client that was [passed on](Self::pass_on) to this core.
-    pub(crate) fn take_over(&mut self, connection: &Connection) {
-        for kind in Kind::ALL {
-            for name in connection.pubsub.list(kind) {
-                self.subscriptions.add(kind, &name, connection.conn);
-            }
+    #[cold]
+    fn toggle_full(&mut self, context: &mut CoreContext) {
+        self.is_full = !self.is_full;
+        let full_queues = &context.process.pubsub.full_queues;
+        if self.is_full {
+            full_queues.fetch_add(1, Ordering::AcqRel);
+        } else if full_queues.fetch_sub(1, Ordering::AcqRel) == 1 {
+            context.tell_all(|core| core.sessions.turns.release(&mut core.context));
         }
     }
 }
 
-/// Delivers a message to this core's subscribers of its channel and of `patterns`.
+/// Delivers a message to this core's subscribers of its channel and of the matching patterns.
 fn deliver(
     context: &mut CoreContext,
-    mut served: Option<&mut Connection>,
     subscriptions: &Subscriptions,
     message: &Message,
-    patterns: &[Name],
+    to: Recipients,
 ) {
-    let kind = match message.scope {
-        Scope::Global => Kind::Channel,
-        Scope::Shard => Kind::ShardChannel,
-    };
-    let mut plain = Encoded::new(message, None);
-    for conn in subscriptions.subscribers(kind, &message.channel) {
-        deliver_to(context, conn, served.as_deref_mut(), &mut plain);
-    }
-    for pattern in patterns {
-        let mut encoded = Encoded::new(message, Some(pattern));
-        for conn in subscriptions.subscribers(Kind::Pattern, pattern) {
-            deliver_to(context, conn, served.as_deref_mut(), &mut encoded);
+    let mut send = |kind, name: &[u8], pattern| {
+        let mut encoded = Encoded::new(message, pattern);
+        for conn in subscriptions.subscribers(kind, name) {
+            context.with_connection(conn, None, |connection| {
+                if to != Recipients::MainPort || !connection.forwarding.is_plain() {
+                    connection.push_in_order(&mut encoded);
+                }
+            });
         }
+    };
+    send(kind_of_channel(message.scope), &message.channel, None);
+    for pattern in &message.audience.patterns {
+        send(Kind::Pattern, pattern, Some(pattern));
     }
 }
 
-fn deliver_to(
-    context: &mut CoreContext,
-    conn: ConnId,
-    served: Option<&mut Connection>,
-    encoded: &mut Encoded<'_>,
-) {
-    if let Some(publisher) = served.filter(|served| served.conn == conn) {
-        let both = [Protocol::Resp2, Protocol::Resp3];
-        let both = both.map(|protocol| encoded.bytes(protocol).to_vec());
-        // The client is in the list of subscribers, so it has this state.
-        if let Some(subscribed) = &mut publisher.pubsub.subscribed {
-            subscribed.own_messages.push(both);
-        }
-        return;
-    }
-    context.with_connection(conn, None, |connection| {
-        if encoded.message.ports == Ports::Main && connection.forwarding.is_plain() {
-            return;
-        }
-        let before = connection.out.len();
-        connection.push_message(encoded.bytes(connection.protocol));
-        connection.pubsub.messages += connection.out.len() - before;
+/// Lets the replies behind a client's oldest fence leave.
+fn open_fence(context: &mut CoreContext, conn: ConnId) {
+    let ended_hold = context.with_connection(conn, None, |connection| {
+        let fence = connection.pubsub.take_fence()?;
+        connection.update_gates();
+        connection.take_reply(fence.place, Vec::new().into())
     });
+    if let Some(Some(hold)) = ended_hold {
+        context.release(conn, hold);
+    }
 }
 
 impl Connection {
-    /// Queues a message that is not a reply. If replies are still pending, it follows them, as one of them may confirm the
-    /// subscription.
+    /// Queues a message before the replies that wait for it, and after all others: these may show the state before the message.
+    #[inline]
+    fn push_in_order(&mut self, encoded: &mut Encoded<'_>) {
+        if self.pipeline.is_idle() {
+            let bytes = encoded.bytes(self.protocol);
+            self.pubsub.messages += bytes.len();
+            return self.out.extend_from_slice(bytes);
+        }
+        let fence = self.pubsub.first_fence();
+        let place = match (fence, &self.blocked) {
+            (Some(fence), _) => fence.place,
+            (None, Some(blocked)) if self.pipeline.command(blocked.place()).is_some() => {
+                blocked.place()
+            }
+            (None, _) => self.pipeline.next_place(),
+        };
+        let bytes = encoded.bytes(fence.map_or(self.protocol, |fence| fence.protocol));
+        self.pipeline.send_before(place, bytes, &mut self.out);
+    }
+
+    /// Queues a push that has no position, such as a line of MONITOR. If replies are held back, it follows them, as one of them
+    /// may confirm the subscription.
     pub(crate) fn push_message(&mut self, bytes: &[u8]) {
-        if self.pipeline.held() == 0 {
+        if self.pipeline.held() == 0 && self.pubsub.first_fence().is_none() {
             self.out.extend_from_slice(bytes);
         } else {
             self.pipeline.answer_now(bytes.into(), &mut self.out);
-        }
-    }
-
-    /// Sends the messages that a client's own command published to itself after that command's reply, like Redis. `place` is
-    /// the position after that reply in the pipeline. Call this while [`Connection::protocol`] is that of the client, not of a
-    /// script.
-    pub(crate) fn send_own_messages(&mut self, place: u32) {
-        let Some(subscribed) = &mut self.pubsub.subscribed else {
-            return;
-        };
-        for [resp2, resp3] in std::mem::take(&mut subscribed.own_messages) {
-            let message = match self.protocol {
-                Protocol::Resp2 => resp2,
-                Protocol::Resp3 => resp3,
-            };
-            self.pipeline.send_before(place, &message, &mut self.out);
         }
     }
 
@@ -314,26 +223,23 @@ impl Connection {
 mod tests {
     use super::*;
     use crate::core::testing::{client, context, take_output};
+    use crate::pubsub::Ports;
 
     #[test]
     fn a_message_reaches_each_subscription_that_has_not_ended() {
         let (mut pubsub, context) = (CorePubsub::default(), &mut context());
         for id in 0..2 {
             let mut client = client(context, id);
-            pubsub.subscribe(context, &mut client, Kind::Channel, b"ab");
-            pubsub.subscribe(context, &mut client, Kind::Pattern, b"a*");
+            pubsub.subscribe(&mut client, Kind::Channel, b"ab");
+            pubsub.subscribe(&mut client, Kind::Pattern, b"a*");
+            pubsub.commit_changes(context, &mut client);
             if id == 1 {
                 pubsub.unsubscribe_from_all(context, &mut client);
             }
             context.connections.put(client);
         }
-        let message = Message {
-            ports: Ports::All,
-            scope: Scope::Global,
-            channel: (*b"ab").into(),
-            payload: (*b"x").into(),
-        };
-        assert_eq!(pubsub.publish(context, None, message), 2);
+        pubsub.publish(context, Scope::Global, b"ab", b"x", Ports::All);
+        assert!(pubsub.deliver_due(context));
         let both = "*3 $7 message $2 ab $1 x *4 $8 pmessage $2 a* $2 ab $1 x ";
         assert_eq!(take_output(context, 0), both);
         assert_eq!(take_output(context, 1), "");

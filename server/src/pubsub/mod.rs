@@ -1,32 +1,45 @@
 //! Publish and subscribe across all cores.
 //!
-//! Each core knows the subscriptions of its own clients ([`subscriptions`]). All cores share the number of subscribers per core
-//! for each channel ([`directory`]). A message is sent to the cores with subscribers in the global order, and each core
-//! delivers it to its own clients ([`delivery`]). Messages of one publisher therefore arrive in order, and a client that has
-//! received a message sees all writes that the publisher made before it.
+//! ```text
+//!   a shard runs PUBLISH or changes a key ──> the directory names the cores with subscribers at that position ──> their queues
+//!                                      all cores have passed the position ──> delivery, in the order of the positions <──┘
+//! ```
+//!
+//! Messages have the positions of their commands, so all subscribers see the order that all other clients see. A subscription
+//! begins and ends at a position, too. `README.md` has the reasons.
 //!
 //! A publisher never waits for subscribers. Messages are queued in the client's output buffer, and clients that exceed
 //! `client-output-buffer-limit pubsub` are disconnected.
 
 pub(crate) mod batching;
+mod changes;
 pub(crate) mod client_state;
 pub(crate) mod core_state;
-pub mod delivery;
+mod delivery;
 pub mod directory;
 pub(crate) mod gates;
+pub(crate) mod listening;
 mod notices;
+pub(crate) mod progress;
+pub(crate) mod queue;
 pub(crate) mod remote;
+pub(crate) mod shared;
 pub mod subscriptions;
 
 use crate::core::modules::Module;
 pub use cluster::forwarding::TopicKind as Kind;
+pub use engine::effect::message::Scope;
 
-/// Publishes keyspace notifications, and ends the delay of batched messages.
+/// Sends and delivers messages, and ends the delay of batched ones.
 pub(crate) const MODULE: Module = Module {
-    publish: |core| core.pubsub.publish_notices(&mut core.context),
+    start: listening::start,
+    periodic: listening::stop_if_unused,
+    publish: delivery::publish_and_deliver,
     has_work: |core| core.pubsub.batching.is_sending(),
     short_deadline: |core| core.pubsub.batching.next(),
     client_closed: |core, client| core.pubsub.unsubscribe_from_all(&mut core.context, client),
+    park: |core, _| core.pubsub.stop_listening(&core.context),
+    reassigned: listening::expect_arriving_clients,
     ..Module::IDLE
 };
 
@@ -40,13 +53,4 @@ pub enum Ports {
     WithFeeds,
     /// Those of this server, except on `plain-port`.
     Main,
-}
-
-/// Namespace in which a message is published.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// PUBLISH: reaches channels and patterns.
-    Global,
-    /// SPUBLISH: reaches shard channels.
-    Shard,
 }

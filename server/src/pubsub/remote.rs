@@ -2,6 +2,7 @@
 //! `cluster/src/forwarding/feeds.rs`. They have a directory of their own, as clients of the main
 //! port don't count them.
 
+use super::directory::Change;
 use super::subscriptions::Subscriptions;
 use crate::core::context::CoreContext;
 use cluster::forwarding::Topic;
@@ -28,12 +29,16 @@ impl RemoteSubscribers {
             (Some(_), 0) => self.feeds.remove(*kind, name, feed),
             _ => {}
         }
-        let change = count as isize - before.unwrap_or(0) as isize;
+        let change = Change {
+            kind: *kind,
+            name: name[..].into(),
+            added: count as isize - before.unwrap_or(0) as isize,
+        };
         context
             .process
-            .links
-            .subscribers
-            .change(context.me(), *kind, name, change);
+            .pubsub
+            .remote
+            .change_at_once(context.me(), &change);
     }
 
     /// The connections of all feeds.

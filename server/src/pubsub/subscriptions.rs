@@ -1,12 +1,13 @@
 //! Subscriptions of one core's clients, stored both by channel and by client.
 //!
-//! Invariant: both agree. A client is in the set of a channel exactly if the channel is in the set of the client.
+//! Invariant: both agree, except for the changes that are still in the core's queue.
 
 use super::Kind;
+use super::directory::Change;
 use runtime::net::ConnId;
 use std::collections::{HashMap, HashSet};
 
-type Names = HashMap<Box<[u8]>, HashSet<ConnId>>;
+type Names = HashMap<Box<[u8]>, HashSet<ConnId>, foldhash::fast::RandomState>;
 
 /// Clients by the channels and patterns they subscribed to.
 #[derive(Debug, Default)]
@@ -43,6 +44,17 @@ impl Subscriptions {
         }
     }
 
+    pub(super) fn change(&mut self, conn: ConnId, change: &Change) {
+        match change.added > 0 {
+            true => self.add(change.kind, &change.name, conn),
+            false => self.remove(change.kind, &change.name, conn),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_kind.iter().all(Names::is_empty)
+    }
+
     /// Clients that subscribed to exactly this channel or pattern.
     pub fn subscribers(&self, kind: Kind, name: &[u8]) -> impl Iterator<Item = ConnId> + '_ {
         self.names(kind).get(name).into_iter().flatten().copied()
@@ -53,11 +65,6 @@ impl Subscriptions {
 #[derive(Debug, Default)]
 pub struct Subscribed {
     by_kind: [HashSet<Box<[u8]>>; Kind::ALL.len()],
-    /// Messages that the running command has published to this client itself, in RESP2 and RESP3. See
-    /// [`Connection::send_own_messages`].
-    ///
-    /// [`Connection::send_own_messages`]: crate::sessions::Connection::send_own_messages
-    pub(super) own_messages: Vec<[Vec<u8>; 2]>,
 }
 
 impl Subscribed {

@@ -12,12 +12,14 @@
 //! arguments are keys, see [`super::learned_keys`].
 
 use super::core_state::CoreScripts;
+use super::library_changes::apply_recorded_change;
 use super::pool::{Called, Step, SuspendedScript};
 use super::trace_report::publish_script_traces;
 use crate::commands::call::Answered;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::shutdown::end_under_all_locks;
+use crate::sessions::Connection;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::listing::is_script;
 use engine::command::spec::Run;
@@ -29,7 +31,7 @@ use engine::order::script::Start;
 use engine::order::{Exclusive, ExecReply};
 use engine::resp::reply::ReplyWriter;
 use engine::resp::reply_bound::ReplyBound;
-use engine::shard::context::{Caller, UserTicket};
+use engine::shard::context::Caller;
 use engine::time::UnixMillis;
 use lua::Pause;
 use runtime::clock::Instant;
@@ -37,6 +39,7 @@ use runtime::net::ConnId;
 use runtime::waiting::Waiting;
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
+use storage::log::replay::is_session;
 
 /// Time that a tick spends on resuming scripts; the others follow in the next tick. A core that resumed all of them at once
 /// would keep locks for which other cores wait, and then wait for those cores itself. With 50 clients that halved the
@@ -47,7 +50,7 @@ const TURN: Duration = Duration::from_micros(50);
 pub(super) struct CrossShardRun {
     client: Client,
     caller: Caller,
-    is_exec: bool,
+    purpose: Purpose,
     /// Units that have not run yet.
     units: VecDeque<Queued>,
     /// Replies of the units that have run.
@@ -59,8 +62,15 @@ pub(super) struct CrossShardRun {
     is_undoable: bool,
     /// The script that has begun, and its start on the clock of the meter.
     begun: Option<(Queued, u64)>,
-    /// Users with whose permissions the remaining scripts of a transaction run. If it is empty, the caller's permissions apply.
-    users: VecDeque<Option<UserTicket>>,
+}
+
+/// What a run is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Script,
+    Exec,
+    /// Some commands of an EXEC, which keeps the locks afterwards.
+    Step,
 }
 
 enum State {
@@ -71,18 +81,17 @@ enum State {
 }
 
 impl CrossShardRun {
-    fn new(request: Request, units: Vec<Queued>, is_exec: bool) -> Box<Self> {
+    fn new(request: Request, units: Vec<Queued>, purpose: Purpose) -> Box<Self> {
         Box::new(CrossShardRun {
             client: request.client,
             caller: request.caller,
-            is_exec,
+            purpose,
             units: units.into(),
             pieces: Vec::new(),
             state: State::Between,
             now: request.now,
             is_undoable: false,
             begun: None,
-            users: VecDeque::new(),
         })
     }
 
@@ -151,25 +160,20 @@ impl CoreScripts {
         let exclusive = context
             .engine
             .submit_exclusive_if(request, watching.as_ref());
-        let run = CrossShardRun::new(request, units, is_exec);
+        let purpose = if is_exec {
+            Purpose::Exec
+        } else {
+            Purpose::Script
+        };
+        let run = CrossShardRun::new(request, units, purpose);
         self.cross_shard.put(exclusive, run);
     }
 
-    /// Runs a transaction with scripts under all locks. `users` are the users with whose permissions its scripts run.
-    pub(crate) fn run_exec_under_all_locks(
-        &mut self,
-        context: &mut CoreContext,
-        request: Request,
-        units: Vec<Queued>,
-        users: Vec<Option<UserTicket>>,
-        watching: Option<Watching>,
-    ) {
-        let exclusive = context
-            .engine
-            .submit_exclusive_if(request, watching.as_ref());
-        let mut run = CrossShardRun::new(request, units, true);
-        run.users = users.into();
-        self.cross_shard.put(exclusive, run);
+    /// Runs commands and scripts of an EXEC that holds all locks already.
+    pub(crate) fn run_step(&mut self, locks: Exclusive, request: Request, units: Vec<Queued>) {
+        self.cross_shard
+            .put(locks, CrossShardRun::new(request, units, Purpose::Step));
+        self.cross_shard.next.push_back((locks, Vec::new()));
     }
 
     /// Runs a script under the locks of its declared keys.
@@ -186,7 +190,7 @@ impl CoreScripts {
             db: request.db,
             args: OwnedArgs::copy(args),
         };
-        let mut run = CrossShardRun::new(request, vec![unit], false);
+        let mut run = CrossShardRun::new(request, vec![unit], Purpose::Script);
         run.is_undoable = true;
         self.cross_shard.put(exclusive, run);
     }
@@ -303,13 +307,11 @@ impl CoreScripts {
             return;
         };
         run.now = context.now;
-        let mut caller = run.caller;
-        caller.user = run.users.pop_front().unwrap_or(caller.user);
         let start = Start {
             command,
             args: unit.args.as_args(),
             db: unit.db,
-            caller,
+            caller: run.caller,
         };
         let (scripting, began) = (self.pool.clone(), context.engine.shard_ref().meter.now());
         let Some(mut script_shard) = context
@@ -421,12 +423,8 @@ fn run_units(
     loop {
         let (command, mut waits) = match std::mem::replace(&mut run.state, State::Between) {
             State::Script(command, waits) => (command, waits),
-            State::Between => match run.units.front() {
-                Some(Queued {
-                    command: Some(command),
-                    ..
-                }) if is_script(*command) => {
-                    let command = *command;
+            State::Between => match run.units.front().and_then(|unit| unit.command) {
+                Some(command) if is_script(command) => {
                     core.scripting.begin_script(
                         &mut core.context,
                         exclusive,
@@ -436,16 +434,7 @@ fn run_units(
                     );
                     continue;
                 }
-                Some(_) => {
-                    let batch = plain_units(&mut run.units);
-                    let caller = run.caller;
-                    core.scripting.cross_shard.put(exclusive, run);
-                    return core.context.engine.run_under_for(exclusive, caller, batch);
-                }
-                None => {
-                    core.scripting.cross_shard.put(exclusive, run);
-                    return core.context.engine.release(exclusive, |_| None);
-                }
+                _ => return run_plain_units(core, exclusive, run),
             },
         };
         let called = match waits.pause {
@@ -487,6 +476,34 @@ fn run_units(
     }
 }
 
+/// Runs the units before the next script, or ends the run if none is left.
+fn run_plain_units(core: &mut ServerCore, exclusive: Exclusive, mut run: Box<CrossShardRun>) {
+    // Only a transaction of a primary has such commands.
+    while let Some(&Queued {
+        command: Some(command),
+        db,
+        ref args,
+    }) = run.units.front()
+        && is_session(command)
+    {
+        let reply =
+            apply_recorded_change(&mut core.context, exclusive, command, db, &args.as_args());
+        run.pieces.push(ExecReply::Reply(command, reply));
+        run.units.pop_front();
+    }
+    if !run.units.is_empty() {
+        let batch = plain_units(&mut run.units);
+        let caller = run.caller;
+        core.scripting.cross_shard.put(exclusive, run);
+        core.context.engine.run_under_for(exclusive, caller, batch);
+    } else if run.purpose == Purpose::Step {
+        core.assemble(run.client, run.pieces);
+    } else {
+        core.scripting.cross_shard.put(exclusive, run);
+        core.context.engine.release(exclusive, |_| None);
+    }
+}
+
 /// Runs a command that a script calls and that this core answers itself. Returns None if other cores have to be asked
 /// first.
 fn answer_script(
@@ -497,21 +514,29 @@ fn answer_script(
 ) -> Option<Vec<u8>> {
     let mut reply = Vec::new();
     let conn = ConnId::from_bits(client.connection);
-    if let Some(mut connection) = core.context.connections.take(conn) {
-        let own = connection.protocol;
-        connection.set_protocol(called.protocol);
-        let (waiting, args) = (
-            Waiting::Script(exclusive, called.readers),
-            called.args.as_args(),
-        );
-        let command = called.command;
-        let answered = core.call_session(&mut connection, command, &args, waiting, &mut reply);
-        connection.set_protocol(own);
-        connection.send_own_messages(client.place.wrapping_add(1));
+    // The rest of the script must not depend on whether its client is still there.
+    let mut connection = core.context.connections.take(conn);
+    let mut stand_in = None;
+    let caller = match &mut connection {
+        Some(connection) => &mut **connection,
+        None => stand_in.insert(Connection::without_socket(&core.context, conn)),
+    };
+    let own = caller.protocol;
+    caller.set_protocol(called.protocol);
+    let waiting = Waiting::Script(exclusive);
+    let answered = core.call_session(
+        caller,
+        called.command,
+        &called.args.as_args(),
+        waiting,
+        &mut reply,
+    );
+    caller.set_protocol(own);
+    if let Some(connection) = connection {
         core.context.connections.put(connection);
-        if answered == Answered::Later {
-            return None;
-        }
+    }
+    if answered == Answered::Later {
+        return None;
     }
     if reply.is_empty() {
         ReplyWriter::new(&mut reply, called.protocol).null();
@@ -539,7 +564,7 @@ pub(crate) fn end_cross_shard_run(core: &mut ServerCore, exclusive: Exclusive) -
     let Some(mut run) = core.scripting.cross_shard.open.remove(&exclusive) else {
         return false;
     };
-    if run.is_exec {
+    if run.purpose == Purpose::Exec {
         core.assemble(run.client, run.pieces);
     } else if let Some(ExecReply::Reply(_, reply)) = run.pieces.pop() {
         core.answer(run.client, reply);
@@ -556,9 +581,13 @@ pub(super) fn resume_scripts(core: &mut ServerCore) {
     publish_script_traces(core, None);
 }
 
-/// Takes the units before the next script.
+/// Takes the next units that shards run.
 fn plain_units(units: &mut VecDeque<Queued>) -> Vec<Queued> {
-    let is_plain = |unit: &Queued| !unit.command.is_some_and(is_script);
+    let is_plain = |unit: &Queued| {
+        !unit
+            .command
+            .is_some_and(|command| is_script(command) || is_session(command))
+    };
     let count = units.iter().take_while(|unit| is_plain(unit)).count();
     units.drain(..count).collect()
 }

@@ -4,8 +4,11 @@
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
-use engine::command::args::OwnedArgs;
+use engine::command::args::{Args, OwnedArgs};
+use engine::command::error::CommandError;
+use engine::command::table::CommandId;
 use engine::order::Exclusive;
+use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use runtime::waiting::Waiting;
@@ -20,29 +23,65 @@ pub(crate) fn change_libraries(
     waiting: Waiting,
 ) {
     context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
-        change_libraries_under(&mut core.context, locks, change, (db, words), waiting);
+        let made = change_under(&mut core.context, locks, change, db, &words.as_args());
+        let answer = move |core: &mut ServerCore| {
+            core.reply_to(waiting, |_, reply| {
+                made.map(|made| write_reply(&made, reply))
+            })
+        };
+        core.context.unlock_everything(locks, |_| None, answer);
     });
 }
 
-fn change_libraries_under(
+/// Applies and logs a change for a caller that holds all locks.
+pub(crate) fn change_under(
     context: &mut CoreContext,
     locks: Exclusive,
     change: LibraryChange,
-    (db, words): (DbIndex, OwnedArgs),
-    waiting: Waiting,
-) {
-    let made = change.make(&context.process.scripting.libraries);
-    if made.is_ok() {
-        context.engine.log_under(locks, db, &words.as_args());
+    db: DbIndex,
+    words: &Args<'_>,
+) -> Result<Made, CommandError> {
+    let made = change.make(&context.process.scripting.libraries)?;
+    context.engine.log_under(locks, db, words);
+    Ok(made)
+}
+
+/// Writes the reply to a change that has succeeded.
+pub(crate) fn write_reply(made: &Made, reply: &mut ReplyWriter<'_>) {
+    match made {
+        Made::Loaded(name) => reply.bulk(name),
+        Made::Done => reply.ok(),
     }
-    let answer = move |core: &mut ServerCore| {
-        core.reply_to(waiting, |_, reply| {
-            match made? {
-                Made::Loaded(name) => reply.bulk(&name),
-                Made::Done => reply.ok(),
-            }
-            Ok(())
-        });
+}
+
+/// As [`change_under`], for a command in a transaction of the primary. Returns its reply.
+pub(super) fn apply_recorded_change(
+    context: &mut CoreContext,
+    locks: Exclusive,
+    command: CommandId,
+    db: DbIndex,
+    words: &Args<'_>,
+) -> Vec<u8> {
+    // The command uses no keys, so the primary may have selected a database that does not exist here.
+    let db = if db.0 < context.settings.general.databases {
+        db
+    } else {
+        DbIndex(0)
     };
-    context.unlock_everything(locks, |_| None, answer);
+    let made = LibraryChange::of(command, words).and_then(|change| {
+        change_under(
+            context,
+            locks,
+            change.ok_or(CommandError::SYNTAX)?,
+            db,
+            words,
+        )
+    });
+    let mut bytes = Vec::new();
+    let mut reply = ReplyWriter::new(&mut bytes, Protocol::Resp2);
+    match made {
+        Ok(made) => write_reply(&made, &mut reply),
+        Err(error) => reply.error(error.line()),
+    }
+    bytes
 }

@@ -12,7 +12,6 @@
 
 pub mod busy;
 pub mod cache;
-pub(crate) mod client_state;
 pub(crate) mod core_state;
 pub(crate) mod cross_shard;
 pub mod declared;

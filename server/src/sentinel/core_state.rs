@@ -6,7 +6,6 @@ use crate::commands::config::rewrite::declared_users;
 use crate::core::ServerCore;
 use crate::core::output::Output;
 use crate::peers::links::Owner;
-use crate::pubsub::delivery::Message;
 use crate::pubsub::{Ports, Scope};
 use cluster::sentinel::{Action, ClientId, Event, LinkId};
 use data::resp::value_reader::{ReadFault, ValueLimits, ValueReader};
@@ -78,13 +77,13 @@ impl CoreSentinel {
                 }
             }
             Action::Publish { channel, message } => {
-                let message = Message {
-                    ports: Ports::All,
-                    scope: Scope::Global,
-                    channel: channel.into_bytes().into(),
-                    payload: message.into_bytes().into(),
-                };
-                core.pubsub.publish(&mut core.context, None, message);
+                core.pubsub.publish(
+                    &mut core.context,
+                    Scope::Global,
+                    channel.as_bytes(),
+                    message.as_bytes(),
+                    Ports::All,
+                );
             }
             Action::Reply { client, reply } => {
                 if let Some(waiting) = self.clients.remove(&client) {

@@ -1,5 +1,6 @@
 //! Session state of a core that does not belong to a single connection.
 
+use super::Connection;
 use super::batch::Batch;
 use super::blocked::Deadlines;
 use super::budgets::CoreBuffers;
@@ -7,9 +8,12 @@ use super::client_memory::ClientsBySize;
 use super::gate_set::GateSet;
 use super::handover::Departures;
 use super::pause::Pause;
+use super::turns::Turns;
 use super::unblock::Unblocks;
 use engine::time::SteadyMillis;
 use reports::info::statistics::Peaks;
+use runtime::net::ConnId;
+use std::collections::HashMap;
 
 /// Pauses, timeouts and buffers that the clients of a core share.
 #[derive(Default)]
@@ -18,6 +22,10 @@ pub(crate) struct CoreSessions {
     pub(super) gates: GateSet,
     /// Current pauses, by CLIENT PAUSE, a shutdown or a failover.
     pub(crate) pause: Pause,
+    /// Clients that wait for their turn in the order.
+    pub(crate) turns: Turns,
+    /// Closed connections whose EXEC is still running.
+    pub(super) orphans: HashMap<ConnId, Box<Connection>>,
     /// Timeouts of blocked clients.
     pub(crate) deadlines: Deadlines,
     /// Requests of CLIENT UNBLOCK that wait for the end of a blocked command.
@@ -36,4 +44,11 @@ pub(crate) struct CoreSessions {
     pub(crate) last_large_argument: Option<SteadyMillis>,
     /// Reused buffer for a reply.
     pub(super) scratch: Vec<u8>,
+}
+
+impl CoreSessions {
+    /// True if the EXEC of a closed connection is still running.
+    pub(crate) fn has_orphans(&self) -> bool {
+        !self.orphans.is_empty()
+    }
 }

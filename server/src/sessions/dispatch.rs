@@ -14,7 +14,6 @@ use crate::commands::call::{Answered, Call};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::monitoring::note_time;
-use crate::scripting::client_state::note_script_under_way;
 use crate::scripting::trace_report::publish_script_traces;
 use crate::tracking::invalidation::notify_readers;
 use data::resp::spliced::bulk_len;
@@ -95,6 +94,11 @@ impl ServerCore {
         muted: bool,
     ) {
         let row = table().row(id);
+        if matches!(row.run, Run::Session(_))
+            && let Some(reason) = self.wait_for_turn(connection, id)
+        {
+            return hold_back(connection, id, args, muted, reason);
+        }
         if let Err(stop) = self.pass_gates(connection, id, args, slot) {
             return stop_command(&mut self.context, connection, id, args, muted, stop);
         }
@@ -135,7 +139,10 @@ impl ServerCore {
             publish_script_traces(self, Some(connection));
         }
         notify_readers(&mut self.context, Some(connection));
-        if connection.tracked.is_some() && !id.is_within(Known::Client) {
+        if connection.tracked.is_some()
+            && !id.is_within(Known::Client)
+            && !connection.transaction.is_running()
+        {
             end_caching(connection);
         }
     }
@@ -250,7 +257,6 @@ impl ServerCore {
                     .run_declared(&mut self.context, request, id, args);
             }
             Submitted::NeedsAllLocks => {
-                note_script_under_way(connection);
                 let unit = Queued {
                     command: Some(id),
                     db: request.db,
@@ -319,8 +325,6 @@ impl ServerCore {
         if bytes.capacity() <= KEPT_REPLY_BYTES {
             self.sessions.scratch = bytes;
         }
-        let behind = connection.pipeline.next_place();
-        connection.send_own_messages(behind);
     }
 
     /// Calls the handler of a session command. An error becomes the reply.
@@ -368,7 +372,10 @@ fn stop_command(
             }
             refuse_command(context, connection, Some(id), &error, muted);
         }
-        Stop::Hold(reason) => hold_back(connection, id, args, muted, reason),
+        Stop::Hold(reason) => {
+            connection.cluster.repeat_command();
+            hold_back(connection, id, args, muted, reason);
+        }
         Stop::Answered(reply) => respond(connection, muted, |writer| writer.raw(reply)),
         Stop::Forwarded => {
             end_caching(connection);
@@ -438,12 +445,11 @@ fn hold_back(
     let may_block = matches!(table().row(id).run, Run::Blocking(_));
     connection.input.hold_back(args, may_block);
     connection.options.repeat_command(muted);
-    connection.cluster.repeat_command();
     connection.hold = reason;
 }
 
 /// Ends CLIENT CACHING, which applies to the next command only, or to the whole next transaction.
-fn end_caching(connection: &mut Connection) {
+pub(super) fn end_caching(connection: &mut Connection) {
     if let Some(tracked) = &mut connection.tracked
         && !connection.transaction.is_open()
     {

@@ -114,7 +114,6 @@ impl Connection {
             pending: _,
             client_size: _,
             options: _,
-            scripts: _,
             memcached: _,
             cluster: _,
         } = self;

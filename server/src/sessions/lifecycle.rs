@@ -168,7 +168,11 @@ impl ServerCore {
             .take(conn)
             .or_else(|| connections.close_detached(conn))
         {
-            modules::client_closed(self, &mut connection);
+            // Other clients may have seen a part of the transaction, so its other commands need the connection, too.
+            match connection.transaction.needs_connection() {
+                true => drop(self.sessions.orphans.insert(conn, connection)),
+                false => modules::client_closed(self, &mut connection),
+            }
         }
     }
 

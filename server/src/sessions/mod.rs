@@ -22,9 +22,11 @@ pub(crate) mod relocation;
 pub(crate) mod reply_coalescing;
 pub(crate) mod socket;
 pub mod transaction;
+pub(crate) mod turns;
 pub(crate) mod unblock;
 pub mod users;
 
+use crate::core::context::CoreContext;
 use crate::core::modules::{Module, earlier};
 use crate::forwarding::client_state::ClientForwarding;
 use crate::monitoring::client_state::ClientMonitoring;
@@ -91,6 +93,7 @@ pub(crate) const MODULE: Module = Module {
         core.context.process.client_gone();
         transaction::watch::end_watch(&mut core.context, client);
     },
+    is_needed: |core| core.sessions.has_orphans(),
     activate: |core, first| core.sessions.pause = first.sessions.pause,
     reassigned: |core| {
         // Each core ends a pause by its own clock, whatever it has just copied from core 0.
@@ -133,9 +136,11 @@ pub enum Hold {
     Output,
     /// Too many commands of the connection are running on other cores.
     UnderWay,
-    /// Earlier commands must be answered first: a script that may have to be rolled back and run again, or a command that the
-    /// journal's horizon does not wait for.
+    /// Earlier commands must be answered first: a script that may have to be rolled back and run again, a command that the
+    /// journal's horizon does not wait for, or any command before one that reads or changes the state of the server.
     Earlier,
+    /// The command waits for its turn in the order: for another client's transaction, or for the messages of other cores.
+    Turn,
     /// The client moves to another core, once its earlier commands are answered.
     Handover,
     /// The connection is about to be closed. Further input is ignored.
@@ -211,8 +216,6 @@ pub struct Connection {
     pub(crate) tracked: Option<Box<Tracked>>,
     /// Acknowledgement of the client's writes, and its link if it is a replica.
     pub(crate) replication: ClientReplication,
-    /// Order of the client's scripts and its later commands.
-    pub(crate) scripts: crate::scripting::client_state::ClientScripts,
     /// Mode set by MONITOR.
     pub(crate) monitoring: ClientMonitoring,
     /// Modes set by READONLY and ASKING.
@@ -255,7 +258,6 @@ impl Connection {
             login: Login::new(default_user, authenticated),
             pubsub: ClientPubsub::default(),
             tracked: None,
-            scripts: Default::default(),
             replication: ClientReplication::default(),
             monitoring: ClientMonitoring::default(),
             cluster: ClientCluster::default(),
@@ -275,6 +277,21 @@ impl Connection {
         };
         connection.update_gates();
         connection
+    }
+
+    /// A connection for a command that has no client, or whose client has gone. It never enters the registry.
+    pub(crate) fn without_socket(context: &CoreContext, conn: ConnId) -> Self {
+        let user = context.users.users.default_user().clone();
+        let nowhere = || PeerAddr::Unix(std::path::Path::new("").into());
+        Connection::new(
+            conn,
+            context.me(),
+            0,
+            nowhere(),
+            nowhere(),
+            context.steady,
+            user,
+        )
     }
 
     /// Identifies the connection among those of all cores.

@@ -66,7 +66,7 @@ pub(super) fn take_evictions(
     let number = |key: &[u8]| names.iter().position(|name| name.as_bytes() == key);
     let notices = shard.take_notices().into_iter();
     notices
-        .filter_map(|notice| number(&notice.key))
+        .filter_map(|mut notice| number(&notice.key_event().expect("no client publishes").key))
         .map(|key| Eviction { key, happened })
         .collect()
 }

@@ -242,8 +242,8 @@ fn the_push_event_precedes_the_pop_event() {
     run(&mut shard, "LMOVE k m LEFT RIGHT");
     let events: Vec<&str> = shard
         .take_notices()
-        .iter()
-        .map(|notice| notice.event.name)
+        .iter_mut()
+        .map(|notice| notice.key_event().unwrap().event.name)
         .collect();
     assert_eq!(events, ["rpush", "lpop", "del"]);
 }

@@ -205,6 +205,8 @@ pub(crate) fn apply(
         Payload::Present => {
             log_without_timeout(context.log(), args);
             take(context, source, from);
+            // The push event of the other shard comes first.
+            context.shard().rank_notices(u32::MAX);
         }
         Payload::Bytes(element) if is_all_here => {
             log_without_timeout(context.log(), args);

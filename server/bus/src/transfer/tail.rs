@@ -99,7 +99,7 @@ impl Tail {
             .or_else(|| table().find_original(args));
         let row = table().row(id.ok_or("The log has an unknown command")?);
         let mut keys = match row.run {
-            Run::Session(_) => return Ok(()),
+            Run::Session(_) | Run::Publish(_) => return Ok(()),
             // All primaries get such a change anyway.
             _ if row
                 .flags

@@ -14,6 +14,7 @@ use std::time::Duration;
 /// TIME
 pub(super) const TIME: Command = Command {
     head: Head::server("time", Route::Local)
+        .with(Traits::PRIVATE)
         .known_as(Known::Time)
         .with(Traits::ANY_SERVER),
     arity: Arity::Exactly(1),

@@ -9,7 +9,7 @@ use acl::published::Version;
 use acl::start::new_channels;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::head::{Head, Known, Route};
+use engine::command::head::{Head, Route};
 use engine::command::row::{ON_ALL_NODES, row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
@@ -19,9 +19,7 @@ use engine::resp::reply::ReplyWriter;
 pub(super) const SETUSER: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        Head::server("setuser", Route::Local)
-            .known_as(Known::AclSetUser)
-            .secrets(Secrets::From(2)),
+        Head::server("setuser", Route::Local).secrets(Secrets::From(2)),
         &Handler(set),
         Arity::AtLeast(3),
         ADMIN,

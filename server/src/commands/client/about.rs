@@ -8,13 +8,14 @@ use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::order::UnblockReason;
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::{ADMIN, OWN, row};
 
 /// CLIENT ID
 pub(super) const ID: Command = row(
-    Head::server("id", Route::Local),
+    Head::server("id", Route::Local).with(Traits::PRIVATE),
     &Handler(id),
     Arity::Exactly(2),
     OWN,

@@ -6,13 +6,12 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
-use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::{OWN, row};
 
 /// CLIENT CACHING YES | NO
 pub(super) const CACHING: Command = row(
-    Head::server("caching", Route::Independent).with(Traits::CHANGES_TRACKING),
+    Head::server("caching", Route::Independent),
     &Handler(caching),
     Arity::Exactly(3),
     OWN,

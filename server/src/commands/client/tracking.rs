@@ -9,7 +9,6 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
-use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::tracking::{Prefixes, TrackingOptions};
 use engine::session::client::{OWN, row};
@@ -18,7 +17,7 @@ use runtime::waiting::Waiting;
 
 /// `CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ..] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(super) const TRACKING: Command = row(
-    Head::server("tracking", Route::Subscription).with(Traits::CHANGES_TRACKING),
+    Head::server("tracking", Route::Subscription),
     &Handler(tracking),
     Arity::AtLeast(3),
     OWN,

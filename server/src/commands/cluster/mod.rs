@@ -16,6 +16,7 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Route};
 use engine::command::row::{container, row};
 use engine::command::spec::{Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 
 /// Commands of this module.
@@ -44,19 +45,19 @@ const CLUSTER: Command = container(
     subcommands::ROWS,
 );
 const ASKING: Command = about_connection(
-    Head::server("asking", Route::Cluster),
+    Head::server("asking", Route::Cluster).with(Traits::PRIVATE),
     &Handler(|call, _, reply| set_mode(call, reply, ClientCluster::ask)),
     Flags::FAST,
     "Allows the next command to use a slot that is being imported",
 );
 const READONLY: Command = about_connection(
-    Head::server("readonly", Route::Cluster),
+    Head::server("readonly", Route::Cluster).with(Traits::PRIVATE),
     &Handler(|call, _, reply| set_mode(call, reply, |modes| modes.reads_replicas = true)),
     READS,
     "Allows this connection to read from a cluster replica",
 );
 const READWRITE: Command = about_connection(
-    Head::server("readwrite", Route::Cluster),
+    Head::server("readwrite", Route::Cluster).with(Traits::PRIVATE),
     &Handler(|call, _, reply| set_mode(call, reply, |modes| modes.reads_replicas = false)),
     READS,
     "Ends the effect of READONLY on this connection",

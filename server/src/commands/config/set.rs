@@ -53,12 +53,20 @@ pub(super) fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>)
     let arguments: Vec<Vec<u8>> = args.skip(2).iter().map(<[u8]>::to_vec).collect();
     let (context, waiting) = (&mut call.core.context, call.waiting);
     let reconfigure = move |core: &mut ServerCore| core.reconfigure(&arguments, access);
+    call.core.sessions.turns.spreading_changes += 1;
+    let end = move |core: &mut ServerCore, result| {
+        core.sessions.turns.spreading_changes -= 1;
+        core.reply_to(waiting, |_, reply| {
+            reply.ok();
+            result
+        });
+    };
     context.ask_one(ShardId(0), reconfigure, move |core, made| match made {
         Ok(change) => core.context.ask_each(
             move |core| core.adopt(&change),
-            move |core, _| core.reply_ok(waiting),
+            move |core, _| end(core, Ok(())),
         ),
-        Err(fault) => core.reply_to(waiting, |_, _| Err(CommandError::with(fault.to_string()))),
+        Err(fault) => end(core, Err(CommandError::with(fault.to_string()))),
     });
     Ok(Answered::Later)
 }

@@ -9,11 +9,9 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
-use engine::command::table::{CommandId, table};
 use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::row;
-use engine::session::hello;
 
 /// `AUTH [username] password`
 pub(super) const AUTH: Command = row(
@@ -60,15 +58,6 @@ fn auth(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Do
     log_in(call, args, user, password)?;
     reply.ok();
     Ok(Answered::Now)
-}
-
-/// Returns the username and password if the command is an AUTH or HELLO that authenticates.
-pub(crate) fn login<'a>(command: CommandId, args: &Args<'a>) -> Option<(&'a [u8], &'a [u8])> {
-    match table().row(command).known()? {
-        Known::Auth => words(args),
-        Known::Hello => hello::read(args).ok()?.login,
-        _ => None,
-    }
 }
 
 /// Parses the username and password of AUTH.

@@ -17,6 +17,7 @@ pub(super) const PING: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
     ..row(
         Head::server("ping", Route::Independent)
+            .with(Traits::PRIVATE)
             .known_as(Known::Ping)
             .with(Traits::WHILE_SUBSCRIBED)
             .with(Traits::SKIPPED_IN_REPLAY)
@@ -37,6 +38,7 @@ pub(super) const PING: Command = Command {
 /// ECHO message
 pub(super) const ECHO: Command = row(
     Head::server("echo", Route::Independent)
+        .with(Traits::PRIVATE)
         .known_as(Known::Echo)
         .with(Traits::ANY_SERVER),
     &Handler(echo),

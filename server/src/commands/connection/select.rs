@@ -7,12 +7,14 @@ use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Databases;
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::row;
 
 /// SELECT index
 pub(super) const SELECT: Command = row(
     Head::server("select", Route::Local)
+        .with(Traits::PRIVATE)
         .known_as(Known::Select)
         .databases(Databases::Arguments),
     &Handler(select),

@@ -9,7 +9,7 @@ mod crashes;
 
 mod reload;
 mod replies;
-pub(crate) mod sleep;
+mod sleep;
 mod switches;
 mod tables;
 
@@ -17,6 +17,7 @@ use crate::commands::call::Handler;
 use engine::command::head::{Head, Known, Route};
 use engine::command::row::{container, joined};
 use engine::command::spec::{Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::commands::keyspace_admin::DEBUG_ROWS;
 use engine::session::debug::{self, FLAGS, row};
 
@@ -49,7 +50,7 @@ const OWN: &[&Command] = &[
         "Starts a new replication history with a new id",
     ),
     &row(
-        Head::server("clusterlink", Route::Local),
+        Head::server("clusterlink", Route::Local).with(Traits::AWAITS_LOCKS),
         &Handler(bus::close_links),
         5,
         "Closes links of the cluster bus",
@@ -62,7 +63,7 @@ const OWN: &[&Command] = &[
     ),
     &debug::DICT_RESIZING,
     &row(
-        Head::server("drop-cluster-packet-filter", Route::Local),
+        Head::server("drop-cluster-packet-filter", Route::Local).with(Traits::AWAITS_LOCKS),
         &Handler(bus::ignore_messages),
         3,
         "Ignores one type of messages on the cluster bus",
@@ -82,7 +83,7 @@ const OWN: &[&Command] = &[
         "Returns statistics of the tables of a database",
     ),
     &row(
-        Head::server("loadaof", Route::Local),
+        Head::server("loadaof", Route::Local).with(Traits::AWAITS_LOCKS),
         &Handler(append_only::load),
         2,
         "Replaces all data with that of the append-only file",
@@ -115,7 +116,7 @@ const OWN: &[&Command] = &[
     &Command {
         arity: Arity::AtLeast(2),
         ..row(
-            Head::server("reload", Route::Local),
+            Head::server("reload", Route::Local).with(Traits::AWAITS_LOCKS),
             &Handler(reload::reload),
             2,
             "Saves all data and loads it again",
@@ -150,7 +151,7 @@ const OWN: &[&Command] = &[
         "Chooses whether RESTORE checks checksums",
     ),
     &row(
-        Head::server("sleep", Route::Local).known_as(Known::DebugSleep),
+        Head::server("sleep", Route::Local),
         &Handler(sleep::sleep),
         3,
         "Blocks the whole server for some seconds",

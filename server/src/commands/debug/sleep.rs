@@ -2,10 +2,8 @@
 
 use crate::commands::call::{Call, Done, Handler};
 use engine::command::args::Args;
-use engine::command::flags::Flags;
-use engine::command::head::{Head, Known, Route};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Command, Join, Run, anything};
-use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
 use std::time::Duration;
 
@@ -31,22 +29,12 @@ pub(super) const ON_SHARDS: Command = Command {
         join: Join::First,
     },
     ..super::row(
-        Head::server("sleep-on-shards", Route::Local).known_as(Known::DebugSleepOnShards),
+        Head::server("sleep-on-shards", Route::Local),
         &Handler(sleep),
         3,
         "Blocks all shards for some seconds",
     )
 };
-
-/// Returns the command that runs for `command` in a transaction whose earlier commands have the flags `before`. Commands outside
-/// shards run after all others, but a sleep after a write stands for a slow command, so it must be a part of the transaction.
-#[inline]
-pub(crate) fn in_transaction(command: CommandId, before: Flags) -> CommandId {
-    if !before.contains(Flags::WRITE) || !command.is(Known::DebugSleep) {
-        return command;
-    }
-    table().id_of(Known::DebugSleepOnShards).unwrap_or(command)
-}
 
 /// Parses the seconds. Like Redis, treats invalid numbers as 0.
 fn time(seconds: &[u8]) -> Duration {

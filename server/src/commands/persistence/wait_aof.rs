@@ -9,6 +9,7 @@ use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::timeout::millis;
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use runtime::waiting::Waiting;
 use storage::aof::state::Phase;
@@ -16,7 +17,7 @@ use storage::replication::replica::following::ReplicationRole;
 
 /// WAITAOF numlocal numreplicas timeout
 pub(super) const WAITAOF: Command = Command {
-    head: Head::server("waitaof", Route::Wait),
+    head: Head::server("waitaof", Route::Wait).with(Traits::PRIVATE),
     arity: Arity::Exactly(4),
     flags: Flags::empty(),
     acl: Acl::CONNECTION,

@@ -143,7 +143,13 @@ fn shard_numsub(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_
 fn numpat(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.count(match call.connection.forwarding.takes_part() {
         true => names(call, Kind::Pattern, None).len(),
-        false => call.core.context.process.directory.len(Kind::Pattern),
+        false => call
+            .core
+            .context
+            .process
+            .pubsub
+            .directory
+            .len(Kind::Pattern),
     });
     Ok(Answered::Now)
 }
@@ -174,8 +180,8 @@ fn directories<'a>(call: &'a Call<'_>) -> impl Iterator<Item = &'a Directory> {
         .connection
         .forwarding
         .takes_part()
-        .then_some(&process.links.subscribers);
-    remote.into_iter().chain([&process.directory])
+        .then_some(&process.pubsub.remote);
+    remote.into_iter().chain([&process.pubsub.directory])
 }
 
 fn names(call: &Call<'_>, kind: Kind, pattern: Option<&[u8]>) -> BTreeSet<Name> {

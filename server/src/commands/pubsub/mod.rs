@@ -1,7 +1,7 @@
 //! Commands for publishing and subscribing.
 
 mod introspection;
-mod publish;
+pub(super) mod publish;
 mod subscribe;
 
 use engine::command::flags::Flags;

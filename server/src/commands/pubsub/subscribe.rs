@@ -138,13 +138,10 @@ fn begin(
         ));
     }
     for name in args.iter().skip(1) {
-        let count = call
-            .core
-            .pubsub
-            .subscribe(&mut call.core.context, call.connection, kind, name);
+        let count = call.core.pubsub.subscribe(call.connection, kind, name);
         confirm(reply, word, Some(name), count);
     }
-    Ok(Answered::Unmuted)
+    commit(call)
 }
 
 /// Unsubscribes from the given channels or patterns, or from all if none is given.
@@ -157,13 +154,10 @@ fn end(
 ) -> Done {
     if args.len() > 1 {
         for name in args.iter().skip(1) {
-            let count =
-                call.core
-                    .pubsub
-                    .unsubscribe(&mut call.core.context, call.connection, kind, name);
+            let count = call.core.pubsub.unsubscribe(call.connection, kind, name);
             confirm(reply, word, Some(name), count);
         }
-        return Ok(Answered::Unmuted);
+        return commit(call);
     }
     let names = call.connection.pubsub.list(kind);
     if names.is_empty() {
@@ -171,12 +165,16 @@ fn end(
         confirm(reply, word, None, count);
     }
     for name in names {
-        let count =
-            call.core
-                .pubsub
-                .unsubscribe(&mut call.core.context, call.connection, kind, &name);
+        let count = call.core.pubsub.unsubscribe(call.connection, kind, &name);
         confirm(reply, word, Some(&name), count);
     }
+    commit(call)
+}
+
+fn commit(call: &mut Call<'_>) -> Done {
+    call.core
+        .pubsub
+        .commit_changes(&mut call.core.context, call.connection);
     Ok(Answered::Unmuted)
 }
 

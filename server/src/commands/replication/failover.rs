@@ -9,12 +9,13 @@ use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use replication::arguments::failover::{Request, read};
 
 /// `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]`
 pub(super) const FAILOVER: Command = row(
-    Head::server("failover", Route::Refused),
+    Head::server("failover", Route::Refused).with(Traits::AWAITS_LOCKS),
     &Handler(failover),
     Arity::AtLeast(1),
     FLAGS.union(Flags::STALE),

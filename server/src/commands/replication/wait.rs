@@ -9,6 +9,7 @@ use engine::command::head::{Head, Known, Route};
 use engine::command::number::integer;
 use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::time::SteadyMillis;
 use runtime::waiting::Waiting;
@@ -18,7 +19,9 @@ pub(super) const WAIT: Command = Command {
     acl: Acl::CONNECTION,
     tips: &["request_policy:all_shards", "response_policy:agg_min"],
     ..row(
-        Head::server("wait", Route::Wait).known_as(Known::Wait),
+        Head::server("wait", Route::Wait)
+            .with(Traits::PRIVATE)
+            .known_as(Known::Wait),
         &Handler(wait),
         Arity::Exactly(3),
         Flags::empty(),

@@ -4,7 +4,7 @@ use super::FLUSH_MODE;
 use super::script::end_busy;
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::scripting::busy::Origin;
-use crate::scripting::library_changes::change_libraries;
+use crate::scripting::library_changes::{change_libraries, change_under, write_reply};
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -194,7 +194,7 @@ const STATS: Command = Command {
 
 /// FUNCTION LOAD, DELETE, FLUSH and RESTORE. The change is applied under all locks, so that it has a definite position in the
 /// log.
-fn change(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn change(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     if matches!(call.waiting, Waiting::Script(..)) {
         return Err(CommandError::new(
             "ERR This Redis command is not allowed from script",
@@ -206,6 +206,13 @@ fn change(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done
         return Err(CommandError::subcommand_syntax("FUNCTION", args.at(1)));
     };
     let (db, waiting) = (call.connection.db, call.waiting);
+    if let Some(locks) = call.connection.transaction.locks() {
+        write_reply(
+            &change_under(&mut call.core.context, locks, change, db, args)?,
+            reply,
+        );
+        return Ok(Answered::Now);
+    }
     change_libraries(
         &mut call.core.context,
         change,

@@ -3,7 +3,7 @@
 //! A unit is a command or a transaction. Units are submitted in the order of the stream; those of one tick share a timestamp. A
 //! unit does not wait until earlier ones have finished on all shards: all request their locks in the same order, and a client
 //! that reads a locked key waits for the lock. So readers always see a prefix of the stream. Only scripts, and commands that
-//! run outside shards (PUBLISH, FUNCTION), wait until all earlier units have run.
+//! run outside shards (FUNCTION), wait until all earlier units have run.
 //!
 //! Invariants:
 //! - Bytes in `sent` are submitted, but the replication offset does not include them before the flush at the end of the tick.
@@ -34,11 +34,11 @@ use engine::value::json::Source;
 use replication::members::Notice;
 use replication::replica::under_way::{Tag, UnderWay};
 use replication::replica::{Unit, Units};
-use runtime::net::{ConnId, PeerAddr};
+use runtime::net::ConnId;
 use runtime::waiting::Waiting;
 use std::collections::VecDeque;
 use storage::log::json_source::warn_of_rounding;
-use storage::log::recorded::{Admitted, Refusal, admit, admit_packable};
+use storage::log::recorded::{Admitted, Refusal, admit, admit_packable, database_of};
 use storage::log::replay::{is_session, queued};
 use storage::replication::members::on_replica::learn_members;
 use storage::replication::replica::durable::Durable;
@@ -282,7 +282,19 @@ fn apply_waiting(core: &mut ServerCore, applying: &mut Applying) -> bool {
                 let tag = Tag::new(exec(), size);
                 applying.under_way.begin(tag);
                 let request = stream_request(&core.context, tag, DbIndex(0));
-                core.context.engine.submit_exec(request, queue, None);
+                match queue
+                    .iter()
+                    .any(|queued| queued.command.is_some_and(runs_alone))
+                {
+                    true => core.scripting.run_under_all_locks(
+                        &mut core.context,
+                        request,
+                        queue,
+                        true,
+                        None,
+                    ),
+                    false => core.context.engine.submit_exec(request, queue, None),
+                }
             }
             step if !applying.under_way.is_empty() => {
                 applying.waiting.push_front(step);
@@ -309,7 +321,8 @@ fn apply_waiting(core: &mut ServerCore, applying: &mut Applying) -> bool {
     true
 }
 
-/// Splits a transaction of the stream: the commands that run on shards form one transaction, the others follow it.
+/// Splits a transaction of the stream: writes, messages and changes of functions form one transaction. Other commands
+/// follow it.
 ///
 /// # Errors
 /// One of its commands can't run here. None of them runs then.
@@ -327,7 +340,7 @@ fn plan_exec(
             Admitted::Nothing => continue,
         };
         warn_of_rounding(json_source(context), &words.as_args());
-        match runs_alone(id) {
+        match runs_alone(id) && !table().row(id).flags.contains(Flags::WRITE) {
             true => alone.push(Step::Alone(id, db, words)),
             false => data.push(queued(id, db, words)),
         }
@@ -384,7 +397,7 @@ fn submit_of_stream(
     let mut reply = Vec::new();
     let tag = Tag::new(id, size);
     under_way.begin(tag);
-    let request = stream_request(context, tag, db);
+    let request = stream_request(context, tag, database_of(id, db));
     let queue = || vec![queued(id, db, OwnedArgs::copy(words))];
     if may_wait(id) {
         context.engine.submit_exec(request, queue(), None);
@@ -426,26 +439,14 @@ fn stream_request(context: &CoreContext, tag: Tag, db: DbIndex) -> Request {
     }
 }
 
-/// Executes a command of the stream that runs outside shards, for example PUBLISH.
+/// Executes a command of the stream that runs outside shards, for example FUNCTION LOAD.
 fn answer_stream(
     core: &mut ServerCore,
     id: CommandId,
     db: DbIndex,
     args: &OwnedArgs,
 ) -> Option<Refusal> {
-    let user = core.context.users.users.default_user().clone();
-    let nobody = ConnId::from_bits(STREAM);
-    let nowhere = || PeerAddr::Unix(std::path::Path::new("").into());
-    let (peer, local) = (nowhere(), nowhere());
-    let mut connection = Connection::new(
-        nobody,
-        core.context.me(),
-        0,
-        peer,
-        local,
-        core.context.steady,
-        user,
-    );
+    let mut connection = Connection::without_socket(&core.context, ConnId::from_bits(STREAM));
     // These commands use no keys, so the stream may have selected a database that does not exist here.
     if db.0 < core.context.settings.general.databases {
         connection.db = db;

@@ -36,12 +36,11 @@ use crate::forwarding::owner::LINK;
 use crate::log::gates::{DURING_SLOW_SCRIPT, SLOW_DISK};
 use crate::migration::gates::{MIGRATE_ALONE, WRITE_BLOCK};
 use crate::monitoring::gates::MONITOR;
-use crate::pubsub::gates::SUBSCRIBER;
+use crate::pubsub::gates::{EARLIER_MESSAGES, FULL_QUEUE, SUBSCRIBER};
 use crate::replication::members::gates::REPLICAS_BEFORE_REPLY;
 use crate::replication::primary::gates::{FROM_REPLICA, TOO_FEW_REPLICAS};
 use crate::replication::replica::gates::{READ_ONLY, REDIRECT, STALE_DATA};
 use crate::replication::restart::gates::RESTARTED_PRIMARY;
-use crate::scripting::client_state::EARLIER_SCRIPT;
 use crate::scripting::gates as scripts;
 use crate::scripting::gates::{SLOW_SCRIPT, ScriptCall};
 use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
@@ -57,7 +56,7 @@ use engine::key::slot::Slot;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 29] = [
+static GATES: [&Gate; 30] = [
     &FROM_REPLICA,
     &LINK,
     &MIGRATE_ALONE,
@@ -76,7 +75,6 @@ static GATES: [&Gate; 29] = [
     &TOO_FEW_REPLICAS,
     &DURING_SLOW_SCRIPT,
     &SLOW_SCRIPT,
-    &EARLIER_SCRIPT,
     &HANGING_CORE,
     &MONITOR,
     &memory::MEMORY,
@@ -86,7 +84,9 @@ static GATES: [&Gate; 29] = [
     &WRITE_BLOCK,
     &RESTARTED_PRIMARY,
     &REPLICAS_BEFORE_REPLY,
+    &FULL_QUEUE,
     &crate::search::gates::DEFINITION,
+    &EARLIER_MESSAGES,
 ];
 
 /// The active gates of a cluster node in its usual state.

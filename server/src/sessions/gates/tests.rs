@@ -133,8 +133,7 @@ fn the_first_gate_decides_the_error() {
     assert_eq!(reply(&mut core, &mut client), "NOAUTH");
     let user = core.context.users.users.default_user().clone();
     client.set_user(user, true);
-    core.pubsub
-        .subscribe(&mut core.context, &mut client, Kind::Channel, b"news");
+    core.pubsub.subscribe(&mut client, Kind::Channel, b"news");
     assert_eq!(reply(&mut core, &mut client), "ERR", "only for subscribers");
     assert_eq!(passes(&mut core, &mut client, "ping"), "ok");
 }

@@ -1,18 +1,18 @@
-//! A running EXEC: the part that shards run, and the reply that is assembled from those of its commands.
+//! A running EXEC, whose reply is assembled from those of its commands.
 
 use super::queue::QueuedCommand;
 use engine::command::args::OwnedArgs;
-use engine::order::core::{Queued, Request};
-use engine::shard::context::UserTicket;
+use engine::order::Exclusive;
 
-/// Part of an EXEC that shards run.
-pub(super) struct ShardsPart {
-    /// Request data of EXEC, shared by its commands.
-    pub(super) request: Request,
-    /// All queued commands. Those that the connection's core answers itself are empty.
-    pub(super) units: Vec<Queued>,
-    /// ACL users that the queued scripts run as, one for each script.
-    pub(super) users: Vec<Option<UserTicket>>,
+/// The relation of an EXEC to the locks of all shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Locks {
+    /// Shards run all commands that are not private.
+    Unneeded,
+    Requested(Exclusive),
+    Held(Exclusive),
+    /// All commands have run, or one is running that needs the locks itself.
+    Released,
 }
 
 /// Reply of EXEC, assembled from the replies of its commands.
@@ -23,8 +23,7 @@ pub(super) struct Assembly {
     pub(super) place: u32,
     /// Reply of each command, `None` while it is missing.
     pub(super) pieces: Vec<Option<Vec<u8>>>,
-    /// Part for the shards, while it is not submitted because administrative commands have to run before it.
-    pub(super) later: Option<ShardsPart>,
+    pub(super) locks: Locks,
     /// All queued commands.
     pub(super) queue: Vec<QueuedCommand>,
     /// Number of these commands that were reported to MONITOR clients. All of them have replies.

@@ -1,32 +1,25 @@
 //! EXEC: checks the permissions again, and divides the transaction between shards and the connection's core.
 
-use super::assembly::{Assembly, ShardsPart};
-use super::local;
+use super::assembly::{Assembly, Locks};
 use super::queue::QueuedCommand;
-use super::replies::begin_to_fill_in;
 use super::watch::end_watch;
+use super::{local, steps};
 use crate::commands::call::Answered;
-use crate::commands::connection::auth::login;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
 use crate::sessions::users::admit_queued_as;
-use acl::check::may_run;
-use acl::start::new_channels;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
-use engine::command::flags::Flags;
 use engine::command::id::Known;
 use engine::command::listing::is_script;
 use engine::command::spec::Run;
-use engine::command::table::{CommandId, table};
+use engine::command::table::table;
 use engine::command::traits::Traits;
-use engine::order::core::{Queued, Request, Watching};
+use engine::order::core::{Queued, Request};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
-use engine::shard::context::UserTicket;
-use std::sync::Arc;
 
 impl ServerCore {
     /// Runs the transaction of `connection`. `args` are the arguments of EXEC.
@@ -46,74 +39,42 @@ impl ServerCore {
                 "EXECABORT Transaction discarded because of previous errors.",
             ));
         }
-        let mut request = request_of(context, connection);
-        // CLIENT TRACKING and CLIENT CACHING change which reads are tracked from their position on. Tracking the reads before
-        // them, too, causes unnecessary invalidations, but misses none.
-        request.caller.tracks |= queue.commands.iter().any(changes_tracking);
+        let request = request_of(context, connection);
         let watching = connection.transaction.state().watching.take();
-        check_again(context, connection, &mut queue.commands);
-        count_calls(context, &queue.commands);
-        if watching.is_none()
-            && !connection.pubsub.is_subscribed()
-            && !self.monitoring.is_active
-            && let Some(exec) = local::begin(context, request, &queue.commands)
-        {
-            return Ok(local::run(context, connection, exec, queue.commands, reply));
-        }
-        let users = scripts_run_as(&queue.commands);
-        let databases = context.settings.general.databases;
-        let (units, is_mixed) = plan(&queue.commands, connection.db, databases);
-        if !users.is_empty() {
-            crate::scripting::client_state::note_script_under_way(connection);
-        }
-        let waits = watching.is_none() && begins_with_administration(&queue.commands);
-        let place = request.client.place;
-        let mut part = Some(ShardsPart {
-            request,
-            units,
-            users,
+        let locks = if queue.commands.iter().any(needs_steps) {
+            steps::lock(context, request, watching.as_ref())
+        } else {
+            admit_for_shards(context, connection, &mut queue.commands);
+            if watching.is_none()
+                && !self.monitoring.is_active
+                && let Some(exec) = local::begin(context, request, &queue.commands)
+            {
+                return Ok(local::run(context, connection, exec, queue.commands, reply));
+            }
+            let units = plan(context, &queue.commands, connection.db);
+            match units.iter().any(|unit| unit.command.is_some_and(is_script)) {
+                true => self
+                    .scripting
+                    .run_under_all_locks(context, request, units, true, watching),
+                false => context.engine.submit_exec(request, units, watching),
+            }
+            // MONITOR reports the commands in order, and only once it is certain that the transaction runs.
+            if !queue.commands.iter().any(is_answered_here) && !self.monitoring.is_active {
+                return Ok(Answered::InTurn);
+            }
+            Locks::Unneeded
+        };
+        connection.transaction.state().assembly = Some(Assembly {
+            place: request.client.place,
+            pieces: vec![None; queue.commands.len()],
+            locks,
+            queue: queue.commands,
+            shown: 0,
+            has_run_locally: false,
+            exec: OwnedArgs::copy(args),
         });
-        // MONITOR reports the commands in order, and only once it is certain that the transaction runs.
-        let is_mixed = is_mixed || self.monitoring.is_active;
-        if is_mixed {
-            connection.transaction.state().assembly = Some(Assembly {
-                place,
-                pieces: vec![None; queue.commands.len()],
-                later: part.take_if(|_| waits),
-                queue: queue.commands,
-                shown: 0,
-                has_run_locally: false,
-                exec: OwnedArgs::copy(args),
-            });
-        }
-        match part {
-            Some(part) => self.submit_part(part, watching),
-            None => begin_to_fill_in(&mut self.context, connection.conn),
-        }
         // Session commands may change the state of the connection, so its next requests wait until they have run.
-        Ok(match is_mixed {
-            true => Answered::Later,
-            false => Answered::InTurn,
-        })
-    }
-
-    pub(super) fn submit_part(&mut self, part: ShardsPart, watching: Option<Watching>) {
-        let ShardsPart {
-            request,
-            units,
-            users,
-        } = part;
-        // `users` has one entry for each queued script.
-        match users.is_empty() {
-            false => self.scripting.run_exec_under_all_locks(
-                &mut self.context,
-                request,
-                units,
-                users,
-                watching,
-            ),
-            true => self.context.engine.submit_exec(request, units, watching),
-        }
+        Ok(Answered::Later)
     }
 }
 
@@ -128,81 +89,44 @@ pub(super) fn request_of(context: &CoreContext, connection: &mut Connection) -> 
     }
 }
 
-fn changes_tracking(queued: &QueuedCommand) -> bool {
-    table().row(queued.command).has(Traits::CHANGES_TRACKING)
-}
-
-/// Checks the permissions for the shards' commands again, as earlier commands of the transaction may authenticate as another
-/// user or change the user's rules. Commands of this core are checked when they run.
-fn check_again(
+/// Checks the permissions for the shards' commands again, which may have changed since these were queued, and counts the calls.
+/// Commands of this core are checked and counted when they run.
+pub(super) fn admit_for_shards(
     context: &mut CoreContext,
     connection: &mut Connection,
     commands: &mut [QueuedCommand],
 ) {
-    let changes = |queued: &QueuedCommand| {
-        changes_users(queued.command) || login(queued.command, &queued.args.as_args()).is_some()
-    };
-    if !connection.login.is_checked() && !commands.iter().any(changes) {
-        return;
-    }
-    let (mut user, mut users) = (connection.login.user().clone(), context.users.users.clone());
-    let mut db = connection.db;
-    for queued in commands {
-        let args = queued.args.as_args();
-        if changes_users(queued.command) {
-            if may_run(&user, db, queued.command, &args).is_ok() {
-                let channels = new_channels(&context.settings);
-                let users = Arc::make_mut(&mut users);
-                // An invalid ACL SETUSER changes nothing, neither here nor when it runs.
-                let _ = users.set(
-                    args.at(2),
-                    &args.skip(3).iter().collect::<Vec<_>>(),
-                    channels,
-                );
-                user = users.find(user.name()).cloned().unwrap_or(user);
-            }
-        } else if queued.command.is(Known::Select) {
-            queued.refusal =
-                admit_queued_as(context, &user, db, connection, queued.command, &args).err();
+    if connection.login.is_checked() {
+        let user = connection.login.user().clone();
+        let mut db = connection.db;
+        for queued in commands
+            .iter_mut()
+            .filter(|queued| queued.command.is(Known::Select) || !is_session(queued))
+        {
+            queued.refusal = admit_queued_as(
+                context,
+                &user,
+                db,
+                connection,
+                queued.command,
+                &queued.args.as_args(),
+            )
+            .err();
             db = database_after(queued, db, context.settings.general.databases);
-        } else if is_session(queued) {
-            let next = login(queued.command, &args).and_then(|(name, password)| {
-                let user = users.find(name);
-                user.filter(|user| user.admits(password)).cloned()
-            });
-            user = next.unwrap_or(user);
-        } else if !user.is_unrestricted() {
-            let admitted = admit_queued_as(context, &user, db, connection, queued.command, &args);
-            queued.refusal = admitted.err();
-            queued.user = user.ticket();
         }
     }
+    for queued in commands.iter().filter(|queued| !is_answered_here(queued)) {
+        context.statistics.called(queued.command);
+    }
 }
 
-/// Users with whose permissions the queued scripts run, one for each script.
-fn scripts_run_as(commands: &[QueuedCommand]) -> Vec<Option<UserTicket>> {
-    let scripts = commands
-        .iter()
-        .filter(|queued| is_script(queued.command) && queued.refusal.is_none());
-    scripts.map(|queued| queued.user).collect()
-}
-
-fn changes_users(command: CommandId) -> bool {
-    command.is(Known::AclSetUser)
-}
-
-fn is_session(queued: &QueuedCommand) -> bool {
+pub(super) fn is_session(queued: &QueuedCommand) -> bool {
     matches!(table().row(queued.command).run, Run::Session(_))
 }
 
-pub(super) fn is_administration(queued: &QueuedCommand) -> bool {
-    is_session(queued) && table().row(queued.command).flags.contains(Flags::ADMIN)
-}
-
-/// True if the shards' commands have to wait for administrative commands before them.
-fn begins_with_administration(commands: &[QueuedCommand]) -> bool {
-    let is_for_shards = |queued: &QueuedCommand| !is_answered_here(queued);
-    commands.first().is_some_and(is_administration) && commands.iter().any(is_for_shards)
+/// True if the connection's core runs a command, and it matters when.
+fn needs_steps(queued: &QueuedCommand) -> bool {
+    is_session(queued) && !table().row(queued.command).has(Traits::PRIVATE)
 }
 
 /// True if this core provides the reply, because it runs the command or the command was refused.
@@ -210,34 +134,28 @@ pub(super) fn is_answered_here(queued: &QueuedCommand) -> bool {
     queued.refusal.is_some() || is_session(queued)
 }
 
-/// Counts the calls of commands that run on shards. Calls on this core are counted when they run.
-fn count_calls(context: &mut CoreContext, commands: &[QueuedCommand]) {
-    for queued in commands.iter().filter(|queued| !is_answered_here(queued)) {
-        context.statistics.called(queued.command);
-    }
-}
-
-/// Prepares the shards' part of the transaction: each command with the database selected at its position. The second value is
-/// true if there are also commands that this core answers.
-fn plan(commands: &[QueuedCommand], selected: DbIndex, databases: u32) -> (Vec<Queued>, bool) {
-    let mut db = selected;
-    let mut is_mixed = false;
-    let queued = commands.iter().map(|queued| {
-        let is_answered_here = is_answered_here(queued);
-        is_mixed |= is_answered_here;
-        db = database_after(queued, db, databases);
-        let command = (!is_answered_here).then_some(queued.command);
-        Queued {
-            command,
-            db,
-            args: if is_answered_here {
-                Default::default()
-            } else {
-                queued.args.clone()
+/// Prepares commands for the shards, each with the database selected at its position. Those that this core answers are empty.
+pub(super) fn plan(
+    context: &CoreContext,
+    commands: &[QueuedCommand],
+    mut db: DbIndex,
+) -> Vec<Queued> {
+    let unit = |queued: &QueuedCommand| {
+        db = database_after(queued, db, context.settings.general.databases);
+        match is_answered_here(queued) {
+            true => Queued {
+                command: None,
+                db,
+                args: OwnedArgs::new(),
+            },
+            false => Queued {
+                command: Some(queued.command),
+                db,
+                args: queued.args.clone(),
             },
         }
-    });
-    (queued.collect(), is_mixed)
+    };
+    commands.iter().map(unit).collect()
 }
 
 /// The database that is selected after a command, if `db` was before.

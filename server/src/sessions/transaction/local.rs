@@ -1,7 +1,7 @@
 //! EXEC that runs at once, because the connection's core holds all keys.
 
-use super::assembly::Assembly;
-use super::exec::{is_administration, is_answered_here};
+use super::assembly::{Assembly, Locks};
+use super::exec::is_answered_here;
 use super::queue::QueuedCommand;
 use crate::commands::call::Answered;
 use crate::core::context::CoreContext;
@@ -21,7 +21,7 @@ pub(super) fn begin(
 ) -> Option<LocalExec> {
     if commands
         .iter()
-        .any(|it| it.command.is(Known::Select) || is_administration(it))
+        .any(|queued| queued.command.is(Known::Select))
     {
         return None;
     }
@@ -73,7 +73,7 @@ pub(super) fn run(
     connection.transaction.state().assembly = Some(Assembly {
         place: connection.pipeline.next_place(),
         pieces,
-        later: None,
+        locks: Locks::Unneeded,
         queue,
         shown: 0,
         has_run_locally: true,

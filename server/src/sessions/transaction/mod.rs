@@ -1,24 +1,27 @@
 //! MULTI, EXEC and WATCH of one client, on top of the engine's transactions.
 //!
-//! EXEC first runs the commands that belong to shards, as one transaction of the engine. Then the connection's core runs those
-//! that it answers itself (SELECT, INFO, PUBLISH ..), in their order, and inserts their replies. A client that receives a
-//! message published in the transaction therefore sees all its writes.
+//! Each queued command takes effect between its neighbours. EXEC chooses the cheapest way that ensures this:
 //!
-//! There is one exception: if the queue begins with administrative commands (CONFIG SET, CLIENT KILL ..) and no keys are
-//! watched, these run first, so that the commands after them see their effect.
+//! | The queue has | It runs |
+//! |---|---|
+//! | commands on keys, PUBLISH, scripts | as one transaction of the engine, or at once (`local.rs`) |
+//! | also private commands, such as PING and SELECT | the same; the connection's core then adds their replies |
+//! | any other command, such as INFO, HELLO or SCRIPT LOAD | in steps, under all locks (`steps.rs`) |
 
 mod assembly;
 mod exec;
 mod local;
 mod queue;
 mod replies;
+mod steps;
 pub(crate) mod watch;
 
 use crate::sessions::Connection;
-use assembly::Assembly;
+use assembly::{Assembly, Locks};
 use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::table::CommandId;
+use engine::order::Exclusive;
 use engine::order::core::Watching;
 use engine::shard::DbIndex;
 pub(crate) use queue::{Queue, leaves_queue};
@@ -85,6 +88,20 @@ impl ClientTransaction {
         self.0
             .as_ref()
             .is_some_and(|state| state.assembly.is_some())
+    }
+
+    /// The locks of all shards, if a running EXEC holds them.
+    pub(crate) fn locks(&self) -> Option<Exclusive> {
+        match self.0.as_ref()?.assembly.as_ref()?.locks {
+            Locks::Held(locks) => Some(locks),
+            Locks::Unneeded | Locks::Requested(_) | Locks::Released => None,
+        }
+    }
+
+    /// True while an EXEC runs in steps.
+    pub(super) fn needs_connection(&mut self) -> bool {
+        self.assembly()
+            .is_some_and(|assembly| assembly.locks != Locks::Unneeded)
     }
 
     /// True if no transaction is open or running, and no key is watched.

@@ -1,14 +1,13 @@
 //! The commands between MULTI and EXEC.
 
-use crate::commands::debug::sleep::in_transaction;
+use crate::pubsub::gates::is_subscription;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::spec::Command;
-use engine::command::table::CommandId;
+use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
 use engine::shard::DbIndex;
-use engine::shard::context::UserTicket;
 
 /// A queued command.
 pub(crate) struct QueuedCommand {
@@ -18,10 +17,6 @@ pub(crate) struct QueuedCommand {
     pub(crate) args: OwnedArgs,
     /// Error reply, if EXEC found that the user no longer has the permission.
     pub(super) refusal: Option<CommandError>,
-    /// ACL user that a script runs as, determined by EXEC. See [`Caller::user`].
-    ///
-    /// [`Caller::user`]: engine::shard::context::Caller::user
-    pub(super) user: Option<UserTicket>,
 }
 
 /// Commands between MULTI and EXEC.
@@ -53,7 +48,6 @@ impl Default for Queue {
 impl Queue {
     /// Adds a command. `flags` are those that gates check.
     pub(crate) fn push(&mut self, command: CommandId, flags: Flags, args: &Args<'_>) {
-        let command = in_transaction(command, self.any_flags);
         self.any_flags |= flags;
         self.common_flags &= flags;
         let args = OwnedArgs::copy(args);
@@ -62,7 +56,6 @@ impl Queue {
             command,
             args,
             refusal: None,
-            user: None,
         });
     }
 
@@ -74,6 +67,15 @@ impl Queue {
     /// Flags that all commands had when they were queued.
     pub(crate) fn common_flags(&self) -> Flags {
         self.common_flags
+    }
+
+    /// True if one of the commands changes the client's subscriptions.
+    pub(crate) fn has_subscription(&self) -> bool {
+        self.any_flags.contains(Flags::PUBSUB)
+            && self
+                .commands
+                .iter()
+                .any(|queued| is_subscription(table().row(queued.command)))
     }
 
     /// Memory use in bytes.

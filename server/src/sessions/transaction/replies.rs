@@ -1,17 +1,19 @@
 //! The reply of EXEC: runs the commands that the connection's core answers, and joins all replies.
 
-use super::assembly::Assembly;
-use super::exec::is_administration;
+use super::assembly::{Assembly, Locks};
 use crate::commands::call::Answered;
-use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::core::{ServerCore, modules};
 use crate::log::replay::is_replay;
 use crate::monitoring::note_time;
+use crate::replication::replica::apply::is_stream;
+use crate::sessions::dispatch::end_caching;
 use crate::sessions::users::admit_queued;
 use crate::sessions::{Connection, Hold};
+use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::command::id::Known;
-use engine::command::table::table;
+use engine::command::table::{CommandId, table};
 use engine::order::ExecReply;
 use engine::order::block::Client;
 use engine::resp::reply::ReplyWriter;
@@ -19,11 +21,16 @@ use runtime::net::ConnId;
 use runtime::waiting::Waiting;
 
 impl ServerCore {
-    /// Receives the replies of the shards' part of an EXEC. The client gets its reply when the commands of this core are
-    /// answered, too.
+    /// Receives the replies of the commands that shards have run for an EXEC, or for its current step. The client gets its reply
+    /// when all other commands are answered, too.
     pub(crate) fn assemble(&mut self, client: Client, pieces: Vec<ExecReply>) {
         if is_replay(client) {
             return self.log.replayed_pieces(&mut self.context, &pieces);
+        }
+        if is_stream(client) {
+            return self
+                .replication
+                .applied_pieces(&mut self.context, client.place, &pieces);
         }
         let conn = ConnId::from_bits(client.connection);
         for piece in &pieces {
@@ -31,22 +38,51 @@ impl ServerCore {
                 self.context.statistics.check_reply(*command, reply);
             }
         }
-        let Some(mut connection) = self.context.connections.take(conn) else {
-            return;
+        if self
+            .assembly_of(conn)
+            .is_none_or(|assembly| assembly.place != client.place)
+        {
+            let replies = pieces.into_iter().filter_map(piece_reply).collect();
+            return self.answer(client, joined(replies));
+        }
+        self.continue_exec(conn, |assembly| {
+            for (place, piece) in assembly.pieces[assembly.shown..].iter_mut().zip(pieces) {
+                *place = piece_reply(piece);
+            }
+        });
+    }
+
+    fn assembly_of(&mut self, conn: ConnId) -> Option<&mut Assembly> {
+        let connection = match self.context.connections.get_mut(conn) {
+            Some(open) => open,
+            None => self.sessions.orphans.get_mut(&conn)?,
         };
-        match connection.transaction.assembly() {
-            Some(assembly) if assembly.place == client.place => {
-                for (place, piece) in assembly.pieces.iter_mut().zip(pieces) {
-                    *place = place.take().or_else(|| piece_reply(piece));
-                }
-                self.fill_in(&mut connection);
-                self.context.connections.put(connection);
+        connection.transaction.assembly()
+    }
+
+    /// Calls `work` with the connection of a running EXEC, which may be closed by now.
+    fn with_connection_of_exec(
+        &mut self,
+        conn: ConnId,
+        work: impl FnOnce(&mut ServerCore, &mut Connection),
+    ) {
+        if let Some(mut connection) = self.context.connections.take(conn) {
+            work(self, &mut connection);
+            self.context.connections.put(connection);
+        } else if let Some(mut orphan) = self.sessions.orphans.remove(&conn) {
+            work(self, &mut orphan);
+            match orphan.transaction.is_running() {
+                true => drop(self.sessions.orphans.insert(conn, orphan)),
+                false => modules::client_closed(self, &mut orphan),
             }
-            _ => {
-                self.context.connections.put(connection);
-                let replies = pieces.into_iter().filter_map(piece_reply).collect();
-                self.answer(client, joined(replies));
-            }
+        }
+    }
+
+    /// Records the result for which the EXEC of `conn` has waited, and runs its next commands.
+    pub(super) fn continue_exec(&mut self, conn: ConnId, record: impl FnOnce(&mut Assembly)) {
+        if let Some(assembly) = self.assembly_of(conn) {
+            record(assembly);
+            self.with_connection_of_exec(conn, ServerCore::fill_in);
         }
     }
 
@@ -66,107 +102,115 @@ impl ServerCore {
         let conn = ConnId::from_bits(client.connection);
         let mut bytes = Vec::new();
         ReplyWriter::new(&mut bytes, self.context.protocol_of(client)).null_array();
-        self.answer(client, &bytes);
-        let Some(mut connection) = self.context.connections.take(conn) else {
-            return;
-        };
-        let state = connection.transaction.state();
-        let is_this = |assembly: &mut Assembly| assembly.place == client.place;
-        let assembly = state.assembly.take_if(is_this);
-        if let Some(assembly) = &assembly {
-            self.show_exec(&mut connection, assembly);
+        if self
+            .assembly_of(conn)
+            .is_none_or(|assembly| assembly.place != client.place)
+        {
+            return self.answer(client, bytes);
         }
-        self.context.connections.put(connection);
-        if assembly.is_some() {
-            self.context.release(conn, Hold::Answer);
-        }
+        self.with_connection_of_exec(conn, |core, connection| {
+            if let Some(assembly) = connection.transaction.state().assembly.take() {
+                if let Locks::Requested(locks) = assembly.locks {
+                    core.context.forget_exclusive(locks);
+                }
+                core.end_exec(connection, &assembly, bytes);
+            }
+        });
     }
 
     /// Receives the reply of a queued command for which other cores had to be asked.
     pub(crate) fn take_piece(&mut self, conn: ConnId, piece: usize, reply: Vec<u8>) {
-        let context = &mut self.context;
-        let Some(mut connection) = context.connections.take(conn) else {
-            return;
-        };
-        if let Some(assembly) = connection.transaction.assembly() {
-            context
-                .statistics
-                .check_reply(assembly.queue[piece].command, &reply);
-            assembly.pieces[piece] = Some(reply);
+        if let Some(command) = self
+            .assembly_of(conn)
+            .map(|assembly| assembly.queue[piece].command)
+        {
+            self.context.statistics.check_reply(command, &reply);
+            self.continue_exec(conn, |assembly| assembly.pieces[piece] = Some(reply));
         }
-        self.fill_in(&mut connection);
-        self.context.connections.put(connection);
     }
 
-    /// Runs the unanswered commands of this core in their order, until one has to wait for other cores. Sends the reply of EXEC
-    /// when all are answered.
+    /// Runs the unanswered commands in their order, until one has to wait for other cores. Sends the reply of EXEC when all are
+    /// answered.
     fn fill_in(&mut self, connection: &mut Connection) {
         while let Some(mut assembly) = connection.transaction.state().assembly.take() {
-            let Some(missing) = assembly.next_missing() else {
-                let all = assembly.queue.len();
-                self.show_queued(connection, &mut assembly, all);
-                let replies = std::mem::take(&mut assembly.pieces);
-                let replies = replies.into_iter().flatten().collect();
-                // If CLIENT KILL was one of the commands, the connection has another hold by now, which has to stay.
-                if connection.hold == Hold::Answer {
-                    connection.hold = Hold::None;
-                }
-                let reply = joined(replies).into();
-                connection
-                    .pipeline
-                    .answer(assembly.place, reply, &mut connection.out);
-                self.show_exec(connection, &assembly);
-                self.context.make_ready(connection.conn);
-                return self.context.mark(connection);
-            };
-            self.show_queued(connection, &mut assembly, missing);
-            let queued = &assembly.queue[missing];
-            if let Some(mut part) = assembly.later.take_if(|_| !is_administration(queued)) {
-                part.request.now = self.context.now;
+            let next = assembly.next_missing();
+            let answered = next.unwrap_or(assembly.queue.len());
+            self.show_queued(connection, &mut assembly, answered);
+            if self.begin_step(connection, &mut assembly, next) {
                 connection.transaction.state().assembly = Some(assembly);
-                return self.submit_part(part, None);
+                return;
             }
-            let (command, args) = (queued.command, queued.args.clone());
+            let Some(piece) = next else {
+                let replies = std::mem::take(&mut assembly.pieces)
+                    .into_iter()
+                    .flatten()
+                    .collect();
+                return self.end_exec(connection, &assembly, joined(replies));
+            };
+            let queued = &assembly.queue[piece];
+            let command = queued.command;
+            let args = queued.args.clone();
             let refusal = queued.refusal.clone();
             connection.transaction.state().assembly = Some(assembly);
             let refusal = refusal.or_else(|| {
                 admit_queued(&mut self.context, connection, command, &args.as_args()).err()
             });
             if let Some(refusal) = refusal {
-                refuse_piece(&mut self.context, connection, missing, &refusal);
-                continue;
-            }
-            let mut bytes = Vec::new();
-            let waiting = Waiting::Piece(connection.conn, missing);
-            self.context.engine.shard().meter.start();
-            let began = self.context.engine.shard_ref().meter.now();
-            let answered =
-                self.call_session(connection, command, &args.as_args(), waiting, &mut bytes);
-            let behind = connection.pipeline.next_place();
-            connection.send_own_messages(behind);
-            match answered {
-                Answered::Later => {
-                    connection.pending.begin(args, began);
-                    return;
-                }
-                _ => {
-                    self.context.statistics.called(command);
-                    let took = self.context.engine.shard().meter.lap(command);
-                    note_time(
-                        &mut self.context,
-                        connection,
-                        command,
-                        took,
-                        bytes.len(),
-                        &args.as_args(),
-                    );
-                    self.context.statistics.check_reply(command, &bytes);
-                    if let Some(assembly) = connection.transaction.assembly() {
-                        assembly.pieces[missing] = Some(bytes);
-                    }
-                }
+                refuse_piece(&mut self.context, connection, piece, &refusal);
+            } else if self.run_piece(connection, piece, command, args) == Answered::Later {
+                return;
             }
         }
+    }
+
+    /// Runs the queued command with the index `piece` on this core.
+    fn run_piece(
+        &mut self,
+        connection: &mut Connection,
+        piece: usize,
+        command: CommandId,
+        args: OwnedArgs,
+    ) -> Answered {
+        let mut bytes = Vec::new();
+        let waiting = Waiting::Piece(connection.conn, piece);
+        self.context.engine.shard().meter.start();
+        let began = self.context.engine.shard_ref().meter.now();
+        let answered = self.call_session(connection, command, &args.as_args(), waiting, &mut bytes);
+        if answered == Answered::Later {
+            connection.pending.begin(args, began);
+            return answered;
+        }
+        let context = &mut self.context;
+        context.statistics.called(command);
+        let took = context.engine.shard().meter.lap(command);
+        note_time(
+            context,
+            connection,
+            command,
+            took,
+            bytes.len(),
+            &args.as_args(),
+        );
+        context.statistics.check_reply(command, &bytes);
+        if let Some(assembly) = connection.transaction.assembly() {
+            assembly.pieces[piece] = Some(bytes);
+        }
+        answered
+    }
+
+    /// Sends the reply of an EXEC, and lets its client go on.
+    fn end_exec(&mut self, connection: &mut Connection, assembly: &Assembly, reply: Vec<u8>) {
+        // If CLIENT KILL was one of the commands, the connection has another hold by now, which has to stay.
+        if connection.hold == Hold::Answer {
+            connection.hold = Hold::None;
+        }
+        connection
+            .pipeline
+            .answer(assembly.place, reply.into(), &mut connection.out);
+        end_caching(connection);
+        self.show_exec(connection, assembly);
+        self.context.make_ready(connection.conn);
+        self.context.mark(connection);
     }
 
     /// Reports to MONITOR the commands of a transaction up to index `end` that are not reported yet.
@@ -198,18 +242,6 @@ impl ServerCore {
             );
         }
     }
-}
-
-/// Starts to answer the commands of this core. This is sent as a message to the core itself, so that the connection is
-/// already waiting when they run.
-pub(super) fn begin_to_fill_in(context: &mut CoreContext, conn: ConnId) {
-    let begin = move |core: &mut ServerCore, ()| {
-        if let Some(mut connection) = core.context.connections.take(conn) {
-            core.fill_in(&mut connection);
-            core.context.connections.put(connection);
-        }
-    };
-    context.ask_one(context.me(), |_| (), begin);
 }
 
 /// Records a refused command's error as its reply.

@@ -8,6 +8,8 @@
 //! passed the time if its log is complete up to there, or if it has finished every counted block that was sent to it. So a sleeping core
 //! holds nothing back.
 //!
+//! A second horizon, with counts of its own, tells up to which time all messages for subscribers are on their way.
+//!
 //! Invariants:
 //! - A block is counted before it is published. So a core that knows of a write also sees the count of all earlier blocks.
 //! - A core reports after it has journaled, and before its flush.
@@ -59,7 +61,7 @@ struct Demanded {
 
 impl Horizon {
     /// Creates the reports of `cores` cores.
-    pub(crate) fn new(cores: u16) -> Self {
+    pub fn new(cores: u16) -> Self {
         Horizon {
             cores: (0..cores).map(|_| Default::default()).collect(),
             active: AtomicUsize::new(cores.into()),
@@ -107,6 +109,14 @@ impl Horizon {
     #[inline]
     pub fn is_reached(&self, time: Stamp) -> bool {
         (0..self.active().len()).all(|core| self.has_passed(core, time))
+    }
+
+    /// The latest time that all cores but `me` have passed. `past` is a time before this call, and the limit.
+    pub fn passed_by_others(&self, me: ShardId, past: Stamp) -> Stamp {
+        let behind = (0..self.active().len())
+            .filter(|core| *core != me.index() && !self.has_passed(*core, past));
+        let complete = behind.map(|core| Stamp(self.cores[core].0.complete.load(Acquire)));
+        complete.fold(past, Stamp::min)
     }
 
     /// As [`Horizon::is_reached`]. If the result is false, `waiter` is woken when it may have changed.

@@ -182,7 +182,16 @@ fn admit_as(
     if matches!(row.run, Run::Session(_)) || row.flags.contains(Flags::PROTECTED) {
         return admit_session(id, args);
     }
-    check(row, args, db, limits).map(|()| Admitted::Verbatim(id))
+    check(row, args, database_of(id, db), limits).map(|()| Admitted::Verbatim(id))
+}
+
+/// The database in which a recorded command runs. A message needs none, so its stream may have selected one that does not exist here.
+#[inline]
+pub fn database_of(id: CommandId, selected: DbIndex) -> DbIndex {
+    match table().row(id).run {
+        Run::Publish(_) => DbIndex(0),
+        _ => selected,
+    }
 }
 
 #[inline(always)]

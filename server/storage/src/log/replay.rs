@@ -1,5 +1,6 @@
 //! The queue through which the thread that loads an append-only file passes its commands to core 0.
 
+use super::recorded::database_of;
 use crate::log::recorded::Refusal;
 use engine::command::args::OwnedArgs;
 use engine::command::flags::Flags;
@@ -170,7 +171,7 @@ pub fn step(id: CommandId, db: DbIndex, args: OwnedArgs) -> Step {
         return Step::Session(id, args);
     }
     if !table().row(id).flags.contains(Flags::BLOCKING) && !is_script(id) {
-        return Step::Command(id, db, args);
+        return Step::Command(id, database_of(id, db), args);
     }
     Step::Exec(vec![queued(id, db, args)])
 }
@@ -180,7 +181,7 @@ pub fn step(id: CommandId, db: DbIndex, args: OwnedArgs) -> Step {
 pub fn queued(id: CommandId, db: DbIndex, args: OwnedArgs) -> Queued {
     Queued {
         command: Some(id),
-        db,
+        db: database_of(id, db),
         args,
     }
 }

@@ -1,0 +1,91 @@
+//! Messages of PUBLISH and SPUBLISH. A shard runs these commands like any other, so they have their place in a pipeline, a
+//! transaction or a script, and are undone with it. The server delivers the messages by their positions.
+
+use std::sync::Arc;
+
+use super::log_form::EntryPosition;
+use super::log_position::LogPosition;
+use crate::key::placement::ShardId;
+use smallvec::SmallVec;
+
+/// Namespace in which a message is published.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// PUBLISH: reaches channels and patterns.
+    Global,
+    /// SPUBLISH: reaches shard channels.
+    Shard,
+}
+
+/// Sort key of messages and keyspace notifications. Those of one shard with equal positions keep their order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MessagePosition {
+    /// Position of the command, transaction or script.
+    pub unit: LogPosition,
+    /// Number of the command within the unit.
+    pub(crate) command: u32,
+    /// Order among the keys of a command that runs on several shards; 0 for other commands.
+    pub(crate) rank: u32,
+}
+
+impl MessagePosition {
+    /// The position of the command with this number in a unit.
+    pub fn new(unit: LogPosition, command: u32) -> Self {
+        MessagePosition {
+            unit,
+            command,
+            rank: 0,
+        }
+    }
+}
+
+impl From<EntryPosition> for MessagePosition {
+    fn from(position: EntryPosition) -> Self {
+        match position {
+            EntryPosition::Unit(unit, command) => MessagePosition::new(unit, command),
+            EntryPosition::Within(unit, command) => MessagePosition {
+                unit,
+                command,
+                rank: u32::MAX,
+            },
+            EntryPosition::Behind(unit) => MessagePosition::new(unit, u32::MAX),
+            EntryPosition::Unknown => MessagePosition::default(),
+        }
+    }
+}
+
+/// Recipients of a message on this server.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Audience {
+    /// Number of deliveries: a client counts once for the channel and once for each matching pattern.
+    pub count: usize,
+    /// The cores that may have recipients, each once.
+    pub cores: SmallVec<[ShardId; 16]>,
+    /// Patterns that match the channel.
+    pub patterns: Vec<Arc<[u8]>>,
+}
+
+/// A published message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Message {
+    /// Namespace of the channel.
+    pub scope: Scope,
+    /// Name of the channel.
+    pub channel: Box<[u8]>,
+    /// Content.
+    pub payload: Box<[u8]>,
+    /// The subscribers that it had at its position.
+    pub audience: Audience,
+}
+
+/// The subscriptions of all cores, which the server keeps.
+pub trait Subscribers: Send + Sync {
+    /// The recipients of a message at `position`.
+    fn audience(&self, scope: Scope, channel: &[u8], position: MessagePosition) -> Audience;
+
+    /// Number of recipients on other servers, which clients of `plain-port` count, too.
+    fn remote_count(&self, scope: Scope, channel: &[u8]) -> usize;
+
+    /// True if the cluster bus takes all messages to the other servers. Otherwise the log takes them to the replicas.
+    fn has_bus(&self) -> bool;
+}

@@ -1,0 +1,188 @@
+//! Begins and ends subscriptions. The client's own state changes at once, for its reply. For messages a change counts from its
+//! position on, and the reply waits behind a fence until the client has all earlier ones.
+
+use super::Kind;
+use super::client_state::Fence;
+use super::core_state::CorePubsub;
+use super::directory::Change;
+use super::queue::{Entry, Item};
+use crate::core::context::CoreContext;
+use crate::sessions::Connection;
+use cluster::forwarding::Topic;
+use engine::command::id::Known;
+use engine::command::table::table;
+use engine::effect::message::MessagePosition;
+use engine::order::{LogPosition, ShardId};
+use runtime::mesh::{Clock, MonotonicClock};
+
+impl CorePubsub {
+    /// Subscribes `connection`. Returns the number of subscriptions for the confirmation. [`Self::commit_changes`] has to follow.
+    pub(crate) fn subscribe(
+        &mut self,
+        connection: &mut Connection,
+        kind: Kind,
+        name: &[u8],
+    ) -> usize {
+        if connection.pubsub.subscribed.is_none() {
+            connection.pubsub.subscribed = Some(Box::default());
+            connection.update_gates();
+        }
+        let subscribed = connection.pubsub.subscribed.get_or_insert_default();
+        if subscribed.add(kind, name) {
+            self.uncommitted.push(Change {
+                kind,
+                name: name.into(),
+                added: 1,
+            });
+            if let identity @ Some(_) = connection.forwarding.identity() {
+                self.plain_changes.push((
+                    connection.conn,
+                    Topic(kind, name.into()),
+                    identity.cloned(),
+                ));
+            }
+        }
+        subscribed.confirmed_count(kind)
+    }
+
+    /// Removes a subscription of `connection`, if it exists. Otherwise as [`Self::subscribe`].
+    pub(crate) fn unsubscribe(
+        &mut self,
+        connection: &mut Connection,
+        kind: Kind,
+        name: &[u8],
+    ) -> usize {
+        let Some(subscribed) = &mut connection.pubsub.subscribed else {
+            return 0;
+        };
+        if subscribed.remove(kind, name) {
+            self.uncommitted.push(Change {
+                kind,
+                name: name.into(),
+                added: -1,
+            });
+            if connection.forwarding.is_plain() {
+                self.plain_changes
+                    .push((connection.conn, Topic(kind, name.into()), None));
+            }
+        }
+        let count = subscribed.confirmed_count(kind);
+        if subscribed.is_empty() {
+            connection.pubsub.subscribed = None;
+            connection.update_gates();
+        }
+        count
+    }
+
+    /// Ends all subscriptions of `connection` without sending confirmations.
+    pub(crate) fn unsubscribe_from_all(
+        &mut self,
+        context: &mut CoreContext,
+        connection: &mut Connection,
+    ) {
+        for kind in Kind::ALL {
+            for name in connection.pubsub.list(kind) {
+                self.unsubscribe(connection, kind, &name);
+            }
+        }
+        self.commit_changes(context, connection);
+    }
+
+    /// Puts the changes of one command into force, all at one position. This precedes the command's reply.
+    pub(crate) fn commit_changes(
+        &mut self,
+        context: &mut CoreContext,
+        connection: &mut Connection,
+    ) {
+        if self.uncommitted.is_empty() {
+            return;
+        }
+        let changes = std::mem::take(&mut self.uncommitted);
+        let is_alone = context.engine.active().len() == 1
+            && context.engine.is_unlocked()
+            && self.is_at_rest(context);
+        let directory = &context.process.pubsub.directory;
+        let origin = context.me();
+        if is_alone {
+            for change in &changes {
+                directory.change_at_once(origin, change);
+                self.subscriptions.change(connection.conn, change);
+            }
+            return;
+        }
+        // Nobody else publishes while a transaction holds all locks. Otherwise only the future is after all that cores have looked up.
+        let in_transaction = connection
+            .transaction
+            .locks()
+            .and_then(|locks| context.engine.take_position_under(locks));
+        let future =
+            || MessagePosition::new(LogPosition::after_all_local(MonotonicClock.now().next()), 0);
+        let position =
+            directory.change_at(origin, &changes, || in_transaction.unwrap_or_else(future));
+        let item = Item::Changes(connection.conn, changes.into());
+        self.queue.push(Entry {
+            position,
+            origin,
+            item,
+        });
+        self.add_fence(connection, position);
+        connection.pubsub.note_change();
+    }
+
+    /// Holds the next replies of `connection` back until it has the messages before `position`.
+    pub(super) fn add_fence(&mut self, connection: &mut Connection, position: MessagePosition) {
+        // The slot only needs the name of a command that no shard runs.
+        let ping = table().id_of(Known::Ping).expect("each mode has PING");
+        let place = connection.pipeline.wait(ping, false);
+        connection.pubsub.add_fence(Fence {
+            place,
+            protocol: connection.protocol,
+        });
+        connection.update_gates();
+        self.queue.push(Entry {
+            position,
+            origin: connection.core,
+            item: Item::Fence(connection.conn),
+        });
+    }
+
+    /// Lets publishers send a client's messages to the core `to`, which will take it over.
+    pub(crate) fn pass_on(
+        &mut self,
+        context: &CoreContext,
+        connection: &mut Connection,
+        to: ShardId,
+    ) {
+        connection.pubsub.end_delay();
+        let directory = &context.process.pubsub.directory;
+        for kind in Kind::ALL {
+            for name in connection.pubsub.list(kind) {
+                self.subscriptions.remove(kind, &name, connection.conn);
+                if to != context.me() {
+                    let arrival = Change {
+                        kind,
+                        name: name.into(),
+                        added: 1,
+                    };
+                    directory.change_at_once(to, &arrival);
+                    directory.change_at_once(
+                        context.me(),
+                        &Change {
+                            added: -1,
+                            ..arrival
+                        },
+                    );
+                }
+            }
+        }
+    }
+
+    /// Delivers the messages of a client that was [passed on](Self::pass_on) to this core.
+    pub(crate) fn take_over(&mut self, connection: &Connection) {
+        for kind in Kind::ALL {
+            for name in connection.pubsub.list(kind) {
+                self.subscriptions.add(kind, &name, connection.conn);
+            }
+        }
+    }
+}

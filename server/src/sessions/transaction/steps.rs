@@ -1,0 +1,92 @@
+//! EXEC with commands that read or change the state of the server or of the connection.
+//!
+//! ```text
+//!   all locks ──> isolation ──> [ commands and scripts on shards | a command of this core ] .. ──> release ──> reply
+//! ```
+//!
+//! Each step begins when the one before has ended, with the user, database and protocol that the connection has by then. The locks
+//! keep other clients from the keys, and the [isolation](crate::sessions::turns) from all else. A command that changes the role of
+//! the server or loads its data needs the locks itself, so the transaction gives them up for that step.
+
+use super::assembly::{Assembly, Locks};
+use super::exec::{admit_for_shards, is_answered_here, is_session, plan, request_of};
+use super::queue::QueuedCommand;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::sessions::Connection;
+use crate::sessions::turns::{end_isolation, isolate};
+use engine::command::flags::Flags;
+use engine::command::head::Route;
+use engine::command::table::table;
+use engine::command::traits::Traits;
+use engine::order::core::{Request, Watching};
+use runtime::net::ConnId;
+
+/// Requests all locks for the EXEC of `request`, which continues when it has them.
+pub(super) fn lock(
+    context: &mut CoreContext,
+    request: Request,
+    watching: Option<&Watching>,
+) -> Locks {
+    let conn = ConnId::from_bits(request.client.connection);
+    Locks::Requested(
+        context.lock_everything_if(request, watching, move |core, locks, _| {
+            isolate(&mut core.context, move |core| {
+                core.continue_exec(conn, |assembly| assembly.locks = Locks::Held(locks))
+            });
+        }),
+    )
+}
+
+impl ServerCore {
+    /// Begins what has to happen before this core can answer the command at index `next`, or the EXEC itself if that is None.
+    /// Returns false if nothing has to.
+    pub(super) fn begin_step(
+        &mut self,
+        connection: &mut Connection,
+        assembly: &mut Assembly,
+        next: Option<usize>,
+    ) -> bool {
+        let context = &mut self.context;
+        let place = assembly.place;
+        let request = |context: &CoreContext, connection: &mut Connection| {
+            let mut request = request_of(context, connection);
+            request.client.place = place;
+            request
+        };
+        let under_locks = next.filter(|next| !awaits_locks(&assembly.queue[*next]));
+        match (assembly.locks, under_locks) {
+            (Locks::Held(locks), None) => {
+                let conn = connection.conn;
+                assembly.locks = Locks::Released;
+                context.unlock_everything(
+                    locks,
+                    |_| None,
+                    move |core| core.continue_exec(conn, |_| ()),
+                );
+                end_isolation(context);
+            }
+            (Locks::Released, Some(_)) => {
+                assembly.locks = lock(context, request(context, connection), None)
+            }
+            (Locks::Held(locks), Some(next)) if !is_answered_here(&assembly.queue[next]) => {
+                let rest = &mut assembly.queue[next..];
+                let count = rest.iter().take_while(|queued| !is_session(queued)).count();
+                admit_for_shards(context, connection, &mut rest[..count]);
+                let units = plan(context, &rest[..count], connection.db);
+                self.scripting
+                    .run_step(locks, request(context, connection), units);
+            }
+            _ => return false,
+        }
+        true
+    }
+}
+
+fn awaits_locks(queued: &QueuedCommand) -> bool {
+    let row = table().row(queued.command);
+    // The bus answers an order only after its earlier duties, such as a change of the role.
+    let is_order_for_bus =
+        matches!(row.route(), Route::Cluster) && row.flags.contains(Flags::ADMIN);
+    row.has(Traits::AWAITS_LOCKS) || is_order_for_bus
+}

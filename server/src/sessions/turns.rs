@@ -1,0 +1,105 @@
+//! Gives the commands that a client's core runs itself their place in the order. They take no locks, so those that read or change
+//! the state of the server wait instead:
+//! - for the earlier commands of their client, which may still be on their way to shards;
+//! - for the end of any transaction that has such commands, too. That transaction *isolates* all cores once it holds all locks.
+//!
+//! Invariant: no layout changes during an isolation, as that needs all locks to be free.
+
+use super::transaction::leaves_queue;
+use super::{Connection, Hold};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::pubsub::gates::is_subscription;
+use engine::command::flags::{Acl, Flags};
+use engine::command::id::Known;
+use engine::command::spec::{Command, Run};
+use engine::command::table::{CommandId, table};
+use engine::command::traits::Traits;
+use runtime::net::ConnId;
+
+/// The clients of a core that wait for their turn, and the reasons.
+#[derive(Debug, Default)]
+pub(crate) struct Turns {
+    /// Number of transactions that have isolated this core. The next one may begin before the end of the last has arrived.
+    isolations: u32,
+    /// Number of CONFIG SETs of this core's clients that have yet to reach all cores.
+    pub(crate) spreading_changes: u32,
+    held: Vec<ConnId>,
+}
+
+impl Turns {
+    /// Returns the hold for a client that tries again at the next [`Turns::release`].
+    pub(crate) fn hold(&mut self, connection: &Connection) -> Hold {
+        self.held.push(connection.conn);
+        Hold::Turn
+    }
+
+    /// Lets the held clients try again.
+    pub(crate) fn release(&mut self, context: &mut CoreContext) {
+        for conn in std::mem::take(&mut self.held) {
+            context.release(conn, Hold::Turn);
+        }
+    }
+}
+
+impl ServerCore {
+    /// The reason why a command of the connection's core can't run yet, if there is one.
+    pub(super) fn wait_for_turn(
+        &mut self,
+        connection: &Connection,
+        command: CommandId,
+    ) -> Option<Hold> {
+        let row = table().row(command);
+        let subscribes = match connection.transaction.queue() {
+            Some(_) if !leaves_queue(row) => return None,
+            Some(queue) => command.is(Known::Exec) && queue.has_subscription(),
+            None => is_subscription(row),
+        };
+        if subscribes && !self.pubsub.listen(&mut self.context) {
+            return Some(self.sessions.turns.hold(connection));
+        }
+        if !concerns_server(row) {
+            return None;
+        }
+        if connection.pipeline.unanswered().any(runs_on_shards) {
+            return Some(Hold::Earlier);
+        }
+        // During a slow script of that transaction, the command gets an error instead.
+        let is_isolated = self.sessions.turns.isolations > 0
+            && self.context.process.scripting.busy.origin().is_none();
+        is_isolated.then(|| self.sessions.turns.hold(connection))
+    }
+}
+
+/// False for commands about the client's own connection, and for those that have to get through while the server is busy.
+fn concerns_server(row: &Command) -> bool {
+    let is_own = row.acl.intersects(Acl::CONNECTION.union(Acl::TRANSACTION))
+        && !row.flags.contains(Flags::ADMIN);
+    !is_own && !row.has(Traits::PRIVATE) && !row.flags.contains(Flags::ALLOW_BUSY)
+}
+
+fn runs_on_shards(command: CommandId) -> bool {
+    command.is(Known::Exec) || !matches!(table().row(command).run, Run::Session(_))
+}
+
+/// Keeps other clients from the state of the server, and calls `then` when their earlier commands have had their effect. The caller
+/// holds all locks, and calls [`end_isolation`] when it releases them.
+pub(super) fn isolate(context: &mut CoreContext, then: impl FnOnce(&mut ServerCore) + 'static) {
+    context.tell_all(|core| core.sessions.turns.isolations += 1);
+    await_changes(context, Box::new(then));
+}
+
+fn await_changes(context: &mut CoreContext, then: Box<dyn FnOnce(&mut ServerCore)>) {
+    let has_changes = |core: &mut ServerCore| core.sessions.turns.spreading_changes > 0;
+    context.ask_each(has_changes, |core, answers| match answers.contains(&true) {
+        true => await_changes(&mut core.context, then),
+        false => then(core),
+    });
+}
+
+pub(super) fn end_isolation(context: &mut CoreContext) {
+    context.tell_all(|core| {
+        core.sessions.turns.isolations -= 1;
+        core.sessions.turns.release(&mut core.context);
+    });
+}
