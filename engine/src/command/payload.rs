@@ -74,6 +74,8 @@ pub enum Payload {
         /// True if clients cache keys of the shard.
         is_tracked: bool,
     },
+    /// For a part of a split command: the rank of each of its keys among all keys, by which keyspace notifications are ordered.
+    Ranks(Vec<u32>),
     /// A query that has just been parsed.
     Query(Box<search::Query>),
     /// A task of a query, before or after one of its steps.
