@@ -79,7 +79,7 @@ pub(super) fn join_other_commands(units: &mut [Unit]) {
         Plan::One(shard) => Some(*shard),
         Plan::Split(owners) => owners.iter().next(),
         Plan::Steps(keys) => keys.first().map(|(_, shard)| *shard),
-        Plan::Everywhere => Some(ShardId(0)),
+        Plan::Everywhere | Plan::Walk(_) => Some(ShardId(0)),
     });
     if let Some(shard) = shard {
         for unit in units.iter_mut().filter(|unit| publishes(unit)) {
