@@ -89,6 +89,8 @@ pub enum Scenario {
     Logged,
     /// Gain of more shards where the server is the limit, with remote clients.
     Scaling,
+    /// Processor time of PUBLISH, alone and in a transaction, with remote clients.
+    Messages,
     /// Latency of GET beside a saturated job queue, with remote clients.
     Neighbour,
     /// Cost of TLS for requests, connections and other clients.
@@ -171,10 +173,11 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 42] = [
+    pub const ALL: [Scenario; 43] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
+        Scenario::Messages,
         Scenario::Neighbour,
         Scenario::Tls,
         Scenario::Memtier,
@@ -222,6 +225,7 @@ impl Scenario {
             Scenario::Applications => "applications",
             Scenario::Logged => "logged",
             Scenario::Scaling => "scaling",
+            Scenario::Messages => "messages",
             Scenario::Neighbour => "neighbour",
             Scenario::Tls => "tls",
             Scenario::Memtier => "memtier",
@@ -273,6 +277,7 @@ impl Scenario {
             Scenario::Applications => applications::run(plan),
             Scenario::Logged => applications::run_logged(plan),
             Scenario::Scaling => applications::run_scaling(plan),
+            Scenario::Messages => applications::run_messages(plan),
             Scenario::Neighbour => applications::run_neighbour(plan),
             Scenario::Tls => applications::run_tls(plan),
             Scenario::Memtier => applications::run_memtier(plan),

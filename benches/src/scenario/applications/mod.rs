@@ -5,6 +5,7 @@ mod counts;
 mod many_shards;
 mod neighbour;
 mod rows;
+mod subscribers;
 mod testbed;
 mod tls;
 
@@ -12,7 +13,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use rows::{APPLICATIONS, MEMTIER, Row, SCALING, SEVERAL_KEYS};
+use rows::{APPLICATIONS, MEMTIER, MESSAGES, Row, SCALING, SEVERAL_KEYS};
 use testbed::{Column, Group, Testbed, Turn, Writes};
 
 use super::Plan;
@@ -46,6 +47,13 @@ pub(super) fn run_logged(plan: &Plan) -> Result<Table, Failure> {
 pub(super) fn run_memtier(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "memtier", |testbed| {
         Ok(costs(testbed, "memtier", MEMTIER, Writes::InMemory)?.0)
+    })
+}
+
+/// The scenario `messages`.
+pub(super) fn run_messages(plan: &Plan) -> Result<Table, Failure> {
+    remotely(plan, "messages", |testbed| {
+        Ok(costs(testbed, "messages", MESSAGES, Writes::InMemory)?.0)
     })
 }
 
@@ -106,9 +114,16 @@ fn draw(plan: &Plan, svg: &str) -> Result<(), Failure> {
 /// # Errors
 /// There is no such row.
 pub fn check_row(name: &str) -> Result<(), Failure> {
-    let rows = [APPLICATIONS, SCALING, MEMTIER, SEVERAL_KEYS, rows::KINDS]
-        .into_iter()
-        .flatten();
+    let rows = [
+        APPLICATIONS,
+        SCALING,
+        MEMTIER,
+        MESSAGES,
+        SEVERAL_KEYS,
+        rows::KINDS,
+    ]
+    .into_iter()
+    .flatten();
     let names: Vec<&str> = rows.map(|row| row.name).collect();
     match names.contains(&name) {
         true => Ok(()),

@@ -52,6 +52,8 @@ enum Needs {
     /// A string of this length for each key.
     Values(usize),
     Script(&'static str),
+    /// This number of subscribers of the channel `news`.
+    Subscribers(usize),
 }
 
 impl Commands {
@@ -61,6 +63,7 @@ impl Commands {
         let (mut value, mut digest) = (String::new(), String::new());
         match self.needs {
             Needs::Nothing => {}
+            Needs::Subscribers(count) => super::subscribers::start(server, "news", count)?,
             Needs::Values(length) => {
                 value = "x".repeat(length);
                 client.load(keys, value.as_bytes())?;
@@ -271,6 +274,48 @@ pub(super) const APPLICATIONS: &[Row] = &[
                 "-c",
                 "import rq; print('RQ', rq.VERSION)",
             ],
+        }),
+    },
+];
+
+const fn publish(pipeline: usize, subscribers: usize) -> Work {
+    Work::Commands(Commands {
+        lines: &["PUBLISH news __rand_int__"],
+        pipeline,
+        keys: 100_000,
+        needs: Needs::Subscribers(subscribers),
+    })
+}
+
+pub(super) const MESSAGES: &[Row] = &[
+    Row {
+        name: "publish",
+        title: "PUBLISH to one subscriber",
+        work: publish(1, 1),
+    },
+    Row {
+        name: "publish16",
+        title: "the same, pipelines of 16",
+        work: publish(16, 1),
+    },
+    Row {
+        name: "fanout",
+        title: "PUBLISH to 100 subscribers",
+        work: publish(1, 100),
+    },
+    Row {
+        name: "announce",
+        title: "MULTI, SETEX, PUBLISH, EXEC",
+        work: Work::Commands(Commands {
+            lines: &[
+                "MULTI",
+                "SETEX KEY 3600 done",
+                "PUBLISH news __rand_int__",
+                "EXEC",
+            ],
+            pipeline: 4,
+            keys: 100_000,
+            needs: Needs::Subscribers(1),
         }),
     },
 ];
