@@ -478,6 +478,10 @@ fn run_units(
 
 /// Runs the units before the next script, or ends the run if none is left.
 fn run_plain_units(core: &mut ServerCore, exclusive: Exclusive, mut run: Box<CrossShardRun>) {
+    if !run.units.is_empty() {
+        // ACL LOG and INFO have to see the earlier scripts of their transaction.
+        publish_script_traces(core, None);
+    }
     // Only a transaction of a primary has such commands.
     while let Some(&Queued {
         command: Some(command),
