@@ -191,13 +191,15 @@ impl Duel {
                 .queue("FLUSHALL")
                 .queue("DEBUG SET-ACTIVE-EXPIRE 0");
             side.client.queue(&format!("HELLO {}", episode.protocol));
+            let mut config = vec!["CONFIG", "SET"];
             for (name, value) in episode
                 .settings
                 .iter()
                 .filter(|(name, _)| !is_older || !name.starts_with("set-max-listpack"))
             {
-                side.client.queue_words(&["CONFIG", "SET", name, value]);
+                config.extend([*name, value.as_str()]);
             }
+            side.client.queue_words(&config);
             for reply in side.client.flush()?.iter() {
                 if let Reply::Error(text) = reply {
                     return Err(std::io::Error::other(format!(

@@ -4,7 +4,7 @@ use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
 
 /// A call that needs all locks, so that the first run of its script is undone.
-const UNDO: &str = "redis.call('publish', 'channel', '')";
+const UNDO: &str = "redis.call('lastsave')";
 
 /// Runs `test` with two clients on one core, on idle cores, with cold values, and under load. The keys `a` to `d` are
 /// on the shards 3, 0, 1 and 2 of four.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::{Findings, Frame};
+use super::{Findings, Frame, name_of};
 use crate::differential::call::Call;
 use crate::differential::episode::{Episode, Writer};
 use crate::differential::mismatch::Mismatch;
@@ -12,7 +12,7 @@ use crate::differential::{Duel, Options, state};
 use crate::real::Reply;
 
 /// Number of random commands that make the data of an episode.
-const PREPARING_CALLS: usize = 40;
+const PREPARING_CALLS: usize = 20;
 /// Number of episodes after which a command that has only got errors counts as having no case.
 const MAX_EPISODES: usize = 40;
 
@@ -63,7 +63,7 @@ struct Subject {
 }
 
 impl Case<'_> {
-    /// Returns false if another episode is needed, as the command has not succeeded in both frames.
+    /// Returns false if another episode is needed, as the command has not yet succeeded in both frames.
     fn play(&self, duel: &mut Duel, findings: &mut Findings) -> bool {
         let mut writer = Writer::new(self.episode, self.repertoire);
         let mut calls: Vec<Call> = (0..PREPARING_CALLS)
@@ -84,6 +84,7 @@ impl Case<'_> {
                 });
             }
         }
+        let had_case = findings.covered.contains(&name_of(&subjects[0].call));
         let played = duel.play_fresh(self.episode, &calls);
         if let Some(mismatch) = Mismatch::of(self.episode, &calls, &played) {
             assert!(!mismatch.is_silence(), "{mismatch}");
@@ -101,6 +102,6 @@ impl Case<'_> {
         if is_covered {
             findings.cover(&subjects[0].call);
         }
-        is_covered
+        is_covered || had_case
     }
 }

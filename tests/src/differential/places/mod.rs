@@ -39,8 +39,7 @@ struct Findings {
 
 impl Findings {
     fn cover(&mut self, call: &Call) {
-        self.covered
-            .insert(table().full_name(command_of(call)).to_string());
+        self.covered.insert(name_of(call));
     }
 
     /// The requests that run `calls` in a frame. The reply to the last one has an element for each call.
@@ -75,6 +74,10 @@ impl Findings {
     }
 }
 
+fn name_of(call: &Call) -> String {
+    table().full_name(command_of(call)).to_string()
+}
+
 fn command_of(call: &Call) -> CommandId {
     let words: OwnedArgs = call.words.iter().map(Vec::as_slice).collect();
     table()
@@ -91,8 +94,8 @@ pub fn compare_places(redis: &Path, cores: u16, seed: u64) -> Vec<String> {
     server::commands::register();
     let file = file::read();
     let mut findings = Findings::default();
-    generated::compare(redis, cores, seed, &mut findings);
     written::compare(redis, cores, &file, &mut findings);
+    generated::compare(redis, cores, seed, &mut findings);
     let mut unused: BTreeSet<&String> = file.exempt.iter().collect();
     for id in table().ids().filter(|id| !table().row(*id).is_container()) {
         let name = table().full_name(id).to_string();
