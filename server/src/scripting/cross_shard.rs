@@ -478,10 +478,6 @@ fn run_units(
 
 /// Runs the units before the next script, or ends the run if none is left.
 fn run_plain_units(core: &mut ServerCore, exclusive: Exclusive, mut run: Box<CrossShardRun>) {
-    if !run.units.is_empty() {
-        // ACL LOG and INFO have to see the earlier scripts of their transaction.
-        publish_script_traces(core, None);
-    }
     // Only a transaction of a primary has such commands.
     while let Some(&Queued {
         command: Some(command),
@@ -501,6 +497,8 @@ fn run_plain_units(core: &mut ServerCore, exclusive: Exclusive, mut run: Box<Cro
         core.scripting.cross_shard.put(exclusive, run);
         core.context.engine.run_under_for(exclusive, caller, batch);
     } else if run.purpose == Purpose::Step {
+        // ACL LOG and INFO have to see the earlier scripts of their transaction.
+        publish_script_traces(core, None);
         core.assemble(run.client, run.pieces);
     } else {
         core.scripting.cross_shard.put(exclusive, run);
