@@ -20,8 +20,6 @@ impl CommandId {
 /// row claims each. A property of several commands is no list of these: it belongs in their rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Known {
-    /// AUTH.
-    Auth,
     /// CLIENT.
     Client,
     /// CLUSTER FLUSHSLOT.
@@ -50,8 +48,6 @@ pub enum Known {
     FunctionLoad,
     /// FUNCTION RESTORE.
     FunctionRestore,
-    /// HELLO.
-    Hello,
     /// JSON.MERGE.
     JsonMerge,
     /// MIGRATE.

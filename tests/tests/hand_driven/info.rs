@@ -194,12 +194,11 @@ fn nothing_is_timed_when_tracking_is_off() {
 }
 
 #[test]
-fn info_in_a_transaction_includes_its_writes() {
+fn info_in_a_transaction_includes_its_earlier_writes() {
     let mut server = Server::start();
     fill(&mut server);
     let replies = server.ask(&["MULTI", "SET one more", "INFO keyspace", "DEL 2", "EXEC"]);
-    // Commands of shards run first, but replies have the order of the commands.
-    assert!(replies.contains("db0:keys=60,expires=59,"), "{replies}");
+    assert!(replies.contains("db0:keys=61,expires=60,"), "{replies}");
     assert!(
         replies.ends_with(":1\r\n") && replies.contains("*3\r\n+OK\r\n"),
         "{replies}"

@@ -31,6 +31,7 @@ mod json_and_bloom;
 mod json_sources;
 mod lua_library;
 mod memory;
+mod messages;
 mod migrate;
 mod newer_differential;
 mod order;

@@ -7,7 +7,7 @@ use crate::sessions::users::note_wrong_password;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
-use engine::command::head::{Head, Known, Route};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
@@ -15,9 +15,7 @@ use engine::session::client::row;
 
 /// `AUTH [username] password`
 pub(super) const AUTH: Command = row(
-    Head::server("auth", Route::Local)
-        .known_as(Known::Auth)
-        .secrets(Secrets::From(1)),
+    Head::server("auth", Route::Local).secrets(Secrets::From(1)),
     &Handler(auth),
     Arity::AtLeast(2),
     ANYTIME.union(Flags::SENTINEL),

@@ -7,7 +7,7 @@ use config::identity;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
-use engine::command::head::{Head, Known, Route};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
 use engine::resp::reply::{Protocol, ReplyWriter};
@@ -17,9 +17,7 @@ use reports::records::secrets;
 
 /// HELLO [protover [AUTH username password] [SETNAME name]]
 pub(super) const HELLO: Command = row(
-    Head::server("hello", Route::Local)
-        .known_as(Known::Hello)
-        .secrets(Secrets::InOptions(2, secrets::hello_option)),
+    Head::server("hello", Route::Local).secrets(Secrets::InOptions(2, secrets::hello_option)),
     &Handler(hello),
     Arity::AtLeast(1),
     ANYTIME.union(Flags::SENTINEL),
