@@ -22,7 +22,7 @@ pub(super) static TAKE: Command = Command {
         steps: Steps {
             gather,
             decide: |args, payloads, reply| {
-                if let Some(found) = answer_first(args, payloads, reply) {
+                if let Some(found) = answer(args, payloads, 1, reply) {
                     payloads[found] = Payload::Present;
                 }
                 Ok(())
@@ -44,7 +44,7 @@ pub(super) static TAKE: Command = Command {
     ..ROW
 };
 
-/// `LOOK key ..`: as TAKE, but keeps the key.
+/// `LOOK key ..`: returns name and value of all existing keys, as XREAD does with streams.
 pub(super) static LOOK: Command = Command {
     head: Head::read("look", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
@@ -54,7 +54,7 @@ pub(super) static LOOK: Command = Command {
         steps: Steps {
             gather,
             decide: |args, payloads, reply| {
-                answer_first(args, payloads, reply);
+                answer(args, payloads, usize::MAX, reply);
                 Ok(())
             },
             apply: |_, _, _, _| {},
@@ -119,25 +119,30 @@ const EFFECT: WriteEffect = WriteEffect {
     check: None,
 };
 
-/// Returns name and value of the first existing key to the client, and its number to the caller. Clears all `payloads`.
-fn answer_first(
+/// Returns name and value of up to `max_keys` existing keys to the client, and the number of the first to the caller. Clears all
+/// `payloads`.
+fn answer(
     args: &Args<'_>,
     payloads: &mut [Payload],
+    max_keys: usize,
     reply: &mut ReplyWriter<'_>,
 ) -> Option<usize> {
     let carried = payloads.iter_mut().map(Payload::take).enumerate();
-    let mut there = carried.filter_map(|(number, payload)| match payload {
+    let found = carried.filter_map(|(number, payload)| match payload {
         Payload::Bytes(value) => Some((number, value)),
         _ => None,
     });
-    let (number, value) = there.next()?;
-    there.for_each(drop);
-    reply.array(2);
-    let name = args.at(1 + number);
-    let len = name.iter().position(|byte| *byte == b'.');
-    reply.bulk(&name[..len.unwrap_or(name.len())]);
-    reply.bulk(&value);
-    Some(number)
+    let mut found: Vec<_> = found.collect();
+    found.truncate(max_keys);
+    let (first, _) = found.first()?;
+    reply.array(2 * found.len());
+    for (number, value) in &found {
+        let name = args.at(1 + number);
+        let len = name.iter().position(|byte| *byte == b'.');
+        reply.bulk(&name[..len.unwrap_or(name.len())]);
+        reply.bulk(value);
+    }
+    Some(*first)
 }
 
 fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {

@@ -116,11 +116,8 @@ impl Client {
 
     /// Keys for which it waits: those of TAKE and LOOK, or the source of SHIFT.
     pub(super) fn waits_for(&self) -> Vec<usize> {
-        match &self.program[self.served - 1] {
-            Operation::Run(Command::Take(keys) | Command::Look(keys)) => keys.clone(),
-            Operation::Run(Command::Shift(from, _)) => vec![*from],
-            _ => Vec::new(),
-        }
+        let keys = self.program[self.served - 1].awaited_keys();
+        keys.unwrap_or_default().to_vec()
     }
 
     /// Ends waiting in one of several ways: disconnect, CLIENT UNBLOCK or timeout.

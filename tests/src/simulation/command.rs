@@ -34,7 +34,7 @@ pub(super) enum Command {
     FlushDb,
     /// Waits until one of the keys exists, and deletes it.
     Take(Vec<KeyNumber>),
-    /// Waits until one of the keys exists, and reads it.
+    /// Waits until one of the keys exists, and reads all that exist.
     Look(Vec<KeyNumber>),
     /// Waits until the first key exists, and moves it to the second.
     Shift(KeyNumber, KeyNumber),
@@ -51,6 +51,27 @@ pub(super) enum Operation {
     Exec(Vec<Command>),
     /// The commands one after the other, then a read of all keys, while all other clients are blocked.
     StandStill(Vec<Command>),
+}
+
+impl Operation {
+    /// The keys for which the operation waits, if it is a blocking one.
+    pub(super) fn awaited_keys(&self) -> Option<&[KeyNumber]> {
+        match self {
+            Operation::Run(Command::Take(keys) | Command::Look(keys)) => Some(keys),
+            Operation::Run(Command::Shift(from, _)) => Some(std::slice::from_ref(from)),
+            _ => None,
+        }
+    }
+
+    /// True for a single command that never changes anything, and never waits.
+    pub(super) fn is_plain_read(&self) -> bool {
+        matches!(
+            self,
+            Operation::Run(
+                Command::Get(_) | Command::MGet(_) | Command::Exists(_) | Command::DbSize
+            )
+        )
+    }
 }
 
 /// Distribution of commands in a run.

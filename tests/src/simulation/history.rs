@@ -31,8 +31,6 @@ pub(super) struct History {
     pub evictions: Vec<Vec<Eviction>>,
     /// Final values of the keys.
     pub values: [Option<i64>; KEYS],
-    /// Number of cores. A key's core is its number modulo this.
-    pub cores: usize,
 }
 
 impl History {
@@ -60,14 +58,18 @@ impl History {
     }
 }
 
+/// A reply as one line of text.
+pub(super) fn one_line(reply: &[u8]) -> String {
+    String::from_utf8_lossy(reply)
+        .trim_end()
+        .replace("\r\n", " ")
+}
+
 impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (client, events) in self.clients.iter().enumerate() {
             for event in events {
-                let reply = event.reply.as_deref().unwrap_or(b"(gone)");
-                let reply = String::from_utf8_lossy(reply)
-                    .trim_end()
-                    .replace("\r\n", " ");
+                let reply = one_line(event.reply.as_deref().unwrap_or(b"(gone)"));
                 let Event {
                     asked,
                     answered,
@@ -78,6 +80,9 @@ impl fmt::Display for History {
                     f,
                     "  client {client}  {asked:>6} .. {answered:<6} {operation}  ->  {reply}"
                 )?;
+                if let Some(arrived) = event.arrived {
+                    writeln!(f, "            was seen waiting at {arrived}")?;
+                }
             }
         }
         for (core, evictions) in self.evictions.iter().enumerate() {

@@ -7,42 +7,62 @@
 //! An eviction is a deletion at any time before its core was seen to evict the key, and after that core's previous eviction.
 //! The key must exist then. There are no other conditions, as no client requests evictions.
 //!
-//! A blocking command has two events: its arrival, and being served. Conditions for the second one:
-//! - A client that waits for a single key is served as soon as the key exists, in order of arrival.
-//! - A client that waits for several keys is also served as soon as one exists, but may leave a key to clients queued after it,
-//!   because another key may serve it meanwhile.
-//! - LOOK never delays other clients.
-//! - SHIFT to a key on another shard is served at once, too, if the command that changed the key had the locks for it.
-//! - Any other SHIFT is served then or later while the key exists, and delays the clients after it until then. This applies if
-//!   both keys share a shard, if an earlier client left the key, and if the wake-up was caused by serving another client, by a
-//!   client that stopped waiting, or by an operation that held all locks.
+//! A blocking command that finds no key joins a queue. Waiting clients are served as Redis 8.8 serves them:
+//! - Directly after the unit (a command, transaction or script) that has written one of their keys, before any other command.
+//! - Key by key, in the order in which the unit first wrote the keys. Keys that served clients write come after these.
+//! - At each key in order of arrival, while the key exists.
+//! - By running the whole command again. So TAKE gets its first key that exists, and LOOK gets all.
 
 use std::collections::HashSet;
+use std::fmt;
 
 use super::Failure;
-use super::command::{Command, KEYS, KeyNumber, Operation};
+use super::command::Operation;
 use super::eviction::Eviction;
-use super::history::{Event, History, Moment};
+use super::history::{Event, History, Moment, one_line};
 use super::model::{CLIENTS, Model};
 use super::world::MOST_CORES;
 
-/// Number of completed operations of each client, then of evictions of each core.
-type Done = [u8; CLIENTS + MOST_CORES];
+/// The result of a beginning of an order.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct State {
+    /// Number of completed operations of each client.
+    done: [u8; CLIENTS],
+    /// Number of evictions of each core.
+    evicted: [u8; MOST_CORES],
+    model: Model,
+}
 
-/// A changed key, for which clients may be served.
+/// A way to extend an order.
 #[derive(Clone, Copy)]
-struct Chance {
-    key: KeyNumber,
-    /// Place in the queue from which clients have not been considered yet.
-    from: usize,
-    /// True if the command that changed the key held the locks of all operations that wait for it, and no client was skipped.
-    is_linked: bool,
+enum Move {
+    /// The next operation of this client runs, or begins to wait.
+    Run(usize),
+    /// The blocking command of this client ends without an effect.
+    Leave(usize),
+    /// This core evicts its next key.
+    Evict(usize),
+}
+
+/// The reason why a move contradicts the history.
+enum Conflict {
+    /// The operation was sent after another one was answered or seen waiting, so it comes after that one.
+    SentLater,
+    /// The model gives this client another reply, which is in [`Search::reply`].
+    Reply(usize),
+    EvictedKeyIsMissing,
 }
 
 struct Search<'h> {
     history: &'h History,
-    /// States from which no valid order exists.
-    dead: HashSet<(Done, Model)>,
+    /// States that were reached. The search ends with the first valid order, so it need not enter them again.
+    visited: HashSet<State>,
+    /// The moves that lead to the current state.
+    order: Vec<Move>,
+    /// The order that has completed the most operations, to explain a failure.
+    best_order: Vec<Move>,
+    best_progress: usize,
+    /// The model's last reply.
     reply: Vec<u8>,
 }
 
@@ -53,240 +73,212 @@ struct Search<'h> {
 pub(super) fn search(history: &History) -> Result<usize, Failure> {
     let mut search = Search {
         history,
-        dead: HashSet::new(),
+        visited: HashSet::new(),
+        order: Vec::new(),
+        best_order: Vec::new(),
+        best_progress: 0,
         reply: Vec::new(),
     };
-    if search.finds_end([0; CLIENTS + MOST_CORES], &Model::default()) {
-        Ok(search.dead.len() + history.len())
-    } else {
-        Err(Failure::NotSerializable(history.to_string()))
+    if search.finds_end(&State::default()) {
+        return Ok(search.visited.len());
     }
+    let mut text = history.to_string();
+    search.explain(&mut text).expect("a string takes any text");
+    Err(Failure::NotSerializable(text))
 }
 
-/// True if a blocked client was not served, or if that is unknown.
-fn may_leave(event: &Event) -> bool {
-    match event.reply.as_deref() {
-        None => true,
-        Some(reply) => reply == b"*-1\r\n" || reply.starts_with(b"-UNBLOCKED"),
-    }
-}
-
-fn admits(event: &Event, reply: &[u8]) -> bool {
-    event.reply.as_deref().is_none_or(|seen| seen == reply)
+/// True if a blocked client was not served.
+fn has_left(event: &Event) -> bool {
+    let reply = event.reply.as_deref();
+    reply.is_some_and(|reply| reply == b"*-1\r\n" || reply.starts_with(b"-UNBLOCKED"))
 }
 
 impl<'h> Search<'h> {
-    fn next(&self, client: usize, done: &Done) -> Option<&'h Event> {
-        self.history.clients[client].get(usize::from(done[client]))
+    fn next(&self, client: usize, state: &State) -> Option<&'h Event> {
+        self.history.clients[client].get(usize::from(state.done[client]))
     }
 
-    fn next_eviction(&self, core: usize, done: &Done) -> Option<&'h Eviction> {
-        self.history
-            .evictions
-            .get(core)?
-            .get(usize::from(done[CLIENTS + core]))
+    fn next_eviction(&self, core: usize, state: &State) -> Option<&'h Eviction> {
+        self.history.evictions[core].get(usize::from(state.evicted[core]))
     }
 
-    fn finds_end(&mut self, done: Done, model: &Model) -> bool {
-        let clients = self.history.clients.len();
-        let known = (0..clients).filter_map(|client| {
-            let event = self.next(client, &done)?;
-            let arrived = event.arrived.filter(|_| !model.waits(client));
+    /// The first time at which something was observed that the order does not have yet.
+    fn deadline(&self, state: &State) -> Moment {
+        let answered = (0..self.history.clients.len()).filter_map(|client| {
+            let event = self.next(client, state)?;
+            let arrived = event.arrived.filter(|_| !state.model.waits(client));
             Some(arrived.unwrap_or(event.answered))
         });
-        let evicted = (0..MOST_CORES).filter_map(|core| self.next_eviction(core, &done));
-        let known = known.chain(evicted.map(|eviction| eviction.happened));
-        let first_answer = known.min().unwrap_or(Moment::MAX);
-        // Operations without a reply need not have run.
-        if first_answer == Moment::MAX && model.values() == self.history.values {
-            return true;
-        }
-        if self.dead.contains(&(done, *model)) {
-            return false;
-        }
-        for client in 0..clients {
-            let Some(event) = self.next(client, &done) else {
+        let evicted = (0..self.history.evictions.len())
+            .filter_map(|core| Some(self.next_eviction(core, state)?.happened));
+        answered.chain(evicted).min().unwrap_or(Moment::MAX)
+    }
+
+    fn moves(&self, state: &State) -> Vec<Move> {
+        let mut moves = Vec::new();
+        for client in 0..self.history.clients.len() {
+            let Some(event) = self.next(client, state) else {
                 continue;
             };
-            let found = if model.waits(client) {
-                self.goes_on(client, event, done, model)
-            } else {
-                // An operation sent after another one was answered, or was seen waiting, comes after it.
-                event.asked <= first_answer && self.begins(client, event, done, model)
-            };
-            if found {
-                return true;
+            if !state.model.waits(client) {
+                moves.push(Move::Run(client));
+            }
+            if event.reply.is_none() && event.operation.awaited_keys().is_some() {
+                moves.push(Move::Leave(client));
             }
         }
-        if (0..MOST_CORES).any(|core| self.evicts(core, done, model)) {
+        for core in 0..self.history.evictions.len() {
+            if self.next_eviction(core, state).is_some() {
+                moves.push(Move::Evict(core));
+            }
+        }
+        moves
+    }
+
+    fn finds_end(&mut self, state: &State) -> bool {
+        if !self.visited.insert(*state) {
+            return false;
+        }
+        let deadline = self.deadline(state);
+        // Operations without a reply need not have run.
+        if deadline == Moment::MAX && state.model.values() == self.history.values {
             return true;
         }
-        self.dead.insert((done, *model));
+        let progress = state.done.into_iter().map(usize::from).sum();
+        if progress > self.best_progress {
+            self.best_progress = progress;
+            self.best_order.clone_from(&self.order);
+        }
+        for next_move in self.moves(state) {
+            let Ok(after) = self.make(next_move, *state, deadline) else {
+                continue;
+            };
+            self.order.push(next_move);
+            if self.finds_end(&after) {
+                return true;
+            }
+            self.order.pop();
+            // A read that fits here can be moved here in any valid order, so no other move can succeed either.
+            if let Move::Run(client) = next_move
+                && let Some(event) = self.next(client, state)
+                && event.operation.is_plain_read()
+            {
+                break;
+            }
+        }
         false
     }
 
-    /// Tries the next eviction of a core.
-    fn evicts(&mut self, core: usize, done: Done, model: &Model) -> bool {
-        let (mut next, mut after) = (done, *model);
-        next[CLIENTS + core] += 1;
-        let eviction = self.next_eviction(core, &done);
-        eviction.is_some_and(|eviction| after.evict(eviction.key)) && self.settles(next, &after)
+    fn make(
+        &mut self,
+        next_move: Move,
+        mut state: State,
+        deadline: Moment,
+    ) -> Result<State, Conflict> {
+        match next_move {
+            Move::Run(client) => {
+                let event = self.next(client, &state).expect("an operation is left");
+                if event.asked > deadline {
+                    return Err(Conflict::SentLater);
+                }
+                self.run(client, event, &mut state)?;
+                self.serve_waiting(&mut state)?;
+            }
+            Move::Leave(client) => {
+                state.model.end_wait(client);
+                state.done[client] += 1;
+            }
+            Move::Evict(core) => {
+                let eviction = self
+                    .next_eviction(core, &state)
+                    .expect("an eviction is left");
+                if !state.model.evict(eviction.key) {
+                    return Err(Conflict::EvictedKeyIsMissing);
+                }
+                state.evicted[core] += 1;
+            }
+        }
+        Ok(state)
     }
 
-    /// Tries the next operation of a client that is not blocked.
-    fn begins(&mut self, client: usize, event: &Event, done: Done, model: &Model) -> bool {
-        let mut after = *model;
+    fn run(&mut self, client: usize, event: &Event, state: &mut State) -> Result<(), Conflict> {
         self.reply.clear();
-        let mut next = done;
-        next[client] += 1;
-        let Operation::Run(command @ (Command::Take(_) | Command::Look(_) | Command::Shift(..))) =
-            &event.operation
-        else {
-            after.apply(client, &event.operation, &mut self.reply);
-            return admits(event, &self.reply) && self.settles(next, &after);
-        };
-        if event.reply.is_none() && self.finds_end(next, model) {
-            return true;
+        match &event.operation {
+            Operation::Run(command) if event.operation.awaited_keys().is_some() => {
+                if !state.model.attempt(command, &mut self.reply) {
+                    // A client that is never served affects no other, so it may as well leave at once.
+                    match has_left(event) {
+                        true => state.done[client] += 1,
+                        false => state.model.begin_wait(client),
+                    }
+                    return Ok(());
+                }
+            }
+            operation => state.model.apply(client, operation, &mut self.reply),
         }
-        if after.attempt(command, &mut self.reply) {
-            return admits(event, &self.reply) && self.settles(next, &after);
+        if event.reply.as_ref().is_some_and(|seen| *seen != self.reply) {
+            return Err(Conflict::Reply(client));
         }
-        if may_leave(event) && self.finds_end(next, model) {
-            return true;
-        }
-        let is_served = event.reply.is_none() || !may_leave(event);
-        let holds_up = matches!(command, Command::Shift(..));
-        after.begin_wait(client);
-        (is_served || holds_up) && self.finds_end(done, &after)
+        state.done[client] += 1;
+        Ok(())
     }
 
-    /// Tries to serve a blocked client late, or to end its waiting.
-    fn goes_on(&mut self, client: usize, event: &Event, done: Done, model: &Model) -> bool {
-        let mut next = done;
-        next[client] += 1;
-        let Operation::Run(command) = &event.operation else {
-            return false;
-        };
-        if matches!(command, Command::Shift(..)) && model.was_passed(client) {
-            let mut after = *model;
-            self.reply.clear();
-            if after.attempt(command, &mut self.reply) && admits(event, &self.reply) {
-                after.end_wait(client);
-                after.touch_waited(command);
-                after.note_service(model);
-                if self.settles(next, &after) {
-                    return true;
+    /// Completes a unit: serves the clients that wait for the keys that it has written.
+    fn serve_waiting(&mut self, state: &mut State) -> Result<(), Conflict> {
+        while let Some(key) = state.model.take_ready() {
+            for client in state.model.waiting() {
+                let event = self
+                    .next(client, state)
+                    .expect("a waiting client has a command");
+                let keys = event.operation.awaited_keys().unwrap_or_default();
+                if keys.contains(&key) && state.model.values()[key].is_some() {
+                    state.model.end_wait(client);
+                    self.run(client, event, state)?;
                 }
             }
         }
-        let mut after = *model;
-        after.end_wait(client);
-        after.touch_waited(command);
-        may_leave(event) && self.settles(next, &after)
+        Ok(())
     }
 
-    /// Completes a unit of work: serves the clients that wait for changed keys.
-    fn settles(&mut self, done: Done, model: &Model) -> bool {
-        if model.touched() == 0 {
-            return self.finds_end(done, model);
+    /// Writes the order that came furthest, and why it can't go on.
+    fn explain(&mut self, out: &mut impl fmt::Write) -> fmt::Result {
+        let mut state = State::default();
+        writeln!(out, "the order that explains most:")?;
+        for next_move in std::mem::take(&mut self.best_order) {
+            writeln!(out, "  {}", self.describe(next_move, &state))?;
+            state = self.make(next_move, state, Moment::MAX).unwrap_or(state);
         }
-        (0..KEYS).any(|key| {
-            let mut after = *model;
-            let moment = after.take_touched(key).map(|is_linked| Chance {
-                key,
-                from: 0,
-                is_linked,
-            });
-            moment.is_some_and(|chance| self.serves(chance, done, &after))
-        })
-    }
-
-    /// Serves the queued clients that wait for the key.
-    fn serves(&mut self, chance: Chance, done: Done, model: &Model) -> bool {
-        let key = chance.key;
-        let waiting = (chance.from..CLIENTS).find_map(|place| {
-            let client = model.waiting_at(place)?;
-            let event = self.next(client, &done)?;
-            let Operation::Run(command) = &event.operation else {
-                return None;
-            };
-            let waits_for_it = match command {
-                Command::Take(keys) | Command::Look(keys) => keys.contains(&key),
-                Command::Shift(source, _) => *source == key,
-                _ => false,
-            };
-            waits_for_it.then_some((place, client, event, command))
-        });
-        let Some((place, client, event, command)) = waiting else {
-            return self.settles(done, model);
-        };
-        if model.values()[key].is_none() {
-            return self.settles(done, model);
+        let waiting: Vec<usize> = state.model.waiting().collect();
+        let values = state.model.values();
+        writeln!(
+            out,
+            "then the keys hold {values:?}, clients {waiting:?} wait, and nothing fits:"
+        )?;
+        let deadline = self.deadline(&state);
+        for next_move in self.moves(&state) {
+            write!(out, "  {}: ", self.describe(next_move, &state))?;
+            match self.make(next_move, state, deadline) {
+                Ok(_) => writeln!(out, "leads no further"),
+                Err(Conflict::SentLater) => {
+                    writeln!(out, "must follow what was seen at {deadline}")
+                }
+                Err(Conflict::Reply(client)) => {
+                    writeln!(out, "client {client} would get {}", one_line(&self.reply))
+                }
+                Err(Conflict::EvictedKeyIsMissing) => writeln!(out, "the key is missing"),
+            }?;
         }
-        let mut after = *model;
-        self.reply.clear();
-        let only_this = match command {
-            Command::Take(_) => Command::Take(vec![key]),
-            Command::Look(_) => Command::Look(vec![key]),
-            other => other.clone(),
-        };
-        after.attempt(&only_this, &mut self.reply);
-        after.end_wait(client);
-        after.note_service(model);
-        let mut next = done;
-        next[client] += 1;
-        let leaves_key = match command {
-            Command::Look(_) => true,
-            Command::Shift(source, target) => source == target,
-            _ => false,
-        };
-        let finds_end = match leaves_key {
-            _ if !admits(event, &self.reply) => false,
-            // The key still exists for the next clients, whose places have moved.
-            true => {
-                let chance = Chance {
-                    from: place,
-                    ..chance
-                };
-                self.serves(chance, next, &after)
-            }
-            false => self.settles(next, &after),
-        };
-        finds_end || self.passes_over(chance, (place, client), done, model)
+        Ok(())
     }
 
-    /// Tries not to serve the client at this place in the queue although the key exists.
-    fn passes_over(
-        &mut self,
-        chance: Chance,
-        (place, client): (usize, usize),
-        done: Done,
-        model: &Model,
-    ) -> bool {
-        let Some(event) = self.next(client, &done) else {
-            return false;
-        };
-        let mut after = *model;
-        after.pass(client);
-        match &event.operation {
-            Operation::Run(Command::Shift(source, target)) => {
-                let cores = self.history.cores;
-                let is_sure = chance.is_linked
-                    && source % cores != target % cores
-                    && !model.was_passed(client)
-                    && !may_leave(event);
-                !is_sure && self.settles(done, &after)
+    fn describe(&self, next_move: Move, state: &State) -> String {
+        match next_move {
+            Move::Run(client) => {
+                let event = self.next(client, state).expect("an operation is left");
+                format!("client {client}  {:>6}  {}", event.asked, event.operation)
             }
-            Operation::Run(Command::Take(keys) | Command::Look(keys)) => {
-                let is_sure = keys.iter().all(|other| *other == chance.key);
-                let chance = Chance {
-                    from: place + 1,
-                    is_linked: false,
-                    ..chance
-                };
-                !(is_sure && event.reply.is_some()) && self.serves(chance, done, model)
-            }
-            _ => false,
+            Move::Leave(client) => format!("client {client} stops waiting"),
+            Move::Evict(core) => format!("core {core} evicts"),
         }
     }
 }
@@ -313,7 +305,6 @@ mod tests {
             clients,
             evictions: Vec::new(),
             values,
-            cores: 1,
         }
     }
 

@@ -12,14 +12,45 @@ pub(super) const CLIENTS: usize = 4;
 pub(super) struct Model {
     values: [Option<i64>; KEYS],
     watches: [Watches; CLIENTS],
-    /// Blocked clients in order of arrival: number of each client plus one, 0 for free places.
-    queue: [u8; CLIENTS],
-    /// Keys changed by the current unit of work, one bit each.
-    touched: u8,
-    /// Changed keys for which the changing command did not hold the locks of waiting clients, one bit each.
-    unlinked: u8,
-    /// Blocked clients that were not served although their key existed, one bit each.
-    passed: u8,
+    /// Blocked clients in order of arrival.
+    waiting: Queue<CLIENTS>,
+    /// Keys that the current unit has written, and whose waiting clients were not served yet.
+    ready: Queue<KEYS>,
+}
+
+/// Distinct numbers below `N`, in the order in which they were first added.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Queue<const N: usize>([Option<u8>; N]);
+
+impl<const N: usize> Default for Queue<N> {
+    fn default() -> Self {
+        Queue([None; N])
+    }
+}
+
+impl<const N: usize> Queue<N> {
+    fn numbers(self) -> impl Iterator<Item = usize> {
+        self.0
+            .into_iter()
+            .map_while(|number| number.map(usize::from))
+    }
+
+    fn contains(self, number: usize) -> bool {
+        self.0.contains(&Some(number as u8))
+    }
+
+    fn add(&mut self, number: usize) {
+        if !self.contains(number) {
+            self.0[self.numbers().count()] = Some(number as u8);
+        }
+    }
+
+    fn remove(&mut self, number: usize) {
+        if let Some(place) = self.numbers().position(|other| other == number) {
+            self.0.copy_within(place + 1.., place);
+            self.0[N - 1] = None;
+        }
+    }
 }
 
 /// Watched keys of a client.
@@ -39,12 +70,7 @@ impl Model {
     /// Runs `operation` for `client`, and appends the reply to `out`.
     pub(super) fn apply(&mut self, client: usize, operation: &Operation, out: &mut Vec<u8>) {
         match operation {
-            Operation::Run(command) => {
-                self.run(command, out);
-                if matches!(command, Command::Program(_)) {
-                    self.unlinked = self.touched;
-                }
-            }
+            Operation::Run(command) => self.run(command, out),
             Operation::Watch(keys) => {
                 keys.iter()
                     .for_each(|key| self.watches[client].keys |= 1 << key);
@@ -60,17 +86,10 @@ impl Model {
                 }
                 array(commands.len(), out);
                 commands.iter().for_each(|command| self.run(command, out));
-                if commands
-                    .iter()
-                    .any(|command| matches!(command, Command::Program(_)))
-                {
-                    self.unlinked = self.touched;
-                }
             }
             Operation::StandStill(commands) => {
                 array(commands.len() + 1, out);
                 commands.iter().for_each(|command| self.run(command, out));
-                self.unlinked = self.touched;
                 self.run(&Command::MGet((0..KEYS).collect()), out);
             }
         }
@@ -205,15 +224,23 @@ impl Model {
     pub(super) fn attempt(&mut self, command: &Command, out: &mut Vec<u8>) -> bool {
         match command {
             Command::Take(keys) | Command::Look(keys) => {
-                let first = keys.iter().find(|key| self.values[**key].is_some());
-                let Some(key) = first else { return false };
-                let value = match command {
-                    Command::Take(_) => self.take(*key),
-                    _ => self.values[*key],
-                };
-                array(2, out);
-                bulk(Some(name(*key)), out);
-                bulk_number(value, out);
+                let mut found = keys.clone();
+                found.retain(|key| self.values[*key].is_some());
+                if found.is_empty() {
+                    return false;
+                }
+                let takes = matches!(command, Command::Take(_));
+                if takes {
+                    found.truncate(1);
+                }
+                array(2 * found.len(), out);
+                for key in &found {
+                    bulk(Some(name(*key)), out);
+                    bulk_number(self.values[*key], out);
+                }
+                if takes {
+                    self.take(found[0]);
+                }
                 true
             }
             Command::Shift(from, to) => {
@@ -233,70 +260,32 @@ impl Model {
 
     /// True if a client is blocked.
     pub(super) fn waits(&self, client: usize) -> bool {
-        self.queue.contains(&(client as u8 + 1))
+        self.waiting.contains(client)
     }
 
-    /// Client at this place in the order of arrival.
-    pub(super) fn waiting_at(&self, place: usize) -> Option<usize> {
-        usize::from(self.queue[place]).checked_sub(1)
+    /// The blocked clients in order of arrival.
+    pub(super) fn waiting(&self) -> impl Iterator<Item = usize> + use<> {
+        self.waiting.numbers()
     }
 
     pub(super) fn begin_wait(&mut self, client: usize) {
-        let free = self.queue.iter_mut().find(|place| **place == 0);
-        *free.expect("the queue has a place for each client") = client as u8 + 1;
+        self.waiting.add(client);
     }
 
     pub(super) fn end_wait(&mut self, client: usize) {
-        if let Some(place) = self
-            .queue
-            .iter()
-            .position(|who| usize::from(*who) == client + 1)
-        {
-            self.queue.copy_within(place + 1.., place);
-            self.queue[CLIENTS - 1] = 0;
-            self.passed &= !(1 << client);
-        }
+        self.waiting.remove(client);
     }
 
-    /// Marks the key of such a command as changed, so that the clients queued after it are considered.
-    pub(super) fn touch_waited(&mut self, command: &Command) {
-        if let Command::Shift(from, _) = command {
-            self.touched |= 1 << from;
-            self.unlinked |= 1 << from;
-        }
-    }
-
-    /// Records that keys changed since `before` were changed by serving a client.
-    pub(super) fn note_service(&mut self, before: &Model) {
-        self.unlinked |= self.touched & !before.touched;
-    }
-
-    /// Records that a blocked client was not served although its key exists.
-    pub(super) fn pass(&mut self, client: usize) {
-        self.passed |= 1 << client;
-    }
-
-    /// True if that has happened to the client.
-    pub(super) fn was_passed(&self, client: usize) -> bool {
-        self.passed & 1 << client != 0
-    }
-
-    /// Changed keys for which no clients were considered yet, one bit each.
-    pub(super) fn touched(&self) -> u8 {
-        self.touched
-    }
-
-    /// Clears the mark of a changed key. Returns None if it was not changed, otherwise true if the changing command held the
-    /// locks of waiting clients.
-    pub(super) fn take_touched(&mut self, key: KeyNumber) -> Option<bool> {
-        let (was, unlinked) = (self.touched & 1 << key, self.unlinked & 1 << key);
-        self.touched &= !was;
-        self.unlinked &= !unlinked;
-        (was != 0).then_some(unlinked == 0)
+    /// Takes the next key whose waiting clients have to be served.
+    pub(super) fn take_ready(&mut self) -> Option<KeyNumber> {
+        let key = self.ready.numbers().next()?;
+        self.ready.remove(key);
+        Some(key)
     }
 
     fn put(&mut self, key: KeyNumber, value: i64) {
         self.values[key] = Some(value);
+        self.ready.add(key);
         self.touch(key);
     }
 
@@ -309,7 +298,6 @@ impl Model {
     }
 
     fn touch(&mut self, key: KeyNumber) {
-        self.touched |= 1 << key;
         for watches in &mut self.watches {
             watches.changed |= watches.keys & 1 << key != 0;
         }

@@ -10,7 +10,7 @@ use runtime::simulation::steps;
 
 use super::link::{Link, think};
 use crate::seeds::one_of;
-use crate::simulation::command::{Command, KeyNumber, Mix, Operation};
+use crate::simulation::command::{Command, Mix, Operation};
 use crate::simulation::history::{Event, Moment};
 use crate::simulation::program::{Known, Program};
 
@@ -25,18 +25,9 @@ pub(super) struct Record {
 
 impl Record {
     /// The first operation without a reply, unless the client has left.
-    pub(super) fn awaited(&self) -> Option<&Operation> {
-        let event = self.events.iter().find(|it| it.reply.is_none());
-        event.filter(|_| !self.has_left).map(|it| &it.operation)
-    }
-}
-
-/// The keys for which an operation waits, if it is a blocking one.
-pub(super) fn awaited_keys(operation: &Operation) -> Option<&[KeyNumber]> {
-    match operation {
-        Operation::Run(Command::Take(keys) | Command::Look(keys)) => Some(keys),
-        Operation::Run(Command::Shift(from, _)) => Some(std::slice::from_ref(from)),
-        _ => None,
+    pub(super) fn awaited(&mut self) -> Option<&mut Event> {
+        let event = self.events.iter_mut().find(|event| event.reply.is_none());
+        event.filter(|_| !self.has_left)
     }
 }
 

@@ -49,6 +49,7 @@ impl Files {
             events.retain(|event| event.asked <= latest);
             for event in events.iter_mut().filter(|it| it.answered > earliest) {
                 (event.answered, event.reply) = (Moment::MAX, None);
+                event.arrived = None;
             }
         }
         for eviction in history.evictions.iter_mut().flatten() {

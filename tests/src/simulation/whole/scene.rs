@@ -12,7 +12,7 @@ use persistence::disk::MemoryDisk;
 use runtime::event_loop::CoreId;
 use runtime::simulation::steps;
 
-use super::contender::{self, Contender, Record, awaited_keys};
+use super::contender::{self, Contender, Record};
 use super::link::{Link, last_line, think};
 use super::plan::Layout;
 use super::plan::Plan;
@@ -304,8 +304,12 @@ impl Scene {
         }
         let mut blocked = Vec::new();
         for (id, record) in &self.contenders {
-            if let Some(operation) = record.borrow().awaited() {
-                let keys = awaited_keys(operation).ok_or_else(|| stuck(operation.to_string()))?;
+            if let Some(event) = record.borrow_mut().awaited() {
+                event.arrived.get_or_insert(self.server.machine.steps());
+                let operation = &event.operation;
+                let keys = operation
+                    .awaited_keys()
+                    .ok_or_else(|| stuck(operation.to_string()))?;
                 if keys.iter().any(|key| self.exists(*key)) {
                     return Err(Failure::Asleep(operation.to_string()));
                 }
@@ -347,12 +351,6 @@ impl Scene {
                 .collect(),
             evictions: self.names.iter().enumerate().map(evictions_of).collect(),
             values: read_values(&self.server, &mut self.control, &self.names),
-            // While partitions move, any two keys may be in one shard.
-            cores: if self.plan.layout == Layout::Fixed {
-                self.plan.shards.into()
-            } else {
-                1
-            },
         }
     }
 
