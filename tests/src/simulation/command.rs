@@ -6,6 +6,7 @@ use engine::command::args::OwnedArgs;
 use engine::random::Random;
 
 use super::program::{Known, Program, Step};
+use super::server_command::ServerCommand;
 use super::world::MOST_CORES;
 
 /// Largest number of keys in a run.
@@ -14,7 +15,7 @@ pub(super) const KEYS: usize = 5;
 /// Number of a key.
 pub(super) type KeyNumber = usize;
 
-/// A command on data.
+/// A command of a simulated client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Command {
     Get(KeyNumber),
@@ -39,6 +40,7 @@ pub(super) enum Command {
     /// Waits until the first key exists, and moves it to the second.
     Shift(KeyNumber, KeyNumber),
     Program(Program),
+    Server(ServerCommand),
 }
 
 /// A unit that a client requests.
@@ -65,12 +67,30 @@ impl Operation {
 
     /// True for a single command that never changes anything, and never waits.
     pub(super) fn is_plain_read(&self) -> bool {
-        matches!(
-            self,
+        match self {
             Operation::Run(
-                Command::Get(_) | Command::MGet(_) | Command::Exists(_) | Command::DbSize
-            )
-        )
+                Command::Get(_) | Command::MGet(_) | Command::Exists(_) | Command::DbSize,
+            ) => true,
+            Operation::Run(Command::Server(command)) => command.is_read(),
+            _ => false,
+        }
+    }
+
+    /// The commands of the operation, with the steps of a program in place of the program.
+    pub(super) fn commands(&self) -> Vec<&Command> {
+        let outer = match self {
+            Operation::Run(command) => std::slice::from_ref(command),
+            Operation::Exec(commands) | Operation::StandStill(commands) => commands,
+            Operation::Watch(_) | Operation::Unwatch => &[],
+        };
+        let mut commands = Vec::new();
+        for command in outer {
+            match command {
+                Command::Program(program) => commands.extend(program.commands()),
+                _ => commands.push(command),
+            }
+        }
+        commands
     }
 }
 
@@ -245,7 +265,7 @@ impl Mix {
         }
     }
 
-    fn key(self, dice: &mut Random) -> KeyNumber {
+    pub(super) fn key(self, dice: &mut Random) -> KeyNumber {
         dice.below(self.keys as u64) as usize
     }
 
@@ -272,7 +292,7 @@ impl Mix {
 }
 
 /// A new value that increments of earlier values can't reach.
-fn new_value(value: &mut i64) -> i64 {
+pub(super) fn new_value(value: &mut i64) -> i64 {
     *value += 1000;
     *value
 }
@@ -314,12 +334,13 @@ impl Command {
                 push(&names[*to]);
             }
             Command::Program(program) => program.push_words(names, &mut words),
+            Command::Server(command) => command.push_words(names, &mut words),
             Command::DbSize | Command::FlushDb => {}
         }
         words
     }
 
-    fn name(&self) -> &'static str {
+    pub(super) fn name(&self) -> &'static str {
         match self {
             Command::Get(_) => "get",
             Command::Set(..) => "set",
@@ -339,6 +360,7 @@ impl Command {
             Command::Look(_) => "look",
             Command::Shift(..) => "shift",
             Command::Program(_) => "program",
+            Command::Server(command) => command.name(),
         }
     }
 }
@@ -350,7 +372,7 @@ impl fmt::Display for Command {
             .words(&names)
             .as_args()
             .iter()
-            .map(|word| String::from_utf8_lossy(word).into_owned())
+            .map(|word| String::from_utf8_lossy(word).replace('\n', " "))
             .collect();
         write!(f, "{}", words.join(" "))
     }

@@ -1,9 +1,10 @@
-//! Operations of the clients, with their times and replies.
+//! Operations of the clients, with their times, replies and messages.
 
 use std::fmt;
 
 use super::command::{Command, KEYS, Operation};
 use super::eviction::Eviction;
+use super::message::{Message, Topic};
 
 /// Time in a run, counted in steps.
 pub(super) type Moment = u64;
@@ -22,6 +23,42 @@ pub(super) struct Event {
     pub reply: Option<Vec<u8>>,
 }
 
+impl Event {
+    /// An operation that has no reply yet.
+    pub(super) fn sent(operation: Operation, asked: Moment) -> Self {
+        Event {
+            operation,
+            asked,
+            arrived: None,
+            answered: Moment::MAX,
+            reply: None,
+        }
+    }
+
+    /// For a blocking command: true if it has ended without being served.
+    pub(super) fn has_left(&self) -> bool {
+        let reply = self.reply.as_deref();
+        reply.is_some_and(|reply| reply == b"*-1\r\n" || reply.starts_with(b"-UNBLOCKED"))
+    }
+}
+
+/// A message as seen by a subscriber.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Received {
+    /// The subscription through which it came.
+    pub topic: Topic,
+    pub message: Message,
+    pub arrived: Moment,
+}
+
+/// All messages that a client has received.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Inbox {
+    pub messages: Vec<Received>,
+    /// For each reply of a subscriber, the number of messages that came before it.
+    pub before_reply: Vec<usize>,
+}
+
 /// Results of a run.
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
@@ -31,6 +68,12 @@ pub(super) struct History {
     pub evictions: Vec<Vec<Eviction>>,
     /// Final values of the keys.
     pub values: [Option<i64>; KEYS],
+    /// Final version of the function, if one was loaded.
+    pub function: Option<i64>,
+    /// The inbox of each client. Empty if messages are not checked.
+    pub inboxes: Vec<Inbox>,
+    /// The value of `notify-keyspace-events`.
+    pub event_flags: String,
 }
 
 impl History {
@@ -65,23 +108,53 @@ pub(super) fn one_line(reply: &[u8]) -> String {
         .replace("\r\n", " ")
 }
 
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Event {
+            asked,
+            answered,
+            operation,
+            ..
+        } = self;
+        match &self.reply {
+            Some(reply) => write!(
+                f,
+                "{asked:>6} .. {answered:<6} {operation}  ->  {}",
+                one_line(reply)
+            )?,
+            None => write!(f, "{asked:>6} ..        {operation}  ->  (gone)")?,
+        }
+        match self.arrived {
+            Some(arrived) => write!(f, "  (was waiting at {arrived})"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl fmt::Display for Received {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "`{}` by {:?} at {}",
+            self.message, self.topic, self.arrived
+        )
+    }
+}
+
 impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let empty = Inbox::default();
         for (client, events) in self.clients.iter().enumerate() {
-            for event in events {
-                let reply = one_line(event.reply.as_deref().unwrap_or(b"(gone)"));
-                let Event {
-                    asked,
-                    answered,
-                    operation,
-                    ..
-                } = event;
-                writeln!(
-                    f,
-                    "  client {client}  {asked:>6} .. {answered:<6} {operation}  ->  {reply}"
-                )?;
-                if let Some(arrived) = event.arrived {
-                    writeln!(f, "            was seen waiting at {arrived}")?;
+            let inbox = self.inboxes.get(client).unwrap_or(&empty);
+            let mut messages = inbox.messages.iter().enumerate().peekable();
+            for place in 0..=events.len() {
+                let before = inbox.before_reply.get(place).unwrap_or(&usize::MAX);
+                while let Some((number, received)) = messages.next_if(|(number, _)| number < before)
+                {
+                    writeln!(f, "  client {client}      message {number}: {received}")?;
+                }
+                if let Some(event) = events.get(place) {
+                    writeln!(f, "  client {client}  {event}")?;
                 }
             }
         }
@@ -90,6 +163,10 @@ impl fmt::Display for History {
                 writeln!(f, "  core {core}  evicts k{key} at {happened}")?;
             }
         }
-        writeln!(f, "  in the end: {:?}", self.values)
+        writeln!(
+            f,
+            "  in the end: {:?}, function {:?}",
+            self.values, self.function
+        )
     }
 }

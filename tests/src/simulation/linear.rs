@@ -12,6 +12,12 @@
 //! - Key by key, in the order in which the unit first wrote the keys. Keys that served clients write come after these.
 //! - At each key in order of arrival, while the key exists.
 //! - By running the whole command again. So TAKE gets its first key that exists, and LOOK gets all.
+//!
+//! Subscribers are clients like the others, and the state also has the number of messages that each has got:
+//! - A subscriber receives exactly the messages and keyspace events that the order produces for its subscriptions, in that order.
+//! - A message proves, as a reply does, that its unit has run. An operation that is sent after its arrival follows that unit.
+//! - The confirmation of SUBSCRIBE or UNSUBSCRIBE stands among the messages where the command stands in the order.
+//! - Any other reply to a subscriber follows the messages of all operations that were answered before it sent the command.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -20,14 +26,17 @@ use super::Failure;
 use super::command::Operation;
 use super::eviction::Eviction;
 use super::history::{Event, History, Moment, one_line};
-use super::model::{CLIENTS, Model};
+use super::message::{Message, Topic};
+use super::model::{CLIENTS, Model, Output, SUBSCRIBERS};
 use super::world::MOST_CORES;
 
 /// The result of a beginning of an order.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct State {
     /// Number of completed operations of each client.
-    done: [u8; CLIENTS],
+    done: [u8; CLIENTS + SUBSCRIBERS],
+    /// Number of messages that each client has got.
+    delivered: [u16; CLIENTS + SUBSCRIBERS],
     /// Number of evictions of each core.
     evicted: [u8; MOST_CORES],
     model: Model,
@@ -48,8 +57,22 @@ enum Move {
 enum Conflict {
     /// The operation was sent after another one was answered or seen waiting, so it comes after that one.
     SentLater,
-    /// The model gives this client another reply, which is in [`Search::reply`].
+    /// The model gives this client another reply, which is in [`Search::output`].
     Reply(usize),
+    /// The message with this number is not the one that the model gives the client.
+    Message {
+        client: usize,
+        number: usize,
+        topic: Topic,
+        message: Message,
+    },
+    /// The message with this number came after the reply to a command that was sent when the operation was already answered.
+    MessageOvertaken {
+        client: usize,
+        number: usize,
+    },
+    /// A subscriber got its confirmation at another place among its messages.
+    Confirmation,
     EvictedKeyIsMissing,
 }
 
@@ -62,8 +85,8 @@ struct Search<'h> {
     /// The order that has completed the most operations, to explain a failure.
     best_order: Vec<Move>,
     best_progress: usize,
-    /// The model's last reply.
-    reply: Vec<u8>,
+    /// The model's last reply and notices.
+    output: Output,
 }
 
 /// Returns the number of states searched.
@@ -77,7 +100,7 @@ pub(super) fn search(history: &History) -> Result<usize, Failure> {
         order: Vec::new(),
         best_order: Vec::new(),
         best_progress: 0,
-        reply: Vec::new(),
+        output: Output::default(),
     };
     if search.finds_end(&State::default()) {
         return Ok(search.visited.len());
@@ -85,12 +108,6 @@ pub(super) fn search(history: &History) -> Result<usize, Failure> {
     let mut text = history.to_string();
     search.explain(&mut text).expect("a string takes any text");
     Err(Failure::NotSerializable(text))
-}
-
-/// True if a blocked client was not served.
-fn has_left(event: &Event) -> bool {
-    let reply = event.reply.as_deref();
-    reply.is_some_and(|reply| reply == b"*-1\r\n" || reply.starts_with(b"-UNBLOCKED"))
 }
 
 impl<'h> Search<'h> {
@@ -111,7 +128,14 @@ impl<'h> Search<'h> {
         });
         let evicted = (0..self.history.evictions.len())
             .filter_map(|core| Some(self.next_eviction(core, state)?.happened));
-        answered.chain(evicted).min().unwrap_or(Moment::MAX)
+        let inboxes = self.history.inboxes.iter().zip(state.delivered);
+        let received = inboxes
+            .filter_map(|(inbox, count)| Some(inbox.messages.get(usize::from(count))?.arrived));
+        answered
+            .chain(evicted)
+            .chain(received)
+            .min()
+            .unwrap_or(Moment::MAX)
     }
 
     fn moves(&self, state: &State) -> Vec<Move> {
@@ -141,7 +165,10 @@ impl<'h> Search<'h> {
         }
         let deadline = self.deadline(state);
         // Operations without a reply need not have run.
-        if deadline == Moment::MAX && state.model.values() == self.history.values {
+        if deadline == Moment::MAX
+            && state.model.values() == self.history.values
+            && state.model.function() == self.history.function
+        {
             return true;
         }
         let progress = state.done.into_iter().map(usize::from).sum();
@@ -192,9 +219,14 @@ impl<'h> Search<'h> {
                 let eviction = self
                     .next_eviction(core, &state)
                     .expect("an eviction is left");
-                if !state.model.evict(eviction.key) {
+                self.output.clear();
+                if !state
+                    .model
+                    .delete(eviction.key, "evicted", &mut self.output)
+                {
                     return Err(Conflict::EvictedKeyIsMissing);
                 }
+                self.deliver(Moment::MAX, &mut state)?;
                 state.evicted[core] += 1;
             }
         }
@@ -202,24 +234,72 @@ impl<'h> Search<'h> {
     }
 
     fn run(&mut self, client: usize, event: &Event, state: &mut State) -> Result<(), Conflict> {
-        self.reply.clear();
+        self.output.clear();
         match &event.operation {
             Operation::Run(command) if event.operation.awaited_keys().is_some() => {
-                if !state.model.attempt(command, &mut self.reply) {
+                if !state.model.attempt(command, &mut self.output) {
                     // A client that is never served affects no other, so it may as well leave at once.
-                    match has_left(event) {
+                    match event.has_left() {
                         true => state.done[client] += 1,
                         false => state.model.begin_wait(client),
                     }
                     return Ok(());
                 }
             }
-            operation => state.model.apply(client, operation, &mut self.reply),
+            operation => state.model.apply(client, operation, &mut self.output),
         }
-        if event.reply.as_ref().is_some_and(|seen| *seen != self.reply) {
+        if event
+            .reply
+            .as_ref()
+            .is_some_and(|seen| *seen != self.output.reply)
+        {
             return Err(Conflict::Reply(client));
         }
+        if let Some(inbox) = self.history.inboxes.get(client)
+            && let Some(before) = inbox.before_reply.get(usize::from(state.done[client]))
+            && !event.operation.is_plain_read()
+            && *before != usize::from(state.delivered[client])
+        {
+            return Err(Conflict::Confirmation);
+        }
         state.done[client] += 1;
+        self.deliver(event.answered, state)
+    }
+
+    /// Compares the model's last notices with the next messages of each subscriber. Their operation was `answered` at that time.
+    fn deliver(&self, answered: Moment, state: &mut State) -> Result<(), Conflict> {
+        let history = self.history;
+        if history.inboxes.is_empty() {
+            return Ok(());
+        }
+        let notices = self.output.notices.iter();
+        for message in notices
+            .flat_map(|notice| notice.messages(&history.event_flags))
+            .flatten()
+        {
+            for (client, inbox) in history.inboxes.iter().enumerate() {
+                for topic in state.model.topics(client).covering(message) {
+                    let number = usize::from(state.delivered[client]);
+                    let next = inbox.messages.get(number);
+                    if next.is_none_or(|next| next.topic != topic || next.message != message) {
+                        return Err(Conflict::Message {
+                            client,
+                            number,
+                            topic,
+                            message,
+                        });
+                    }
+                    let earlier_replies = inbox
+                        .before_reply
+                        .partition_point(|before| *before <= number);
+                    let last_command = history.clients[client][..earlier_replies].last();
+                    if last_command.is_some_and(|command| command.asked > answered) {
+                        return Err(Conflict::MessageOvertaken { client, number });
+                    }
+                    state.delivered[client] += 1;
+                }
+            }
+        }
         Ok(())
     }
 
@@ -252,7 +332,12 @@ impl<'h> Search<'h> {
         let values = state.model.values();
         writeln!(
             out,
-            "then the keys hold {values:?}, clients {waiting:?} wait, and nothing fits:"
+            "then the keys hold {values:?}, clients {waiting:?} wait,"
+        )?;
+        writeln!(
+            out,
+            "the clients have got {:?} messages, and nothing fits:",
+            state.delivered
         )?;
         let deadline = self.deadline(&state);
         for next_move in self.moves(&state) {
@@ -263,7 +348,35 @@ impl<'h> Search<'h> {
                     writeln!(out, "must follow what was seen at {deadline}")
                 }
                 Err(Conflict::Reply(client)) => {
-                    writeln!(out, "client {client} would get {}", one_line(&self.reply))
+                    writeln!(
+                        out,
+                        "client {client} would get {}",
+                        one_line(&self.output.reply)
+                    )
+                }
+                Err(Conflict::Message {
+                    client,
+                    number,
+                    topic,
+                    message,
+                }) => {
+                    write!(
+                        out,
+                        "message {number} of client {client} would be `{message}` by {topic:?}, "
+                    )?;
+                    match self.history.inboxes[client].messages.get(number) {
+                        Some(received) => writeln!(out, "not {received}"),
+                        None => writeln!(out, "which never came"),
+                    }
+                }
+                Err(Conflict::MessageOvertaken { client, number }) => {
+                    writeln!(
+                        out,
+                        "the reply to a later command overtook message {number} of client {client}"
+                    )
+                }
+                Err(Conflict::Confirmation) => {
+                    writeln!(out, "was confirmed at another place among the messages")
                 }
                 Err(Conflict::EvictedKeyIsMissing) => writeln!(out, "the key is missing"),
             }?;
@@ -303,8 +416,8 @@ mod tests {
         values[0] = first;
         History {
             clients,
-            evictions: Vec::new(),
             values,
+            ..History::default()
         }
     }
 

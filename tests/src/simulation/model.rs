@@ -2,12 +2,34 @@
 
 use super::command::{Command, KEYS, KeyNumber, Operation};
 use super::following::{HOPS, number};
+use super::message::{Message, Notice, Topics};
 use super::program::{FAILED, Program, Step};
+use super::server_command::{DIGEST, PARAMETER, ServerCommand};
 
-/// Largest number of clients in a run.
+/// Largest number of clients that contend for the keys.
 pub(super) const CLIENTS: usize = 4;
+/// Largest number of subscribers. Their numbers follow those of the other clients.
+pub(super) const SUBSCRIBERS: usize = 3;
 
-/// The keys, watches and blocked clients.
+/// All that clients get from a unit.
+#[derive(Default)]
+pub(super) struct Output {
+    pub reply: Vec<u8>,
+    pub notices: Vec<Notice>,
+}
+
+impl Output {
+    pub(super) fn clear(&mut self) {
+        self.reply.clear();
+        self.notices.clear();
+    }
+
+    fn announce(&mut self, key: KeyNumber, event: &'static str) {
+        self.notices.push(Notice::Change { key, event });
+    }
+}
+
+/// The keys, watches, blocked clients, subscriptions, and the registers of [`ServerCommand`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub(super) struct Model {
     values: [Option<i64>; KEYS],
@@ -16,6 +38,12 @@ pub(super) struct Model {
     waiting: Queue<CLIENTS>,
     /// Keys that the current unit has written, and whose waiting clients were not served yet.
     ready: Queue<KEYS>,
+    topics: [Topics; CLIENTS + SUBSCRIBERS],
+    parameter: i64,
+    function: Option<i64>,
+    is_script_loaded: bool,
+    /// True while the current unit has selected the database without keys.
+    is_elsewhere: bool,
 }
 
 /// Distinct numbers below `N`, in the order in which they were first added.
@@ -67,22 +95,40 @@ impl Model {
         self.values
     }
 
-    /// Runs `operation` for `client`, and appends the reply to `out`.
-    pub(super) fn apply(&mut self, client: usize, operation: &Operation, out: &mut Vec<u8>) {
+    /// Version of the function, if it is loaded.
+    pub(super) fn function(&self) -> Option<i64> {
+        self.function
+    }
+
+    /// Subscriptions of a client.
+    pub(super) fn topics(&self, client: usize) -> Topics {
+        self.topics[client]
+    }
+
+    /// Runs `operation` for `client`, and appends its reply and its notices to `out`.
+    pub(super) fn apply(&mut self, client: usize, operation: &Operation, out: &mut Output) {
         match operation {
+            Operation::Run(Command::Server(ServerCommand::Subscribe(topic))) => {
+                self.topics[client].add(*topic);
+                integer(self.topics[client].reported_count(*topic).into(), out);
+            }
+            Operation::Run(Command::Server(ServerCommand::Unsubscribe(topic))) => {
+                self.topics[client].remove(*topic);
+                integer(self.topics[client].reported_count(*topic).into(), out);
+            }
             Operation::Run(command) => self.run(command, out),
             Operation::Watch(keys) => {
                 keys.iter()
                     .for_each(|key| self.watches[client].keys |= 1 << key);
-                out.extend_from_slice(b"+OK\r\n");
+                out.reply.extend_from_slice(b"+OK\r\n");
             }
             Operation::Unwatch => {
                 self.watches[client] = Watches::default();
-                out.extend_from_slice(b"+OK\r\n");
+                out.reply.extend_from_slice(b"+OK\r\n");
             }
             Operation::Exec(commands) => {
                 if std::mem::take(&mut self.watches[client]).changed {
-                    return out.extend_from_slice(b"*-1\r\n");
+                    return out.reply.extend_from_slice(b"*-1\r\n");
                 }
                 array(commands.len(), out);
                 commands.iter().for_each(|command| self.run(command, out));
@@ -95,20 +141,25 @@ impl Model {
         }
     }
 
-    fn run(&mut self, command: &Command, out: &mut Vec<u8>) {
+    fn run(&mut self, command: &Command, out: &mut Output) {
         match command {
+            Command::Server(command) => self.run_server_command(*command, out),
+            Command::Get(_) if self.is_elsewhere => bulk(None, out),
             Command::Get(key) => bulk_number(self.values[*key], out),
             Command::Set(key, value) => {
-                self.put(*key, *value);
+                self.write(*key, *value, "set", out);
                 ok(out);
             }
             Command::Incr(key) => {
                 let value = self.values[*key].unwrap_or(0) + 1;
-                self.put(*key, value);
+                self.write(*key, value, "incrby", out);
                 integer(value, out);
             }
             Command::Del(keys) => {
-                let gone = keys.iter().filter(|key| self.take(**key).is_some()).count();
+                let gone = keys
+                    .iter()
+                    .filter(|key| self.delete(**key, "del", out))
+                    .count();
                 integer(gone as i64, out);
             }
             Command::Exists(keys) => {
@@ -125,62 +176,51 @@ impl Model {
                     .for_each(|key| bulk_number(self.values[*key], out));
             }
             Command::MSet(pairs) => {
-                pairs.iter().for_each(|(key, value)| self.put(*key, *value));
+                pairs
+                    .iter()
+                    .for_each(|(key, value)| self.write(*key, *value, "set", out));
                 ok(out);
             }
             Command::MSetNx(pairs) => {
                 let free = pairs.iter().all(|(key, _)| self.values[*key].is_none());
                 if free {
-                    pairs.iter().for_each(|(key, value)| self.put(*key, *value));
+                    pairs
+                        .iter()
+                        .for_each(|(key, value)| self.write(*key, *value, "set", out));
                 }
                 integer(free.into(), out);
             }
-            Command::Rename(from, to) => match self.take(*from) {
-                Some(value) => {
-                    self.put(*to, value);
-                    ok(out);
-                }
-                None => out.extend_from_slice(b"-ERR no such key\r\n"),
-            },
-            Command::RenameNx(from, to) => match self.values[*from] {
-                None => out.extend_from_slice(b"-ERR no such key\r\n"),
-                Some(value) => {
-                    let free = self.values[*to].is_none();
-                    if free {
-                        self.take(*from);
-                        self.put(*to, value);
-                    }
-                    integer(free.into(), out);
-                }
-            },
+            Command::Rename(from, _) | Command::RenameNx(from, _)
+                if self.values[*from].is_none() =>
+            {
+                out.reply.extend_from_slice(b"-ERR no such key\r\n");
+            }
+            Command::RenameNx(_, to) if self.values[*to].is_some() => integer(0, out),
+            Command::Rename(from, to) => {
+                self.rename(*from, *to, out);
+                ok(out);
+            }
+            Command::RenameNx(from, to) => {
+                self.rename(*from, *to, out);
+                integer(1, out);
+            }
             Command::Copy(from, to) => match (self.values[*from], self.values[*to]) {
                 (Some(value), None) => {
-                    self.put(*to, value);
+                    self.write(*to, value, "copy_to", out);
                     integer(1, out);
                 }
                 _ => integer(0, out),
             },
-            Command::Follow(key) => {
-                let mut value = self.values[*key];
-                array(HOPS + 1, out);
-                bulk_number(value, out);
-                for _ in 0..HOPS {
-                    value = value.and_then(|value| self.values[number(value, KEYS)]);
-                    bulk_number(value, out);
-                }
-                if let Some(value) = value {
-                    self.put(*key, value);
-                }
-            }
+            Command::Follow(key) => self.follow(*key, out),
             // Blocking commands don't wait within MULTI.
             Command::Take(_) | Command::Look(_) => {
                 if !self.attempt(command, out) {
-                    out.extend_from_slice(b"*-1\r\n");
+                    out.reply.extend_from_slice(b"*-1\r\n");
                 }
             }
             Command::Shift(..) => {
                 if !self.attempt(command, out) {
-                    out.extend_from_slice(b"$-1\r\n");
+                    out.reply.extend_from_slice(b"$-1\r\n");
                 }
             }
             Command::Program(program) => self.run_program(program, out),
@@ -194,9 +234,91 @@ impl Model {
         }
     }
 
+    fn rename(&mut self, from: KeyNumber, to: KeyNumber, out: &mut Output) {
+        let value = self.take(from).expect("the key exists");
+        self.put(to, value);
+        // In Redis the target is new even if it replaces a key.
+        out.announce(to, "new");
+        out.announce(from, "rename_from");
+        out.announce(to, "rename_to");
+    }
+
+    fn follow(&mut self, key: KeyNumber, out: &mut Output) {
+        let mut value = self.values[key];
+        array(HOPS + 1, out);
+        bulk_number(value, out);
+        for _ in 0..HOPS {
+            value = value.and_then(|value| self.values[number(value, KEYS)]);
+            bulk_number(value, out);
+        }
+        if let Some(value) = value {
+            self.write(key, value, "set", out);
+        }
+    }
+
+    fn run_server_command(&mut self, command: ServerCommand, out: &mut Output) {
+        match command {
+            ServerCommand::Publish { channel, payload } => {
+                let message = Message::Published { channel, payload };
+                out.notices.push(Notice::Message(message));
+                let receivers = self
+                    .topics
+                    .iter()
+                    .flat_map(|topics| topics.covering(message));
+                integer(receivers.count() as i64, out);
+            }
+            ServerCommand::Subscribe(_) | ServerCommand::Unsubscribe(_) => {
+                unreachable!("no transaction or script subscribes")
+            }
+            ServerCommand::Ping => out.reply.extend_from_slice(b"+PONG\r\n"),
+            ServerCommand::InfoKeyspace => self.run(&Command::DbSize, out),
+            ServerCommand::Scan => {
+                let keys = (0..KEYS).filter(|key| self.values[*key].is_some());
+                array(keys.clone().count(), out);
+                keys.for_each(|key| bulk(Some(name(key)), out));
+            }
+            ServerCommand::SelectEmpty | ServerCommand::SelectContended => {
+                self.is_elsewhere = command == ServerCommand::SelectEmpty;
+                ok(out);
+            }
+            ServerCommand::ConfigSet(value) => {
+                self.parameter = value;
+                ok(out);
+            }
+            ServerCommand::ConfigGet => {
+                array(2, out);
+                bulk(Some(PARAMETER.into()), out);
+                bulk_number(Some(self.parameter), out);
+            }
+            ServerCommand::FunctionLoad(version) => {
+                self.function = Some(version);
+                bulk(Some("versioned".into()), out);
+            }
+            ServerCommand::FCall(_) => match self.function {
+                Some(version) => integer(version, out),
+                None => out.reply.extend_from_slice(b"-ERR Function not found\r\n"),
+            },
+            ServerCommand::ScriptLoad => {
+                self.is_script_loaded = true;
+                bulk(Some(DIGEST.into()), out);
+            }
+            ServerCommand::ScriptFlush => {
+                self.is_script_loaded = false;
+                ok(out);
+            }
+            ServerCommand::EvalSha(key) if self.is_script_loaded => {
+                bulk_number(self.values[key], out)
+            }
+            ServerCommand::EvalSha(_) => {
+                out.reply
+                    .extend_from_slice(b"-NOSCRIPT No matching script. Please use EVAL.\r\n");
+            }
+        }
+    }
+
     /// Runs the steps of a program. If one fails, the previous changes stay.
-    fn run_program(&mut self, program: &Program, out: &mut Vec<u8>) {
-        let start = out.len();
+    fn run_program(&mut self, program: &Program, out: &mut Output) {
+        let start = out.reply.len();
         let replies = program.steps.iter().filter(|step| **step != Step::Pause);
         array(replies.count(), out);
         for step in &program.steps {
@@ -208,20 +330,24 @@ impl Model {
                 },
                 Step::Pause => {}
                 Step::Fail => {
-                    out.truncate(start);
-                    return out.extend_from_slice(FAILED);
+                    out.reply.truncate(start);
+                    return out.reply.extend_from_slice(FAILED);
                 }
             }
         }
     }
 
-    /// Evicts a key. Returns false if it does not exist.
-    pub(super) fn evict(&mut self, key: KeyNumber) -> bool {
-        self.take(key).is_some()
+    /// Deletes a key with this keyspace event. Returns false if it does not exist.
+    pub(super) fn delete(&mut self, key: KeyNumber, event: &'static str, out: &mut Output) -> bool {
+        let existed = self.take(key).is_some();
+        if existed {
+            out.announce(key, event);
+        }
+        existed
     }
 
     /// Runs a blocking command. Returns false if it has to wait.
-    pub(super) fn attempt(&mut self, command: &Command, out: &mut Vec<u8>) -> bool {
+    pub(super) fn attempt(&mut self, command: &Command, out: &mut Output) -> bool {
         match command {
             Command::Take(keys) | Command::Look(keys) => {
                 let mut found = keys.clone();
@@ -239,7 +365,7 @@ impl Model {
                     bulk_number(self.values[*key], out);
                 }
                 if takes {
-                    self.take(found[0]);
+                    self.delete(found[0], "del", out);
                 }
                 true
             }
@@ -248,8 +374,8 @@ impl Model {
                     return false;
                 };
                 if from != to {
-                    self.take(*from);
-                    self.put(*to, value);
+                    self.delete(*from, "del", out);
+                    self.write(*to, value, "set", out);
                 }
                 bulk_number(Some(value), out);
                 true
@@ -283,6 +409,14 @@ impl Model {
         Some(key)
     }
 
+    fn write(&mut self, key: KeyNumber, value: i64, event: &'static str, out: &mut Output) {
+        if self.values[key].is_none() {
+            out.announce(key, "new");
+        }
+        self.put(key, value);
+        out.announce(key, event);
+    }
+
     fn put(&mut self, key: KeyNumber, value: i64) {
         self.values[key] = Some(value);
         self.ready.add(key);
@@ -304,16 +438,18 @@ impl Model {
     }
 }
 
-fn ok(out: &mut Vec<u8>) {
-    out.extend_from_slice(b"+OK\r\n");
+fn ok(out: &mut Output) {
+    out.reply.extend_from_slice(b"+OK\r\n");
 }
 
-fn integer(value: i64, out: &mut Vec<u8>) {
-    out.extend_from_slice(format!(":{value}\r\n").as_bytes());
+fn integer(value: i64, out: &mut Output) {
+    out.reply
+        .extend_from_slice(format!(":{value}\r\n").as_bytes());
 }
 
-fn array(len: usize, out: &mut Vec<u8>) {
-    out.extend_from_slice(format!("*{len}\r\n").as_bytes());
+fn array(len: usize, out: &mut Output) {
+    out.reply
+        .extend_from_slice(format!("*{len}\r\n").as_bytes());
 }
 
 /// Name of a key in replies.
@@ -321,13 +457,15 @@ pub(super) fn name(key: KeyNumber) -> String {
     format!("k{key}")
 }
 
-fn bulk_number(value: Option<i64>, out: &mut Vec<u8>) {
+fn bulk_number(value: Option<i64>, out: &mut Output) {
     bulk(value.map(|value| value.to_string()), out);
 }
 
-fn bulk(value: Option<String>, out: &mut Vec<u8>) {
+fn bulk(value: Option<String>, out: &mut Output) {
     match value {
-        Some(text) => out.extend_from_slice(format!("${}\r\n{text}\r\n", text.len()).as_bytes()),
-        None => out.extend_from_slice(b"$-1\r\n"),
+        Some(text) => out
+            .reply
+            .extend_from_slice(format!("${}\r\n{text}\r\n", text.len()).as_bytes()),
+        None => out.reply.extend_from_slice(b"$-1\r\n"),
     }
 }

@@ -90,14 +90,18 @@ impl Program {
 
     /// Commands among the steps.
     pub(super) fn commands(&self) -> impl Iterator<Item = &Command> {
-        self.steps.iter().filter_map(|step| match step {
-            Step::Run(command) => Some(command),
-            _ => None,
-        })
+        self.steps.iter().filter_map(Step::command)
     }
 }
 
 impl Step {
+    pub(super) fn command(&self) -> Option<&Command> {
+        match self {
+            Step::Run(command) => Some(command),
+            _ => None,
+        }
+    }
+
     fn words(&self, names: &[String]) -> OwnedArgs {
         match self {
             Step::Run(command) => command.words(names),

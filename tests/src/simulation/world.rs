@@ -270,6 +270,7 @@ impl World {
             evictions: self.cores.iter_mut().map(SimCore::take_evictions).collect(),
             clients: self.clients.into_iter().map(Client::into_events).collect(),
             values,
+            ..History::default()
         };
         if matches!(self.fault, Fault::None | Fault::AnsweredUntold) {
             self.log.check_answers(&history)?;

@@ -11,7 +11,7 @@ use std::ops::Range;
 
 use darter_tests::seeds;
 use darter_tests::simulation::Failure;
-use darter_tests::simulation::whole::{Defect, Figures, describe, run, shutdown};
+use darter_tests::simulation::whole::{Defect, Figures, Forgery, describe, refused, run, shutdown};
 
 /// Default number of seeds.
 const SEEDS: u64 = 200;
@@ -75,4 +75,20 @@ fn a_machine_that_breaks_its_promises_is_detected() {
     seeds::detect_all(&defects, &[], SEEDS, |seeds, defect| {
         search(seeds, Some(defect)).0
     });
+}
+
+#[test]
+fn a_history_that_breaks_a_rule_of_the_order_is_refused() {
+    let mut missed = Forgery::ALL.to_vec();
+    for seed in 0..10 * SEEDS {
+        let found =
+            refused(seed, &missed).unwrap_or_else(|failure| panic!("SIM_SEED={seed}: {failure}"));
+        for forgery in missed.extract_if(.., |forgery| found.contains(forgery)) {
+            println!("{forgery:?}: seed {seed}");
+        }
+        if missed.is_empty() {
+            return;
+        }
+    }
+    panic!("never refused: {missed:?}");
 }

@@ -8,7 +8,9 @@ use std::rc::Rc;
 use engine::random::Random;
 
 use super::SELECT_CONTENDED;
+use super::extras::Family;
 use super::link::{Link, last_line, think};
+use super::plan::Plan;
 use super::scene::Scene;
 use crate::seeds::one_of;
 
@@ -199,7 +201,7 @@ pub(super) fn add_large_value(scene: &mut Scene) {
 }
 
 /// An operator's commands, none of which may change what other clients see.
-pub(super) fn operate(link: &mut Link, dice: &mut Random, clients: &[String], has_aof: bool) {
+pub(super) fn operate(link: &mut Link, dice: &mut Random, clients: &[String], plan: &Plan) {
     for _ in 0..6 {
         think(dice);
         let client = &clients[dice.below(clients.len() as u64) as usize];
@@ -208,8 +210,8 @@ pub(super) fn operate(link: &mut Link, dice: &mut Random, clients: &[String], ha
             3 => format!("CLIENT UNBLOCK {client}"),
             4 => format!("CLIENT PAUSE 2 {}", one_of(dice, &["WRITE", "ALL"])),
             5 => "CLIENT LIST".into(),
-            6 => "SCRIPT FLUSH".into(),
-            7 | 8 if has_aof => "BGREWRITEAOF".into(),
+            6 if plan.family != Some(Family::ScriptCache) => "SCRIPT FLUSH".into(),
+            7 | 8 if plan.aof.is_some() => "BGREWRITEAOF".into(),
             _ => "INFO keyspace".into(),
         });
         let reply = link.reply();

@@ -1,17 +1,21 @@
-//! Clients that contend for the few keys of database 0, and record what they see.
+//! Clients that contend for the few keys of one database, and record what they see.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::time::Duration;
 
 use engine::command::args::OwnedArgs;
 use engine::random::Random;
 use runtime::simulation::steps;
 
+use super::extras::Extras;
 use super::link::{Link, think};
+use super::plan::Plan;
+use super::replies;
 use crate::seeds::one_of;
-use crate::simulation::command::{Command, Mix, Operation};
-use crate::simulation::history::{Event, Moment};
+use crate::simulation::command::{Command, Operation};
+use crate::simulation::history::Event;
 use crate::simulation::program::{Known, Program};
 
 const SCRIPT: &str = include_str!("program.lua");
@@ -32,11 +36,14 @@ impl Record {
 }
 
 /// Random operations of one client. `value` is the last value of all clients' writes.
-pub(super) fn operations(mix: Mix, value: &mut i64, dice: &mut Random) -> VecDeque<Operation> {
-    (0..3 + dice.below(mix.longest + 8))
-        .map(|_| match mix.operation(dice, value) {
-            Operation::StandStill(commands) => Operation::Exec(commands),
-            other => other,
+pub(super) fn operations(plan: &Plan, value: &mut i64, dice: &mut Random) -> VecDeque<Operation> {
+    (0..3 + dice.below(plan.mix.longest + 8))
+        .map(|_| {
+            let operation = match plan.mix.operation(dice, value) {
+                Operation::StandStill(commands) => Operation::Exec(commands),
+                other => other,
+            };
+            Extras { plan, dice, value }.mix_into(operation)
         })
         .collect()
 }
@@ -46,6 +53,8 @@ pub(super) struct Contender {
     pub names: Rc<[String]>,
     pub operations: VecDeque<Operation>,
     pub record: Rc<RefCell<Record>>,
+    /// Number of operations of all contenders that have a reply.
+    pub answered: Rc<Cell<usize>>,
 }
 
 impl Contender {
@@ -59,7 +68,7 @@ impl Contender {
         (0..pings).for_each(|_| link.send("PING"));
         (0..pings).for_each(|_| assert_eq!(link.reply(), "+PONG\r\n"));
         let (total, mut sent) = (self.operations.len(), 0);
-        let leaves_at = dice.below(6 * total as u64) as usize;
+        let leaves_at = self.draw_last_operation(dice);
         for answered in 0..total {
             while sent == answered || sent < total.min(answered + depth) && dice.below(5) > 0 {
                 if dice.below(3) == 0 {
@@ -68,12 +77,24 @@ impl Contender {
                 self.send_next(link, dice);
                 sent += 1;
             }
-            if answered == leaves_at {
-                think(dice);
+            if Some(answered) == leaves_at {
+                wait_before_reset(dice);
                 link.socket.reset();
                 return self.record.borrow_mut().has_left = true;
             }
             self.take_reply(link, answered);
+        }
+    }
+
+    /// The operation during which the client leaves, if it does. Often that is its last transaction or script.
+    fn draw_last_operation(&self, dice: &mut Random) -> Option<usize> {
+        match dice.below(6) {
+            0 => Some(dice.below(self.operations.len() as u64) as usize),
+            1 => self
+                .operations
+                .iter()
+                .rposition(|operation| operation.commands().len() > 1),
+            _ => None,
         }
     }
 
@@ -99,26 +120,32 @@ impl Contender {
                 link.send("EXEC");
             }
         }
-        self.record.borrow_mut().events.push(Event {
-            operation,
-            asked: steps(),
-            arrived: None,
-            answered: Moment::MAX,
-            reply: None,
-        });
+        self.record
+            .borrow_mut()
+            .events
+            .push(Event::sent(operation, steps()));
     }
 
     fn take_reply(&self, link: &mut Link, index: usize) {
         let operation = self.record.borrow().events[index].operation.clone();
-        if let Operation::Exec(commands) = operation {
+        if let Operation::Exec(commands) = &operation {
             assert_eq!(link.reply(), "+OK\r\n");
             commands
                 .iter()
                 .for_each(|_| assert_eq!(link.reply(), "+QUEUED\r\n"));
         }
-        let reply = link.reply().replace("+null array", "*-1");
+        let reply = replies::reduce(&operation, &link.reply());
         let event = &mut self.record.borrow_mut().events[index];
-        (event.answered, event.reply) = (steps(), Some(reply.into_bytes()));
+        (event.answered, event.reply) = (steps(), Some(reply));
+        self.answered.update(|count| count + 1);
+    }
+}
+
+/// Waits for a time, or for a few steps of other threads: on a fast machine even the shortest time outlasts all hops of a unit.
+fn wait_before_reset(dice: &mut Random) {
+    match dice.below(2) {
+        0 => think(dice),
+        _ => (0..=dice.below(8)).for_each(|_| runtime::thread::sleep(Duration::ZERO)),
     }
 }
 

@@ -7,8 +7,11 @@ use config::catalogue;
 use engine::random::Random;
 use runtime::simulation::{Conditions, Defect};
 
+use super::extras::Family;
 use crate::seeds::one_of;
 use crate::simulation::command::Mix;
+use crate::simulation::model::SUBSCRIBERS;
+use crate::simulation::server_command::PARAMETER;
 
 /// The values that move to a tier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +22,7 @@ pub(super) enum Tier {
 }
 
 /// The server, its machine and its clients in one run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Plan {
     pub seed: u64,
     pub shards: u16,
@@ -43,6 +46,13 @@ pub(super) struct Plan {
     pub search: Option<u32>,
     /// True if an operator moves, pauses, lists and unblocks clients, and rewrites the AOF.
     pub has_operator: bool,
+    /// True if the contenders publish messages.
+    pub has_publishers: bool,
+    /// Flags of `notify-keyspace-events`, if the contenders' writes cause events.
+    pub events: Option<&'static str>,
+    /// Number of subscribers to the contenders' messages and events.
+    pub subscribers: usize,
+    pub family: Option<Family>,
 }
 
 /// The way in which partitions and clients get their cores.
@@ -60,6 +70,24 @@ fn at_times<T: Copy>(dice: &mut Random, choices: &[T]) -> Option<T> {
     (dice.below(3) == 0).then(|| one_of(dice, choices))
 }
 
+fn draw_conditions(dice: &mut Random, shards: u16, defect: Option<Defect>) -> Conditions {
+    let busy: &[u64] = one_of(dice, &[&[0][..], &[0], &[0, 0, 30, 100], &[30], &[100]]);
+    Conditions {
+        further_processors: one_of(dice, &[0, 1, 63]),
+        time_flows: true,
+        // A slow machine ends more time slices.
+        max_reading: Some(Duration::from_nanos(one_of(
+            dice,
+            &[3, 1_000, 200_000 / u64::from(shards)],
+        ))),
+        stall_percent: one_of(dice, &[0, 3, 20, 50]),
+        max_stall: Duration::from_micros(one_of(dice, &[50, 500, 3000])),
+        busy_percent: (0..shards).map(|_| one_of(dice, busy)).collect(),
+        cuts_input: dice.below(2) == 0,
+        defect,
+    }
+}
+
 impl Plan {
     pub(super) fn draw(seed: u64, defect: Option<Defect>) -> Plan {
         let dice = &mut Random::new(seed ^ 0x5e17_0000_0000);
@@ -71,23 +99,15 @@ impl Plan {
             6 => 1,
             _ => 2 + dice.below(4) as u16,
         };
-        let busy: &[u64] = one_of(dice, &[&[0][..], &[0], &[0, 0, 30, 100], &[30], &[100]]);
-        let conditions = Conditions {
-            further_processors: one_of(dice, &[0, 1, 63]),
-            time_flows: true,
-            // A slow machine ends more time slices.
-            max_reading: Some(Duration::from_nanos(one_of(
-                dice,
-                &[3, 1_000, 200_000 / u64::from(shards)],
-            ))),
-            stall_percent: one_of(dice, &[0, 3, 20, 50]),
-            max_stall: Duration::from_micros(one_of(dice, &[50, 500, 3000])),
-            busy_percent: (0..shards).map(|_| one_of(dice, busy)).collect(),
-            cuts_input: dice.below(2) == 0,
-            defect,
-        };
+        let conditions = draw_conditions(dice, shards, defect);
         let eviction = at_times(dice, &["allkeys-lru", "allkeys-lru", "allkeys-random"]);
         let tiers = [Tier::All, Tier::Excess];
+        let (has_publishers, has_events) = match dice.below(10) {
+            0 | 1 => (true, false),
+            2 | 3 => (true, true),
+            4 => (false, true),
+            _ => (false, false),
+        };
         Plan {
             seed,
             shards,
@@ -99,7 +119,7 @@ impl Plan {
             tier: at_times(dice, &tiers[..1 + usize::from(eviction.is_some())]),
             has_snapshot: dice.below(4) == 0,
             has_tracking: dice.below(3) == 0,
-            has_messages: dice.below(3) == 0,
+            has_messages: dice.below(6) == 0,
             has_monitor: dice.below(6) == 0,
             layout: match dice.below(6) {
                 0 | 1 => Layout::Fixed,
@@ -110,7 +130,34 @@ impl Plan {
             has_operator: dice.below(2) == 0,
             has_large_value: dice.below(4) == 0,
             search: at_times(dice, &[2_000, 100_000]),
+            has_publishers,
+            events: has_events.then(|| one_of(dice, &["Eg$", "Kg$", "KEg$", "Eg$n"])),
+            subscribers: match has_publishers || has_events {
+                true => one_of(dice, &[0, 1, 1, 2, 2, 2, SUBSCRIBERS, SUBSCRIBERS]),
+                false => 0,
+            },
+            family: at_times(
+                dice,
+                &[
+                    Family::Views,
+                    Family::Views,
+                    Family::Parameter,
+                    Family::Function,
+                    Family::ScriptCache,
+                ],
+            ),
         }
+    }
+
+    /// The value of `notify-keyspace-events`. The test learns of evictions by their events.
+    pub(super) fn event_flags(&self) -> String {
+        let for_evictions = if self.eviction.is_some() { "Ee" } else { "" };
+        format!("{}{for_evictions}", self.events.unwrap_or_default())
+    }
+
+    /// True if any client subscribes to anything.
+    pub(super) fn has_subscribers(&self) -> bool {
+        self.subscribers > 0 || self.has_messages || self.eviction.is_some()
     }
 
     /// The defaults, and the features of the plan.
@@ -122,6 +169,8 @@ impl Plan {
             let parameter = catalogue::find(name.as_bytes()).expect("the parameter exists");
             assert!(parameter.assign(&mut settings, &[value.as_bytes()]).is_ok());
         };
+        set("notify-keyspace-events", &self.event_flags());
+        set(PARAMETER, "0");
         match self.layout {
             Layout::Fixed => {}
             Layout::Serving(cores) => set("local-client-shards", &cores.to_string()),
@@ -129,7 +178,6 @@ impl Plan {
         }
         if let Some(policy) = self.eviction {
             set("maxmemory-policy", policy);
-            set("notify-keyspace-events", "Ee");
         }
         if let Some(policy) = self.aof {
             set("appendonly", "yes");

@@ -1,7 +1,7 @@
 //! Starts a second server from the files of a run, and checks its data against the history.
 
 use config::Settings;
-use engine::resp::elements::{array_elements, bulk};
+use engine::resp::elements::{array_elements, bulk, integer};
 use persistence::disk::MemoryDisk;
 use runtime::event_loop::CoreId;
 
@@ -43,7 +43,13 @@ impl Files {
             disk: self.disk,
             ..Setup::new(2, settings)
         });
-        history.values = read_values(&server, &mut Link::new(server.connect(CoreId(0))), names);
+        let mut link = Link::new(server.connect(CoreId(0)));
+        history.values = read_values(&server, &mut link, names);
+        if history.function.is_some() {
+            history.function = read_function(&server, &mut link);
+        }
+        // The order ends at the moment of the files, when some of its messages are still on their way.
+        history.inboxes.clear();
         let (earliest, latest) = self.between;
         for events in &mut history.clients {
             events.retain(|event| event.asked <= latest);
@@ -76,4 +82,10 @@ pub(super) fn read_values(
             .expect("values are numbers")
     };
     std::array::from_fn(|key| bulk(values[key]).map(number))
+}
+
+/// The version of the contenders' function, if it is loaded.
+pub(super) fn read_function(server: &SimulatedServer, link: &mut Link) -> Option<i64> {
+    link.send("FCALL version 0");
+    integer(server.run_until(|| link.try_reply()).as_bytes())
 }

@@ -1,6 +1,6 @@
 //! One run: sets up server and clients, steps the machine until all are done, and checks the end.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,15 +13,17 @@ use runtime::event_loop::CoreId;
 use runtime::simulation::steps;
 
 use super::contender::{self, Contender, Record};
+use super::extras::Family;
 use super::link::{Link, last_line, think};
 use super::plan::Layout;
 use super::plan::Plan;
-use super::recovery::{Files, read_values};
-use super::{CONTENDED, Figures, SELECT_CONTENDED, bystanders, cache, search};
+use super::recovery::{Files, read_function, read_values};
+use super::subscriber::Subscriber;
+use super::{CONTENDED, Figures, SELECT_CONTENDED, bystanders, cache, coverage, search};
 use crate::seeds::one_of;
 use crate::simulated_server::{MAX_STEPS, SHORT_WAIT, Setup, SimulatedServer};
 use crate::simulation::eviction::Eviction;
-use crate::simulation::history::{History, Moment};
+use crate::simulation::history::{History, Inbox, Moment};
 use crate::simulation::model::CLIENTS;
 use crate::simulation::world::{left_in, names};
 use crate::simulation::{Failure, linear};
@@ -77,6 +79,9 @@ pub(super) struct Scene {
     control: Link,
     /// The ID and the operations of each contender.
     contenders: Vec<(String, Rc<RefCell<Record>>)>,
+    /// Number of the contenders' operations that have a reply.
+    answered: Rc<Cell<usize>>,
+    subscribers: Vec<Subscriber>,
     /// The clients' threads before their start.
     threads: Vec<(&'static str, Work)>,
     /// Names of the clients whose threads have not ended.
@@ -106,6 +111,8 @@ impl Scene {
             control: Link::new(server.connect(CoreId(0))),
             evicted: Vec::new(),
             contenders: Vec::new(),
+            answered: Rc::default(),
+            subscribers: Vec::new(),
             threads: Vec::new(),
             working: Rc::default(),
             checks: Vec::new(),
@@ -119,26 +126,37 @@ impl Scene {
 
     pub(super) fn play(mut self) -> Result<Figures, Failure> {
         let at_start = self.gauges();
-        let mut evictions = self.connect(&["PSUBSCRIBE __keyevent@*__:evicted"]);
-        self.add_clients();
-        self.run_clients()?;
-        self.check_asleep()?;
-        self.rest(Duration::from_millis(100));
-        self.evicted = evictions
-            .replies()
-            .map(|it| last_line(&it).into())
-            .collect();
-        let history = self.history();
-        linear::search(&history)?;
+        let history = self.record()?;
+        let states = linear::search(&history)?;
         for check in std::mem::take(&mut self.checks) {
             check(&self);
         }
-        let figures = self.figures(&history);
+        let mut figures = self.figures(&history);
+        figures.insert("states searched", states as u64);
         for files in self.files.take() {
             files.check(history.clone(), &self.names)?;
         }
         self.check_nothing_left(&at_start)?;
         self.check_asleep().map(|()| figures)
+    }
+
+    /// Runs all clients to their end, and returns what the contenders and their subscribers have seen.
+    pub(super) fn record(&mut self) -> Result<History, Failure> {
+        let evictions = self
+            .plan
+            .eviction
+            .map(|_| self.connect(&["PSUBSCRIBE __keyevent@*__:evicted"]));
+        self.add_clients();
+        self.run_clients()?;
+        self.check_asleep()?;
+        self.rest(Duration::from_millis(100));
+        if let Some(mut link) = evictions {
+            self.evicted = link
+                .replies()
+                .map(|message| last_line(&message).into())
+                .collect();
+        }
+        Ok(self.history())
     }
 
     /// Runs a command of the test itself.
@@ -201,6 +219,7 @@ impl Scene {
             (self.plan.eviction.is_some(), cache::fill as fn(&mut Scene)),
             (self.plan.eviction.is_some(), cache::add_writer),
             (true, Scene::add_contenders),
+            (true, Scene::add_subscribers),
             (self.plan.has_messages, bystanders::add_messages),
             (self.plan.has_tracking, bystanders::add_tracking),
             (self.plan.has_jobs, bystanders::add_jobs),
@@ -221,8 +240,9 @@ impl Scene {
             let record = Rc::<RefCell<Record>>::default();
             let contender = Contender {
                 names: self.names.clone(),
-                operations: contender::operations(self.plan.mix, &mut value, &mut self.dice),
+                operations: contender::operations(&self.plan, &mut value, &mut self.dice),
                 record: record.clone(),
+                answered: self.answered.clone(),
             };
             let link = self.add_client("contender", &[SELECT_CONTENDED], |link, dice| {
                 contender.run(link, dice)
@@ -233,11 +253,17 @@ impl Scene {
         }
     }
 
+    fn add_subscribers(&mut self) {
+        self.subscribers = (0..self.plan.subscribers)
+            .map(|_| Subscriber::new(self))
+            .collect();
+    }
+
     fn add_operator(&mut self) {
         let ids: Vec<String> = self.contenders.iter().map(|(id, _)| id.clone()).collect();
-        let has_aof = self.plan.aof.is_some();
+        let plan = self.plan.clone();
         self.add_client("operator", &[], move |link, dice| {
-            bystanders::operate(link, dice, &ids, has_aof)
+            bystanders::operate(link, dice, &ids, &plan)
         });
     }
 
@@ -267,10 +293,20 @@ impl Scene {
             self.server.machine.spawn(name, work);
         }
         let mut kill_after = self.plan.aof.map(|_| self.dice.below(8) as usize);
+        let mut answered = 0;
         for _ in 0..MAX_STEPS {
-            let (machine, is_over) = (&self.server.machine, self.working.borrow().is_empty());
-            if kill_after.is_some_and(|replies| self.replies() > replies) {
-                kill_after = Some(self.replies() + self.dice.below(20) as usize);
+            let machine = &self.server.machine;
+            let mut is_over = self.working.borrow().is_empty();
+            for subscriber in &mut self.subscribers {
+                subscriber.receive(machine.steps());
+                if self.answered.get() > answered {
+                    subscriber.act(machine.steps());
+                }
+                is_over &= !subscriber.awaits_reply();
+            }
+            answered = self.answered.get();
+            if kill_after.is_some_and(|replies| answered > replies) {
+                kill_after = Some(answered + self.dice.below(20) as usize);
                 self.files
                     .borrow_mut()
                     .push(Files::after_kill(&self.disk, machine.steps()));
@@ -288,19 +324,14 @@ impl Scene {
         )))
     }
 
-    fn replies(&self) -> usize {
-        let of = |record: &Record| record.events.partition_point(|it| it.reply.is_some());
-        self.contenders
-            .iter()
-            .map(|(_, record)| of(&record.borrow()))
-            .sum()
-    }
-
     /// Checks that the clients of an idle server wait only for missing keys, and unblocks one.
     fn unblock_one(&mut self) -> Result<(), Failure> {
         let stuck = |who| Failure::Stuck(format!("all cores sleep, but {who} has no reply"));
         if let Some(name) = self.working.borrow().iter().find(|it| **it != "contender") {
             return Err(stuck(format!("the {name}")));
+        }
+        if self.subscribers.iter().any(Subscriber::awaits_reply) {
+            return Err(stuck("a subscriber".into()));
         }
         let mut blocked = Vec::new();
         for (id, record) in &self.contenders {
@@ -343,7 +374,7 @@ impl Scene {
             let times = self.evicted.iter().filter(|it| *it == name).count();
             vec![Eviction { key, happened }; times]
         };
-        History {
+        let mut history = History {
             clients: self
                 .contenders
                 .iter()
@@ -351,7 +382,21 @@ impl Scene {
                 .collect(),
             evictions: self.names.iter().enumerate().map(evictions_of).collect(),
             values: read_values(&self.server, &mut self.control, &self.names),
+            event_flags: self.plan.event_flags(),
+            ..History::default()
+        };
+        if self.plan.family == Some(Family::Function) {
+            history.function = read_function(&self.server, &mut self.control);
         }
+        for mut subscriber in self.subscribers.drain(..) {
+            subscriber.receive(happened);
+            history
+                .inboxes
+                .resize(history.clients.len(), Inbox::default());
+            history.inboxes.push(subscriber.inbox);
+            history.clients.push(subscriber.events);
+        }
+        history
     }
 
     fn figures(&mut self, history: &History) -> Figures {
@@ -369,7 +414,12 @@ impl Scene {
             ("aborted transactions", history.aborted() as u64),
             ("search indexes", self.plan.search.is_some().into()),
             ("restarts", self.files.borrow().len() as u64),
+            (
+                "runs without a subscriber",
+                (!self.plan.has_subscribers()).into(),
+            ),
         ]);
+        figures.extend(coverage::figures(history));
         figures
     }
 
