@@ -5,6 +5,7 @@ use std::fmt;
 use engine::command::args::OwnedArgs;
 use engine::random::Random;
 
+use super::message::Message;
 use super::program::{Known, Program, Step};
 use super::server_command::ServerCommand;
 use super::world::MOST_CORES;
@@ -74,6 +75,17 @@ impl Operation {
             Operation::Run(Command::Server(command)) => command.is_read(),
             _ => false,
         }
+    }
+
+    /// The messages that the operation publishes if it runs to its end.
+    pub(super) fn published(&self) -> Vec<Message> {
+        let message_of = |command: &Command| match *command {
+            Command::Server(ServerCommand::Publish { channel, payload }) => {
+                Some(Message::Published { channel, payload })
+            }
+            _ => None,
+        };
+        self.commands().into_iter().filter_map(message_of).collect()
     }
 
     /// The commands of the operation, with the steps of a program in place of the program.

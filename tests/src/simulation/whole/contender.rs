@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use engine::command::args::OwnedArgs;
 use engine::random::Random;
-use runtime::simulation::steps;
+use runtime::simulation::{steps, wait_for};
 
 use super::extras::Extras;
 use super::link::{Link, think};
@@ -25,6 +25,8 @@ const SCRIPT: &str = include_str!("program.lua");
 pub(super) struct Record {
     pub events: Vec<Event>,
     pub has_left: bool,
+    /// True while the client waits for the server to be idle. The scene clears it then.
+    pub awaits_idle: bool,
 }
 
 impl Record {
@@ -55,6 +57,9 @@ pub(super) struct Contender {
     pub record: Rc<RefCell<Record>>,
     /// Number of operations of all contenders that have a reply.
     pub answered: Rc<Cell<usize>>,
+    /// True if the client often lets the server become idle first. Then the blocked clients are known to wait,
+    /// and the search can't explain a wrong service by a late arrival.
+    pub is_patient: bool,
 }
 
 impl Contender {
@@ -71,7 +76,10 @@ impl Contender {
         let leaves_at = self.draw_last_operation(dice);
         for answered in 0..total {
             while sent == answered || sent < total.min(answered + depth) && dice.below(5) > 0 {
-                if dice.below(3) == 0 {
+                if self.is_patient && sent == answered && dice.below(2) == 0 {
+                    self.record.borrow_mut().awaits_idle = true;
+                    wait_for(|| (!self.record.borrow().awaits_idle).then_some(()));
+                } else if dice.below(3) == 0 {
                     think(dice);
                 }
                 self.send_next(link, dice);
@@ -88,12 +96,14 @@ impl Contender {
 
     /// The operation during which the client leaves, if it does. Often that is its last transaction or script.
     fn draw_last_operation(&self, dice: &mut Random) -> Option<usize> {
-        match dice.below(6) {
+        let is_unit = |operation: &Operation| operation.commands().len() > 1;
+        match dice.below(7) {
             0 => Some(dice.below(self.operations.len() as u64) as usize),
-            1 => self
+            1 => self.operations.iter().rposition(is_unit),
+            2 => self
                 .operations
                 .iter()
-                .rposition(|operation| operation.commands().len() > 1),
+                .rposition(|operation| is_unit(operation) && !operation.published().is_empty()),
             _ => None,
         }
     }

@@ -2,9 +2,7 @@
 
 use super::Figures;
 use crate::simulation::command::{Command, Operation};
-use crate::simulation::history::{Event, History};
-use crate::simulation::message::Message;
-use crate::simulation::server_command::ServerCommand;
+use crate::simulation::history::History;
 
 /// The counts of a history. Kinds that it lacks are listed with 0.
 pub(super) fn figures(history: &History) -> Figures {
@@ -20,7 +18,7 @@ pub(super) fn figures(history: &History) -> Figures {
         .filter(|inbox| !inbox.messages.is_empty());
     count("runs with several receivers", listeners.count() > 1);
     for event in history.clients.iter().flatten() {
-        let published = published_by(event);
+        let published = event.operation.published();
         let was_received = published
             .iter()
             .any(|message| received().any(|one| one.message == *message));
@@ -61,16 +59,4 @@ pub(super) fn figures(history: &History) -> Figures {
         );
     }
     figures
-}
-
-/// The messages that an operation publishes if it runs to its end.
-pub(super) fn published_by(event: &Event) -> Vec<Message> {
-    let commands = event.operation.commands().into_iter();
-    let messages = commands.filter_map(|command| match *command {
-        Command::Server(ServerCommand::Publish { channel, payload }) => {
-            Some(Message::Published { channel, payload })
-        }
-        _ => None,
-    });
-    messages.collect()
 }

@@ -1,6 +1,5 @@
 //! Changes a valid history into one that a server with a fault would have produced, to show that the search refuses it.
 
-use super::coverage::published_by;
 use super::replies::{array_of, elements};
 use crate::simulation::command::{Command, Operation};
 use crate::simulation::history::{Event, History, Inbox, Received};
@@ -134,7 +133,7 @@ impl Forgery {
         let last = *messages.last()?;
         let source = |received: &Received| {
             let mut events = clients.iter().flatten();
-            events.find(|event| published_by(event).contains(&received.message))
+            events.find(|event| event.operation.published().contains(&received.message))
         };
         match self {
             Forgery::RenameEventsSwapped => {
@@ -216,7 +215,7 @@ fn swap_messages_of_two_clients(history: &mut History) {
             .messages
             .iter()
             .find(|copy| copy.message == received.message)?;
-        let publishes = |event| published_by(event).contains(&received.message);
+        let publishes = |event: &Event| event.operation.published().contains(&received.message);
         history
             .clients
             .iter()

@@ -86,6 +86,7 @@ pub(super) struct Scene {
     threads: Vec<(&'static str, Work)>,
     /// Names of the clients whose threads have not ended.
     working: Rc<RefCell<Vec<&'static str>>>,
+    gauges_at_start: Vec<String>,
     checks: Vec<Check>,
     files: Rc<RefCell<Vec<Files>>>,
 }
@@ -115,6 +116,7 @@ impl Scene {
             subscribers: Vec::new(),
             threads: Vec::new(),
             working: Rc::default(),
+            gauges_at_start: Vec::new(),
             checks: Vec::new(),
             files: Rc::default(),
             plan,
@@ -125,7 +127,6 @@ impl Scene {
     }
 
     pub(super) fn play(mut self) -> Result<Figures, Failure> {
-        let at_start = self.gauges();
         let history = self.record()?;
         let states = linear::search(&history)?;
         for check in std::mem::take(&mut self.checks) {
@@ -136,12 +137,13 @@ impl Scene {
         for files in self.files.take() {
             files.check(history.clone(), &self.names)?;
         }
-        self.check_nothing_left(&at_start)?;
+        self.check_nothing_left()?;
         self.check_asleep().map(|()| figures)
     }
 
     /// Runs all clients to their end, and returns what the contenders and their subscribers have seen.
     pub(super) fn record(&mut self) -> Result<History, Failure> {
+        self.gauges_at_start = self.gauges();
         let evictions = self
             .plan
             .eviction
@@ -243,6 +245,7 @@ impl Scene {
                 operations: contender::operations(&self.plan, &mut value, &mut self.dice),
                 record: record.clone(),
                 answered: self.answered.clone(),
+                is_patient: self.plan.mix.waits > 0 && self.dice.below(4) == 0,
             };
             let link = self.add_client("contender", &[SELECT_CONTENDED], |link, dice| {
                 contender.run(link, dice)
@@ -324,7 +327,7 @@ impl Scene {
         )))
     }
 
-    /// Checks that the clients of an idle server wait only for missing keys, and unblocks one.
+    /// Checks that the clients of an idle server wait only for missing keys, and lets a patient or a blocked one go on.
     fn unblock_one(&mut self) -> Result<(), Failure> {
         let stuck = |who| Failure::Stuck(format!("all cores sleep, but {who} has no reply"));
         if let Some(name) = self.working.borrow().iter().find(|it| **it != "contender") {
@@ -345,6 +348,11 @@ impl Scene {
                     return Err(Failure::Asleep(operation.to_string()));
                 }
                 blocked.push(id.as_str());
+            }
+        }
+        for (_, record) in &self.contenders {
+            if std::mem::take(&mut record.borrow_mut().awaits_idle) {
+                return Ok(());
             }
         }
         let id = one_of(&mut self.dice, &blocked);
@@ -464,7 +472,7 @@ impl Scene {
         info.lines().filter(is_gauge).map(str::to_owned).collect()
     }
 
-    fn check_nothing_left(&mut self, at_start: &[String]) -> Result<(), Failure> {
+    fn check_nothing_left(&mut self) -> Result<(), Failure> {
         for line in ["CLIENT KILL SKIPME yes", "FLUSHALL", "SCRIPT FLUSH"] {
             self.ask(line);
         }
@@ -472,7 +480,7 @@ impl Scene {
         let periods = if self.plan.tier.is_some() { 5 } else { 1 };
         (0..periods).for_each(|_| self.rest(Duration::from_secs(2)));
         let mut changed = self.gauges();
-        changed.retain(|line| !at_start.contains(line));
+        changed.retain(|line| !self.gauges_at_start.contains(line));
         self.server.settle();
         for core in self.server.core_ids() {
             let left = self
