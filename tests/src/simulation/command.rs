@@ -202,12 +202,7 @@ impl Mix {
             return Command::Program(self.program(dice, value));
         }
         if self.waits > 0 && dice.below(100) < self.waits {
-            return match dice.below(5) {
-                0 => Command::Take(vec![self.key(dice)]),
-                1 => Command::Take(self.some_keys(dice)),
-                2 => Command::Look(self.some_keys(dice)),
-                _ => Command::Shift(self.key(dice), self.key(dice)),
-            };
+            return self.blocking_command(dice);
         }
         if self.witnesses && dice.below(4) > 0 {
             return match dice.below(100) < self.many {
@@ -241,6 +236,29 @@ impl Mix {
             13 => Command::Exists(self.some_keys(dice)),
             14 => Command::DbSize,
             _ => Command::FlushDb,
+        }
+    }
+
+    pub(super) fn blocking_command(self, dice: &mut Random) -> Command {
+        match dice.below(5) {
+            0 => Command::Take(vec![self.key(dice)]),
+            1 => Command::Take(self.some_keys(dice)),
+            2 => Command::Look(self.some_keys(dice)),
+            _ => Command::Shift(self.key(dice), self.key(dice)),
+        }
+    }
+
+    /// An MSET, a transaction or a program that sets several keys.
+    pub(super) fn write_of_several_keys(self, dice: &mut Random, value: &mut i64) -> Operation {
+        let pairs = [(); 2].map(|()| self.some_pairs(dice, value)).concat();
+        let sets = pairs.iter().map(|(key, value)| Command::Set(*key, *value));
+        match dice.below(3) {
+            0 => Operation::Run(Command::MSet(pairs)),
+            1 => Operation::Exec(sets.collect()),
+            _ => Operation::Run(Command::Program(Program {
+                steps: sets.map(Step::Run).collect(),
+                ..self.program(dice, value)
+            })),
         }
     }
 

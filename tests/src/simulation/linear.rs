@@ -171,7 +171,9 @@ impl<'h> Search<'h> {
         {
             return true;
         }
-        let progress = state.done.into_iter().map(usize::from).sum();
+        // A wait counts as half an operation.
+        let completed: usize = state.done.into_iter().map(usize::from).sum();
+        let progress = 2 * completed + state.model.waiting().count();
         if progress > self.best_progress {
             self.best_progress = progress;
             self.best_order.clone_from(&self.order);

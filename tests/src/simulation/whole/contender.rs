@@ -68,12 +68,18 @@ impl Contender {
         let depth = one_of(dice, &[1, 1, 2, 4, 100]);
         link.socket
             .set_window(one_of(dice, &[7, usize::MAX, usize::MAX]));
+        // The scene may have sent a blocking command already.
+        let mut sent = self.record.borrow().events.len();
         // A client moves to a serving core after 16 requests.
-        let pings = one_of(dice, &[0, 0, 10, 16]);
+        let pings = if sent == 0 {
+            one_of(dice, &[0, 0, 10, 16])
+        } else {
+            0
+        };
         (0..pings).for_each(|_| link.send("PING"));
         (0..pings).for_each(|_| assert_eq!(link.reply(), "+PONG\r\n"));
-        let (total, mut sent) = (self.operations.len(), 0);
-        let leaves_at = self.draw_last_operation(dice);
+        let total = sent + self.operations.len();
+        let leaves_at = self.draw_last_operation(dice).map(|place| sent + place);
         for answered in 0..total {
             while sent == answered || sent < total.min(answered + depth) && dice.below(5) > 0 {
                 if self.is_patient && sent == answered && dice.below(2) == 0 {

@@ -22,8 +22,9 @@ use super::subscriber::Subscriber;
 use super::{CONTENDED, Figures, SELECT_CONTENDED, bystanders, cache, coverage, search};
 use crate::seeds::one_of;
 use crate::simulated_server::{MAX_STEPS, SHORT_WAIT, Setup, SimulatedServer};
+use crate::simulation::command::Operation;
 use crate::simulation::eviction::Eviction;
-use crate::simulation::history::{History, Inbox, Moment};
+use crate::simulation::history::{Event, History, Inbox, Moment};
 use crate::simulation::model::CLIENTS;
 use crate::simulation::world::{left_in, names};
 use crate::simulation::{Failure, linear};
@@ -238,22 +239,44 @@ impl Scene {
 
     fn add_contenders(&mut self) {
         let mut value = 0;
-        for _ in 0..2 + self.dice.below(CLIENTS as u64 - 1) {
+        // By chance alone, few units would wake several clients whose order of arrival is known.
+        let begins_with_waits = self.plan.mix.waits > 0 && self.dice.below(2) == 0;
+        for number in 0..2 + self.dice.below(CLIENTS as u64 - 1) {
             let record = Rc::<RefCell<Record>>::default();
-            let contender = Contender {
+            let mut contender = Contender {
                 names: self.names.clone(),
                 operations: contender::operations(&self.plan, &mut value, &mut self.dice),
                 record: record.clone(),
                 answered: self.answered.clone(),
-                is_patient: self.plan.mix.waits > 0 && self.dice.below(4) == 0,
+                is_patient: self.plan.mix.waits > 0 && self.dice.below(8) == 0,
             };
+            if begins_with_waits && number == 0 {
+                contender.operations[0] = self
+                    .plan
+                    .mix
+                    .write_of_several_keys(&mut self.dice, &mut value);
+            }
             let link = self.add_client("contender", &[SELECT_CONTENDED], |link, dice| {
                 contender.run(link, dice)
             });
             let id = link.borrow_mut().ask_on(&self.server, "CLIENT ID");
+            if begins_with_waits && number > 0 {
+                let event = self.begin_wait(&link.borrow());
+                record.borrow_mut().events.push(event);
+            }
             self.contenders
                 .push((id[1..].trim_end().to_owned(), record));
         }
+    }
+
+    /// Sends a blocking command while no key exists, and runs the server until the command waits.
+    fn begin_wait(&mut self, link: &Link) -> Event {
+        let command = self.plan.mix.blocking_command(&mut self.dice);
+        link.send_words(&command.words(&self.names));
+        let mut event = Event::sent(Operation::Run(command), self.server.machine.steps());
+        self.fall_asleep().expect("a waiting client causes no work");
+        event.arrived = Some(self.server.machine.steps());
+        event
     }
 
     fn add_subscribers(&mut self) {
