@@ -299,7 +299,7 @@ impl Mix {
         dice.below(self.keys as u64) as usize
     }
 
-    fn two_keys(self, dice: &mut Random) -> (KeyNumber, KeyNumber) {
+    pub(super) fn two_keys(self, dice: &mut Random) -> (KeyNumber, KeyNumber) {
         let from = self.key(dice);
         (
             from,

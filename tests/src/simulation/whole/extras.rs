@@ -30,7 +30,7 @@ pub(super) struct Extras<'a> {
 impl Extras<'_> {
     /// Adds commands to an operation, or replaces it. The number of operations stays, as the cost of the search grows with it.
     pub(super) fn mix_into(&mut self, operation: Operation) -> Operation {
-        if !self.plan.has_publishers && self.plan.family.is_none() {
+        if !self.plan.has_publishers && self.plan.events.is_none() && self.plan.family.is_none() {
             return operation;
         }
         match operation {
@@ -39,6 +39,11 @@ impl Extras<'_> {
                 0 => self.transaction(vec![command]),
                 1 if self.plan.has_publishers => Operation::Run(self.publish()),
                 2 => Operation::Run(self.register_command().unwrap_or(command)),
+                // Most mixes have few commands whose events come from two shards in a later hop.
+                3 if self.plan.events.is_some() => {
+                    let (from, to) = self.plan.mix.two_keys(self.dice);
+                    Operation::Run(Command::Rename(from, to))
+                }
                 _ => Operation::Run(self.mix_into_script(command)),
             },
             other => other,

@@ -131,7 +131,7 @@ impl Plan {
             has_large_value: dice.below(4) == 0,
             search: at_times(dice, &[2_000, 100_000]),
             has_publishers,
-            events: has_events.then(|| one_of(dice, &["Eg$", "Kg$", "KEg$", "Eg$n"])),
+            events: has_events.then(|| one_of(dice, &["Eg$", "Kg$n", "KEg$", "Eg$n"])),
             subscribers: match has_publishers || has_events {
                 true => one_of(dice, &[0, 1, 1, 2, 2, 2, SUBSCRIBERS, SUBSCRIBERS]),
                 false => 0,
