@@ -1,10 +1,13 @@
 //! Payloads that a hop of a transaction moves between shards. Values are moved, not copied: the allocation changes its
 //! owner.
 
+use std::sync::Arc;
+
 use super::args::OwnedArgs;
 use super::error::CommandError;
 use super::look::Found;
 use crate::hyperloglog::Registers;
+use crate::order::{Link, ShardTurn};
 use crate::shard::context::Ttl;
 use crate::shard::parcel::{Loan, Parcel};
 use crate::shard::shard_task::ShardTask;
@@ -72,6 +75,10 @@ pub enum Payload {
     Task(Box<search::Task>),
     /// A task of the server, see [`crate::order::block::OpKind::ShardTask`].
     ShardTask(ShardTask),
+    /// The keys of a blocked command, see [`crate::order::block::OpKind::Link`].
+    Link(Arc<Link>),
+    /// A shard's turn to serve blocked clients, before or after it is taken.
+    Turn(Box<ShardTurn>),
     /// The key's value is cold, and the disk did not return it. No step of a command sees this.
     Unreadable,
     /// The key holds a type that the command can't use.

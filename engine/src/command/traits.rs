@@ -31,6 +31,8 @@ bitflags::bitflags! {
         const SORT_OPTIONS = 1 << 10;
         /// Turns the connection into that of a replica.
         const STARTS_SYNC = 1 << 11;
+        /// A write that is common at keys with blocked clients, and never makes one ready.
+        const UNBLOCKS_NOBODY = 1 << 15;
     }
 }
 

@@ -15,14 +15,15 @@ use super::CoreSet;
 use super::block::{Answer, Block, Client, OpKind, ReplyTo, TransactionId};
 use super::borrowing::{Intake, ScriptTimes};
 use super::hops::{APPLIED, GROUP, LOOKED_UP, TURN, UNLOCKED};
-use super::links::Linked;
+use super::links::Announcements;
 use super::participant::Participant;
 use super::plan::{Owners, Plan, first_key_at, plan_on};
 use super::requests::Requests;
 use super::scattered::ScatteredTable;
-use super::slow::{Measured, Slow};
+use super::slow::Slow;
 use super::stamp::{ShardId, Stamp, Tag};
 use super::transaction::{Outcome, Stage, Transaction, Unit};
+use super::turns::Linked;
 use super::undo::REFUSED;
 use super::waits::Wait;
 use crate::command::args::{Args, OwnedArgs};
@@ -168,6 +169,7 @@ pub struct Core {
     /// Blocking commands of this core's clients.
     pub(super) waits: HashMap<WaiterId, Wait, foldhash::fast::RandomState>,
     pub(super) next_waiter: u64,
+    pub(super) announcements: Announcements,
     /// Scripts that have waited for cold values, with their shards.
     pub(super) repeats: Vec<(ShardId, Block)>,
 }
@@ -197,6 +199,7 @@ impl Core {
             slow: Vec::new(),
             profile: Profile::default(),
             waits: HashMap::default(),
+            announcements: Announcements::default(),
             repeats: Vec::new(),
             next_waiter: u64::from(me.0) << 48,
         }
@@ -246,9 +249,9 @@ impl Core {
         self.transactions.len() + self.scattered.len() + self.queries.under_way()
     }
 
-    /// True if this shard has no lock requests and no replies that are held back.
+    /// True if this shard has no lock requests.
     pub fn is_unlocked(&self) -> bool {
-        self.participant.is_unlocked() && self.participant.is_settled()
+        self.participant.is_unlocked()
     }
 
     /// Takes a turn at [eviction](crate::shard::eviction). Returns false if none is owed, or if the whole shard is locked.
@@ -585,16 +588,13 @@ impl Core {
             units,
             linked: Linked::default(),
 
-            ready: None,
-            serving: None,
             stage: Stage::OneHop,
             remaining: 0,
             clean: true,
             locked: Vec::new(),
             waiter: None,
-            settles: false,
+            meets_waiters: false,
             outcome: None,
-            held_at: Vec::new(),
         })
     }
 
@@ -623,60 +623,9 @@ impl Core {
         TransactionId(self.next_transaction - 1)
     }
 
-    /// Runs a blocked client's command again, over several shards.
-    pub(super) fn begin_again(&mut self, client: Client, caller: Caller, unit: Unit, id: WaiterId) {
-        let request = Request {
-            client,
-            caller,
-            db: unit.db,
-            must_travel: true,
-            now: UnixMillis::default(),
-        };
-        self.begin(request, vec![unit], false, None, Some(id));
-    }
-
     /// Serves clients that are blocked on changed keys. To be called after changes that no command made.
     pub fn serve_touched(&mut self, now: UnixMillis) {
         self.serve_after(now);
-        self.participant.notified.clear();
-    }
-
-    /// Returns the reply, written from `start` on, at once if all consequences of the command have happened. Otherwise
-    /// holds it back until the clients that the command unblocked are served.
-    #[inline]
-    pub(super) fn answer_now_or_later(
-        &mut self,
-        client: Client,
-        command: CommandId,
-        args: &Args<'_>,
-        start: usize,
-        out: &mut Vec<u8>,
-    ) -> Submitted {
-        if self.participant.notified.is_empty() {
-            return Submitted::Done;
-        }
-        let until = std::mem::take(&mut self.participant.notified);
-        let took = self.shard().meter.lap(command);
-        let ended = self.shard_ref().meter.ended();
-        self.copy_shared_reply(out);
-        let replied = out.len() - start;
-        self.note_time(
-            client,
-            command,
-            Measured {
-                took,
-                ended,
-                replied,
-            },
-            args,
-        );
-        let reply = out.split_off(start);
-        let reply_to = ReplyTo::Client(client);
-        let mut block = Block::of_answer(OpKind::Run(command), reply_to, reply, 0);
-        // The duration is recorded above; `RunHeld` prevents a second record.
-        block.ops[0].kind = OpKind::RunHeld(command);
-        self.participant.hold(self.me, block, until);
-        Submitted::Pending
     }
 
     #[inline]
@@ -705,11 +654,11 @@ impl Core {
         if reply == REFUSED {
             transaction.is_refused = true;
         } else if part == TURN {
-            transaction.ready = reply.try_into().ok().map(u64::from_le_bytes).map(WaiterId);
+            transaction.linked.take_answer(payload);
         } else if part == GROUP {
             let answer = integer(reply).unwrap_or_default();
             transaction.clean &= answer > 0;
-            transaction.settles |= answer > 1;
+            transaction.meets_waiters |= answer > 1;
         } else if part != UNLOCKED && part != APPLIED {
             let index = transaction.index(unit);
             let unit = &mut transaction.units[index];
@@ -823,11 +772,10 @@ impl Core {
             Some(waiter) => self.end_attempt(waiter, &mut transaction),
             None => Some(transaction.join()),
         };
-        let settles = transaction.settles && transaction.outcome.is_some();
-        self.unlock(transaction, settles);
+        self.unlock(transaction, false);
     }
 
-    /// Releases the locks. With `settles`, the transaction ends only when the clients that it unblocked are served.
+    /// Releases the locks. With `settles`, the transaction ends only when all shards have done so.
     pub(super) fn unlock(&mut self, mut transaction: Box<Transaction>, settles: bool) {
         let reply_to = match settles {
             true => ReplyTo::Transaction {
@@ -854,16 +802,6 @@ impl Core {
 
     /// Ends a transaction after all its consequences have happened.
     fn end(&mut self, transaction: Box<Transaction>) {
-        if let Some(waiter) = transaction.waiter {
-            match &transaction.outcome {
-                Some(_) => self.send_to_shards(
-                    &transaction.held_at,
-                    OpKind::Settled(waiter),
-                    ReplyTo::Nobody,
-                ),
-                None => self.look_on(waiter, &transaction.held_at),
-            }
-        }
         let outcome = transaction
             .outcome
             .map(|outcome| (transaction.client, outcome));

@@ -81,7 +81,8 @@ impl Core {
         transaction.is_undoable = true;
         let keys = self.keys_of_script(script, args).unwrap_or_default();
         let keys = keys.into_iter().map(|at| args.at(at));
-        transaction.linked.locks = keys.map(|key| self.placed_lock(key)).collect();
+        let locks = keys.map(|key| self.placed_lock(key)).collect();
+        transaction.linked = self.participant.links.behind(locks);
         let id = transaction.id;
         // The script runs on this core's shard, whether it has keys there or not.
         let mut shards = self.shards_of(&transaction, None);
@@ -185,8 +186,12 @@ impl Core {
         exclusive: Exclusive,
         mut task: impl FnMut(ShardId) -> Option<ShardTask>,
     ) {
-        let Some(mut transaction) = self.transactions.remove(&exclusive.0) else {
+        let Some(transaction) = self.transactions.remove(&exclusive.0) else {
             debug_assert!(false, "locks are released once");
+            return;
+        };
+        let Some(mut transaction) = self.serve_before_release(exclusive, transaction, &mut task)
+        else {
             return;
         };
         debug_assert_eq!(transaction.remaining, 0, "no operation is in progress");
@@ -212,9 +217,9 @@ impl Core {
             block.attach(Payload::ShardTask(task));
         }
         transaction.outcome = Some(Outcome::Released(exclusive));
-        // The end of a script waits only for clients that it has unblocked, as with any transaction, and for the log.
+        // The end of a script waits only for the log.
         let awaits_log = self.participant.shard.log.is_awaited;
-        let settles = !transaction.is_undoable || transaction.settles || awaits_log;
+        let settles = !transaction.is_undoable || awaits_log;
         self.participant.shard.log.has_writes_under_way |= !settles;
         self.unlock(transaction, settles);
     }

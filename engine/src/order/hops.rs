@@ -21,7 +21,7 @@ use crate::shard::context::Caller;
 pub(super) const GROUP: u32 = u32::MAX;
 /// The part number of an unlock's answer.
 pub(super) const UNLOCKED: u32 = u32::MAX - 1;
-/// The part number of the answer that names the next blocked client to serve.
+/// The part number of the answer to a shard's turn, see [`super::turns`].
 pub(super) const TURN: u32 = u32::MAX - 2;
 /// The part number of an apply's answer.
 pub(super) const APPLIED: u32 = u32::MAX - 3;
@@ -207,6 +207,9 @@ impl Core {
         }
         transaction.stage = Stage::Locking;
         transaction.locked = shards.to_vec();
+        if watching.is_none() && transaction.locks_only_for_turns() {
+            transaction.begin_turns(self.me());
+        }
         for shard in shards {
             let watcher = watching
                 .filter(|watching| watching.shards(&self.placement).contains(*shard))
@@ -229,7 +232,12 @@ impl Core {
             let words = keys.iter().map(<[u8; 8]>::as_slice);
             let open = block.open_group(group, transaction.caller, reply_to, words);
             transaction.remaining += 1;
-            if !transaction.is_exec {
+            if transaction.stage == Stage::Turns {
+                for unit in 0..transaction.own {
+                    self.send_parts(transaction, unit, Some(*shard), OpKind::RunHeld);
+                }
+                self.send_turn(transaction, *shard);
+            } else if !transaction.is_exec {
                 self.send_gathers(transaction, 0, Some(*shard));
             }
             self.requests[*shard].close_group(open);

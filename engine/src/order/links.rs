@@ -1,136 +1,220 @@
-//! Blocked commands that move an element to a key of another shard (BLMOVE). Every core knows them, so a command that
-//! writes to the source key also locks the target key.
+//! Links: the keys that a blocked command needs together. Every core knows them, so a write to one key locks the others,
+//! too, and serves the command under these locks ([`super::turns`]).
 //!
 //! ```text
-//!   block    found nothing ──> Link to all cores ──> all have answered ──> second try, under locks, then into the queue
-//!   write    locks of its keys, and of the linked targets ──> its parts
-//!              ──> Turn: which client is first? ──> that command's read, decide, apply ──> Turn .. ──> unlock
+//!   found nothing ──> Link to all cores ──> all have answered ──> second look, then into the queues
 //! ```
 //!
-//! Invariants:
-//! - Every core knows of a link before the linked command looks at its keys for the last time. So a later write to the
-//!   source key locks the target key, too.
-//! - No other command runs between a write and the commands that it unblocks, as all of them run under the write's
-//!   locks.
-//! - Shards serve clients one shard at a time, each until no client is ready there. Otherwise one shard could serve the
-//!   first client at a key while another shard serves a command that changes this key, ahead of the second client.
-//! - An outdated link costs unneeded locks, but never an element.
+//! A command needs a link if its keys are on several shards. A move within one of several shards has one, too, as its
+//! element may unblock such a command. That link alone changes nothing for writes. The commands of one core share equal
+//! links, so only the first of a queue's workers has to look twice.
 //!
-//! Some writes lock no linked targets: those that don't name the key (SWAPDB, a script), and those of blocked clients
-//! that are served on one shard (BLMOVE between lists of the same shard). Commands that they unblock run as
-//! transactions of their own, see [`super::waits`].
+//! Invariants:
+//! - Every core knows of a link before the linked command looks at its keys for the last time, and until it has ended.
+//! - An outdated link costs unneeded locks, but never an element.
 
-use hashbrown::HashMap;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use super::block::{Block, OpKind, ReplyTo};
+use hashbrown::{HashMap, HashSet};
+
+use super::block::{OpKind, ReplyTo};
 use super::core::Core;
-use super::hops::TURN;
-use super::lock_table::{Holder, LockKey};
-use super::participant::Participant;
-use super::plan::{Plan, placed_keys};
-use super::serving::Asker;
+use super::lock_table::LockKey;
+use super::serving::waits_of;
 use super::stamp::ShardId;
-use super::transaction::{Stage, Transaction, Unit};
-use crate::command::args::{Args, OwnedArgs};
-use crate::command::execute::key_positions;
+use super::transaction::Transaction;
+use super::turns::Linked;
+use crate::command::args::Args;
+use crate::command::execute::{Positions, key_positions};
 use crate::command::flags::Flags;
-use crate::command::spec::Command;
+use crate::command::payload::Payload;
+use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
+use crate::command::traits::Traits;
+use crate::command::waits::BlockingKind;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
-use crate::shard::waiting::{KeyName, Turn, WaiterId};
-use crate::time::UnixMillis;
+use crate::shard::waiting::WaiterId;
+
+/// Number of links within one shard that a core keeps announced while none of its clients uses them.
+const MOST_IDLE: usize = 256;
 
 /// The shard and the lock of a key.
 pub(super) type PlacedLock = (ShardId, LockKey);
+pub(super) type Set<T> = HashSet<T, foldhash::fast::RandomState>;
+type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
-/// A command that is blocked on its first key and will write to its second key.
-struct Link {
-    waiter: WaiterId,
-    command: CommandId,
-    db: DbIndex,
-    caller: Caller,
-    args: OwnedArgs,
-    source: PlacedLock,
-    target: PlacedLock,
+/// The keys of a blocked command.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub struct Link {
+    /// The keys on which it is blocked, in ascending order.
+    pub(super) sources: Vec<PlacedLock>,
+    /// The key to which it moves an element.
+    target: Option<PlacedLock>,
+    /// True if its shard serves it without a transaction.
+    is_local: bool,
 }
 
-/// The blocked commands that connect keys of different shards.
+struct Known {
+    number: u64,
+    /// Number of cores that have announced the link.
+    homes: usize,
+}
+
+/// The links of all cores.
 #[derive(Default)]
 pub(super) struct Links {
-    by_source: HashMap<LockKey, Vec<Link>, foldhash::fast::RandomState>,
-}
-
-/// The additional locks of a write, for the blocked commands that it may unblock.
-#[derive(Default)]
-pub(super) struct Linked {
-    /// The locks of the written keys and of all linked targets.
-    pub locks: Vec<PlacedLock>,
-    /// Shards with changed source keys that were not yet asked for unblocked clients, in the order of the changes.
-    pub sources: Vec<ShardId>,
-}
-
-impl Linked {
-    pub(super) fn is_empty(&self) -> bool {
-        self.sources.is_empty()
-    }
-
-    fn look_at(&mut self, shard: ShardId) {
-        if !self.sources.contains(&shard) {
-            self.sources.push(shard);
-        }
-    }
+    known: Map<Arc<Link>, Known>,
+    by_source: Map<LockKey, BTreeMap<u64, Arc<Link>>>,
+    /// Number of links that are not local.
+    distant: usize,
+    next: u64,
 }
 
 impl Links {
-    /// True if no linked command is blocked. Writes check only this in the common case.
+    /// True if no write needs further locks. Writes check only this in the common case.
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
-        self.by_source.is_empty()
+        self.distant == 0
     }
 
-    fn add(&mut self, link: Link) {
-        debug_assert!(
-            self.get(link.waiter).is_none(),
-            "a waiter is announced once"
-        );
-        self.by_source.entry(link.source.1).or_default().push(link);
+    pub(super) fn add(&mut self, link: Arc<Link>) {
+        if let Some(known) = self.known.get_mut(&link) {
+            known.homes += 1;
+            return;
+        }
+        let number = self.next;
+        self.next += 1;
+        self.distant += usize::from(!link.is_local);
+        for (_, source) in &link.sources {
+            let links = self.by_source.entry(*source).or_default();
+            links.insert(number, link.clone());
+        }
+        self.known.insert(link, Known { number, homes: 1 });
     }
 
-    pub(super) fn remove(&mut self, waiter: WaiterId) {
-        self.by_source.retain(|_, links| {
-            links.retain(|link| link.waiter != waiter);
-            !links.is_empty()
-        });
-    }
-
-    fn get(&self, waiter: WaiterId) -> Option<&Link> {
-        let mut links = self.by_source.values().flatten();
-        links.find(|link| link.waiter == waiter)
-    }
-
-    /// Finds all keys that may change as a consequence of writing to `keys`: a write unblocks a command, which changes
-    /// its target, which may unblock the next command.
-    fn behind(&self, keys: Vec<PlacedLock>) -> Linked {
-        let written = keys.len();
-        let mut linked = Linked {
-            locks: keys,
-            sources: Vec::new(),
+    pub(super) fn remove(&mut self, link: &Arc<Link>) {
+        let Some(known) = self.known.get_mut(link) else {
+            return;
         };
-        let mut at = 0;
-        while let Some((shard, key)) = linked.locks.get(at).copied() {
-            for link in self.by_source.get(&key).into_iter().flatten() {
-                if at < written {
-                    linked.look_at(shard);
-                }
-                if !linked.locks.contains(&link.target) {
-                    linked.locks.push(link.target);
+        known.homes -= 1;
+        if known.homes > 0 {
+            return;
+        }
+        for (_, source) in &link.sources {
+            if let Some(links) = self.by_source.get_mut(source) {
+                links.remove(&known.number);
+                if links.is_empty() {
+                    self.by_source.remove(source);
                 }
             }
-            at += 1;
         }
-        linked
+        self.distant -= usize::from(!link.is_local);
+        self.known.remove(link);
     }
+
+    /// True if a write to `key` may unblock a command that only a transaction can serve, directly or through moves.
+    pub(super) fn lead_away(&self, key: LockKey) -> bool {
+        if !self.by_source.contains_key(&key) {
+            return false;
+        }
+        let (mut open, mut seen) = (vec![key], Set::default());
+        while let Some(key) = open.pop() {
+            for (_, link) in self.by_source.get(&key).into_iter().flatten() {
+                if !link.is_local {
+                    return true;
+                }
+                let target = link.target.map(|(_, target)| target);
+                open.extend(target.filter(|target| seen.insert(*target)));
+            }
+        }
+        false
+    }
+
+    /// Finds the locks that a write to `keys` needs, these included: it unblocks a command, which may fill its target, which
+    /// may unblock the next command.
+    pub(super) fn behind(&self, keys: Vec<PlacedLock>) -> Linked {
+        if self.is_empty() || !keys.iter().any(|(_, key)| self.lead_away(*key)) {
+            return Linked::of(keys, None);
+        }
+        let (mut filled, mut followed) = (Set::default(), Set::default());
+        let (mut locks, mut open) = (keys.clone(), keys);
+        while let Some((_, key)) = open.pop() {
+            let links = self.by_source.get(&key);
+            let is_new = filled.insert(key);
+            for (number, link) in links.filter(|_| is_new).into_iter().flatten() {
+                if followed.insert(*number) {
+                    locks.extend(link.sources.iter().chain(&link.target));
+                    open.extend(link.target);
+                }
+            }
+        }
+        locks.sort_unstable();
+        locks.dedup();
+        Linked::of(locks, Some(filled))
+    }
+}
+
+/// A link that a core has sent to all.
+#[derive(Default)]
+struct Announcement {
+    users: usize,
+    /// The first command that was submitted after all cores knew the link. `None` until they do.
+    known_from: Option<WaiterId>,
+    /// The commands that look at their keys again as soon as all cores know it.
+    pending: Vec<WaiterId>,
+    /// Number of cores that have not answered.
+    unanswered: usize,
+}
+
+/// The links of a core's own clients.
+#[derive(Default)]
+pub(super) struct Announcements {
+    all: Map<Arc<Link>, Announcement>,
+    /// Those without users, oldest first.
+    idle: Vec<Arc<Link>>,
+}
+
+impl Announcements {
+    /// The first command that was submitted after all cores knew `link`.
+    pub(super) fn known_from(&self, link: &Arc<Link>) -> Option<WaiterId> {
+        self.all.get(link)?.known_from
+    }
+
+    /// Adds a user of a link that all cores know, or learn without a message. Returns true if they have to learn it.
+    pub(super) fn join(&mut self, link: &Arc<Link>) -> bool {
+        let announcement = self.all.entry(link.clone()).or_default();
+        if announcement.users == 0
+            && let Some(at) = self.idle.iter().rposition(|idle| idle == link)
+        {
+            self.idle.remove(at);
+        }
+        announcement.users += 1;
+        let is_new = announcement.known_from.is_none();
+        announcement.known_from.get_or_insert(WaiterId(0));
+        is_new
+    }
+}
+
+/// The indices of the keys at which a command may unblock another one.
+pub(super) fn filled_keys(row: &Command, args: &Args<'_>) -> Positions {
+    if !row.flags.contains(Flags::WRITE) || row.has(Traits::UNBLOCKS_NOBODY) {
+        return Positions::new();
+    }
+    let keys = key_positions(row.keys, args);
+    match row.run {
+        Run::Blocking(waits) if waits.kind == BlockingKind::Move => {
+            keys.into_iter().skip(1).collect()
+        }
+        Run::Blocking(_) => Positions::new(),
+        _ => keys,
+    }
+}
+
+/// True if a command may change all keys, as SWAPDB and FLUSHALL do.
+fn changes_all(row: &Command) -> bool {
+    row.flags.contains(Flags::WRITE) && matches!(row.run, Run::EveryShard { .. })
 }
 
 impl Core {
@@ -138,240 +222,132 @@ impl Core {
         (self.placement().of_key(key), self.participant.lock_key(key))
     }
 
-    /// Adds the keys of a command to `keys`, if it writes.
-    fn written(&self, row: &Command, args: &Args<'_>, keys: &mut Vec<PlacedLock>) {
-        if row.flags.contains(Flags::WRITE) {
-            let written = key_positions(row.keys, args).into_iter();
-            keys.extend(written.map(|at| self.placed_lock(args.at(at))));
-        }
-    }
-
-    /// True if a command may unblock another one that needs a lock on another shard.
+    /// True if a command may unblock another one that only a transaction can serve.
     #[inline]
     pub(super) fn is_linked(&self, row: &Command, args: &Args<'_>) -> bool {
-        let links = &self.participant.links;
-        if links.is_empty() {
-            return false;
-        }
-        let mut keys = Vec::new();
-        self.written(row, args, &mut keys);
-        keys.iter()
-            .any(|(_, key)| links.by_source.contains_key(key))
+        !self.participant.links.is_empty() && self.meets_link(row, args)
     }
 
-    /// Returns the additional locks that a transaction needs.
+    #[inline(never)]
+    fn meets_link(&self, row: &Command, args: &Args<'_>) -> bool {
+        changes_all(row) || self.are_linked(&filled_keys(row, args), args)
+    }
+
+    /// As [`Core::is_linked`], for writes to the keys with these indices.
+    pub(super) fn are_linked(&self, keys: &[usize], args: &Args<'_>) -> bool {
+        let links = &self.participant.links;
+        let leads_away = |at: &usize| links.lead_away(self.participant.lock_key(args.at(*at)));
+        !links.is_empty() && keys.iter().any(leads_away)
+    }
+
+    /// Returns the additional locks that a transaction needs, and the shards on which it serves blocked clients.
     pub(super) fn links_behind(&self, transaction: &Transaction) -> Linked {
-        let links = &self.participant.links;
-        let mut keys = Vec::new();
-        if !links.is_empty() {
-            for unit in &transaction.units {
-                if let Some(row) = unit.row() {
-                    self.written(row, &unit.args.as_args(), &mut keys);
-                }
-            }
+        if self.participant.links.is_empty() {
+            return Linked::default();
         }
-        links.behind(keys)
+        let mut keys = Vec::new();
+        for unit in &transaction.units {
+            let Some(row) = unit.row() else { continue };
+            // A command with invalid arguments has its reply already, and locks nothing.
+            if changes_all(row) && unit.reply.is_empty() {
+                let mut linked = Linked::default();
+                linked.look_at(ShardId::first(self.placement.shards()));
+                return linked;
+            }
+            let args = unit.args.as_args();
+            let filled = filled_keys(row, &args).into_iter();
+            keys.extend(filled.map(|at| self.placed_lock(args.at(at))));
+        }
+        self.links_behind_keys(&keys)
     }
 
-    /// Serves the commands that a transaction has unblocked, one after the other, under its locks. Returns the
-    /// transaction when none is left.
-    pub(super) fn serve_linked(
-        &mut self,
-        mut transaction: Box<Transaction>,
-    ) -> Option<Box<Transaction>> {
-        let goes_on = match transaction.stage {
-            Stage::Turns if transaction.ready.is_some() => self.serve_ready(&mut transaction),
-            Stage::Turns => {
-                transaction.linked.sources.remove(0);
-                self.ask_who_is_ready(&mut transaction)
-            }
-            _ => self.reply_to_served(&mut transaction) && self.ask_who_is_ready(&mut transaction),
-        };
-        if goes_on {
-            self.transactions.insert(transaction.id, transaction);
+    /// As [`Core::links_behind`], for writes to `keys`.
+    pub(super) fn links_behind_keys(&self, keys: &[PlacedLock]) -> Linked {
+        let mut linked = self.participant.links.behind(keys.to_vec());
+        if !linked.has_links() {
+            return Linked::default();
+        }
+        linked.look_at(keys.iter().map(|(shard, _)| *shard));
+        linked
+    }
+
+    /// The link that a command needs in order to block, if it needs one.
+    pub(super) fn link_of(
+        &self,
+        command: CommandId,
+        args: &Args<'_>,
+        is_local: bool,
+    ) -> Option<Arc<Link>> {
+        let moves = waits_of(command)?.kind == BlockingKind::Move;
+        if is_local && (!moves || self.placement.shards() == 1) {
             return None;
         }
-        transaction.units.truncate(transaction.own);
-        Some(transaction)
+        let keys = key_positions(table().row(command).keys, args).into_iter();
+        let mut sources: Vec<_> = keys.map(|at| self.placed_lock(args.at(at))).collect();
+        let target = sources.pop_if(|_| moves);
+        sources.sort_unstable();
+        sources.dedup();
+        Some(Arc::new(Link {
+            sources,
+            target,
+            is_local,
+        }))
     }
 
-    /// Asks the next shard for the client to serve. Returns false if no shard is left.
-    ///
-    /// The request counts as a unit of the transaction. So the changes that the shard makes while it serves clients are
-    /// logged after earlier units and before later ones.
-    fn ask_who_is_ready(&mut self, transaction: &mut Transaction) -> bool {
-        let Some(shard) = transaction.linked.sources.first().copied() else {
-            return false;
-        };
-        let reply_to = ReplyTo::Transaction {
-            id: transaction.id,
-            unit: transaction.number(transaction.units.len()),
-            part: TURN,
-        };
-        let turn = Unit::session(DbIndex(0), self.me());
-        transaction.units.push(turn);
-        self.requests.begin();
-        let (kind, words) = (OpKind::ServeBlocked(transaction.id), std::iter::empty());
-        let block = &mut self.requests[shard];
-        block.push(kind, DbIndex(0), transaction.caller, reply_to, words);
-        debug_assert_eq!(transaction.remaining, 0, "one turn after the other");
-        transaction.remaining = 1;
-        transaction.stage = Stage::Turns;
-        true
-    }
-
-    /// Begins to serve the client that a shard has named. Its command changes the target key.
-    fn serve_ready(&mut self, transaction: &mut Transaction) -> bool {
-        let waiter = transaction.ready.take();
-        let Some(link) = waiter.and_then(|waiter| self.participant.links.get(waiter)) else {
-            return false;
-        };
-        debug_assert!(
-            transaction.linked.locks.contains(&link.target),
-            "a command is registered on all cores before it blocks"
-        );
-        let (shard, target) = link.target;
-        if self.participant.links.by_source.contains_key(&target) {
-            transaction.linked.look_at(shard);
-        }
-        let row = table().row(link.command);
-        let plan = Plan::Steps(placed_keys(row, &link.args.as_args(), &self.placement));
-        let shards = self.placement.shards();
-        let mut unit = Unit::new(link.command, link.db, link.args.clone(), plan, shards);
-        unit.caller = Some(link.caller);
-        let index = transaction.units.len();
-        transaction.serving = waiter;
-        transaction.units.push(unit);
-        transaction.stage = Stage::Running {
-            next: index + 1,
-            gathering: true,
-        };
-        self.requests.begin();
-        self.send_gathers(transaction, index, None);
-        true
-    }
-
-    /// Sends the reply to the client that was served. Returns false if the client stays blocked; the reply is empty
-    /// then.
-    fn reply_to_served(&mut self, transaction: &mut Transaction) -> bool {
-        let (Some(waiter), Some(unit)) = (transaction.serving.take(), transaction.units.last())
-        else {
-            return true;
-        };
-        let Plan::Steps(keys) = &unit.plan else {
-            return false;
-        };
-        let (kind, reply) = (OpKind::Served(waiter), unit.reply.as_slice());
-        let (caller, words) = (transaction.caller, std::iter::once(reply));
-        self.requests[keys[0].1].push(kind, unit.db, caller, ReplyTo::Nobody, words);
-        unit.waits.is_none()
-    }
-}
-
-impl Participant {
-    /// Registers a command that is about to block on one key and needs another one.
-    pub(super) fn learn(&mut self, asker: Asker, args: &Args<'_>) {
-        let keys = key_positions(table().row(asker.command).keys, args);
-        let placed = |at: usize| {
-            let key = args.at(at);
-            (self.shard.owned_slots().owner(key), self.lock_key(key))
-        };
-        if let [source, target] = keys[..] {
-            let link = Link {
-                waiter: asker.id,
-                command: asker.command,
-                db: asker.db,
-                caller: asker.caller,
-                args: OwnedArgs::copy(args),
-                source: placed(source),
-                target: placed(target),
-            };
-            self.links.add(link);
+    /// Adds a user to a link that not all cores know yet. The first user sends it to them.
+    pub(super) fn announce(&mut self, id: WaiterId, link: &Arc<Link>) {
+        let announcement = self.announcements.all.entry(link.clone()).or_default();
+        announcement.users += 1;
+        announcement.pending.push(id);
+        if announcement.users == 1 {
+            announcement.unanswered = self.active.iter().count();
+            self.send_link(link, OpKind::Link(id), ReplyTo::Waiter(id));
         }
     }
 
-    /// Serves the clients that are blocked on keys that `holder` has changed. Stops at the first one that needs a key
-    /// of another shard, and returns it. All changed keys are marked for another check, beginning with that client's
-    /// key: in the next turn, and when the holder releases its locks.
-    pub(super) fn turn(&mut self, holder: Holder, now: UnixMillis) -> Option<WaiterId> {
-        let (mut looked_at, mut others, mut first) = (Vec::new(), Vec::new(), None);
-        while first.is_none() && self.shard.waiting.has_touched() {
-            for name in self.shard.waiting.take_touched() {
-                if !self.locks.is_held_by(self.lock_key(&name.key), holder) {
-                    others.push(name);
-                    continue;
-                }
-                if first.is_none() {
-                    first = self.serve_up_to_linked(&name, holder, now);
-                    if first.is_some() {
-                        self.shard.waiting.touch(name.db, &name.key);
-                    }
-                }
-                looked_at.push(name);
-            }
+    /// Counts an answer to the announcement that `id` has sent. Returns the commands that can look at their keys now.
+    pub(super) fn confirm(&mut self, id: WaiterId, link: &Arc<Link>) -> Vec<WaiterId> {
+        let Some(announcement) = self.announcements.all.get_mut(link) else {
+            return Vec::new();
+        };
+        if announcement.unanswered == 0 {
+            announcement.known_from = Some(WaiterId(self.next_waiter));
+            return std::mem::take(&mut announcement.pending);
         }
-        let waiting = &mut self.shard.waiting;
-        let again = looked_at.iter();
-        again.for_each(|name| waiting.touch(name.db, &name.key));
-        others.into_iter().for_each(|name| waiting.put_off(name));
-        first
+        announcement.unanswered -= 1;
+        if announcement.unanswered == 0 {
+            self.send_to_shards(&[self.me()], OpKind::LinkBarrier(id), ReplyTo::Waiter(id));
+        }
+        Vec::new()
     }
 
-    fn serve_up_to_linked(
-        &mut self,
-        name: &KeyName,
-        holder: Holder,
-        now: UnixMillis,
-    ) -> Option<WaiterId> {
-        let (now, mut from) = (self.time_of_service(name, now), 0);
-        self.shard.fetch_blocking(name.db, &name.key, now).ok()?;
-        while let Some((arrival, id, _)) = self.next_ready(name, from, now) {
-            from = arrival + 1;
-            let waiter = self.shard.waiting.get_mut(id)?;
-            if waiter.is_distant() {
-                if waiter.is_notified {
-                    return None;
-                }
-                if waiter.is_barred {
-                    self.serve_here(id, &name.key, now);
-                    continue;
-                }
-                waiter.turn = Turn::Begun;
-                return Some(id);
-            }
-            // A client that waits on several shards needs a reservation, which is impossible while the key is locked.
-            if !waiter.is_local && waiter.kind.takes() {
-                return None;
-            }
-            if !waiter.kind.needs_one_key() && self.needs_held_key(id, Some(holder)) {
-                return None;
-            }
-            self.serve_here(id, &name.key, now);
-        }
-        None
-    }
-
-    /// Ends the serving of a client by a transaction. `reply` is empty if the client stays blocked.
-    pub(super) fn end_turn(&mut self, id: WaiterId, reply: Vec<u8>, now: UnixMillis) {
-        let Some(waiter) = self.shard.waiting.get_mut(id) else {
-            debug_assert!(false, "only blocked clients are served");
+    /// Removes a user of a link. A local link stays for the next command, as it costs writes nothing.
+    pub(super) fn unlink(&mut self, mut link: Arc<Link>) {
+        let Announcements { all, idle } = &mut self.announcements;
+        let Some(announcement) = all.get_mut(&link) else {
             return;
         };
-        let (command, turn) = (waiter.command, std::mem::take(&mut waiter.turn));
-        let (kind, reply) = match turn {
-            _ if !reply.is_empty() => {
-                self.look_again(id, true);
-                let waiter = id;
-                (OpKind::TryBlocking { command, waiter }, reply)
+        announcement.users -= 1;
+        if announcement.users > 0 {
+            return;
+        }
+        if link.is_local {
+            idle.push(link);
+            if idle.len() <= MOST_IDLE {
+                return;
             }
-            Turn::Last => {
-                self.leave(id, true, now);
-                let (waiter, is_settled) = (id, true);
-                (OpKind::Leave { waiter, is_settled }, b":1\r\n".to_vec())
-            }
-            Turn::Ahead | Turn::Begun => return,
-        };
-        let block = Block::of_answer(kind, ReplyTo::Waiter(id), reply, 0);
-        self.late.push((id.home(), block));
+            link = idle.remove(0);
+        }
+        all.remove(&link);
+        self.send_link(&link, OpKind::Unlink, ReplyTo::Nobody);
+    }
+
+    fn send_link(&mut self, link: &Arc<Link>, kind: OpKind, reply_to: ReplyTo) {
+        self.requests.begin();
+        for core in self.active.iter() {
+            let (block, words) = (&mut self.requests[core], std::iter::empty());
+            block.push(kind, DbIndex(0), Caller::default(), reply_to, words);
+            block.attach(Payload::Link(link.clone()));
+        }
     }
 }

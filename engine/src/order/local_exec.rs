@@ -79,10 +79,6 @@ impl LocalExec {
     /// Serves the clients that the commands have unblocked.
     pub fn end(self, core: &mut Core) {
         core.serve_after(self.request.now);
-        debug_assert!(
-            core.participant.notified.is_empty(),
-            "one shard serves all clients at once"
-        );
         core.shard().meter.resume(self.paused);
     }
 }

@@ -9,6 +9,8 @@
 //! - A request for the whole shard is granted exactly when there is no earlier request.
 //! - A reservation precedes all requests, even older ones, and is granted at once. It is made only on a key that is not
 //!   locked.
+//! - A request that names a [tied](LockTable::tie) key names the lock `TIE`, too. So work on all tied keys runs in the
+//!   order of its requests, and the holder of one may use the others.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,11 +18,15 @@ use hashbrown::HashMap;
 use smallvec::SmallVec;
 
 use crate::effect::log_position::LogPosition;
+use crate::shard::waiting::WaiterId;
 use crate::spares::room_for;
 
 /// Hash of a key to be locked. Two keys with the same hash only wait for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LockKey(pub u64);
+
+/// The lock that all tied keys share. A collision with the lock of a key does no harm.
+const TIE: LockKey = LockKey(u64::MAX);
 
 /// The owner of a request: a transaction, or a number given out for an operation that waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -80,6 +86,9 @@ pub struct LockTable {
     everything: VecDeque<Sequence>,
     next: Sequence,
     reservations: Sequence,
+    ties: Map<WaiterId, LockKeys>,
+    /// The keys in `ties`, with the number of their mentions.
+    tied: Map<LockKey, usize>,
 }
 
 impl LockTable {
@@ -94,13 +103,69 @@ impl LockTable {
         self.sequence_of.shrink_to(room_for(self.sequence_of.len()));
         self.queues.shrink_to(room_for(self.queues.len()));
         self.everything.shrink_to(room_for(self.everything.len()));
+        self.ties.shrink_to(room_for(self.ties.len()));
+        self.tied.shrink_to(room_for(self.tied.len()));
+    }
+
+    /// Ties the keys of a blocking command for all later requests, unless that has happened.
+    pub fn tie(&mut self, waiter: WaiterId, keys: LockKeys) {
+        self.ties.entry(waiter).or_insert_with(|| {
+            for key in &keys {
+                *self.tied.entry(*key).or_default() += 1;
+            }
+            keys
+        });
+    }
+
+    /// Ends the tie of a command, if it has one.
+    pub fn untie(&mut self, waiter: WaiterId) {
+        for key in self.ties.remove(&waiter).unwrap_or_default() {
+            if let Some(count @ 2..) = self.tied.remove(&key) {
+                self.tied.insert(key, count - 1);
+            }
+        }
+    }
+
+    /// The further lock that a request for `keys` needs.
+    #[inline]
+    fn tie_of(&self, keys: &[LockKey]) -> Option<&'static LockKey> {
+        let is_tied = |key| self.tied.contains_key(key);
+        (!self.tied.is_empty() && keys.iter().any(is_tied)).then_some(&TIE)
+    }
+
+    /// True if `waiter` has tied keys, and an earlier request than that of `holder` may use them. Only a holder that has
+    /// [seized](LockTable::seize) the shard can meet that.
+    pub fn lacks_tie(&self, holder: Holder, waiter: WaiterId) -> bool {
+        let place = self.position_of(holder);
+        self.ties.contains_key(&waiter)
+            && place.is_some_and(|place| self.is_named_before(TIE, place))
+    }
+
+    fn is_named_before(&self, key: LockKey, place: LogPosition) -> bool {
+        let first = self.queues.get(&key).and_then(|queue| queue.first());
+        first.is_some_and(|first| self.requests[first].place < place)
+    }
+
+    /// True if `holder` has locked `key` at its place in the order, and no other one may have changed it since.
+    pub fn is_changed_only_by(&self, key: LockKey, holder: Holder) -> bool {
+        let Some(sequence) = self.sequence_of.get(&holder) else {
+            return false;
+        };
+        let request = &self.requests[sequence];
+        match request.scope {
+            Scope::Keys(_) => *sequence >= 0 && self.is_held_by(key, holder),
+            Scope::Everything => {
+                self.holder_of_everything() == Some(holder)
+                    && !self.is_named_before(key, request.place)
+            }
+        }
     }
 
     /// True if a command over `scope` could run right now without a request of its own.
     pub fn is_free(&self, scope: &Scope) -> bool {
         match scope {
             Scope::Keys(keys) => {
-                self.everything.is_empty() && keys.iter().all(|key| !self.queues.contains_key(key))
+                self.everything.is_empty() && keys.iter().all(|key| !self.is_named(*key))
             }
             Scope::Everything => self.requests.is_empty(),
         }
@@ -111,9 +176,10 @@ impl LockTable {
         self.requests.values().map(|request| request.holder)
     }
 
-    /// True if a request names `key`, granted or not.
+    /// True if a request names `key` or a key that is tied to it, granted or not.
     pub fn is_named(&self, key: LockKey) -> bool {
-        self.queues.contains_key(&key)
+        let is_requested = |key| self.queues.contains_key(key);
+        is_requested(&key) || self.tie_of(&[key]).is_some_and(is_requested)
     }
 
     /// True if `key` is locked, alone or with the whole shard.
@@ -154,19 +220,6 @@ impl LockTable {
         reserved
             .chain(asked.map(|(_, request)| request.place))
             .min()
-    }
-
-    /// The lowest log position among the requests that wait for `key`, alone or with the whole shard.
-    pub fn first_waiting(&self, key: LockKey) -> Option<LogPosition> {
-        let first_of = |queue: &mut dyn Iterator<Item = &Sequence>| {
-            let mut requests = queue.map(|sequence| &self.requests[sequence]);
-            let waiting = requests.find(|request| !request.granted);
-            waiting.map(|request| request.place)
-        };
-        let on_key = self.queues.get(&key);
-        let on_key = on_key.and_then(|queue| first_of(&mut queue.iter()));
-        let on_all = first_of(&mut self.everything.iter());
-        on_key.into_iter().chain(on_all).min()
     }
 
     /// Locks `key`, which must not be locked, for `holder`, ahead of all requests that wait for it.
@@ -225,7 +278,8 @@ impl LockTable {
             |sequence: &Sequence| *sequence >= position.before || Some(*sequence) == position.own;
         match scope {
             Scope::Keys(keys) => {
-                let mut queues = keys.iter().filter_map(|key| self.queues.get(key));
+                let keys = keys.iter().chain(self.tie_of(keys));
+                let mut queues = keys.filter_map(|key| self.queues.get(key));
                 self.everything.iter().all(is_later)
                     && queues.all(|queue| queue.iter().all(is_later))
             }
@@ -247,6 +301,8 @@ impl LockTable {
         );
         match &mut scope {
             Scope::Keys(keys) => {
+                let tie = self.tie_of(keys);
+                keys.extend(tie.copied());
                 keys.sort_unstable();
                 keys.dedup();
                 for key in keys {

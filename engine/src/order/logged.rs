@@ -4,12 +4,11 @@
 //! - While the log is read, its position is set before a command runs.
 //! - No entry is recorded below the position that [`Participant::logged_below`] has returned: unfinished requests are
 //!   in the lock table with their positions, and later requests have later positions.
-//! - A blocked client that is served at a key gets a position after all earlier operations on the key, and before those
-//!   that wait for the key. While a transaction holds the key, that is a position within the transaction, which may
-//!   change the key again.
+//! - A blocked client is served directly behind the position of the unit that has unblocked it, or within that unit if it
+//!   takes [turns](super::turns).
 
 use super::block::{Block, Op, OpKind, ReplyTo};
-use super::lock_table::{Holder, LockKey};
+use super::lock_table::Holder;
 use super::participant::Participant;
 use super::stamp::Stamp;
 use crate::command::args::Args;
@@ -161,12 +160,6 @@ impl Participant {
         self.shard.log.message(self.now.place, db, words);
         self.now.unit = unit;
         self.shard.log.position = standing;
-    }
-
-    /// The log position of a client that is served at a key now.
-    pub(super) fn service_position(&self, key: LockKey) -> LogPosition {
-        let waiting = self.locks.first_waiting(key);
-        waiting.map_or(self.now.place, LogPosition::before)
     }
 
     /// Sets the position of a blocked client's command to directly after `place`.

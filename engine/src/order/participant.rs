@@ -21,7 +21,7 @@ use super::lookahead::Lookahead;
 use super::packed::Unpacking;
 use super::paused_script::Paused;
 use super::script::ScriptRunner;
-use super::serving::{Asker, Held};
+use super::serving::Asker;
 use super::snapshot_reservations::SnapshotReservation;
 use super::stamp::ShardId;
 use super::undo::{Uncommitted, holder_of};
@@ -35,7 +35,6 @@ use crate::effect::log_position::LogPosition;
 use crate::keyspace::key::Key;
 use crate::shard::context::ShardContext;
 use crate::shard::known_key::KnownKey;
-use crate::shard::waiting::WaiterId;
 use crate::shard::watch::WatcherId;
 use crate::shard::{DbIndex, Shard};
 use crate::spares::room_for;
@@ -80,13 +79,10 @@ pub struct Participant {
     /// Blocks to be sent to other cores: operations that had to wait and have run since, and messages to the home cores
     /// of blocked clients.
     pub(super) late: Vec<(ShardId, Block)>,
-    /// Blocked clients that the last unit of work made ready, if their commands change further keys.
-    pub(super) notified: Vec<WaiterId>,
-    pub(super) held: Vec<Held>,
     pub(super) links: Links,
     pub(super) now: Now,
     /// The last holder that locked the whole shard, and the time at which its operations run.
-    stopped: Option<(Holder, UnixMillis)>,
+    pub(super) stopped: Option<(Holder, UnixMillis)>,
     /// The interpreter of scripts.
     pub(super) script_runner: Option<Box<dyn ScriptRunner>>,
     /// The script that is paused here.
@@ -112,8 +108,6 @@ impl Participant {
             watched: HashMap::default(),
             next_passing: PASSING,
             late: Vec::new(),
-            notified: Vec::new(),
-            held: Vec::new(),
             links: Links::default(),
             now: Now::default(),
             stopped: None,
@@ -136,11 +130,6 @@ impl Participant {
         self.locks.release_unused();
         self.parked.shrink_to(room_for(self.parked.len()));
         self.watched.shrink_to(room_for(self.watched.len()));
-    }
-
-    /// True if no reply is held back.
-    pub fn is_settled(&self) -> bool {
-        self.held.is_empty()
     }
 
     /// True if there is no lock request. Then a local command may run without a check of its keys.
@@ -220,13 +209,6 @@ impl Participant {
             };
             if self.shard.waiting.has_touched() {
                 self.serve_touched(now);
-            }
-            if !self.notified.is_empty() {
-                let until = std::mem::take(&mut self.notified);
-                let answers = block.split_answered(index, count);
-                if let Some(answers) = answers {
-                    self.hold(from, answers, until);
-                }
             }
             index += count;
         }
@@ -365,19 +347,24 @@ impl Participant {
             | OpKind::Enqueue { .. }
             | OpKind::ShardTask => self.run_ops(block, first, count, turn),
             // These operations release others that wait, so they must not wait for a lock themselves.
-            OpKind::Serve(_)
-            | OpKind::StillBlocked(_)
-            | OpKind::Leave { .. }
-            | OpKind::Settled(_)
+            OpKind::StillBlocked(_)
+            | OpKind::Leave(_)
             | OpKind::Bar { .. }
-            | OpKind::Link { .. }
-            | OpKind::Unlink(_)
+            | OpKind::Link(_)
+            | OpKind::Unlink
             | OpKind::LinkBarrier(_)
             | OpKind::ServeBlocked(_)
             | OpKind::Served(_)
             | OpKind::Undo(_)
-            | OpKind::Ready(_) => self.run_ops(block, first, count, turn),
+            | OpKind::Ready => self.run_ops(block, first, count, turn),
             OpKind::Run(_) if self.locks.is_empty() => self.run_ops(block, first, count, turn),
+            // While it waits for a lock or for the disk, later requests arrive that will find it blocked.
+            OpKind::TryBlocking {
+                command, waiter, ..
+            } if !self.locks.is_empty() || self.shard.tier.is_some() => {
+                self.tie(waiter, command, &block.args(&block.ops[first]));
+                self.run_when_free(from, block, first, count, LockKeys::new(), now);
+            }
             OpKind::Run(_)
             | OpKind::Step(_)
             | OpKind::Script(_)
@@ -557,8 +544,11 @@ impl Participant {
                 }
             }
             let (start, changes) = (block.replies.len(), self.shard.changes);
-            // A server task may start to record the log.
-            if self.shard.log.is_read || matches!(block.ops[index].kind, OpKind::ShardTask) {
+            // A server task may start to record the log. Keys serve blocked clients in the order of their commands.
+            if self.shard.log.is_read
+                || !self.shard.waiting.is_empty()
+                || matches!(block.ops[index].kind, OpKind::ShardTask)
+            {
                 self.set_position(&block.ops[index]);
             }
             if matches!(block.ops[index].kind, OpKind::Script(_)) {
@@ -697,10 +687,14 @@ impl Participant {
                 block.replies.extend_from_slice(b"+OK\r\n");
             }
             OpKind::Unwatch(watcher) => self.shard.watch.unwatch(watcher),
-            OpKind::TryBlocking { command, waiter } => {
+            OpKind::TryBlocking {
+                command,
+                waiter,
+                may_block,
+            } => {
                 let (args, replies) = block.args_and_replies(index);
                 let asker = asker(waiter, command);
-                self.try_here(asker, &args, now, replies);
+                self.try_here(asker, may_block, &args, now, replies);
                 block.done_mut(index).took = self.shard.meter.lap(command);
             }
             OpKind::Enqueue { command, waiter } => {
@@ -708,38 +702,40 @@ impl Participant {
                 let asker = asker(waiter, command);
                 self.wait(asker, words, false);
             }
-            OpKind::Serve(waiter) => {
-                let mut reply = Vec::new();
-                self.shard.meter.forget();
-                self.serve_reserved(waiter, now, &mut reply);
-                block.done_mut(index).took = self.shard.meter.took();
-                block.replies.extend_from_slice(&reply);
+            OpKind::Link(_) => {
+                if let Payload::Link(link) = block.take_payload(index) {
+                    self.links.add(link);
+                }
             }
-            OpKind::Link { command, waiter } => {
-                let asker = asker(waiter, command);
-                self.learn(asker, &block.args(&block.ops[index]));
+            OpKind::Unlink => {
+                if let Payload::Link(link) = block.take_payload(index) {
+                    self.links.remove(&link);
+                }
             }
-            OpKind::Unlink(waiter) => self.links.remove(waiter),
             OpKind::LinkBarrier(_) => {}
             OpKind::ServeBlocked(transaction) => {
-                if let Some(waiter) = self.turn(Holder(transaction.0), now) {
-                    block.replies.extend_from_slice(&waiter.0.to_le_bytes());
+                if let Payload::Turn(mut turn) = block.take_payload(index) {
+                    self.turn(Holder(transaction.0), &mut turn, now);
+                    block.set_payload(index, Payload::Turn(turn));
                 }
             }
             OpKind::Undo(transaction) => self.end_script(Holder(transaction.0), false),
             OpKind::Served(waiter) => {
                 let reply = block.args(&block.ops[index]).get(0).unwrap_or_default();
-                self.end_turn(waiter, reply.to_vec(), now);
+                self.end_turn(waiter, reply.to_vec());
             }
-            OpKind::StillBlocked(waiter) => self.missed(waiter, now),
-            OpKind::Settled(waiter) => self.settled(waiter),
+            OpKind::StillBlocked(waiter) => {
+                if let Some(waiter) = self.shard.waiting.get_mut(waiter) {
+                    waiter.is_notified = false;
+                }
+            }
             OpKind::Bar { waiter, is_barred } => {
                 if let Some(waiter) = self.shard.waiting.get_mut(waiter) {
                     waiter.is_barred = is_barred;
                 }
             }
-            OpKind::Leave { waiter, is_settled } => {
-                let was_here = self.leave(waiter, is_settled, now);
+            OpKind::Leave(waiter) => {
+                let was_here = self.leave(waiter).is_some();
                 let reply: &[u8] = if was_here { b":1\r\n" } else { b":0\r\n" };
                 block.replies.extend_from_slice(reply);
             }
@@ -749,7 +745,7 @@ impl Participant {
                 }
             }
             OpKind::Script(_) => {}
-            OpKind::Ready(_) => unreachable!("`Ready` is only an answer"),
+            OpKind::Ready => unreachable!("`Ready` is only an answer"),
             OpKind::Unlock(_) | OpKind::Packed => unreachable!("{kind:?} is never part of a group"),
         }
         true

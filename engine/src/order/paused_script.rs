@@ -53,7 +53,7 @@ impl Participant {
         };
         let mut uncommitted = Uncommitted::default();
         uncommitted.begin(&mut self.shard);
-        let reach = Reach::Here(standing, &mut uncommitted);
+        let reach = Reach::Here(standing, &mut uncommitted, &self.links);
         let mut script_shard =
             ScriptShard::new(&mut self.shard, &self.locks, reach, now).during(self.loan);
         let mut ran = script_runner.run(start, &mut script_shard, out);
@@ -105,7 +105,7 @@ impl Participant {
         };
         self.shard.log.position = paused.place;
         paused.uncommitted.begin(&mut self.shard);
-        let reach = Reach::Here(paused.standing, &mut paused.uncommitted);
+        let reach = Reach::Here(paused.standing, &mut paused.uncommitted, &self.links);
         let mut script_shard = ScriptShard::new(&mut self.shard, &self.locks, reach, paused.now);
         let mut reply = Vec::new();
         let ran = script_runner.go_on(&mut script_shard, &mut reply);
@@ -136,14 +136,9 @@ impl Participant {
             let took = self.shard.meter.record_since(command, began);
             (block.done_mut(0).took, block.ended) = (took, self.shard.meter.ended());
         }
-        // The reply is sent before those of the clients that waited, or is held back until the clients that the script
-        // unblocked are served.
-        let at = self.late.len();
+        // The reply is sent before those of the clients that waited.
+        self.late.push((from, block));
         self.end(std::iter::once(holder), now);
-        match std::mem::take(&mut self.notified) {
-            notified if notified.is_empty() => self.late.insert(at, (from, block)),
-            notified => self.hold(from, block, notified),
-        }
     }
 
     /// Runs the script that is an operation of `block`. Returns true if it will be answered later.
@@ -191,14 +186,13 @@ impl Core {
         };
         let mut shards = keys.iter().map(|at| self.placement.of_key(args.at(*at)));
         let shard = shards.next().unwrap_or(self.placement.nearest(self.me()));
-        if shards.any(|other| other != shard) {
+        if shards.any(|other| other != shard) || self.are_linked(&keys, args) {
             return Submitted::NeedsKeyLocks;
         }
         if self.must_send(shard, request, row, args) {
             self.send_script(request, command, args, shard);
             return Submitted::PendingAlone;
         }
-        let start = out.len();
         self.begin_own();
         let script = Start {
             command,
@@ -214,11 +208,14 @@ impl Core {
         let block = || Block::of_request(request, command, args);
         match self.participant.run_script(script, turn, out, block) {
             ScriptResult::NeedsAllLocks => Submitted::NeedsAllLocks,
-            ScriptResult::Pauses => Submitted::PendingAlone,
+            ScriptResult::Pauses => {
+                self.collect_late();
+                Submitted::PendingAlone
+            }
             ScriptResult::NeedsOwnThread => unreachable!("a lender serves no clients"),
             ScriptResult::Ended => {
                 self.serve_after(request.now);
-                self.answer_now_or_later(request.client, command, args, start, out)
+                Submitted::Done
             }
         }
     }

@@ -6,7 +6,7 @@
 
 use super::CoreSet;
 use super::core::Core;
-use super::links::Links;
+use super::links::{Announcements, Links};
 use crate::key::placement::Placement;
 use crate::shard::owned_slots::OwnedSlots;
 use crate::shard::waiting::Waiter;
@@ -76,14 +76,18 @@ fn move_waiters(cores: &mut [&mut Core], active: &CoreSet) {
     let mut waiters: Vec<Waiter> = Vec::new();
     for core in cores.iter_mut() {
         core.participant.links = Links::default();
-        waiters.extend(core.shard().waiting.take_all());
+        core.announcements = Announcements::default();
+        for waiter in core.shard().waiting.take_all() {
+            core.participant.locks.untie(waiter.id);
+            waiters.push(waiter);
+        }
     }
     waiters.sort_unstable_by_key(|waiter| (waiter.id, waiter.since));
     waiters.dedup_by_key(|waiter| waiter.id);
     waiters.sort_by_key(|waiter| waiter.since);
     for former in waiters {
         let wait = cores[former.id.home().index()].place_again(&former);
-        let (asker, is_local, is_linked) = (wait.asker(former.id), wait.is_local, wait.is_linked);
+        let (asker, is_local, link) = (wait.asker(former.id), wait.is_local, wait.link.clone());
         for shard in wait.shards.clone() {
             let holder = &mut cores[shard.index()].participant;
             holder.wait(asker, former.args.clone(), is_local);
@@ -94,10 +98,11 @@ fn move_waiters(cores: &mut [&mut Core], active: &CoreSet) {
                 .expect("it was just added");
             (waiter.since, waiter.is_barred) = (former.since, former.is_barred);
         }
-        for core in active.iter().filter(|_| is_linked) {
-            cores[core.index()]
-                .participant
-                .learn(asker, &former.args.as_args());
+        let home = &mut cores[former.id.home().index()];
+        if let Some(link) = link.filter(|link| home.announcements.join(link)) {
+            for core in active.iter() {
+                cores[core.index()].participant.links.add(link.clone());
+            }
         }
     }
 }

@@ -23,6 +23,7 @@ use super::borrowing::{Borrowed, LoanRole};
 use super::cold::{Missed, needs_of};
 use super::core::Core;
 use super::exclusive::Exclusive;
+use super::links::{Links, filled_keys};
 use super::lock_table::{Holder, LockKey, LockTable, QueuePosition, Scope};
 use super::plan::{Plan, plan_on};
 use super::stamp::ShardId;
@@ -110,7 +111,7 @@ pub enum Called {
 /// The keys that a script may access.
 pub(super) enum Reach<'a> {
     /// Keys of this shard without earlier lock requests. The writes can be undone.
-    Here(QueuePosition, &'a mut Uncommitted),
+    Here(QueuePosition, &'a mut Uncommitted, &'a Links),
     /// Keys that the script has locked. The writes can be undone. The other fields are the log position and the number of
     /// commands run so far.
     Declared(
@@ -218,10 +219,19 @@ impl<'a> ScriptShard<'a> {
         }
     }
 
-    /// True if a command needs a cold value.
+    /// True if a command needs a cold value, or the locks of a client that it may unblock.
     fn misses(&mut self, row: &Command, db: DbIndex, args: &Args<'_>) -> bool {
         if self.shard.tier.is_some() {
             self.missed = Missed::of(&needs_of(self.shard, row, db, args, None, self.now), args);
+        }
+        if let Reach::Here(.., links) = &self.reach
+            && !links.is_empty()
+        {
+            let mut keys = filled_keys(row, args).into_iter().map(|at| args.at(at));
+            self.missed.is_linked = keys.any(|key| {
+                self.shard.waiting.needs(db, key)
+                    && links.lead_away(LockKey(Key::new(key, self.shard.seed()).hash()))
+            });
         }
         !self.missed.is_empty()
     }
@@ -296,9 +306,7 @@ impl<'a> ScriptShard<'a> {
         }
         let changes = self.shard.changes;
         let is_logged = self.shard.log.is_read;
-        if is_logged {
-            self.set_position();
-        }
+        self.set_position();
         execute(self.shard, row, db, caller, self.now, args, out);
         if is_logged {
             if caller.readers() != Readers::ALL {
@@ -341,10 +349,10 @@ impl<'a> ScriptShard<'a> {
             Reach::Declared(holder, ..) => {
                 is_bounded && keys.all(|key| self.locks.is_held_by(key, *holder))
             }
-            Reach::Here(standing, _) if is_bounded => {
+            Reach::Here(standing, ..) if is_bounded => {
                 self.locks.is_clear(standing, &Scope::of(keys))
             }
-            Reach::Here(standing, _) => self.locks.is_clear(standing, &Scope::Everything),
+            Reach::Here(standing, ..) => self.locks.is_clear(standing, &Scope::Everything),
         }
     }
 
@@ -352,7 +360,7 @@ impl<'a> ScriptShard<'a> {
     fn keep_former(&mut self, row: &Command, db: DbIndex, args: &Args<'_>) -> bool {
         match &mut self.reach {
             Reach::Everything(..) => true,
-            Reach::Here(_, uncommitted) | Reach::Declared(_, uncommitted, ..) => {
+            Reach::Here(_, uncommitted, _) | Reach::Declared(_, uncommitted, ..) => {
                 !meets_other_databases(row, args)
                     && uncommitted.keep(self.shard, row, db, args, None)
             }

@@ -80,8 +80,8 @@ impl Core {
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        let key = only_key(table().row(command), args);
-        let Some(key) = key.filter(|_| self.participant.links.is_empty()) else {
+        let row = table().row(command);
+        let Some(key) = only_key(row, args).filter(|_| !self.is_linked(row, args)) else {
             return self.submit_planned(request, command, args, out);
         };
         let slot = (self.placement.shards() > 1).then(|| Slot::of(key));
@@ -160,7 +160,7 @@ impl Core {
             block.set_slot(slot);
             return Submitted::Pending;
         }
-        let (start, changes) = (out.len(), self.shard_ref().changes);
+        let changes = self.shard_ref().changes;
         self.begin_own();
         let context = ShardContext::new(&mut self.participant.shard, db, now, caller);
         execute_in(
@@ -178,7 +178,7 @@ impl Core {
             false => self.participant.record(changes, db, args),
         }
         self.serve_after(now);
-        self.answer_now_or_later(client, command, args, start, out)
+        Submitted::Done
     }
 
     /// True if a command for `shard` can't run at once, and has to join a block.

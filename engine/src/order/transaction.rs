@@ -15,10 +15,10 @@ use std::sync::Arc;
 use super::block::{Block, Client, OpKind, ReplyTo, TransactionId};
 use super::core::Queued;
 use super::exclusive::Exclusive;
-use super::links::Linked;
 use super::lookups::Lookups;
 use super::plan::Plan;
 use super::stamp::ShardId;
+use super::turns::Linked;
 use crate::command::args::OwnedArgs;
 use crate::command::execute::may_repeat_keys;
 use crate::command::payload::Payload;
@@ -67,7 +67,7 @@ pub enum Outcome {
     Undone(Exclusive),
     /// A script was undone, as it needs more than one shard. The caller has to run it again under all locks.
     NeedsAllLocks(Caller, Queued),
-    /// The same for a script that needs many cold values. That says nothing about its next run.
+    /// The same for a script that needs many cold values, or the locks of a blocked client. That says nothing about its next run.
     NeedsManyValues(Caller, Queued),
 }
 
@@ -314,9 +314,9 @@ pub(super) enum Stage {
     Locking,
     /// Units before `next` are sent or done. With `gathering`, the keys of unit `next - 1` are being read.
     Running { next: usize, gathering: bool },
-    /// Shards are asked in turn which blocked clients the transaction has unblocked, see [`super::links`].
+    /// Shards are asked in turn which blocked clients the transaction has unblocked, see [`super::turns`].
     Turns,
-    /// The locks are released, and the clients that the transaction unblocked are being served.
+    /// The unlocks are sent, and their answers are awaited.
     Settling,
 }
 
@@ -340,10 +340,6 @@ pub(super) struct Transaction {
     /// serves.
     pub own: usize,
     pub linked: Linked,
-    /// The blocked client to be served next.
-    pub ready: Option<WaiterId>,
-    /// The blocked client that the last unit belongs to.
-    pub serving: Option<WaiterId>,
     /// Number of answers that are still missing.
     pub remaining: usize,
     /// True while no watched key was found changed.
@@ -352,13 +348,10 @@ pub(super) struct Transaction {
     pub locked: Vec<ShardId>,
     /// Id of the blocking command, unless it is part of MULTI.
     pub waiter: Option<WaiterId>,
-    /// True if the transaction may have unblocked clients that need several shards; its reply waits until they are
-    /// served.
-    pub settles: bool,
+    /// True if a locked shard has blocked clients that need several shards.
+    pub meets_waiters: bool,
     /// The outcome, while it is held back.
     pub outcome: Option<Outcome>,
-    /// The shards that hold back replies until this transaction has ended.
-    pub held_at: Vec<ShardId>,
 }
 
 impl Transaction {

@@ -5,50 +5,33 @@
 //! While it is blocked, it holds no locks. It exists only in the queues (see [`crate::shard::waiting`]) and as a
 //! [`Wait`] on its home core.
 //!
-//! After each unit of work a shard checks the queues of the changed keys ([`super::serving`]). The keys of the blocked
-//! command decide where it is served:
+//! A client is served directly after the unit of work that has made one of its keys ready, before any other command:
 //!
 //! ```text
-//!   all keys on that shard    served there at once, in order of arrival; the home core receives the reply
-//!   keys on several shards,   the same: if two shards do it at once, one answer is dropped, as nothing was changed
-//!     read only
-//!   keys on several shards,   the key is reserved, and the home core decides: Ready ──> Serve ──> the reply.
-//!     one of them is enough     The home core lets one shard serve the client, and removes it from the others (Leave)
-//!   keys on several shards,   the transaction that changes the key serves the client under its locks: see [`super::links`].
-//!     all are needed            Where that is impossible, the home core runs the command again as an ordinary transaction:
-//!                               Ready ──> locks, reads .. which ends in a reply (Leave) or in the blocked state (Missed)
+//!   all keys on one shard     that shard serves it (super::serving)
+//!   keys on several shards    the unit locks all of them (super::links), and serves it under these locks (super::turns)
 //! ```
 //!
-//! A client that reads several streams gets the entries of the stream that was first to change, as in Redis. Entries
-//! that the same transaction added to other streams are still there for its next command, as if COUNT had ended the
-//! reply.
+//! Either way the home core only receives the reply. To end a wait it asks all shards of the command, as one of them may
+//! have served it already.
 //!
-//! Atomicity: a reservation is a lock that is taken at the moment of the change, ahead of all requests that wait for
-//! the key. So the blocked command takes the element at the log position of the push, on the only shard that it
-//! changes.
-//!
-//! Deadlock freedom: a reservation ends with a message from the home core. The home core sends it as soon as it learns
-//! of the reservation. If another shard is serving the same client, it sends the message when that shard has answered;
-//! that shard needs no further lock, as `Serve` uses only reserved keys. So a reservation is never part of a cycle, and
-//! requests that wait for one wait only for messages.
-//!
-//! A second run reserves nothing: its position in the order is the time at which it is sent, long after the change. An
-//! earlier transaction may hold a lock that the second run needs and may request the reserved key, so it has to run
-//! first. If only single commands had to wait for the reservation, clients that read both keys would see them change in
-//! the wrong order. So the second run may find that another client was faster, and then stays blocked at its old place
-//! in the queue.
+//! A key can also become ready without a write: a stream expires or is evicted, an entry becomes idle, or a data set is
+//! loaded. If the client needs several shards, the shard reports that (`Ready`), and the home core begins a transaction
+//! without commands that serves it. Other commands may run in between.
+
+use std::sync::Arc;
 
 use super::block::{Client, OpKind, ReplyTo};
 use super::cold::needs_of;
 use super::core::{Core, Request, Submitted};
+use super::links::Link;
 use super::plan::{Plan, placed_keys, steps};
-use super::serving::{Asker, waited_keys, waits_of};
+use super::serving::{Asker, waited_shards};
 use super::slow::Measured;
 use super::stamp::ShardId;
 use super::transaction::{Outcome, Transaction, Unit};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::table::{CommandId, table};
-use crate::command::waits::BlockingKind;
 use crate::resp::elements::integer;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
@@ -75,19 +58,15 @@ pub const REFUSED: &[u8] = b"-REFUSED\r\n";
 /// State of a blocking command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// It looks at its keys for the first time.
+    /// It looks at its keys.
     Asked,
-    /// It found nothing, and is being registered on all cores. The number is that of missing answers. See
-    /// [`super::links`].
-    Announced(usize),
+    /// It found nothing, and its link is on the way to all cores. See [`super::links`].
+    Announced,
     /// It is in the queues of its keys.
     Waiting,
-    /// This shard was asked to serve it.
-    Serving(ShardId),
-    /// It is running again.
-    Running,
-    /// Its only shard was asked to remove it, but may have served it before.
-    Leaving(UnblockReason),
+    /// Its shards were asked to remove it, but one may have served it before. The number is that of the shards that have
+    /// not removed it.
+    Leaving(usize),
 }
 
 /// State of a blocking command on its home core.
@@ -106,17 +85,15 @@ pub(super) struct Wait {
     pub(super) shards: Vec<ShardId>,
     /// True if all its keys are on one shard, which serves it without asking.
     pub(super) is_local: bool,
-    /// True if it is registered on every core, see [`super::links`].
-    pub(super) is_linked: bool,
+    /// The link of which it is a user.
+    pub(super) link: Option<Arc<Link>>,
+    /// False while it needs a link and has none.
+    may_block: bool,
     state: State,
-    /// Shards with a ready key, while another shard serves it.
-    ready: Vec<ShardId>,
-    /// Set if the command has to end when the current attempt to serve it fails.
+    /// Set if the command has to end unless it is served first.
     leaves: Option<UnblockReason>,
     /// It is refused as soon as a key is ready for it.
     is_barred: bool,
-    /// A key was ready, so it leaves with [`REFUSED`].
-    is_refused: bool,
 }
 
 impl Wait {
@@ -133,12 +110,11 @@ impl Wait {
 
             shards,
             is_local,
-            is_linked: false,
+            link: None,
+            may_block: is_local,
             state: State::Asked,
-            ready: Vec::new(),
             leaves: None,
             is_barred: false,
-            is_refused: false,
         }
     }
 
@@ -151,13 +127,16 @@ impl Wait {
             caller: self.caller,
         }
     }
-}
 
-/// Removes a blocked client that was not served.
-fn leave_of(waiter: WaiterId) -> OpKind {
-    OpKind::Leave {
-        waiter,
-        is_settled: true,
+    /// The request of a transaction for it.
+    fn request(&self) -> Request {
+        Request {
+            client: self.client,
+            caller: self.caller,
+            db: self.db,
+            must_travel: true,
+            now: UnixMillis::default(),
+        }
     }
 }
 
@@ -172,69 +151,46 @@ impl Core {
         out: &mut Vec<u8>,
     ) -> Submitted {
         let row = table().row(command);
-        let (plan, shards) = self.place_wait(command, args, plan);
         let id = WaiterId(self.next_waiter);
         self.next_waiter += 1;
-        let is_local = !matches!(plan, Plan::Steps(_));
-        let wait = Wait::asked(command, &request, shards, is_local);
-        match plan {
-            Plan::One(shard)
-                if shard == self.me()
-                    && !request.must_travel
-                    && self.participant.may_run(row, request.db, args)
-                    && needs_of(self.shard_ref(), row, request.db, args, None, request.now)
-                        .is_empty() =>
-            {
-                return self.try_at_home(id, wait, request.now, args, out);
+        // A move needs a transaction, too, if it may unblock a command that does.
+        let is_local = !matches!(plan, Plan::Steps(_)) && !self.is_linked(row, args);
+        let shards = waited_shards(command, args, &self.placement);
+        let mut wait = Wait::asked(command, &request, shards, is_local);
+        if is_local && let Some(link) = self.link_of(command, args, true) {
+            wait.may_block = self.announcements.known_from(&link).is_some();
+            if wait.may_block {
+                self.announcements.join(&link);
+                wait.link = Some(link);
+            } else {
+                wait.args = OwnedArgs::copy(args);
             }
-            Plan::Steps(_) => {
-                let words = OwnedArgs::copy(args);
-                let unit = Unit::new(command, request.db, words, plan, self.placement().shards());
-                self.wait_with(id, wait, args);
-                self.begin(request, vec![unit], false, None, Some(id));
-            }
-            _ => self.ask_to_try(id, wait, args),
         }
+        if is_local
+            && plan == Plan::One(self.me())
+            && !request.must_travel
+            && self.participant.may_run(row, request.db, args)
+            && needs_of(self.shard_ref(), row, request.db, args, None, request.now).is_empty()
+        {
+            return self.try_at_home(id, wait, request.now, args, out);
+        }
+        self.wait_with(id, wait, args);
+        self.look(id, args);
         Submitted::Waiting(id)
-    }
-
-    /// Returns the plan by which a blocking command runs, and the shards on which it would block.
-    fn place_wait(&self, command: CommandId, args: &Args<'_>, plan: Plan) -> (Plan, Vec<ShardId>) {
-        let waits = waits_of(command).expect("only blocking commands wait");
-        let row = table().row(command);
-        let plan = match waits.kind {
-            // The command may unblock another one that needs a key of another shard.
-            BlockingKind::Move if self.is_linked(row, args) => {
-                Plan::Steps(placed_keys(row, args, self.placement()))
-            }
-            _ => plan,
-        };
-        let mut shards: Vec<ShardId> = waited_keys(row, waits, args)
-            .iter()
-            .map(|key| self.placement().of_key(args.at(*key)))
-            .collect();
-        shards.sort_unstable();
-        shards.dedup();
-        (plan, shards)
     }
 
     /// Adapts the state of a blocked command to a new placement, as if it had blocked under that.
     pub(super) fn place_again(&mut self, waiter: &Waiter) -> &Wait {
-        let args = waiter.args.as_args();
-        let plan = steps(
-            table().row(waiter.command),
-            &args,
-            &self.placement,
-            self.me(),
-        );
-        let (plan, shards) = self.place_wait(waiter.command, &args, plan);
+        let (args, row) = (waiter.args.as_args(), table().row(waiter.command));
+        let plan = steps(row, &args, &self.placement, self.me());
+        let is_local = !matches!(plan, Plan::Steps(_));
+        let link = self.link_of(waiter.command, &args, is_local);
         let wait = self
             .waits
             .get_mut(&waiter.id)
             .expect("its home core knows a waiter");
-        (wait.shards, wait.args) = (shards, waiter.args.clone());
-        wait.is_local = !matches!(plan, Plan::Steps(_));
-        wait.is_linked = !wait.is_local && waiter.kind == BlockingKind::Move;
+        wait.shards = waited_shards(waiter.command, &args, &self.placement);
+        (wait.args, wait.is_local, wait.link) = (waiter.args.clone(), is_local, link);
         wait
     }
 
@@ -242,36 +198,49 @@ impl Core {
     fn try_at_home(
         &mut self,
         id: WaiterId,
-        mut wait: Wait,
+        wait: Wait,
         now: UnixMillis,
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        let (start, changes) = (out.len(), self.shard_ref().changes);
+        let changes = self.shard_ref().changes;
         // The position is needed even without a log, as it orders waiters when partitions move.
         self.participant.begin_own();
-        let answered = self.participant.try_here(wait.asker(id), args, now, out);
+        let answered = self
+            .participant
+            .try_here(wait.asker(id), wait.may_block, args, now, out);
         self.participant.record(changes, wait.db, args);
         self.serve_after(now);
         if answered {
-            return self.answer_now_or_later(wait.client, wait.command, args, start, out);
+            if let Some(link) = wait.link {
+                self.unlink(link);
+            }
+            return Submitted::Done;
         }
-        wait.state = State::Waiting;
         self.wait_with(id, wait, args);
+        self.found_nothing(id);
         Submitted::Waiting(id)
     }
 
-    /// Sends a command to its only shard, which tries to run it.
-    fn ask_to_try(&mut self, id: WaiterId, wait: Wait, args: &Args<'_>) {
+    /// Sends a command to its only shard, or begins a transaction for it.
+    fn look(&mut self, id: WaiterId, args: &Args<'_>) {
+        let wait = &self.waits[&id];
+        if !wait.is_local {
+            let keys = placed_keys(table().row(wait.command), args, &self.placement);
+            let (words, shards) = (OwnedArgs::copy(args), self.placement.shards());
+            let unit = Unit::new(wait.command, wait.db, words, Plan::Steps(keys), shards);
+            self.begin(wait.request(), vec![unit], false, None, Some(id));
+            return;
+        }
         let kind = OpKind::TryBlocking {
             command: wait.command,
             waiter: id,
+            may_block: wait.may_block,
         };
         let shard = wait.shards.first().copied().unwrap_or(self.me());
         let reply_to = ReplyTo::Waiter(id);
         self.requests.begin();
         self.requests[shard].push(kind, wait.db, wait.caller, reply_to, args.iter());
-        self.wait_with(id, wait, args);
     }
 
     fn wait_with(&mut self, id: WaiterId, mut wait: Wait, args: &Args<'_>) {
@@ -286,24 +255,15 @@ impl Core {
         let Some(wait) = self.waits.get_mut(&id) else {
             return false;
         };
-        match wait.state {
-            State::Asked | State::Announced(_) | State::Serving(_) | State::Running
-                if wait.leaves.is_none() =>
-            {
-                wait.leaves = Some(why);
-            }
-            State::Waiting if wait.is_local || wait.is_linked => {
-                wait.state = State::Leaving(why);
-                let shards = wait.shards.clone();
-                self.send_to_shards(&shards, leave_of(id), ReplyTo::Waiter(id));
-            }
-            State::Waiting => self.let_go(id, why),
-            // A disconnected client needs no reply, whatever the earlier reason.
-            State::Leaving(_) if why == UnblockReason::Disconnected => {
-                wait.state = State::Leaving(why)
-            }
-            _ if why == UnblockReason::Disconnected => wait.leaves = Some(why),
-            _ => return false,
+        // A disconnected client needs no reply, whatever the earlier reason.
+        if wait.leaves.is_some() && why != UnblockReason::Disconnected {
+            return false;
+        }
+        wait.leaves = Some(why);
+        if wait.state == State::Waiting {
+            let shards = wait.shards.clone();
+            wait.state = State::Leaving(shards.len());
+            self.send_to_shards(&shards, OpKind::Leave(id), ReplyTo::Waiter(id));
         }
         true
     }
@@ -316,7 +276,7 @@ impl Core {
         };
         let was_barred = std::mem::replace(&mut wait.is_barred, is_barred);
         // Shards do not know a client whose command still looks at its keys.
-        let is_known = !matches!(wait.state, State::Asked | State::Announced(_));
+        let is_known = !matches!(wait.state, State::Asked | State::Announced);
         if was_barred != is_barred && is_known {
             self.report_barred(id);
         }
@@ -337,7 +297,7 @@ impl Core {
 
     /// Number of commands that are not blocked yet: they are looking at their keys, or being registered on all cores.
     pub fn open_looks(&self) -> usize {
-        let is_open = |wait: &&Wait| matches!(wait.state, State::Asked | State::Announced(_));
+        let is_open = |wait: &&Wait| matches!(wait.state, State::Asked | State::Announced);
         self.waits.values().filter(is_open).count()
     }
 
@@ -355,48 +315,25 @@ impl Core {
         wait.took += took;
 
         match (kind, wait.state) {
-            (OpKind::TryBlocking { .. }, _) if !reply.is_empty() => {
-                if !wait.is_local {
-                    let shards = wait.shards.clone();
-                    self.send_to_shards(&shards, leave_of(id), ReplyTo::Nobody);
-                }
+            (OpKind::TryBlocking { .. } | OpKind::Served(_), _) if !reply.is_empty() => {
                 self.served(id, reply.to_vec());
             }
-            (OpKind::TryBlocking { .. }, State::Asked) => self.waits_on(id),
-            (OpKind::Link { .. } | OpKind::LinkBarrier(_), State::Announced(unanswered))
-                if unanswered > 0 =>
-            {
-                wait.state = State::Announced(unanswered - 1);
-                if unanswered == 1 {
-                    let me = self.me();
-                    self.send_to_shards(&[me], OpKind::LinkBarrier(id), ReplyTo::Waiter(id));
+            (OpKind::TryBlocking { .. }, State::Asked) => self.found_nothing(id),
+            (OpKind::Link(_) | OpKind::LinkBarrier(_), State::Announced) => {
+                let link = wait.link.clone().expect("it has announced a link");
+                for pending in self.confirm(id, &link) {
+                    self.look_again(pending);
                 }
             }
-            (OpKind::LinkBarrier(_), State::Announced(_)) => match wait.leaves {
-                Some(why) => self.conclude(id, why),
-                None => {
-                    wait.state = State::Asked;
-                    self.run_again(id);
+            (OpKind::Ready, State::Waiting) => self.serve_late(id),
+            (OpKind::Leave(_), State::Leaving(shards)) if integer(reply) == Some(1) => {
+                wait.state = State::Leaving(shards - 1);
+                if let (1, Some(why)) = (shards, wait.leaves) {
+                    self.conclude(id, why);
                 }
-            },
-            (OpKind::Ready(shard), State::Waiting) => self.let_serve(id, shard),
-            (OpKind::Ready(shard), _) => wait.ready.push(shard),
-            (OpKind::Serve(_), State::Serving(_)) if reply.is_empty() => self.waits_on(id),
-            (OpKind::Serve(_), State::Serving(shard)) => {
-                let others: Vec<ShardId> = wait
-                    .shards
-                    .iter()
-                    .copied()
-                    .filter(|other| *other != shard)
-                    .collect();
-                self.send_to_shards(&others, leave_of(id), ReplyTo::Nobody);
-                self.served(id, reply.to_vec());
             }
-            (OpKind::Leave { .. }, State::Leaving(why)) if integer(reply) == Some(1) => {
-                self.conclude(id, why);
-            }
-            // The command was served first. That answer has arrived or will arrive next.
-            (OpKind::Leave { .. }, _) => {}
+            // The command is ending. If it was served first, that answer will arrive.
+            (OpKind::Leave(_) | OpKind::Ready, State::Leaving(_)) => {}
             _ => debug_assert!(false, "an answer without a request"),
         }
     }
@@ -408,7 +345,15 @@ impl Core {
         id: WaiterId,
         transaction: &mut Transaction,
     ) -> Option<Outcome> {
-        let unit = &mut transaction.units[0];
+        let Some(unit) = transaction.units.first_mut() else {
+            // It was begun by `serve_late`.
+            self.send_to_shards(
+                &transaction.locked,
+                OpKind::StillBlocked(id),
+                ReplyTo::Nobody,
+            );
+            return None;
+        };
         let (reply, words) = (std::mem::take(&mut unit.reply), unit.waits.take());
         let Some(wait) = self.waits.get_mut(&id) else {
             debug_assert!(
@@ -419,160 +364,103 @@ impl Core {
         };
         wait.took += unit.took;
 
-        let shards = wait.shards.clone();
-        let is_first = wait.state == State::Asked;
-        match words {
-            None => {
-                if let Some(wait) = self.waits.remove(&id) {
-                    self.unlink(id, &wait);
-                    self.note_wait(&wait, reply.len());
-                }
-                if !is_first {
-                    let leave = OpKind::Leave {
-                        waiter: id,
-                        is_settled: !transaction.settles,
-                    };
-                    self.send_to_shards(&shards, leave, ReplyTo::Nobody);
-                    if transaction.settles {
-                        transaction.held_at = shards;
-                    }
-                }
-                return Some(Outcome::Reply(reply));
-            }
-            Some(words) if is_first => {
-                if let Some(why) = wait.leaves {
-                    self.conclude(id, why);
-                    return None;
-                }
-                wait.args = words;
-                let moves =
-                    waits_of(wait.command).is_some_and(|waits| waits.kind == BlockingKind::Move);
-                if moves && !wait.is_linked {
-                    self.announce(id);
-                } else {
-                    self.stand_in_line(id, &shards);
-                    self.waits_on(id);
-                }
-            }
-            Some(_) => transaction.held_at = shards,
-        }
+        let Some(words) = words else {
+            let wait = self.remove_wait(id)?;
+            self.note_wait(&wait, reply.len());
+            return Some(Outcome::Reply(reply));
+        };
+        wait.args = words;
+        self.found_nothing(id);
         None
     }
 
-    /// Continues to block a command that ran again, found nothing, and has released its locks.
-    pub(super) fn look_on(&mut self, id: WaiterId, shards: &[ShardId]) {
+    /// Continues a command whose keys had nothing for it. If it is not local, their locks are still held.
+    fn found_nothing(&mut self, id: WaiterId) {
+        let wait = &self.waits[&id];
+        let is_queued = wait.is_local && wait.may_block;
+        if let Some(why) = wait.leaves.filter(|_| !is_queued) {
+            return self.conclude(id, why);
+        }
+        if wait.may_block {
+            return self.stand_in_line(id);
+        }
+        let link = self.link_of(wait.command, &wait.args.as_args(), wait.is_local);
+        let (Some(link), Some(wait)) = (link, self.waits.get_mut(&id)) else {
+            unreachable!("only the lack of a link keeps a command from blocking")
+        };
+        (wait.link, wait.may_block) = (Some(link.clone()), true);
+        let Some(first) = self.announcements.known_from(&link) else {
+            wait.state = State::Announced;
+            return self.announce(id, &link);
+        };
+        self.announcements.join(&link);
+        match !wait.is_local && first <= id {
+            true => self.stand_in_line(id),
+            false => self.look_again(id),
+        }
+    }
+
+    /// Lets a command look at its keys once all cores know its link.
+    fn look_again(&mut self, id: WaiterId) {
+        let wait = &self.waits[&id];
+        if let Some(why) = wait.leaves {
+            return self.conclude(id, why);
+        }
+        let words = wait.args.clone();
+        let is_linked = self.is_linked(table().row(wait.command), &words.as_args());
         let Some(wait) = self.waits.get_mut(&id) else {
             return;
         };
-        if wait.state != State::Running {
-            return;
+        wait.state = State::Asked;
+        // A client on several shards may have blocked on its target meanwhile.
+        if let Some(link) = wait.link.take_if(|_| wait.is_local && is_linked) {
+            (wait.is_local, wait.may_block) = (false, false);
+            self.unlink(link);
         }
-        if wait.leaves.is_none() {
-            // Shards that are still ready will report that again.
-            wait.ready.clear();
-            self.send_to_shards(shards, OpKind::StillBlocked(id), ReplyTo::Nobody);
-        }
-        self.waits_on(id);
+        self.look(id, &words.as_args());
     }
 
-    fn stand_in_line(&mut self, id: WaiterId, shards: &[ShardId]) {
-        let Some(wait) = self.waits.get(&id) else {
+    /// Sets the blocked state. A local command is in its queues already.
+    fn stand_in_line(&mut self, id: WaiterId) {
+        let Some(wait) = self.waits.get_mut(&id) else {
             return;
         };
         let kind = OpKind::Enqueue {
             command: wait.command,
             waiter: id,
         };
-        for shard in shards {
+        for shard in wait.shards.iter().filter(|_| !wait.is_local) {
             let words = wait.args.as_args();
             self.requests[*shard].push(kind, wait.db, wait.caller, ReplyTo::Nobody, words.iter());
         }
-    }
-
-    /// Sets the blocked state when no operation is under way for a command any more.
-    fn waits_on(&mut self, id: WaiterId) {
-        let Some(wait) = self.waits.get_mut(&id) else {
-            return;
-        };
-        let is_new = std::mem::replace(&mut wait.state, State::Waiting) == State::Asked;
-        if is_new && wait.is_barred {
+        wait.state = State::Waiting;
+        let leaves = wait.leaves.take();
+        if wait.is_barred {
             self.report_barred(id);
         }
-        let Some(wait) = self.waits.get_mut(&id) else {
-            return;
-        };
-        if let Some(why) = wait.leaves.take() {
+        if let Some(why) = leaves {
             self.leave(id, why);
-        } else if let Some(shard) = wait.ready.pop() {
-            self.let_serve(id, shard);
         }
     }
 
-    /// Serves a client from a shard that has reported a ready key.
-    fn let_serve(&mut self, id: WaiterId, shard: ShardId) {
-        let Some(wait) = self.waits.get_mut(&id) else {
-            return;
-        };
-        let one_key = waits_of(wait.command).is_some_and(|waits| waits.kind.needs_one_key());
-        if one_key {
-            wait.state = State::Serving(shard);
-            return self.send_to_shards(&[shard], OpKind::Serve(id), ReplyTo::Waiter(id));
-        }
-        if wait.is_barred {
-            wait.is_refused = true;
-            self.leave(id, UnblockReason::Unblocked);
-            return;
-        }
-        wait.state = State::Running;
-        self.run_again(id);
+    /// Begins a transaction without commands that serves the clients at the keys of this one.
+    fn serve_late(&mut self, id: WaiterId) {
+        let wait = &self.waits[&id];
+        let Some(link) = &wait.link else { return };
+        let linked = self.links_behind_keys(&link.sources);
+        let mut transaction = self.new_transaction(wait.request(), Vec::new());
+        (transaction.linked, transaction.waiter) = (linked, Some(id));
+        let shards = self.shards_of(&transaction, None);
+        self.lock(&mut transaction, &shards, None);
+        self.keep_or_finish(transaction);
     }
 
-    /// Registers a command on every core, as it is blocked on a key of one shard and will need a key of another.
-    fn announce(&mut self, id: WaiterId) {
-        let shards: Vec<ShardId> = self.active.iter().collect();
-        let Some(wait) = self.waits.get_mut(&id) else {
-            return;
-        };
-        wait.is_linked = true;
-        wait.state = State::Announced(shards.len());
-        let (command, db, caller) = (wait.command, wait.db, wait.caller);
-        self.requests.begin();
-        for shard in shards {
-            let kind = OpKind::Link {
-                command,
-                waiter: id,
-            };
-            let words = self.waits[&id].args.as_args();
-            self.requests[shard].push(kind, db, caller, ReplyTo::Waiter(id), words.iter());
+    fn remove_wait(&mut self, id: WaiterId) -> Option<Wait> {
+        let mut wait = self.waits.remove(&id)?;
+        if let Some(link) = wait.link.take() {
+            self.unlink(link);
         }
-    }
-
-    /// Removes that registration.
-    fn unlink(&mut self, id: WaiterId, wait: &Wait) {
-        if wait.is_linked {
-            let shards: Vec<ShardId> = self.active.iter().collect();
-            self.send_to_shards(&shards, OpKind::Unlink(id), ReplyTo::Nobody);
-        }
-    }
-
-    fn run_again(&mut self, id: WaiterId) {
-        let Some(wait) = self.waits.get(&id) else {
-            return;
-        };
-        let (command, db, words) = (wait.command, wait.db, wait.args.clone());
-        let (client, caller) = (wait.client, wait.caller);
-        let row = table().row(command);
-        let plan = Plan::Steps(placed_keys(row, &words.as_args(), self.placement()));
-        let unit = Unit::new(command, db, words, plan, self.placement().shards());
-        self.begin_again(client, caller, unit, id);
-    }
-
-    /// Ends a command that is blocked on several shards. None of them can serve it without asking the home core, so no
-    /// answers are needed.
-    fn let_go(&mut self, id: WaiterId, why: UnblockReason) {
-        let shards = self.waits.get(&id).map(|wait| wait.shards.clone());
-        self.send_to_shards(&shards.unwrap_or_default(), leave_of(id), ReplyTo::Nobody);
-        self.conclude(id, why);
+        Some(wait)
     }
 
     pub(super) fn send_to_shards(&mut self, shards: &[ShardId], kind: OpKind, reply_to: ReplyTo) {
@@ -584,8 +472,7 @@ impl Core {
     }
 
     fn served(&mut self, id: WaiterId, reply: Vec<u8>) {
-        if let Some(wait) = self.waits.remove(&id) {
-            self.unlink(id, &wait);
+        if let Some(wait) = self.remove_wait(id) {
             self.note_wait(&wait, reply.len());
             self.finished.push((wait.client, Outcome::Reply(reply)));
         }
@@ -622,14 +509,12 @@ impl Core {
 
     /// Replies to a client that is unblocked without being served.
     fn conclude(&mut self, id: WaiterId, why: UnblockReason) {
-        let Some(wait) = self.waits.remove(&id) else {
+        let Some(wait) = self.remove_wait(id) else {
             return;
         };
-        self.unlink(id, &wait);
         let mut bytes = Vec::new();
         let mut reply = ReplyWriter::new(&mut bytes, wait.caller.protocol);
         match why {
-            UnblockReason::Unblocked if wait.is_refused => bytes.extend_from_slice(REFUSED),
             UnblockReason::Timeout => reply.null_array(),
             UnblockReason::Unblocked => {
                 reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK")

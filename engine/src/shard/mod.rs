@@ -290,7 +290,7 @@ impl Shard {
         self.note_own_expiry(db, key);
         self.note_write_time(db, key);
         if !self.waiting.is_empty() {
-            self.waiting.touch(db, key.bytes());
+            self.waiting.touch(db, key.bytes(), self.log.position);
         }
     }
 
@@ -315,7 +315,7 @@ impl Shard {
         self.changes += 1;
         self.note_write_time(db, key);
         if !self.waiting.is_empty() {
-            self.waiting.touch(db, key.bytes());
+            self.waiting.touch(db, key.bytes(), self.log.position);
         }
         if let Some(event) = event {
             self.notify(db, key, event);
@@ -407,7 +407,7 @@ impl Shard {
         self.changes += database.len() as u64;
         let before = |key: &[u8]| presence(database, Key::new(key, self.seed), now);
         self.watch.replace(db, before, |_| Presence::Missing);
-        self.waiting.touch_all(db);
+        self.waiting.touch_all(db, self.log.position);
         self.tracking.flushed();
         self.hidden.was_flushed = true;
         self.clear(db, lazily);
@@ -464,8 +464,8 @@ impl Shard {
         if [one, other].contains(&indexes::INDEXED) {
             self.rebuild_indexes();
         }
-        self.waiting.touch_all(one);
-        self.waiting.touch_all(other);
+        self.waiting.touch_all(one, self.log.position);
+        self.waiting.touch_all(other, self.log.position);
         self.changes += 1;
     }
 

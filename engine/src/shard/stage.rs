@@ -60,7 +60,7 @@ impl Shard {
             );
             self.clear(db, true);
             self.databases[index] = database;
-            self.waiting.touch_all(db);
+            self.waiting.touch_all(db, self.log.position);
         }
         self.indexes.replace(true);
         self.tracking.flushed();

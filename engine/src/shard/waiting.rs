@@ -5,15 +5,14 @@
 //!   queues    (db, key) -> arrival -> waiter        in order of arrival
 //!   waiters   waiter -> its command, its keys here
 //!   touched   (db, key) ..                          changed; checked when the unit of work has ended
-//!   put off   (db, key) ..                          changed earlier, when a key that was needed was locked
 //! ```
 //!
 //! Invariants:
 //! - A waiter has one arrival number, under which it is in the queue of each of its keys here. There are no empty
 //!   queues.
-//! - The queue of a touched key, put off or not, is marked as touched, unless it was removed since.
+//! - The queue of a touched key is marked as touched, unless it was removed since.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{Hash, Hasher};
 
 use crate::time::UnixMillis;
@@ -23,10 +22,10 @@ use super::caller::Caller;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::blocking_kind::BlockingKind;
 use crate::command::id::CommandId;
+use crate::effect::log_form::EntryPosition;
 use crate::effect::log_position::LogPosition;
 use crate::key::placement::ShardId;
 use crate::keyspace::DbIndex;
-use crate::order::lock_table::Holder;
 use crate::value::ValueRef;
 
 /// The id of a blocked command. The top 16 bits are the number of its home core, which owns the client.
@@ -40,13 +39,23 @@ impl WaiterId {
     }
 }
 
-/// A key that is reserved for a blocked client until its home core has decided.
-#[derive(Clone, Copy, Debug)]
-pub struct Reservation {
-    /// Index of the key among the words.
-    pub key: usize,
-    /// The holder of the key's lock.
-    pub holder: Holder,
+/// A key that has changed.
+pub struct Touched {
+    /// The key.
+    pub name: KeyName,
+    /// Number of the command that has changed it first, within its transaction.
+    pub command: u32,
+}
+
+impl Touched {
+    fn at(name: &KeyName, position: EntryPosition) -> Touched {
+        let command = match position {
+            EntryPosition::Unit(_, command) | EntryPosition::Within(_, command) => command,
+            EntryPosition::Behind(_) | EntryPosition::Unknown => 0,
+        };
+        let name = name.clone();
+        Touched { name, command }
+    }
 }
 
 /// Indicates whether a transaction is serving a blocked client under its own locks.
@@ -81,12 +90,10 @@ pub struct Waiter {
     pub args: OwnedArgs,
     /// Indices of the keys on this shard, without duplicates.
     pub keys: Vec<usize>,
-    /// True if all its keys are on this shard, which can serve it without asking the home core.
+    /// True if all its keys are on this shard, which can serve it without a transaction.
     pub is_local: bool,
-    /// True if the home core was notified that a key is ready, and has not decided yet.
+    /// True if the home core was notified that a key is ready, and has not handled that yet.
     pub is_notified: bool,
-    /// Keys that are reserved for it.
-    pub reserved: Vec<Reservation>,
     /// Progress of a transaction that serves it.
     pub turn: Turn,
     /// Its client may not run the command any more: it is refused as soon as a key is ready for it.
@@ -96,11 +103,6 @@ pub struct Waiter {
 }
 
 impl Waiter {
-    /// True if it changes keys of several shards when it is served.
-    pub fn is_distant(&self) -> bool {
-        !self.is_local && self.kind.is_distant()
-    }
-
     /// The key of this shard to which it moves an element.
     fn target(&self) -> Option<KeyName> {
         (self.is_local && self.kind == BlockingKind::Move).then(|| KeyName {
@@ -163,9 +165,8 @@ pub struct WaitTable {
     waiters: Map<WaiterId, (Arrival, Waiter)>,
     /// Keys to which waiters will move an element, with the number of these waiters.
     targets: Map<KeyName, usize>,
-    touched: Vec<KeyName>,
-    put_off: Vec<KeyName>,
-    /// Number of waiters for which [`Waiter::is_distant`] is true.
+    touched: VecDeque<Touched>,
+    /// Number of waiters that are not [local](Waiter::is_local).
     distant: usize,
     /// Waiters for which [`Waiter::is_timed`] is true.
     timed: BTreeSet<WaiterId>,
@@ -182,7 +183,7 @@ impl WaitTable {
     /// True if keys have changed since the last check. The end of a unit of work checks only this in the common case.
     #[inline]
     pub fn has_touched(&self) -> bool {
-        !self.touched.is_empty() || !self.put_off.is_empty()
+        !self.touched.is_empty()
     }
 
     /// True if a client is blocked that can be served only together with other shards.
@@ -212,14 +213,14 @@ impl WaitTable {
                 || self.targets.contains_key(&KeyRef(db, key)))
     }
 
-    /// Records a change of a key.
+    /// Records a change of a key by the command at `position`.
     #[cold]
-    pub fn touch(&mut self, db: DbIndex, key: &[u8]) {
+    pub fn touch(&mut self, db: DbIndex, key: &[u8], position: EntryPosition) {
         if let Some((name, queue)) = self.queues.get_key_value_mut(&KeyRef(db, key))
             && !queue.is_touched
         {
             queue.is_touched = true;
-            self.touched.push(name.clone());
+            self.touched.push_back(Touched::at(name, position));
         }
     }
 
@@ -228,42 +229,36 @@ impl WaitTable {
         let waiters = self.timed.iter().filter_map(|id| self.get(*id));
         let names: Vec<KeyName> = waiters.flat_map(Waiter::names).collect();
         for name in names {
-            self.touch(name.db, &name.key);
+            self.touch(name.db, &name.key, EntryPosition::Unknown);
         }
     }
 
     /// Records a change of all keys of a database.
-    pub fn touch_all(&mut self, db: DbIndex) {
+    pub fn touch_all(&mut self, db: DbIndex, position: EntryPosition) {
         for (name, queue) in &mut self.queues {
             if name.db == db && !queue.is_touched {
                 queue.is_touched = true;
-                self.touched.push(name.clone());
+                self.touched.push_back(Touched::at(name, position));
             }
         }
     }
 
-    /// Puts off the check of a changed key, as a key that is needed is locked. Put-off keys are checked after all
-    /// others: the clients blocked on those must be served at the moment of the change, before a late check changes the
-    /// keys again.
-    pub fn put_off(&mut self, name: KeyName) {
-        if let Some(queue) = self.queues.get_mut(&name)
-            && !queue.is_touched
-        {
-            queue.is_touched = true;
-            self.put_off.push(name);
-        }
+    /// Number of changed keys.
+    pub fn touched_len(&self) -> usize {
+        self.touched.len()
     }
 
-    /// Takes the changed keys in the order of their changes, followed by the keys that were put off.
-    pub fn take_touched(&mut self) -> Vec<KeyName> {
-        let mut touched = std::mem::take(&mut self.touched);
-        touched.append(&mut self.put_off);
-        for name in &touched {
-            if let Some(queue) = self.queues.get_mut(name) {
-                queue.is_touched = false;
-            }
+    /// A changed key, by its index in the order of the first changes.
+    pub fn touched(&self, index: usize) -> Option<&Touched> {
+        self.touched.get(index)
+    }
+
+    /// Removes a key from the changed ones, as it has served all clients that it can.
+    pub fn check_off(&mut self, index: usize) {
+        let touched = self.touched.remove(index);
+        if let Some(queue) = touched.and_then(|touched| self.queues.get_mut(&touched.name)) {
+            queue.is_touched = false;
         }
-        touched
     }
 
     /// Adds a waiter at the end of its queues.
@@ -282,7 +277,7 @@ impl WaitTable {
         if let Some(target) = waiter.target() {
             *self.targets.entry(target).or_default() += 1;
         }
-        self.distant += usize::from(waiter.is_distant());
+        self.distant += usize::from(!waiter.is_local);
         let twice = self.waiters.insert(waiter.id, (arrival, waiter));
         debug_assert!(twice.is_none(), "a blocked command has one entry");
     }
@@ -298,7 +293,7 @@ impl WaitTable {
         {
             self.targets.insert(target, count - 1);
         }
-        self.distant -= usize::from(waiter.is_distant());
+        self.distant -= usize::from(!waiter.is_local);
         for name in waiter.names() {
             let Some(queue) = self.queues.get_mut(&name) else {
                 debug_assert!(false, "a blocked client is in the queues of its keys");
@@ -331,13 +326,6 @@ impl WaitTable {
             .waiters
             .into_values()
             .map(|(_, waiter)| waiter)
-    }
-
-    /// Records a change of all keys on which a waiter is blocked here.
-    pub fn touch_keys_of(&mut self, waiter: &Waiter) {
-        for name in waiter.names() {
-            self.touch(name.db, &name.key);
-        }
     }
 
     /// The first waiter at a key that arrived at `from` or later. With `if_missing`, the queue counts only if it has a
@@ -379,7 +367,6 @@ mod tests {
             keys: (0..keys.len()).collect(),
             is_local: false,
             is_notified: false,
-            reserved: Vec::new(),
             turn: Turn::Ahead,
             is_barred: false,
             since: Default::default(),
@@ -433,21 +420,21 @@ mod tests {
     fn only_keys_with_waiters_are_touched_and_only_once() {
         let mut table = WaitTable::default();
         table.add(waiter(1, BlockingKind::Pop, &["a", "b"]));
-        table.touch(DbIndex(0), b"x");
-        table.touch(DbIndex(1), b"a");
+        let at = |command| EntryPosition::Unit(LogPosition::default(), command);
+        table.touch(DbIndex(0), b"x", at(0));
+        table.touch(DbIndex(1), b"a", at(1));
+        table.touch_all(DbIndex(1), at(2));
         assert!(!table.has_touched());
-        table.touch(DbIndex(0), b"b");
-        table.touch(DbIndex(0), b"b");
-        assert_eq!(table.take_touched(), [name("b")]);
-        table.put_off(name("b"));
-        assert!(table.has_touched());
-        table.touch(DbIndex(0), b"a");
-        table.touch(DbIndex(0), b"b");
-        assert_eq!(table.take_touched(), [name("a"), name("b")]);
-        table.touch_all(DbIndex(1));
+        table.touch(DbIndex(0), b"b", at(3));
+        table.touch(DbIndex(0), b"b", at(4));
+        table.touch_all(DbIndex(0), at(5));
+        for (key, command) in [("b", 3), ("a", 5)] {
+            let first = table.touched(0).expect("a key has changed");
+            assert_eq!((&first.name, first.command), (&name(key), command));
+            table.check_off(0);
+        }
         assert!(!table.has_touched());
-        table.touch_all(DbIndex(0));
-        assert_eq!(table.take_touched().len(), 2);
-        assert!(!table.has_touched());
+        table.touch(DbIndex(0), b"b", at(6));
+        assert_eq!(table.touched_len(), 1);
     }
 }

@@ -409,12 +409,8 @@ impl SimCore {
         let fault = around.fault;
         self.engine
             .take_requests(|to, block| outbox[to.index()].0.push(with_fault(block, fault)));
-        self.engine.take_returns(|to, block| {
-            let is_notice = matches!(block.ops.first().map(|op| op.kind), Some(OpKind::Ready(_)));
-            if !(is_notice && fault == Fault::ReadyUnheard) {
-                outbox[to.index()].1.push(block);
-            }
-        });
+        self.engine
+            .take_returns(|to, block| outbox[to.index()].1.push(block));
         let receivers = self.receivers(around);
         self.blocked = receivers
             .iter()
@@ -500,7 +496,7 @@ fn with_fault(mut block: Block, fault: Fault) -> Block {
             .sort_by_key(|op| !matches!(op.kind, OpKind::Unlock(_))),
         Fault::LeavesUnheard => {
             for op in &mut block.ops {
-                if let OpKind::Leave { waiter, .. } = op.kind {
+                if let OpKind::Leave(waiter) = op.kind {
                     let (core, connection) = (u16::MAX, waiter.0);
                     op.kind = OpKind::Unwatch(WatcherId { core, connection });
                 }
@@ -508,7 +504,7 @@ fn with_fault(mut block: Block, fault: Fault) -> Block {
         }
         Fault::LinksUnheard => {
             for op in &mut block.ops {
-                if let OpKind::Link { waiter, .. } = op.kind {
+                if let OpKind::Link(waiter) = op.kind {
                     op.kind = OpKind::LinkBarrier(waiter);
                 }
             }

@@ -23,8 +23,6 @@ pub enum Fault {
     NoLocksKept,
     /// Shards are not notified when a blocked client stops waiting.
     LeavesUnheard,
-    /// A blocked client's core is not notified when a key becomes available.
-    ReadyUnheard,
     /// Cores are not notified that a blocked command needs a further key.
     LinksUnheard,
     /// A blocking command that finds no key is queued only after its locks are released.
@@ -74,7 +72,7 @@ pub enum Fault {
 
 impl Fault {
     /// Faults that the checks must detect.
-    pub const NOTICEABLE: [Fault; 18] = [
+    pub const NOTICEABLE: [Fault; 17] = [
         Fault::NoFlagWait,
         Fault::StampBeforeFlag,
         Fault::StampsNotCompared,
@@ -84,7 +82,6 @@ impl Fault {
         Fault::UnlockBeforeApply,
         Fault::NoLocksKept,
         Fault::LeavesUnheard,
-        Fault::ReadyUnheard,
         Fault::LinksUnheard,
         Fault::WaitBehindUnlock,
         Fault::NotUndone,
@@ -96,7 +93,7 @@ impl Fault {
     ];
 
     /// Faults of the tier, which they must detect, too.
-    pub const OF_TIER: [Fault; 12] = [
+    pub const OF_TIER: [Fault; 11] = [
         Fault::ColdRetried,
         Fault::ScriptOvertaken,
         Fault::BufferDroppedEarly,

@@ -5,7 +5,7 @@
 
 use config::Settings;
 use config::catalogue;
-use darter_tests::hand_driven::{ClientId, HandDriven};
+use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
 use engine::key::placement::Placement;
 
 const CORES: u16 = 2;
@@ -103,4 +103,35 @@ fn an_element_is_not_moved_to_a_key_of_another_type() {
         scene.ask(reader, "lrange {there}b 0 -1"),
         "*1\r\n$1\r\nx\r\n"
     );
+}
+
+/// The transaction is slow because it waits for the disk.
+#[test]
+fn an_element_that_expires_during_its_transaction_is_not_handed_out() {
+    let waits = [
+        "blpop {here}a 0",
+        "blpop {here}a {here}b 0",
+        "blpop {here}a {there}b 0",
+        "blmove {here}a {there}c left left 0",
+    ];
+    let script = r#"eval "return redis.call('get', KEYS[1])" 1 {here}cold"#;
+    for (wait, slow) in waits
+        .into_iter()
+        .flat_map(|wait| [(wait, "get {here}cold"), (wait, script)])
+    {
+        let mut scene = Scene::of(|settings| HandDriven::new(CORES, with_cold_values(settings)));
+        let [worker, writer] = std::array::from_fn(|_| scene.client());
+        scene.ask(writer, &format!("set {{here}}cold {}", "x".repeat(500)));
+        scene.ask(worker, wait);
+        scene.server.hold_reads(true);
+        let pushes =
+            "rpush {here}b fresh\nrpush {there}b fresh\nrpush {here}a stale\npexpire {here}a 50";
+        let replies = scene.ask(writer, &format!("multi\n{pushes}\n{slow}\nexec"));
+        assert!(!replies.contains("xxx"), "the transaction has not waited");
+        scene.server.pass(100);
+        scene.server.hold_reads(false);
+        scene.ask(writer, "rpush {here}a fresh");
+        let reply = scene.received(worker);
+        assert!(reply.ends_with("fresh\r\n"), "{wait}, {slow}: {reply}");
+    }
 }

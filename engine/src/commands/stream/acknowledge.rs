@@ -8,14 +8,17 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::traits::Traits;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::stream::Stream;
 
 pub(super) const XACK: Command = Command {
-    head: Head::write("xack", Needs::Stream(pieces::none), Route::ByKey).effect(
-        WriteEffect::keeps_key_in_place(Some(|args, _| check(args.skip(3).iter()))),
-    ),
+    head: Head::write("xack", Needs::Stream(pieces::none), Route::ByKey)
+        .effect(WriteEffect::keeps_key_in_place(Some(|args, _| {
+            check(args.skip(3).iter())
+        })))
+        .with(Traits::UNBLOCKS_NOBODY),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STREAM,

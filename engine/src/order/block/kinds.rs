@@ -1,7 +1,6 @@
 //! What an operation does, and who gets its answer.
 
 use crate::command::table::CommandId;
-use crate::order::stamp::ShardId;
 use crate::shard::waiting::WaiterId;
 use crate::shard::watch::WatcherId;
 
@@ -100,13 +99,14 @@ pub enum OpKind {
         /// Index of the key among the words.
         key: u32,
     },
-    /// Run a blocking command with all its keys on this shard. An empty answer means that it blocks; its reply follows
-    /// later as another answer of this kind.
+    /// Run a blocking command with all its keys on this shard. An empty answer means that it has found nothing.
     TryBlocking {
         /// The command.
         command: CommandId,
         /// Id of the blocked client, if it blocks.
         waiter: WaiterId,
+        /// False if the command needs a link first.
+        may_block: bool,
     },
     /// Put a blocked client into the queues of those keys that are on this shard. Sent by a transaction that holds the
     /// locks of the keys and found nothing to return.
@@ -116,36 +116,24 @@ pub enum OpKind {
         /// Id of the blocked client.
         waiter: WaiterId,
     },
-    /// Register a command that is about to block on a key of one shard and writes to a key of another, see
-    /// `crate::order::links`.
-    Link {
-        /// The command.
-        command: CommandId,
-        /// Id of the blocked client.
-        waiter: WaiterId,
-    },
-    /// Remove that registration, as the client is no longer blocked.
-    Unlink(WaiterId),
+    /// Register the link that is the payload, for this command and later ones of its core. See `crate::order::links`.
+    Link(WaiterId),
+    /// Remove that registration.
+    Unlink,
     /// No operation. Its answer shows that all cores have run the `Link` operations sent before.
     LinkBarrier(WaiterId),
-    /// Serve the clients blocked on keys that this transaction has changed. Answers with the id (8 bytes, little endian)
-    /// of the first client that also needs a key of another shard, if there is one.
+    /// Serve the clients blocked on keys that this transaction has changed. The payload is the turn, and returns as the
+    /// answer. See `crate::order::turns`.
     ServeBlocked(TransactionId),
-    /// The transaction has served this client. The word is its reply, empty if the client stays blocked.
+    /// The transaction has served this client. The word is its reply, empty if the client stays blocked. As an answer it
+    /// brings the reply of any blocked client to its home core.
     Served(WaiterId),
-    /// Used only as an answer: a key on this shard is ready for the blocked client.
-    Ready(ShardId),
-    /// Serve the blocked client from the keys that are reserved for it. An empty answer means that it stays blocked.
-    Serve(WaiterId),
-    /// The home core ran the blocked command again, and it found nothing. The client stays blocked.
+    /// Used only as an answer: a key is ready for the blocked client, but no transaction holds its locks.
+    Ready,
+    /// The home core has handled [`OpKind::Ready`]. If the client is still blocked, that may be reported again.
     StillBlocked(WaiterId),
     /// Remove a blocked client. Answers `:1` if the client was blocked here, else `:0`.
-    Leave {
-        /// Id of the blocked client.
-        waiter: WaiterId,
-        /// True if no consequences are left to wait for; otherwise [`OpKind::Settled`] follows.
-        is_settled: bool,
-    },
+    Leave(WaiterId),
     /// Refuse the blocked client as soon as a key is ready for it, or serve it again.
     Bar {
         /// Id of the blocked client.
@@ -153,8 +141,6 @@ pub enum OpKind {
         /// True if the client is to be refused.
         is_barred: bool,
     },
-    /// All consequences of serving this client have happened: further clients that it unblocked are served, too.
-    Settled(WaiterId),
     /// Run the server's task that is the payload. It runs even if keys are locked.
     ShardTask,
     /// Undo the uncommitted writes of this transaction's script.

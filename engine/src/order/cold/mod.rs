@@ -321,6 +321,9 @@ impl Participant {
                 .iter()
                 .any(|need| need.is_essential && has_failed(need))
             {
+                if let OpKind::TryBlocking { waiter, .. } = block.ops[index].kind {
+                    self.locks.untie(waiter);
+                }
                 fail(block, index);
                 return Admission::Settled;
             }

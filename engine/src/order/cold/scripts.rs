@@ -25,22 +25,28 @@ const MOST_REPEATS: u32 = 16;
 /// The core of a script's client, and the client.
 pub(super) type ScriptId = (ShardId, Client);
 
-/// The cold values at which a script has stopped.
+/// What a script has stopped at, although its next run may not.
 #[derive(Default)]
-pub(in crate::order) struct Missed(Vec<(Box<[u8]>, Lack)>);
+pub(in crate::order) struct Missed {
+    /// Cold values.
+    values: Vec<(Box<[u8]>, Lack)>,
+    /// True if it may unblock a client that needs the locks of other shards.
+    pub is_linked: bool,
+}
 
 impl Missed {
     pub(in crate::order) fn of(needs: &Needs, args: &Args<'_>) -> Missed {
-        Missed(
-            needs
+        Missed {
+            is_linked: false,
+            values: needs
                 .iter()
                 .map(|need| (args.at(need.at).into(), need.lack.clone()))
                 .collect(),
-        )
+        }
     }
 
     pub(in crate::order) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.values.is_empty() && !self.is_linked
     }
 }
 
@@ -70,11 +76,14 @@ impl Participant {
         &mut self,
         from: ShardId,
         mut block: Block,
-        Missed(mut values): Missed,
+        Missed {
+            mut values,
+            is_linked,
+        }: Missed,
     ) {
         let (op, id) = (&block.ops[0], id_of(from, &block.ops[0]));
         let mut script = self.cold.scripts.remove(&id).unwrap_or_default();
-        if script.repeats == MOST_REPEATS {
+        if script.repeats == MOST_REPEATS || is_linked {
             self.cold.unpin(script.pins);
             block.replies.extend_from_slice(MANY_VALUES);
             block.set_answer(0, 0);

@@ -111,13 +111,6 @@ impl Participant {
                 self.end(std::iter::once(holder), now);
             }
         }
-        match std::mem::take(&mut self.notified) {
-            notified if notified.is_empty() => {
-                drop(self.late.splice(first_late..first_late, answered))
-            }
-            notified => answered
-                .into_iter()
-                .for_each(|(to, block)| self.hold(to, block, notified.clone())),
-        }
+        self.late.splice(first_late..first_late, answered);
     }
 }
