@@ -93,7 +93,7 @@ impl Fault {
     ];
 
     /// Faults of the tier, which they must detect, too.
-    pub const OF_TIER: [Fault; 11] = [
+    pub const OF_TIER: [Fault; 12] = [
         Fault::ColdRetried,
         Fault::ScriptOvertaken,
         Fault::BufferDroppedEarly,
