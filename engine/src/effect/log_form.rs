@@ -33,8 +33,8 @@ pub enum EntryPosition {
     /// In the unit at this position, after its command number `u32`. Entries there keep the order in which they were
     /// recorded.
     Within(LogPosition, u32),
-    /// A unit of its own, after the unit at this position.
-    Behind(LogPosition),
+    /// A unit of its own, after the unit at this position. The number orders the clients that different shards serve there.
+    Behind(LogPosition, u32),
     /// Not set yet.
     #[default]
     Unknown,
@@ -209,7 +209,7 @@ impl ShardLog {
             EntryPosition::Within(place, command) => {
                 (place, part(command, true), part(command, true))
             }
-            EntryPosition::Behind(place) => {
+            EntryPosition::Behind(place, _) => {
                 self.alone += 1;
                 let alone = Part::Alone(self.alone);
                 (place, alone, alone)

@@ -2,7 +2,7 @@
 //! the start of a snapshot, or for commands with unknown keys, such as scripts.
 //!
 //! ```text
-//!   request ──> all shards grant ──> [ commands, hop by hop ──> replies ] .. ──> tasks, directly followed by the unlocks
+//!   request ──> all shards grant ──> [ commands, hop by hop ──> replies ] .. ──> tasks ──> blocked clients ──> unlocks
 //! ```
 //!
 //! A script that declares all its keys locks only those, and other clients go on meanwhile. If it turns out to need
@@ -11,7 +11,7 @@
 //! Invariants:
 //! - Between grant and release no shard runs any other command on these keys. No command is half done, and no value is
 //!   moved out of its key.
-//! - The tasks of a release and its unlocks are sent in one flush, so the tasks of all shards see the same point of the
+//! - The tasks of a release are sent in one flush, so the tasks of all shards see the same point of the
 //!   global order.
 
 use super::block::{OpKind, ReplyTo, TransactionId};
@@ -186,12 +186,8 @@ impl Core {
         exclusive: Exclusive,
         mut task: impl FnMut(ShardId) -> Option<ShardTask>,
     ) {
-        let Some(transaction) = self.transactions.remove(&exclusive.0) else {
+        let Some(mut transaction) = self.transactions.remove(&exclusive.0) else {
             debug_assert!(false, "locks are released once");
-            return;
-        };
-        let Some(mut transaction) = self.serve_before_release(exclusive, transaction, &mut task)
-        else {
             return;
         };
         debug_assert_eq!(transaction.remaining, 0, "no operation is in progress");
@@ -221,7 +217,7 @@ impl Core {
         let awaits_log = self.participant.shard.log.is_awaited;
         let settles = !transaction.is_undoable || awaits_log;
         self.participant.shard.log.has_writes_under_way |= !settles;
-        self.unlock(transaction, settles);
+        self.serve_and_unlock(transaction, settles);
     }
 
     /// Reports to the holder of the locks that its commands have run.

@@ -213,6 +213,13 @@ impl LockTable {
         Some(self.requests.get(sequence)?.place)
     }
 
+    /// Moves the holder's request to the log position directly behind its first one, and returns that.
+    pub fn step_behind(&mut self, holder: Holder) -> Option<LogPosition> {
+        let request = self.requests.get_mut(self.sequence_of.get(&holder)?)?;
+        request.place = request.place.behind();
+        Some(request.place)
+    }
+
     /// The lowest log position among all requests.
     pub fn first_position(&self) -> Option<LogPosition> {
         let reserved = self.requests.range(..0).map(|(_, request)| request.place);

@@ -163,8 +163,8 @@ impl Participant {
     }
 
     /// Sets the position of a blocked client's command to directly after `place`.
-    pub(super) fn set_position_after(&mut self, place: LogPosition) {
-        self.shard.log.position = EntryPosition::Behind(place);
+    pub(super) fn set_position_after(&mut self, place: LogPosition, rank: u32) {
+        self.shard.log.position = EntryPosition::Behind(place, rank);
     }
 
     /// The position below which everything is recorded. To be called after the core's own operations of the tick.

@@ -7,7 +7,7 @@
 
 use super::block::{Block, OpKind, ReplyTo};
 use super::lock_table::{Candidates, Holder, LockKey, Scope};
-use super::participant::Participant;
+use super::participant::{PASSING, Participant};
 use super::stamp::ShardId;
 use super::waits::REFUSED;
 use crate::command::args::{Args, OwnedArgs};
@@ -84,7 +84,7 @@ impl Participant {
     fn serve_keys_of(&mut self, holder: Option<Holder>, place: LogPosition, now: UnixMillis) {
         // Keys after these are changed by served clients, and so are tied to keys that may be used.
         let mut earlier = self.shard.waiting.touched_len();
-        let mut at = 0;
+        let (mut at, mut rank) = (0, 0);
         while let Some(touched) = self.shard.waiting.touched(at) {
             let lock = || self.lock_key(&touched.name.key);
             let may_serve = match holder {
@@ -93,10 +93,14 @@ impl Participant {
                 None => self.locks.is_free(&Scope::of([lock()])),
             };
             earlier = earlier.saturating_sub(1);
-            let name = may_serve.then(|| touched.name.clone());
-            match name.map_or(Look::Later, |name| {
-                self.serve_key(&name, holder, place, now)
-            }) {
+            if !may_serve {
+                at += 1;
+                continue;
+            }
+            let name = touched.name.clone();
+            rank = touched.command.max(rank);
+            self.set_position_after(place, rank);
+            match self.serve_key(&name, holder, now) {
                 Look::Done => self.shard.waiting.check_off(at),
                 Look::Later => at += 1,
             }
@@ -187,14 +191,7 @@ impl Participant {
         self.shard.waiting.remove(id)
     }
 
-    fn serve_key(
-        &mut self,
-        name: &KeyName,
-        holder: Option<Holder>,
-        place: LogPosition,
-        now: UnixMillis,
-    ) -> Look {
-        self.set_position_after(place);
+    fn serve_key(&mut self, name: &KeyName, holder: Option<Holder>, now: UnixMillis) -> Look {
         let Some(now) = self.prepare_key(name, now) else {
             return Look::Done;
         };
@@ -373,7 +370,10 @@ impl Participant {
         if self.shard.waiting.has_touched()
             && let Some(place) = self.locks.position_of(holder)
         {
-            self.serve_keys_of(Some(holder), place.behind(), now);
+            // Under all locks a snapshot may just have begun, whose mark follows all entries of its position.
+            let has_all = holder.0 < PASSING && self.locks.holder_of_everything() == Some(holder);
+            let place = if has_all { place.behind() } else { place };
+            self.serve_keys_of(Some(holder), place, now);
         }
         self.locks.withdraw(holder, next);
     }

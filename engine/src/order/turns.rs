@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 use super::block::{Block, OpKind, ReplyTo};
 use super::core::Core;
-use super::exclusive::Exclusive;
 use super::hops::TURN;
 use super::links::{PlacedLock, Set, filled_keys};
 use super::lock_table::{Holder, LockKey};
@@ -31,8 +30,8 @@ use crate::command::args::OwnedArgs;
 use crate::command::payload::Payload;
 use crate::command::table::table;
 use crate::command::waits::BlockingKind;
+use crate::effect::log_form::EntryPosition;
 use crate::shard::DbIndex;
-use crate::shard::shard_task::ShardTask;
 use crate::shard::waiting::{KeyName, Turn, WaiterId};
 use crate::time::UnixMillis;
 
@@ -92,12 +91,6 @@ struct Serving {
     shard: ShardId,
 }
 
-/// A call of [`Core::release`] that waits for the last turn.
-struct Release {
-    exclusive: Exclusive,
-    tasks: Vec<Option<ShardTask>>,
-}
-
 /// A transaction's state for the blocked commands that it may unblock.
 #[derive(Default)]
 pub(super) struct Linked {
@@ -110,7 +103,6 @@ pub(super) struct Linked {
     serving: Option<Serving>,
     /// Clients whose commands have found nothing although a key seemed ready.
     passed: Vec<WaiterId>,
-    release: Option<Box<Release>>,
 }
 
 impl Linked {
@@ -190,12 +182,10 @@ impl Core {
         }
         if transaction.linked.is_empty() {
             transaction.units.truncate(transaction.own);
-            let Some(release) = transaction.linked.release.take() else {
+            if !transaction.is_exclusive {
                 return Some(transaction);
-            };
-            self.transactions.insert(transaction.id, transaction);
-            let mut tasks = release.tasks.into_iter();
-            self.release(release.exclusive, |_| tasks.next().flatten());
+            }
+            self.unlock(transaction, true);
             return None;
         }
         if transaction.linked.serving.is_none() {
@@ -210,24 +200,17 @@ impl Core {
         None
     }
 
-    /// Returns the transaction of a script if its locks can be released at once. Otherwise they are released, after the
-    /// tasks, when the clients that it has unblocked are served.
-    pub(super) fn serve_before_release(
-        &mut self,
-        exclusive: Exclusive,
-        mut transaction: Box<Transaction>,
-        task: &mut dyn FnMut(ShardId) -> Option<ShardTask>,
-    ) -> Option<Box<Transaction>> {
+    /// As [`Core::unlock`], for a script or another exclusive transaction. It serves the clients that it has unblocked first.
+    pub(super) fn serve_and_unlock(&mut self, mut transaction: Box<Transaction>, settles: bool) {
         let has_locks = transaction.holds_all() || transaction.linked.has_links();
-        if !std::mem::take(&mut transaction.meets_waiters) || !has_locks || transaction.ran == 0 {
-            return Some(transaction);
+        if !transaction.meets_waiters || !has_locks || transaction.ran == 0 {
+            return self.unlock(transaction, settles);
         }
-        let shards = transaction.locked.iter().copied();
-        let tasks = shards.clone().map(task).collect();
-        transaction.linked.look_at(shards);
-        transaction.linked.release = Some(Box::new(Release { exclusive, tasks }));
+        transaction
+            .linked
+            .look_at(transaction.locked.iter().copied());
         transaction.own = 0;
-        self.serve_linked(transaction)
+        self.serve_linked(transaction);
     }
 
     /// Sends `shard` its turn of this hop, if it has one.
@@ -326,6 +309,13 @@ impl Participant {
         self.end_script(holder, true);
         self.stopped
             .take_if(|(stopped_by, _)| *stopped_by == holder);
+        // Under all locks a snapshot may just have begun, which lacks what follows. All shards take such a turn.
+        if turn.filled.is_none()
+            && let Some(place) = self.locks.step_behind(holder)
+            && let EntryPosition::Within(_, command) = self.shard.log.position
+        {
+            self.shard.log.position = EntryPosition::Within(place, command);
+        }
         let mut at = 0;
         while let Some(touched) = self.shard.waiting.touched(at) {
             let lock = self.lock_key(&touched.name.key);

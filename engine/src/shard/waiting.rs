@@ -39,6 +39,10 @@ impl WaiterId {
     }
 }
 
+/// What a served client adds to [`Touched::command`] for the key that it fills. So this follows the keys that the
+/// transaction has filled on any shard.
+const GENERATION: u32 = 1 << 24;
+
 /// A key that has changed.
 pub struct Touched {
     /// The key.
@@ -51,7 +55,8 @@ impl Touched {
     fn at(name: &KeyName, position: EntryPosition) -> Touched {
         let command = match position {
             EntryPosition::Unit(_, command) | EntryPosition::Within(_, command) => command,
-            EntryPosition::Behind(_) | EntryPosition::Unknown => 0,
+            EntryPosition::Behind(_, rank) => rank.saturating_add(GENERATION),
+            EntryPosition::Unknown => 0,
         };
         let name = name.clone();
         Touched { name, command }

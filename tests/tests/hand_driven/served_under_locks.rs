@@ -114,10 +114,10 @@ fn an_element_that_expires_during_its_transaction_is_not_handed_out() {
         "blpop {here}a {there}b 0",
         "blmove {here}a {there}c left left 0",
     ];
-    let script = r#"eval "return redis.call('get', KEYS[1])" 1 {here}cold"#;
+    let script = r#"eval "return redis.call('getdel', KEYS[1])" 1 {here}cold"#;
     for (wait, slow) in waits
         .into_iter()
-        .flat_map(|wait| [(wait, "get {here}cold"), (wait, script)])
+        .flat_map(|wait| [(wait, "getdel {here}cold"), (wait, script)])
     {
         let mut scene = Scene::of(|settings| HandDriven::new(CORES, with_cold_values(settings)));
         let [worker, writer] = std::array::from_fn(|_| scene.client());
