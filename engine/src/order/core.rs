@@ -31,13 +31,11 @@ use crate::command::payload::Payload;
 use crate::command::spec::Command;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_position::LogPosition;
-use crate::effect::readers::Reader;
 use crate::key::partition::Partition;
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
 use crate::keyspace::key::Key;
 use crate::profile::Profile;
-use crate::resp::elements::integer;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::Caller;
 use crate::shard::known_key::KnownKey;
@@ -61,7 +59,7 @@ pub enum Submitted {
     Pending,
     /// As `Pending`, for a command that may block. The id is needed to unblock it, see [`Core::leave`].
     Waiting(WaiterId),
-    /// As `Pending`, for a query, or a script that may have to run again. Until it is answered, the caller must not
+    /// As `Pending`, for a query, a SCAN, or a script that may have to run again. Until it is answered, the caller must not
     /// submit later commands of its connection.
     PendingAlone,
     /// A script that needs more than one shard. The caller has to run it under all locks, see
@@ -263,13 +261,6 @@ impl Core {
         self.participant.expire_some(now, most)
     }
 
-    /// Logs a PUBLISH for replicas, if there are any. The words are the command.
-    pub fn log_message(&mut self, db: DbIndex, words: &Args<'_>) {
-        if self.participant.shard.log.readers().has(Reader::Replicas) {
-            self.participant.record_message(db, words);
-        }
-    }
-
     /// Runs `work`, which loads keys from a file. Keys that had already expired are logged as deleted.
     pub fn load<T>(&mut self, work: impl FnOnce(&mut Shard) -> T) -> T {
         self.begin_own();
@@ -284,7 +275,7 @@ impl Core {
     /// Marks the next operation as one of this core's own clients, for its log position.
     #[inline]
     pub(super) fn begin_own(&mut self) {
-        if self.participant.shard.log.is_read {
+        if self.participant.shard.log.needs_positions() {
             self.participant.begin_own();
         }
     }
@@ -456,7 +447,8 @@ impl Core {
         queue: Vec<Queued>,
         watching: Option<Watching>,
     ) {
-        let units = self.units_of(queue);
+        let mut units = self.units_of(queue);
+        super::messages::join_other_commands(&mut units);
         self.begin(request, units, true, watching, None);
     }
 
@@ -545,10 +537,7 @@ impl Core {
         transaction.is_exec = is_exec;
         transaction.waiter = waiter;
         transaction.linked = self.links_behind(&transaction);
-        let has_steps = transaction
-            .units
-            .iter()
-            .any(|unit| matches!(unit.plan, Plan::Steps(_)));
+        let has_steps = transaction.units.iter().any(|unit| unit.plan.has_hops());
         let is_linked = !transaction.linked.is_empty();
         if !(is_exec || has_steps || is_linked) {
             // Each shard has only one part, so nothing has to be kept together.
@@ -580,6 +569,7 @@ impl Core {
             is_exclusive: false,
             is_undoable: false,
             is_refused: false,
+            now: UnixMillis::default(),
             ran: 0,
             own: units.len(),
             units,
@@ -601,6 +591,7 @@ impl Core {
     /// Continues a transaction after a complete hop: sends the next hop or finishes.
     pub(super) fn go_on(&mut self, mut transaction: Box<Transaction>) {
         self.advance(&mut transaction);
+        self.freeze_time(&transaction);
         self.keep_or_finish(transaction);
     }
 
@@ -707,9 +698,7 @@ impl Core {
         } else if part == TURN {
             transaction.ready = reply.try_into().ok().map(u64::from_le_bytes).map(WaiterId);
         } else if part == GROUP {
-            let answer = integer(reply).unwrap_or_default();
-            transaction.clean &= answer > 0;
-            transaction.settles |= answer > 1;
+            transaction.take_group_answer(reply, &payload);
         } else if part != UNLOCKED && part != APPLIED {
             let index = transaction.index(unit);
             let unit = &mut transaction.units[index];
@@ -742,7 +731,7 @@ impl Core {
     fn advance(&mut self, transaction: &mut Transaction) {
         let mut next = match transaction.stage {
             Stage::OneHop | Stage::Turns | Stage::Settling => return,
-            Stage::Walking { first } => return self.walk_on(transaction, first),
+            Stage::Walking => return self.walk_on(transaction, 0),
             _ if !transaction.clean || transaction.is_refused => return,
             Stage::Locking => usize::from(transaction.gathers_first()),
             Stage::Running { next, .. } => next,
@@ -750,7 +739,7 @@ impl Core {
         let is_gathered = match transaction.stage {
             Stage::Locking => transaction.gathers_first(),
             Stage::Running { gathering, .. } => gathering,
-            Stage::OneHop | Stage::Walking { .. } | Stage::Turns | Stage::Settling => false,
+            Stage::OneHop | Stage::Walking | Stage::Turns | Stage::Settling => false,
         };
         if is_gathered && !self.settle(transaction, next - 1) {
             let gathering = true;
@@ -760,12 +749,12 @@ impl Core {
         // Units that need no results of each other go in one hop; the shards run them in order.
         let mut gathering = false;
         while next < transaction.units.len() && !gathering {
-            gathering = matches!(transaction.units[next].plan, Plan::Steps(_));
+            gathering = transaction.units[next].plan.has_hops();
             if gathering && transaction.remaining > 0 {
                 gathering = false;
                 break;
             }
-            if gathering {
+            if matches!(transaction.units[next].plan, Plan::Steps(_)) {
                 self.send_gathers(transaction, next, None);
             } else {
                 self.send_parts(transaction, next, None, OpKind::RunHeld);
@@ -778,6 +767,10 @@ impl Core {
     /// Decides a unit when all its keys have been read, and sends the decisions. Returns false if further keys must be
     /// read first.
     fn settle(&mut self, transaction: &mut Transaction, index: usize) -> bool {
+        if matches!(transaction.units[index].plan, Plan::Walk(_)) {
+            self.walk_on(transaction, index);
+            return transaction.remaining == 0;
+        }
         if transaction.units[index]
             .command
             .is_some_and(super::queries::is_query)

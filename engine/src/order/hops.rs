@@ -59,7 +59,9 @@ impl Core {
             match &unit.plan {
                 Plan::One(shard) => shards.push(*shard),
                 Plan::Split(owners) => shards.extend(owners.iter()),
-                Plan::Everywhere => shards.extend((0..self.placement.shards()).map(ShardId)),
+                Plan::Everywhere | Plan::Walk(_) => {
+                    shards.extend((0..self.placement.shards()).map(ShardId))
+                }
                 Plan::Steps(keys) => {
                     let reach = unit.reach();
                     let all = ShardId::first(self.placement.shards());
@@ -153,6 +155,12 @@ impl Core {
                 self.requests[*shard].push_args(kind, db, caller, reply_to(0), &args);
                 sent = 1;
             }
+            Plan::Walk(first) => {
+                debug_assert!(only.is_none(), "a SCAN is not sent in a group");
+                let block = &mut self.requests[self.placement.holder(*first)];
+                block.push_args(kind, db, caller, reply_to(0), &args);
+                sent = 1;
+            }
             Plan::Split(owners) => {
                 let Run::PerKey { width, .. } = command.run else {
                     return 0;
@@ -168,10 +176,14 @@ impl Core {
                     }
                     block.add_words(&args.few(first + key * width, width));
                 }
+                let has_events = self.publishes_events();
                 for shard in owners.iter().filter(|shard| wanted(*shard)) {
                     let block = &mut self.requests[shard];
                     if block.has_loose_words() {
                         block.push_words(kind, db, caller, reply_to(u32::from(shard.0)));
+                        if has_events {
+                            block.attach(super::messages::ranks_on(shard, owners));
+                        }
                         sent += 1;
                     }
                 }
@@ -306,11 +318,13 @@ impl Core {
     }
 
     /// Sends the decisions about a unit's keys. A script may run its next command directly on a shard, so it waits for
-    /// the answers. So does every transaction if clients wait for the log.
+    /// the answers. So does every transaction if clients wait for the log, or if its events have to be on their way before its reply.
     pub(super) fn send_applies(&mut self, transaction: &mut Transaction, index: usize) {
         let (caller, number) = (transaction.caller_of(index), transaction.number(index));
         let id = transaction.id;
-        let is_awaited = transaction.is_exclusive || self.participant.shard.log.is_awaited;
+        let is_awaited = transaction.is_exclusive
+            || self.participant.shard.log.is_awaited
+            || self.publishes_events();
         let unit = &mut transaction.units[index];
         let (Some(command), Plan::Steps(keys)) = (unit.command, &unit.plan) else {
             return;
