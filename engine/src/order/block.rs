@@ -24,6 +24,7 @@ use std::borrow::Cow;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use super::frozen_time::HopTime;
 use super::packed::Packable;
 use crate::command::args::{Args, OwnedArgs, SharedWords, Span};
 use crate::command::flags::Flags;
@@ -168,10 +169,14 @@ pub struct Block {
     pub heavy_batch: Option<std::num::NonZeroU16>,
     /// True if the server counts this block among those that other writes may depend on. The receiver clears it.
     pub is_counted: bool,
+    /// True if messages to subscribers wait until this block has run. The receiver clears it.
+    pub holds_messages: bool,
     /// True if it has taken operations out of another block. It is not kept for reuse, as it has not come from the spares.
     pub(super) is_split: bool,
     /// Submission number of operations pushed from now on, see [`Op::submission`].
     pub(super) submission: u32,
+    /// The times of transactions that hold their locks, in the order of their operations.
+    pub(super) hop_times: Vec<HopTime>,
     /// Results of the operations. Shorter than `ops` while the last operations have not run.
     done: Vec<Done>,
     spans: Vec<Span>,
@@ -483,6 +488,11 @@ impl Block {
         self.ops[op].payload = NonZeroU32::new(self.payloads.len() as u32);
     }
 
+    /// The payload of an operation, if it has one.
+    pub(super) fn payload(&self, op: &Op) -> Option<&Payload> {
+        self.payloads.get(op.payload?.get() as usize - 1)
+    }
+
     /// Takes the payload of an operation.
     pub fn take_payload(&mut self, op: usize) -> Payload {
         self.ops[op]
@@ -707,6 +717,7 @@ impl Block {
         self.done.clear();
         self.growths.clear();
         self.groups.clear();
+        self.hop_times.clear();
         self.replies.clear();
         self.large.clear();
         self.spans.clear();

@@ -32,13 +32,11 @@ use crate::command::payload::Payload;
 use crate::command::spec::Command;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_position::LogPosition;
-use crate::effect::readers::Reader;
 use crate::key::partition::Partition;
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
 use crate::keyspace::key::Key;
 use crate::profile::Profile;
-use crate::resp::elements::integer;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::Caller;
 use crate::shard::known_key::KnownKey;
@@ -62,7 +60,7 @@ pub enum Submitted {
     Pending,
     /// As `Pending`, for a command that may block. The id is needed to unblock it, see [`Core::leave`].
     Waiting(WaiterId),
-    /// As `Pending`, for a query, or a script that may have to run again. Until it is answered, the caller must not
+    /// As `Pending`, for a query, a SCAN, or a script that may have to run again. Until it is answered, the caller must not
     /// submit later commands of its connection.
     PendingAlone,
     /// A script that needs more than one shard. The caller has to run it under all locks, see
@@ -266,13 +264,6 @@ impl Core {
         self.participant.expire_some(now, most)
     }
 
-    /// Logs a PUBLISH for replicas, if there are any. The words are the command.
-    pub fn log_message(&mut self, db: DbIndex, words: &Args<'_>) {
-        if self.participant.shard.log.readers().has(Reader::Replicas) {
-            self.participant.record_message(db, words);
-        }
-    }
-
     /// Runs `work`, which loads keys from a file. Keys that had already expired are logged as deleted.
     pub fn load<T>(&mut self, work: impl FnOnce(&mut Shard) -> T) -> T {
         self.begin_own();
@@ -287,7 +278,7 @@ impl Core {
     /// Marks the next operation as one of this core's own clients, for its log position.
     #[inline]
     pub(super) fn begin_own(&mut self) {
-        if self.participant.shard.log.is_read {
+        if self.participant.shard.log.needs_positions() {
             self.participant.begin_own();
         }
     }
@@ -459,7 +450,8 @@ impl Core {
         queue: Vec<Queued>,
         watching: Option<Watching>,
     ) {
-        let units = self.units_of(queue);
+        let mut units = self.units_of(queue);
+        super::messages::join_other_commands(&mut units);
         self.begin(request, units, true, watching, None);
     }
 
@@ -548,10 +540,7 @@ impl Core {
         transaction.is_exec = is_exec;
         transaction.waiter = waiter;
         transaction.linked = self.links_behind(&transaction);
-        let has_steps = transaction
-            .units
-            .iter()
-            .any(|unit| matches!(unit.plan, Plan::Steps(_)));
+        let has_steps = transaction.units.iter().any(|unit| unit.plan.has_hops());
         let is_linked = !transaction.linked.is_empty();
         if !(is_exec || has_steps || is_linked) {
             // Each shard has only one part, so nothing has to be kept together.
@@ -583,6 +572,7 @@ impl Core {
             is_exclusive: false,
             is_undoable: false,
             is_refused: false,
+            now: UnixMillis::default(),
             ran: 0,
             own: units.len(),
             units,
@@ -594,6 +584,7 @@ impl Core {
             locked: Vec::new(),
             waiter: None,
             meets_waiters: false,
+            settles: false,
             outcome: None,
         })
     }
@@ -601,6 +592,7 @@ impl Core {
     /// Continues a transaction after a complete hop: sends the next hop or finishes.
     pub(super) fn go_on(&mut self, mut transaction: Box<Transaction>) {
         self.advance(&mut transaction);
+        self.freeze_time(&transaction);
         self.keep_or_finish(transaction);
     }
 
@@ -656,9 +648,7 @@ impl Core {
         } else if part == TURN {
             transaction.linked.take_answer(payload);
         } else if part == GROUP {
-            let answer = integer(reply).unwrap_or_default();
-            transaction.clean &= answer > 0;
-            transaction.meets_waiters |= answer > 1;
+            transaction.take_group_answer(reply, &payload);
         } else if part != UNLOCKED && part != APPLIED {
             let index = transaction.index(unit);
             let unit = &mut transaction.units[index];
@@ -691,7 +681,7 @@ impl Core {
     fn advance(&mut self, transaction: &mut Transaction) {
         let mut next = match transaction.stage {
             Stage::OneHop | Stage::Turns | Stage::Settling => return,
-            Stage::Walking { first } => return self.walk_on(transaction, first),
+            Stage::Walking => return self.walk_on(transaction, 0),
             _ if !transaction.clean || transaction.is_refused => return,
             Stage::Locking => usize::from(transaction.gathers_first()),
             Stage::Running { next, .. } => next,
@@ -699,7 +689,7 @@ impl Core {
         let is_gathered = match transaction.stage {
             Stage::Locking => transaction.gathers_first(),
             Stage::Running { gathering, .. } => gathering,
-            Stage::OneHop | Stage::Walking { .. } | Stage::Turns | Stage::Settling => false,
+            Stage::OneHop | Stage::Walking | Stage::Turns | Stage::Settling => false,
         };
         if is_gathered && !self.settle(transaction, next - 1) {
             let gathering = true;
@@ -709,12 +699,12 @@ impl Core {
         // Units that need no results of each other go in one hop; the shards run them in order.
         let mut gathering = false;
         while next < transaction.units.len() && !gathering {
-            gathering = matches!(transaction.units[next].plan, Plan::Steps(_));
+            gathering = transaction.units[next].plan.has_hops();
             if gathering && transaction.remaining > 0 {
                 gathering = false;
                 break;
             }
-            if gathering {
+            if matches!(transaction.units[next].plan, Plan::Steps(_)) {
                 self.send_gathers(transaction, next, None);
             } else {
                 self.send_parts(transaction, next, None, OpKind::RunHeld);
@@ -727,6 +717,10 @@ impl Core {
     /// Decides a unit when all its keys have been read, and sends the decisions. Returns false if further keys must be
     /// read first.
     fn settle(&mut self, transaction: &mut Transaction, index: usize) -> bool {
+        if matches!(transaction.units[index].plan, Plan::Walk(_)) {
+            self.walk_on(transaction, index);
+            return transaction.remaining == 0;
+        }
         if transaction.units[index]
             .command
             .is_some_and(super::queries::is_query)

@@ -1,7 +1,7 @@
 //! The log positions of a shard's operations, and the position below which its log is complete.
 //!
 //! Invariants:
-//! - While the log is read, its position is set before a command runs.
+//! - While the log is read or there are subscribers, its position is set before a command runs.
 //! - No entry is recorded below the position that [`Participant::logged_below`] has returned: unfinished requests are
 //!   in the lock table with their positions, and later requests have later positions.
 //! - A blocked client is served directly behind the position of the unit that has unblocked it, or within that unit if it
@@ -97,6 +97,7 @@ impl Participant {
             (
                 OpKind::RunHeld(_)
                 | OpKind::Gather { .. }
+                | OpKind::LookUp(_)
                 | OpKind::Apply { .. }
                 | OpKind::ServeBlocked(_),
                 ReplyTo::Transaction { id, unit, .. },
@@ -133,6 +134,9 @@ impl Participant {
                 self.shard.log.keep_own_for(op.caller.readers());
             }
             self.record(changes, op.db, &block.args(op));
+            if self.shard.has_notices() {
+                self.rank_notices(block, op);
+            }
         }
     }
 
@@ -151,15 +155,6 @@ impl Participant {
         if self.shard.log.is_read {
             self.shard.log.record_deletions(self.now.place);
         }
-    }
-
-    /// Records a PUBLISH as one of the core's own operations, whatever is running.
-    pub(super) fn record_message(&mut self, db: DbIndex, words: &Args<'_>) {
-        let (unit, standing) = (self.now.unit, self.shard.log.position);
-        self.begin_own();
-        self.shard.log.message(self.now.place, db, words);
-        self.now.unit = unit;
-        self.shard.log.position = standing;
     }
 
     /// Sets the position of a blocked client's command to directly after `place`.

@@ -81,8 +81,6 @@ pub struct Participant {
     pub(super) late: Vec<(ShardId, Block)>,
     pub(super) links: Links,
     pub(super) now: Now,
-    /// The last holder that locked the whole shard, and the time at which its operations run.
-    pub(super) stopped: Option<(Holder, UnixMillis)>,
     /// The interpreter of scripts.
     pub(super) script_runner: Option<Box<dyn ScriptRunner>>,
     /// The script that is paused here.
@@ -110,7 +108,6 @@ impl Participant {
             late: Vec::new(),
             links: Links::default(),
             now: Now::default(),
-            stopped: None,
             script_runner: None,
             paused: None,
             script_states: HashMap::default(),
@@ -252,14 +249,14 @@ impl Participant {
         now: UnixMillis,
     ) {
         let (start, changes) = (block.replies.len(), self.shard.changes);
-        if self.shard.log.is_read {
+        if self.shard.log.needs_positions() {
             self.set_position(&block.ops[index]);
         }
         block.prefetch_room();
         let data_before = self.shard.limited_bytes();
         self.run_command(command, block, index, known, now, true);
         self.note_growth(block, index, data_before);
-        if self.shard.log.is_read {
+        if self.shard.log.needs_positions() {
             self.record_op(changes, block, index);
         }
         match self.shard.shared_reply.take() {
@@ -343,9 +340,11 @@ impl Participant {
             OpKind::RunHeld(_)
             | OpKind::Gather { .. }
             | OpKind::LookUp(_)
-            | OpKind::Apply { .. }
-            | OpKind::Enqueue { .. }
-            | OpKind::ShardTask => self.run_ops(block, first, count, turn),
+            | OpKind::Apply { .. } => {
+                let now = block.frozen_time(first).unwrap_or(now);
+                self.run_ops(block, first, count, Turn { now, ..turn });
+            }
+            OpKind::Enqueue { .. } | OpKind::ShardTask => self.run_ops(block, first, count, turn),
             // These operations release others that wait, so they must not wait for a lock themselves.
             OpKind::StillBlocked(_)
             | OpKind::Leave(_)
@@ -545,7 +544,7 @@ impl Participant {
             }
             let (start, changes) = (block.replies.len(), self.shard.changes);
             // A server task may start to record the log. Keys serve blocked clients in the order of their commands.
-            if self.shard.log.is_read
+            if self.shard.log.needs_positions()
                 || !self.shard.waiting.is_empty()
                 || matches!(block.ops[index].kind, OpKind::ShardTask)
             {
@@ -581,37 +580,10 @@ impl Participant {
         now: UnixMillis,
     ) -> bool {
         let goes_on = self.run_op(block, index, now);
-        if self.shard.log.is_read {
+        if self.shard.log.needs_positions() {
             self.record_op(changes, block, index);
         }
         goes_on
-    }
-
-    /// Returns the time at which an operation runs. While one holder has locked the whole shard, time stands still for
-    /// its operations, so that all commands of a script agree on which keys have expired.
-    #[inline]
-    pub(super) fn time_of(&mut self, kind: OpKind, now: UnixMillis) -> UnixMillis {
-        if !matches!(
-            kind,
-            OpKind::RunHeld(_) | OpKind::Gather { .. } | OpKind::LookUp(_) | OpKind::Apply { .. }
-        ) {
-            return now;
-        }
-        self.stopped_time(now)
-    }
-
-    /// Returns the time of the first operation of the holder that has locked the whole shard; `now` if there is none.
-    pub(super) fn stopped_time(&mut self, now: UnixMillis) -> UnixMillis {
-        let Some(holder) = self.locks.holder_of_everything() else {
-            return now;
-        };
-        match self.stopped {
-            Some((stopped_by, at)) if stopped_by == holder => at,
-            _ => {
-                self.stopped = Some((holder, now));
-                now
-            }
-        }
     }
 
     /// Returns false if the rest of the group must not run.
@@ -622,7 +594,6 @@ impl Participant {
             block.ops[index].db,
             block.ops[index].caller,
         );
-        let now = self.time_of(kind, now);
         let asker = |id, command| Asker {
             id,
             command,
@@ -640,6 +611,10 @@ impl Participant {
                 self.run_query_op(command, block, index, now)
             }
             OpKind::Group(group) => {
+                if block.group(group).keep_for.is_some() {
+                    let is_tracked = self.shard.tracking.is_used();
+                    block.set_payload(index, Payload::Grant { now, is_tracked });
+                }
                 let watcher = block.group(group).watcher;
                 return self.check_watch(block, watcher, now);
             }

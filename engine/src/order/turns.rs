@@ -305,10 +305,8 @@ impl Core {
 impl Participant {
     /// Serves clients at the keys that `holder` has changed, as far as `turn` allows, and notes the result there.
     pub(super) fn turn(&mut self, holder: Holder, turn: &mut ShardTurn, now: UnixMillis) {
-        // The holder's own commands have ended, so its writes stay, and time goes on.
+        // The holder's own commands have ended, so its writes stay.
         self.end_script(holder, true);
-        self.stopped
-            .take_if(|(stopped_by, _)| *stopped_by == holder);
         // Under all locks a snapshot may just have begun, which lacks what follows. All shards take such a turn.
         if turn.filled.is_none()
             && let Some(place) = self.locks.step_behind(holder)
