@@ -164,8 +164,7 @@ impl Transaction {
     /// True if it has locks only for the sake of blocked clients. Then its commands and the first turns travel with the
     /// requests for the locks, unless keys are watched.
     pub(super) fn locks_only_for_turns(&self) -> bool {
-        let has_steps = |unit: &Unit| matches!(unit.plan, Plan::Steps(_));
-        !self.linked.is_empty() && !self.units.iter().any(has_steps)
+        !self.linked.is_empty() && !self.units.iter().any(|unit| unit.plan.has_hops())
     }
 }
 
