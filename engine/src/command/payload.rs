@@ -1,13 +1,17 @@
 //! Payloads that a hop of a transaction moves between shards. Values are moved, not copied: the allocation changes its
 //! owner.
 
+use std::sync::Arc;
+
 use super::args::OwnedArgs;
 use super::error::CommandError;
 use super::look::Found;
 use crate::hyperloglog::Registers;
+use crate::order::{Link, ShardTurn};
 use crate::shard::context::Ttl;
 use crate::shard::parcel::{Loan, Parcel};
 use crate::shard::shard_task::ShardTask;
+use crate::time::UnixMillis;
 use crate::value::set::PackedMembers;
 #[cfg(doc)]
 use crate::value::set::Set;
@@ -66,6 +70,13 @@ pub enum Payload {
     After(StreamId),
     /// Read: entries of a stream for a member of a consumer group. Decision: record them as delivered.
     Delivery(Box<Delivery>),
+    /// A shard has granted the locks of a transaction.
+    Grant {
+        /// The shard's time.
+        now: UnixMillis,
+        /// True if clients cache keys of the shard.
+        is_tracked: bool,
+    },
     /// For a part of a split command: the rank of each of its keys among all keys, by which keyspace notifications are ordered.
     Ranks(Vec<u32>),
     /// A query that has just been parsed.
@@ -74,6 +85,10 @@ pub enum Payload {
     Task(Box<search::Task>),
     /// A task of the server, see [`crate::order::block::OpKind::ShardTask`].
     ShardTask(ShardTask),
+    /// The keys of a blocked command, see [`crate::order::block::OpKind::Link`].
+    Link(Arc<Link>),
+    /// A shard's turn to serve blocked clients, before or after it is taken.
+    Turn(Box<ShardTurn>),
     /// The key's value is cold, and the disk did not return it. No step of a command sees this.
     Unreadable,
     /// The key holds a type that the command can't use.

@@ -48,7 +48,11 @@ impl From<EntryPosition> for MessagePosition {
                 command,
                 rank: u32::MAX,
             },
-            EntryPosition::Behind(unit) => MessagePosition::new(unit, u32::MAX),
+            EntryPosition::Behind(unit, rank) => MessagePosition {
+                unit,
+                command: u32::MAX,
+                rank,
+            },
             EntryPosition::Unknown => MessagePosition::default(),
         }
     }

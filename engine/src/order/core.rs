@@ -15,14 +15,15 @@ use super::CoreSet;
 use super::block::{Answer, Block, Client, OpKind, ReplyTo, TransactionId};
 use super::borrowing::{Intake, ScriptTimes};
 use super::hops::{APPLIED, GROUP, LOOKED_UP, TURN, UNLOCKED};
-use super::links::Linked;
+use super::links::Announcements;
 use super::participant::Participant;
 use super::plan::{Owners, Plan, first_key_at, plan_on};
 use super::requests::Requests;
 use super::scattered::ScatteredTable;
-use super::slow::{Measured, Slow};
+use super::slow::Slow;
 use super::stamp::{ShardId, Stamp, Tag};
 use super::transaction::{Outcome, Stage, Transaction, Unit};
+use super::turns::Linked;
 use super::undo::REFUSED;
 use super::waits::Wait;
 use crate::command::args::{Args, OwnedArgs};
@@ -36,7 +37,6 @@ use crate::key::placement::Placement;
 use crate::key::slot::Slot;
 use crate::keyspace::key::Key;
 use crate::profile::Profile;
-use crate::resp::elements::integer;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::Caller;
 use crate::shard::known_key::KnownKey;
@@ -60,7 +60,7 @@ pub enum Submitted {
     Pending,
     /// As `Pending`, for a command that may block. The id is needed to unblock it, see [`Core::leave`].
     Waiting(WaiterId),
-    /// As `Pending`, for a query, or a script that may have to run again. Until it is answered, the caller must not
+    /// As `Pending`, for a query, a SCAN, or a script that may have to run again. Until it is answered, the caller must not
     /// submit later commands of its connection.
     PendingAlone,
     /// A script that needs more than one shard. The caller has to run it under all locks, see
@@ -167,6 +167,7 @@ pub struct Core {
     /// Blocking commands of this core's clients.
     pub(super) waits: HashMap<WaiterId, Wait, foldhash::fast::RandomState>,
     pub(super) next_waiter: u64,
+    pub(super) announcements: Announcements,
     /// Scripts that have waited for cold values, with their shards.
     pub(super) repeats: Vec<(ShardId, Block)>,
 }
@@ -196,6 +197,7 @@ impl Core {
             slow: Vec::new(),
             profile: Profile::default(),
             waits: HashMap::default(),
+            announcements: Announcements::default(),
             repeats: Vec::new(),
             next_waiter: u64::from(me.0) << 48,
         }
@@ -245,9 +247,9 @@ impl Core {
         self.transactions.len() + self.scattered.len() + self.queries.under_way()
     }
 
-    /// True if this shard has no lock requests and no replies that are held back.
+    /// True if this shard has no lock requests.
     pub fn is_unlocked(&self) -> bool {
-        self.participant.is_unlocked() && self.participant.is_settled()
+        self.participant.is_unlocked()
     }
 
     /// Takes a turn at [eviction](crate::shard::eviction). Returns false if none is owed, or if the whole shard is locked.
@@ -538,10 +540,7 @@ impl Core {
         transaction.is_exec = is_exec;
         transaction.waiter = waiter;
         transaction.linked = self.links_behind(&transaction);
-        let has_steps = transaction
-            .units
-            .iter()
-            .any(|unit| matches!(unit.plan, Plan::Steps(_)));
+        let has_steps = transaction.units.iter().any(|unit| unit.plan.has_hops());
         let is_linked = !transaction.linked.is_empty();
         if !(is_exec || has_steps || is_linked) {
             // Each shard has only one part, so nothing has to be kept together.
@@ -573,27 +572,27 @@ impl Core {
             is_exclusive: false,
             is_undoable: false,
             is_refused: false,
+            now: UnixMillis::default(),
             ran: 0,
             own: units.len(),
             units,
             linked: Linked::default(),
 
-            ready: None,
-            serving: None,
             stage: Stage::OneHop,
             remaining: 0,
             clean: true,
             locked: Vec::new(),
             waiter: None,
+            meets_waiters: false,
             settles: false,
             outcome: None,
-            held_at: Vec::new(),
         })
     }
 
     /// Continues a transaction after a complete hop: sends the next hop or finishes.
     pub(super) fn go_on(&mut self, mut transaction: Box<Transaction>) {
         self.advance(&mut transaction);
+        self.freeze_time(&transaction);
         self.keep_or_finish(transaction);
     }
 
@@ -616,60 +615,9 @@ impl Core {
         TransactionId(self.next_transaction - 1)
     }
 
-    /// Runs a blocked client's command again, over several shards.
-    pub(super) fn begin_again(&mut self, client: Client, caller: Caller, unit: Unit, id: WaiterId) {
-        let request = Request {
-            client,
-            caller,
-            db: unit.db,
-            must_travel: true,
-            now: UnixMillis::default(),
-        };
-        self.begin(request, vec![unit], false, None, Some(id));
-    }
-
     /// Serves clients that are blocked on changed keys. To be called after changes that no command made.
     pub fn serve_touched(&mut self, now: UnixMillis) {
         self.serve_after(now);
-        self.participant.notified.clear();
-    }
-
-    /// Returns the reply, written from `start` on, at once if all consequences of the command have happened. Otherwise
-    /// holds it back until the clients that the command unblocked are served.
-    #[inline]
-    pub(super) fn answer_now_or_later(
-        &mut self,
-        client: Client,
-        command: CommandId,
-        args: &Args<'_>,
-        start: usize,
-        out: &mut Vec<u8>,
-    ) -> Submitted {
-        if self.participant.notified.is_empty() {
-            return Submitted::Done;
-        }
-        let until = std::mem::take(&mut self.participant.notified);
-        let took = self.shard().meter.lap(command);
-        let ended = self.shard_ref().meter.ended();
-        self.copy_shared_reply(out);
-        let replied = out.len() - start;
-        self.note_time(
-            client,
-            command,
-            Measured {
-                took,
-                ended,
-                replied,
-            },
-            args,
-        );
-        let reply = out.split_off(start);
-        let reply_to = ReplyTo::Client(client);
-        let mut block = Block::of_answer(OpKind::Run(command), reply_to, reply, 0);
-        // The duration is recorded above; `RunHeld` prevents a second record.
-        block.ops[0].kind = OpKind::RunHeld(command);
-        self.participant.hold(self.me, block, until);
-        Submitted::Pending
     }
 
     #[inline]
@@ -698,11 +646,9 @@ impl Core {
         if reply == REFUSED {
             transaction.is_refused = true;
         } else if part == TURN {
-            transaction.ready = reply.try_into().ok().map(u64::from_le_bytes).map(WaiterId);
+            transaction.linked.take_answer(payload);
         } else if part == GROUP {
-            let answer = integer(reply).unwrap_or_default();
-            transaction.clean &= answer > 0;
-            transaction.settles |= answer > 1;
+            transaction.take_group_answer(reply, &payload);
         } else if part != UNLOCKED && part != APPLIED {
             let index = transaction.index(unit);
             let unit = &mut transaction.units[index];
@@ -735,7 +681,7 @@ impl Core {
     fn advance(&mut self, transaction: &mut Transaction) {
         let mut next = match transaction.stage {
             Stage::OneHop | Stage::Turns | Stage::Settling => return,
-            Stage::Walking { first } => return self.walk_on(transaction, first),
+            Stage::Walking => return self.walk_on(transaction, 0),
             _ if !transaction.clean || transaction.is_refused => return,
             Stage::Locking => usize::from(transaction.gathers_first()),
             Stage::Running { next, .. } => next,
@@ -743,7 +689,7 @@ impl Core {
         let is_gathered = match transaction.stage {
             Stage::Locking => transaction.gathers_first(),
             Stage::Running { gathering, .. } => gathering,
-            Stage::OneHop | Stage::Walking { .. } | Stage::Turns | Stage::Settling => false,
+            Stage::OneHop | Stage::Walking | Stage::Turns | Stage::Settling => false,
         };
         if is_gathered && !self.settle(transaction, next - 1) {
             let gathering = true;
@@ -753,12 +699,12 @@ impl Core {
         // Units that need no results of each other go in one hop; the shards run them in order.
         let mut gathering = false;
         while next < transaction.units.len() && !gathering {
-            gathering = matches!(transaction.units[next].plan, Plan::Steps(_));
+            gathering = transaction.units[next].plan.has_hops();
             if gathering && transaction.remaining > 0 {
                 gathering = false;
                 break;
             }
-            if gathering {
+            if matches!(transaction.units[next].plan, Plan::Steps(_)) {
                 self.send_gathers(transaction, next, None);
             } else {
                 self.send_parts(transaction, next, None, OpKind::RunHeld);
@@ -771,6 +717,10 @@ impl Core {
     /// Decides a unit when all its keys have been read, and sends the decisions. Returns false if further keys must be
     /// read first.
     fn settle(&mut self, transaction: &mut Transaction, index: usize) -> bool {
+        if matches!(transaction.units[index].plan, Plan::Walk(_)) {
+            self.walk_on(transaction, index);
+            return transaction.remaining == 0;
+        }
         if transaction.units[index]
             .command
             .is_some_and(super::queries::is_query)
@@ -816,11 +766,10 @@ impl Core {
             Some(waiter) => self.end_attempt(waiter, &mut transaction),
             None => Some(transaction.join()),
         };
-        let settles = transaction.settles && transaction.outcome.is_some();
-        self.unlock(transaction, settles);
+        self.unlock(transaction, false);
     }
 
-    /// Releases the locks. With `settles`, the transaction ends only when the clients that it unblocked are served.
+    /// Releases the locks. With `settles`, the transaction ends only when all shards have done so.
     pub(super) fn unlock(&mut self, mut transaction: Box<Transaction>, settles: bool) {
         let reply_to = match settles {
             true => ReplyTo::Transaction {
@@ -847,16 +796,6 @@ impl Core {
 
     /// Ends a transaction after all its consequences have happened.
     fn end(&mut self, transaction: Box<Transaction>) {
-        if let Some(waiter) = transaction.waiter {
-            match &transaction.outcome {
-                Some(_) => self.send_to_shards(
-                    &transaction.held_at,
-                    OpKind::Settled(waiter),
-                    ReplyTo::Nobody,
-                ),
-                None => self.look_on(waiter, &transaction.held_at),
-            }
-        }
         let outcome = transaction
             .outcome
             .map(|outcome| (transaction.client, outcome));

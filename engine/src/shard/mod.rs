@@ -285,16 +285,12 @@ impl Shard {
             "a shard changes keys of its own"
         );
         self.changes += 1;
-        if !self.watch.is_empty() {
-            let exists = self.database(db).get(key).is_some();
-            self.watch.touch(db, key.bytes(), exists);
-        }
-        self.tracking.touch(key.bytes());
+        self.report_write(db, key);
         self.index_write(db, key);
         self.note_own_expiry(db, key);
         self.note_write_time(db, key);
         if !self.waiting.is_empty() {
-            self.waiting.touch(db, key.bytes());
+            self.waiting.touch(db, key.bytes(), self.log.position);
         }
     }
 
@@ -309,7 +305,12 @@ impl Shard {
     #[cold]
     fn store_write_time(&mut self, db: DbIndex, key: Key<'_>) {
         let bits = access::fresh(&self.limits, self.command_time);
-        if let Some(mut entry) = self.database_mut(db).get_to_touch(key) {
+        if let Some(mut entry) = self.databases[db.0 as usize].get_to_touch(key) {
+            if let Some(record) = &mut self.undo
+                && bits != entry.access()
+            {
+                record.keep_access(db, key, entry.access());
+            }
             entry.set_access(bits);
         }
     }
@@ -319,7 +320,7 @@ impl Shard {
         self.changes += 1;
         self.note_write_time(db, key);
         if !self.waiting.is_empty() {
-            self.waiting.touch(db, key.bytes());
+            self.waiting.touch(db, key.bytes(), self.log.position);
         }
         if let Some(event) = event {
             self.notify(db, key, event);
@@ -344,7 +345,7 @@ impl Shard {
         self.changes += database.len() as u64;
         let before = |key: &[u8]| presence(database, Key::new(key, self.seed), now);
         self.watch.replace(db, before, |_| Presence::Missing);
-        self.waiting.touch_all(db);
+        self.waiting.touch_all(db, self.log.position);
         self.tracking.flushed();
         self.hidden.was_flushed = true;
         self.clear(db, lazily);
@@ -401,8 +402,8 @@ impl Shard {
         if [one, other].contains(&indexes::INDEXED) {
             self.rebuild_indexes();
         }
-        self.waiting.touch_all(one);
-        self.waiting.touch_all(other);
+        self.waiting.touch_all(one, self.log.position);
+        self.waiting.touch_all(other, self.log.position);
         self.changes += 1;
     }
 

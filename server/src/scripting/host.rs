@@ -66,8 +66,6 @@ pub(super) struct RunContext {
     pub has_written: bool,
     /// Time since 1970 that the script read first. TIME returns the same value until the script ends or is slow.
     pub time: Option<Duration>,
-    /// State of `math.random` when the script began, restored if the run is rolled back.
-    pub random_before: u64,
     /// Records which arguments the script uses as keys; None if that is not needed.
     pub key_recorder: Option<KeyRecorder>,
     /// Start of the run, by [`uptime`].
@@ -206,6 +204,7 @@ impl ScriptHost<'_, '_> {
                     Err(error) => writer.error(error.line()),
                 }
             }
+            Some(Known::Ping) if args.len() > 2 => writer.error(CommandError::arity("ping").line()),
             Some(Known::Ping) => match args.get(1) {
                 Some(word) => writer.bulk(word),
                 None => writer.simple("PONG"),
