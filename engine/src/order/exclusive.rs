@@ -2,7 +2,7 @@
 //! the start of a snapshot, or for commands with unknown keys, such as scripts.
 //!
 //! ```text
-//!   request ──> all shards grant ──> [ commands, hop by hop ──> replies ] .. ──> tasks, directly followed by the unlocks
+//!   request ──> all shards grant ──> [ commands, hop by hop ──> replies ] .. ──> tasks ──> blocked clients ──> unlocks
 //! ```
 //!
 //! A script that declares all its keys locks only those, and other clients go on meanwhile. If it turns out to need
@@ -11,7 +11,7 @@
 //! Invariants:
 //! - Between grant and release no shard runs any other command on these keys. No command is half done, and no value is
 //!   moved out of its key.
-//! - The tasks of a release and its unlocks are sent in one flush, so the tasks of all shards see the same point of the
+//! - The tasks of a release are sent in one flush, so the tasks of all shards see the same point of the
 //!   global order.
 
 use super::block::{OpKind, ReplyTo, TransactionId};
@@ -82,7 +82,8 @@ impl Core {
         transaction.is_undoable = true;
         let keys = self.keys_of_script(script, args).unwrap_or_default();
         let keys = keys.into_iter().map(|at| args.at(at));
-        transaction.linked.locks = keys.map(|key| self.placed_lock(key)).collect();
+        let locks = keys.map(|key| self.placed_lock(key)).collect();
+        transaction.linked = self.participant.links.behind(locks);
         let id = transaction.id;
         // The script runs on this core's shard, whether it has keys there or not.
         let mut shards = self.shards_of(&transaction, None);
@@ -219,14 +220,14 @@ impl Core {
             block.attach(Payload::ShardTask(task));
         }
         transaction.outcome = Some(Outcome::Released(exclusive));
-        // The end of a script waits only for clients that it has unblocked, as with any transaction, for the log, and for
-        // its events, which the shards hold back until the unlock.
+        // The end of a script waits only for the log, and for its invalidations and events,
+        // which the shards hold back until the unlock.
         let log = &self.participant.shard.log;
         let awaits_log =
             log.is_awaited || self.publishes_events() || self.has_uncommitted_notices(exclusive);
         let settles = !transaction.is_undoable || transaction.settles || awaits_log;
         self.participant.shard.log.has_writes_under_way |= !settles;
-        self.unlock(transaction, settles);
+        self.serve_and_unlock(transaction, settles);
     }
 
     /// True if a script has published something on this core's shard that waits for its commit.

@@ -21,7 +21,7 @@ use crate::shard::context::Caller;
 pub(super) const GROUP: u32 = u32::MAX;
 /// The part number of an unlock's answer.
 pub(super) const UNLOCKED: u32 = u32::MAX - 1;
-/// The part number of the answer that names the next blocked client to serve.
+/// The part number of the answer to a shard's turn, see [`super::turns`].
 pub(super) const TURN: u32 = u32::MAX - 2;
 /// The part number of an apply's answer.
 pub(super) const APPLIED: u32 = u32::MAX - 3;
@@ -59,7 +59,9 @@ impl Core {
             match &unit.plan {
                 Plan::One(shard) => shards.push(*shard),
                 Plan::Split(owners) => shards.extend(owners.iter()),
-                Plan::Everywhere => shards.extend((0..self.placement.shards()).map(ShardId)),
+                Plan::Everywhere | Plan::Walk(_) => {
+                    shards.extend((0..self.placement.shards()).map(ShardId))
+                }
                 Plan::Steps(keys) => {
                     let reach = unit.reach();
                     let all = ShardId::first(self.placement.shards());
@@ -153,6 +155,12 @@ impl Core {
                 self.requests[*shard].push_args(kind, db, caller, reply_to(0), &args);
                 sent = 1;
             }
+            Plan::Walk(first) => {
+                debug_assert!(only.is_none(), "a SCAN is not sent in a group");
+                let block = &mut self.requests[self.placement.holder(*first)];
+                block.push_args(kind, db, caller, reply_to(0), &args);
+                sent = 1;
+            }
             Plan::Split(owners) => {
                 let Run::PerKey { width, .. } = command.run else {
                     return 0;
@@ -211,6 +219,9 @@ impl Core {
         }
         transaction.stage = Stage::Locking;
         transaction.locked = shards.to_vec();
+        if watching.is_none() && transaction.locks_only_for_turns() {
+            transaction.begin_turns(self.me());
+        }
         for shard in shards {
             let watcher = watching
                 .filter(|watching| watching.shards(&self.placement).contains(*shard))
@@ -233,7 +244,12 @@ impl Core {
             let words = keys.iter().map(<[u8; 8]>::as_slice);
             let open = block.open_group(group, transaction.caller, reply_to, words);
             transaction.remaining += 1;
-            if !transaction.is_exec {
+            if transaction.stage == Stage::Turns {
+                for unit in 0..transaction.own {
+                    self.send_parts(transaction, unit, Some(*shard), OpKind::RunHeld);
+                }
+                self.send_turn(transaction, *shard);
+            } else if !transaction.is_exec {
                 self.send_gathers(transaction, 0, Some(*shard));
             }
             self.requests[*shard].close_group(open);

@@ -15,16 +15,15 @@ use std::sync::Arc;
 use super::block::{Block, Client, OpKind, ReplyTo, TransactionId};
 use super::core::Queued;
 use super::exclusive::Exclusive;
-use super::links::Linked;
 use super::lookups::Lookups;
 use super::plan::Plan;
 use super::stamp::ShardId;
+use super::turns::Linked;
 use crate::command::args::OwnedArgs;
 use crate::command::execute::may_repeat_keys;
 use crate::command::payload::Payload;
 use crate::command::spec::{Command, Join, Reach, Run};
 use crate::command::table::{CommandId, table};
-use crate::key::partition::Partition;
 use crate::key::placement::Placement;
 use crate::resp::elements::{array_elements, integer, is_error};
 use crate::resp::reply::ReplyWriter;
@@ -32,6 +31,7 @@ use crate::shard::DbIndex;
 use crate::shard::context::Caller;
 use crate::shard::tiering::UNREADABLE;
 use crate::shard::waiting::WaiterId;
+use crate::time::UnixMillis;
 use crate::value::string::shared::SharedBytes;
 
 /// Most bytes that are copied to give each key of a command its words. Longer commands are shared,
@@ -67,7 +67,7 @@ pub enum Outcome {
     Undone(Exclusive),
     /// A script was undone, as it needs more than one shard. The caller has to run it again under all locks.
     NeedsAllLocks(Caller, Queued),
-    /// The same for a script that needs many cold values. That says nothing about its next run.
+    /// The same for a script that needs many cold values, or the locks of a blocked client. That says nothing about its next run.
     NeedsManyValues(Caller, Queued),
 }
 
@@ -111,7 +111,7 @@ impl Unit {
         shards: u16,
     ) -> Self {
         let (parts, payloads) = match &plan {
-            Plan::One(_) => (1, 0),
+            Plan::One(_) | Plan::Walk(_) => (1, 0),
             Plan::Split(_) | Plan::Everywhere => (shards as usize, 0),
             Plan::Steps(keys) => (0, keys.len()),
         };
@@ -192,7 +192,7 @@ impl Unit {
             Plan::Split(_) | Plan::Everywhere => {
                 join_parts(row, &self.plan, &self.parts, caller, &mut self.reply)
             }
-            Plan::Steps(_) => {}
+            Plan::Steps(_) | Plan::Walk(_) => {}
         }
     }
 
@@ -308,15 +308,15 @@ fn join_by_key(plan: &Plan, parts: &[Vec<u8>], reply: &mut ReplyWriter<'_>) {
 pub(super) enum Stage {
     /// Everything was sent in one hop.
     OneHop,
-    /// A step of a SCAN was sent to this shard, or to all shards after it.
-    Walking { first: Partition },
+    /// A hop of a single SCAN was sent.
+    Walking,
     /// The locks are requested.
     Locking,
     /// Units before `next` are sent or done. With `gathering`, the keys of unit `next - 1` are being read.
     Running { next: usize, gathering: bool },
-    /// Shards are asked in turn which blocked clients the transaction has unblocked, see [`super::links`].
+    /// Shards are asked in turn which blocked clients the transaction has unblocked, see [`super::turns`].
     Turns,
-    /// The locks are released, and the clients that the transaction unblocked are being served.
+    /// The unlocks are sent, and their answers are awaited.
     Settling,
 }
 
@@ -332,6 +332,8 @@ pub(super) struct Transaction {
     pub is_undoable: bool,
     /// True if a shard could not run an operation, as it would not be undoable.
     pub is_refused: bool,
+    /// The time of the commands under its locks, see [`super::frozen_time`].
+    pub now: UnixMillis,
     /// Number of commands that have run and were removed from `units`.
     pub ran: u32,
     pub units: Vec<Unit>,
@@ -340,10 +342,6 @@ pub(super) struct Transaction {
     /// serves.
     pub own: usize,
     pub linked: Linked,
-    /// The blocked client to be served next.
-    pub ready: Option<WaiterId>,
-    /// The blocked client that the last unit belongs to.
-    pub serving: Option<WaiterId>,
     /// Number of answers that are still missing.
     pub remaining: usize,
     /// True while no watched key was found changed.
@@ -352,19 +350,30 @@ pub(super) struct Transaction {
     pub locked: Vec<ShardId>,
     /// Id of the blocking command, unless it is part of MULTI.
     pub waiter: Option<WaiterId>,
-    /// True if the transaction may have unblocked clients that need several shards; its reply waits until they are
-    /// served.
+    /// True if a locked shard has blocked clients that need several shards.
+    pub meets_waiters: bool,
+    /// True if the reply of a script has to wait for its commit on all shards.
     pub settles: bool,
     /// The outcome, while it is held back.
     pub outcome: Option<Outcome>,
-    /// The shards that hold back replies until this transaction has ended.
-    pub held_at: Vec<ShardId>,
 }
 
 impl Transaction {
     /// The properties of the client that a unit belongs to.
     pub(super) fn caller_of(&self, index: usize) -> Caller {
         self.units[index].caller.unwrap_or(self.caller)
+    }
+
+    /// Takes a shard's answer to a group, see [`super::block::Group`].
+    pub(super) fn take_group_answer(&mut self, reply: &[u8], payload: &Payload) {
+        let answer = integer(reply).unwrap_or_default();
+        self.clean &= answer > 0;
+        self.meets_waiters |= answer > 1;
+        if let Payload::Grant { now, is_tracked } = *payload {
+            self.now = self.now.max(now);
+            // The invalidations of a script are sent when it commits, and must not follow its reply.
+            self.settles |= self.is_undoable && (is_tracked || self.caller.tracks);
+        }
     }
 
     /// True if all shards are locked as a whole.

@@ -105,6 +105,11 @@ impl TrackTable {
         std::mem::replace(&mut self.writer, writer)
     }
 
+    /// The connection that runs the current command.
+    pub(super) fn writer(&self) -> Option<Origin> {
+        self.writer
+    }
+
     /// True if a client's command is running.
     #[inline]
     pub(crate) fn is_of_client(&self) -> bool {
@@ -129,10 +134,16 @@ impl TrackTable {
         debug_assert!(readers.is_sorted());
     }
 
+    /// True if a change of a key may cause an invalidation.
+    #[inline]
+    pub(crate) fn is_used(&self) -> bool {
+        self.keys > 0 || !self.prefixes.is_empty()
+    }
+
     /// Records a change of a key.
     #[inline]
     pub(crate) fn touch(&mut self, key: &[u8]) {
-        if self.keys > 0 || !self.prefixes.is_empty() {
+        if self.is_used() {
             self.invalidate(key);
         }
     }

@@ -15,6 +15,7 @@ mod info;
 mod loaded_times;
 mod memory_limit;
 mod messages;
+mod one_server;
 mod periodic;
 mod recorded_commands;
 mod references;

@@ -34,6 +34,7 @@ mod memory;
 mod messages;
 mod migrate;
 mod newer_differential;
+mod newer_places;
 mod order;
 mod recorded_commands;
 mod recovery;
