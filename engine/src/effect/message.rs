@@ -8,6 +8,9 @@ use super::log_position::LogPosition;
 use crate::key::placement::ShardId;
 use smallvec::SmallVec;
 
+/// Rank of a command's lookups. Its reads come before them and its writes after them, each in the order of the keys.
+pub(crate) const LOOKUPS: u32 = 1 << 31;
+
 /// Namespace in which a message is published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {

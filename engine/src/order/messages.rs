@@ -11,11 +11,8 @@ use crate::command::execute::key_positions;
 use crate::command::payload::Payload;
 use crate::command::spec::Run;
 use crate::command::table::table;
-use crate::effect::message::MessagePosition;
+use crate::effect::message::{LOOKUPS, MessagePosition};
 use crate::effect::notice::EventMask;
-
-/// Rank of a command's lookups. Its reads come before them and its writes after them, each in the order of the keys.
-const LOOKUPS: u32 = 1 << 31;
 
 impl Core {
     /// Takes a position among this core's own operations, for something that no shard runs.

@@ -16,6 +16,7 @@ use super::access;
 pub use super::caller::{Caller, UserTicket};
 use super::guard::Guard;
 use super::known_key::KnownKey;
+use super::notices::MoveEnd;
 use super::owned_slots::OwnedSlots;
 use super::parcel::{Loan, Parcel};
 use super::string_guard::StringGuard;
@@ -780,13 +781,24 @@ impl<'a> ShardContext<'a> {
     pub fn install(&mut self, key: &[u8], parcel: Parcel, event: Event) {
         let ttl = parcel.expiry.map_or(Ttl::Clear, Ttl::At);
         let value = NewValue::Owned(parcel.value);
+        let earlier = self.shard.notices_len();
+        // For RENAME, MOVE, COPY and RESTORE, a key is also new if it replaces another one.
+        let is_new_key = event.class == EventClass::Generic;
+        if is_new_key && self.shard.limits.notify.contains(EventClass::New) && self.exists(key) {
+            self.also(key, Event::NEW);
+        }
         self.put_with_access(key, value, ttl, parcel.access, event);
+        if is_new_key {
+            self.shard.rank_move(earlier, MoveEnd::Target);
+        }
     }
 
     /// Records that the value which [`ShardContext::detach`] has moved out of `key` was stored elsewhere.
     pub fn moved_away(&mut self, key: &[u8], event: Event) {
         let key = self.key(key);
+        let earlier = self.shard.notices_len();
         self.shard.commit(self.db, key, event);
+        self.shard.rank_move(earlier, MoveEnd::Source);
         // The write to the new key counts the elements.
         self.counts(0);
     }

@@ -6,10 +6,17 @@ use super::context::Caller;
 use super::{DbIndex, Shard};
 use crate::command::args::Args;
 use crate::effect::event::{Event, EventClass};
-use crate::effect::message::{Message, MessagePosition, Scope};
+use crate::effect::message::{LOOKUPS, Message, MessagePosition, Scope};
 use crate::effect::notice::{KeyEvent, Notice, Notified, Subject};
 use crate::effect::readers::Reader;
 use crate::keyspace::key::Key;
+
+/// A key of RENAME or MOVE. Redis reports the target as `new`, then the event of the source, then that of the target.
+#[derive(Clone, Copy)]
+pub(super) enum MoveEnd {
+    Source,
+    Target,
+}
 
 impl Shard {
     /// Runs PUBLISH or SPUBLISH with the words `args`. Returns the number of recipients.
@@ -143,6 +150,20 @@ impl Shard {
             }
         }
         notices.for_each(|notice| notice.position.rank = u32::MAX);
+    }
+
+    /// Ranks the notifications after the first `earlier` ones, which belong to one end of a value's move.
+    pub(super) fn rank_move(&mut self, earlier: usize, end: MoveEnd) {
+        for notice in &mut self.notices[earlier..] {
+            let is_new = notice
+                .key_event()
+                .is_some_and(|notified| notified.event == Event::NEW);
+            notice.position.rank = match end {
+                _ if is_new => LOOKUPS,
+                MoveEnd::Source => LOOKUPS + 1,
+                MoveEnd::Target => LOOKUPS + 2,
+            };
+        }
     }
 
     fn unranked_notices(&mut self) -> &mut [Notice] {

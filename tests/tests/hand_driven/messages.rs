@@ -68,6 +68,11 @@ fn the_events_of_a_command_have_the_order_of_one_shard() {
             "MULTI\r\nDEL a\r\nPUBLISH news x\r\nSET b 1\r\nEXEC",
             "a del news x b set",
         ),
+        (
+            "CONFIG SET notify-keyspace-events KAn\r\nCOPY b a",
+            "a new a copy_to",
+        ),
+        ("RENAME a b", "b new a rename_from b rename_to"),
     ] {
         server.ask(writer, command);
         let heard = words(&server.take_text(subscriber));
