@@ -497,6 +497,8 @@ fn run_plain_units(core: &mut ServerCore, exclusive: Exclusive, mut run: Box<Cro
         core.scripting.cross_shard.put(exclusive, run);
         core.context.engine.run_under_for(exclusive, caller, batch);
     } else if run.purpose == Purpose::Step {
+        // The next command may be ACL LOG or INFO.
+        publish_script_traces(core, None);
         core.assemble(run.client, run.pieces);
     } else {
         core.scripting.cross_shard.put(exclusive, run);

@@ -306,6 +306,12 @@ impl ServerCore {
         }
     }
 
+    /// True if the blocking command of `conn` has yet to find that its keys are empty.
+    pub(super) fn is_looking_at_keys(&mut self, conn: ConnId) -> bool {
+        let awaited = blocked_mut(&mut self.context, conn).map(|blocked| blocked.awaited);
+        matches!(awaited, Some(Awaited::Keys(waiter)) if !self.context.engine.stands_in_line(waiter))
+    }
+
     /// As [`ServerCore::cancel_wait`], whatever `conn` waits for. Returns false if it is not blocked.
     pub(super) fn cancel_wait_of(&mut self, conn: ConnId, why: UnblockReason) -> bool {
         let awaited = blocked_mut(&mut self.context, conn).map(|blocked| blocked.awaited);

@@ -78,6 +78,10 @@ impl ServerCore {
         if self.sessions.unblocks.0.contains_key(&conn.bits()) {
             return false;
         }
+        // Such a command waits for the locks of the transaction, so it comes later, and could not be answered before.
+        if matches!(request.waiting, Waiting::Piece(..)) && self.is_looking_at_keys(conn) {
+            return false;
+        }
         // The request is entered first, as the command may be answered during the call.
         self.sessions.unblocks.0.insert(conn.bits(), request);
         let is_ending = self.cancel_wait_of(conn, request.why);
