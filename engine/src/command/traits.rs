@@ -33,6 +33,8 @@ bitflags::bitflags! {
         const STARTS_SYNC = 1 << 11;
         /// Runs outside shards, and waits for work that needs their locks. So a transaction can't hold these meanwhile.
         const AWAITS_LOCKS = 1 << 12;
+        /// A write that is common at keys with blocked clients, and never makes one ready.
+        const UNBLOCKS_NOBODY = 1 << 15;
     }
 }
 

@@ -5,7 +5,9 @@ use std::fmt;
 use engine::command::args::OwnedArgs;
 use engine::random::Random;
 
+use super::message::Message;
 use super::program::{Known, Program, Step};
+use super::server_command::ServerCommand;
 use super::world::MOST_CORES;
 
 /// Largest number of keys in a run.
@@ -14,7 +16,7 @@ pub(super) const KEYS: usize = 5;
 /// Number of a key.
 pub(super) type KeyNumber = usize;
 
-/// A command on data.
+/// A command of a simulated client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Command {
     Get(KeyNumber),
@@ -34,11 +36,12 @@ pub(super) enum Command {
     FlushDb,
     /// Waits until one of the keys exists, and deletes it.
     Take(Vec<KeyNumber>),
-    /// Waits until one of the keys exists, and reads it.
+    /// Waits until one of the keys exists, and reads all that exist.
     Look(Vec<KeyNumber>),
     /// Waits until the first key exists, and moves it to the second.
     Shift(KeyNumber, KeyNumber),
     Program(Program),
+    Server(ServerCommand),
 }
 
 /// A unit that a client requests.
@@ -51,6 +54,56 @@ pub(super) enum Operation {
     Exec(Vec<Command>),
     /// The commands one after the other, then a read of all keys, while all other clients are blocked.
     StandStill(Vec<Command>),
+}
+
+impl Operation {
+    /// The keys for which the operation waits, if it is a blocking one.
+    pub(super) fn awaited_keys(&self) -> Option<&[KeyNumber]> {
+        match self {
+            Operation::Run(Command::Take(keys) | Command::Look(keys)) => Some(keys),
+            Operation::Run(Command::Shift(from, _)) => Some(std::slice::from_ref(from)),
+            _ => None,
+        }
+    }
+
+    /// True for a single command that never changes anything, and never waits.
+    pub(super) fn is_plain_read(&self) -> bool {
+        match self {
+            Operation::Run(
+                Command::Get(_) | Command::MGet(_) | Command::Exists(_) | Command::DbSize,
+            ) => true,
+            Operation::Run(Command::Server(command)) => command.is_read(),
+            _ => false,
+        }
+    }
+
+    /// The messages that the operation publishes if it runs to its end.
+    pub(super) fn published(&self) -> Vec<Message> {
+        let message_of = |command: &Command| match *command {
+            Command::Server(ServerCommand::Publish { channel, payload }) => {
+                Some(Message::Published { channel, payload })
+            }
+            _ => None,
+        };
+        self.commands().into_iter().filter_map(message_of).collect()
+    }
+
+    /// The commands of the operation, with the steps of a program in place of the program.
+    pub(super) fn commands(&self) -> Vec<&Command> {
+        let outer = match self {
+            Operation::Run(command) => std::slice::from_ref(command),
+            Operation::Exec(commands) | Operation::StandStill(commands) => commands,
+            Operation::Watch(_) | Operation::Unwatch => &[],
+        };
+        let mut commands = Vec::new();
+        for command in outer {
+            match command {
+                Command::Program(program) => commands.extend(program.commands()),
+                _ => commands.push(command),
+            }
+        }
+        commands
+    }
 }
 
 /// Distribution of commands in a run.
@@ -149,12 +202,7 @@ impl Mix {
             return Command::Program(self.program(dice, value));
         }
         if self.waits > 0 && dice.below(100) < self.waits {
-            return match dice.below(5) {
-                0 => Command::Take(vec![self.key(dice)]),
-                1 => Command::Take(self.some_keys(dice)),
-                2 => Command::Look(self.some_keys(dice)),
-                _ => Command::Shift(self.key(dice), self.key(dice)),
-            };
+            return self.blocking_command(dice);
         }
         if self.witnesses && dice.below(4) > 0 {
             return match dice.below(100) < self.many {
@@ -191,6 +239,29 @@ impl Mix {
         }
     }
 
+    pub(super) fn blocking_command(self, dice: &mut Random) -> Command {
+        match dice.below(5) {
+            0 => Command::Take(vec![self.key(dice)]),
+            1 => Command::Take(self.some_keys(dice)),
+            2 => Command::Look(self.some_keys(dice)),
+            _ => Command::Shift(self.key(dice), self.key(dice)),
+        }
+    }
+
+    /// An MSET, a transaction or a program that sets several keys.
+    pub(super) fn write_of_several_keys(self, dice: &mut Random, value: &mut i64) -> Operation {
+        let pairs = [(); 2].map(|()| self.some_pairs(dice, value)).concat();
+        let sets = pairs.iter().map(|(key, value)| Command::Set(*key, *value));
+        match dice.below(3) {
+            0 => Operation::Run(Command::MSet(pairs)),
+            1 => Operation::Exec(sets.collect()),
+            _ => Operation::Run(Command::Program(Program {
+                steps: sets.map(Step::Run).collect(),
+                ..self.program(dice, value)
+            })),
+        }
+    }
+
     /// A program that mostly uses one key, which it often declares.
     fn program(self, dice: &mut Random, value: &mut i64) -> Program {
         let home = self.key(dice);
@@ -224,11 +295,11 @@ impl Mix {
         }
     }
 
-    fn key(self, dice: &mut Random) -> KeyNumber {
+    pub(super) fn key(self, dice: &mut Random) -> KeyNumber {
         dice.below(self.keys as u64) as usize
     }
 
-    fn two_keys(self, dice: &mut Random) -> (KeyNumber, KeyNumber) {
+    pub(super) fn two_keys(self, dice: &mut Random) -> (KeyNumber, KeyNumber) {
         let from = self.key(dice);
         (
             from,
@@ -251,7 +322,7 @@ impl Mix {
 }
 
 /// A new value that increments of earlier values can't reach.
-fn new_value(value: &mut i64) -> i64 {
+pub(super) fn new_value(value: &mut i64) -> i64 {
     *value += 1000;
     *value
 }
@@ -293,12 +364,13 @@ impl Command {
                 push(&names[*to]);
             }
             Command::Program(program) => program.push_words(names, &mut words),
+            Command::Server(command) => command.push_words(names, &mut words),
             Command::DbSize | Command::FlushDb => {}
         }
         words
     }
 
-    fn name(&self) -> &'static str {
+    pub(super) fn name(&self) -> &'static str {
         match self {
             Command::Get(_) => "get",
             Command::Set(..) => "set",
@@ -318,6 +390,7 @@ impl Command {
             Command::Look(_) => "look",
             Command::Shift(..) => "shift",
             Command::Program(_) => "program",
+            Command::Server(command) => command.name(),
         }
     }
 }
@@ -329,7 +402,7 @@ impl fmt::Display for Command {
             .words(&names)
             .as_args()
             .iter()
-            .map(|word| String::from_utf8_lossy(word).into_owned())
+            .map(|word| String::from_utf8_lossy(word).replace('\n', " "))
             .collect();
         write!(f, "{}", words.join(" "))
     }

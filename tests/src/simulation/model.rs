@@ -2,24 +2,83 @@
 
 use super::command::{Command, KEYS, KeyNumber, Operation};
 use super::following::{HOPS, number};
+use super::message::{Message, Notice, Topics};
 use super::program::{FAILED, Program, Step};
+use super::server_command::{DIGEST, PARAMETER, ServerCommand};
 
-/// Largest number of clients in a run.
+/// Largest number of clients that contend for the keys.
 pub(super) const CLIENTS: usize = 4;
+/// Largest number of subscribers. Their numbers follow those of the other clients.
+pub(super) const SUBSCRIBERS: usize = 3;
 
-/// The keys, watches and blocked clients.
+/// All that clients get from a unit.
+#[derive(Default)]
+pub(super) struct Output {
+    pub reply: Vec<u8>,
+    pub notices: Vec<Notice>,
+}
+
+impl Output {
+    pub(super) fn clear(&mut self) {
+        self.reply.clear();
+        self.notices.clear();
+    }
+
+    fn announce(&mut self, key: KeyNumber, event: &'static str) {
+        self.notices.push(Notice::Change { key, event });
+    }
+}
+
+/// The keys, watches, blocked clients, subscriptions, and the registers of [`ServerCommand`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub(super) struct Model {
     values: [Option<i64>; KEYS],
     watches: [Watches; CLIENTS],
-    /// Blocked clients in order of arrival: number of each client plus one, 0 for free places.
-    queue: [u8; CLIENTS],
-    /// Keys changed by the current unit of work, one bit each.
-    touched: u8,
-    /// Changed keys for which the changing command did not hold the locks of waiting clients, one bit each.
-    unlinked: u8,
-    /// Blocked clients that were not served although their key existed, one bit each.
-    passed: u8,
+    /// Blocked clients in order of arrival.
+    waiting: Queue<CLIENTS>,
+    /// Keys that the current unit has written, and whose waiting clients were not served yet.
+    ready: Queue<KEYS>,
+    topics: [Topics; CLIENTS + SUBSCRIBERS],
+    parameter: i64,
+    function: Option<i64>,
+    is_script_loaded: bool,
+    /// True while the current unit has selected the database without keys.
+    is_elsewhere: bool,
+}
+
+/// Distinct numbers below `N`, in the order in which they were first added.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Queue<const N: usize>([Option<u8>; N]);
+
+impl<const N: usize> Default for Queue<N> {
+    fn default() -> Self {
+        Queue([None; N])
+    }
+}
+
+impl<const N: usize> Queue<N> {
+    fn numbers(self) -> impl Iterator<Item = usize> {
+        self.0
+            .into_iter()
+            .map_while(|number| number.map(usize::from))
+    }
+
+    fn contains(self, number: usize) -> bool {
+        self.0.contains(&Some(number as u8))
+    }
+
+    fn add(&mut self, number: usize) {
+        if !self.contains(number) {
+            self.0[self.numbers().count()] = Some(number as u8);
+        }
+    }
+
+    fn remove(&mut self, number: usize) {
+        if let Some(place) = self.numbers().position(|other| other == number) {
+            self.0.copy_within(place + 1.., place);
+            self.0[N - 1] = None;
+        }
+    }
 }
 
 /// Watched keys of a client.
@@ -36,60 +95,71 @@ impl Model {
         self.values
     }
 
-    /// Runs `operation` for `client`, and appends the reply to `out`.
-    pub(super) fn apply(&mut self, client: usize, operation: &Operation, out: &mut Vec<u8>) {
+    /// Version of the function, if it is loaded.
+    pub(super) fn function(&self) -> Option<i64> {
+        self.function
+    }
+
+    /// Subscriptions of a client.
+    pub(super) fn topics(&self, client: usize) -> Topics {
+        self.topics[client]
+    }
+
+    /// Runs `operation` for `client`, and appends its reply and its notices to `out`.
+    pub(super) fn apply(&mut self, client: usize, operation: &Operation, out: &mut Output) {
         match operation {
-            Operation::Run(command) => {
-                self.run(command, out);
-                if matches!(command, Command::Program(_)) {
-                    self.unlinked = self.touched;
-                }
+            Operation::Run(Command::Server(ServerCommand::Subscribe(topic))) => {
+                self.topics[client].add(*topic);
+                integer(self.topics[client].reported_count(*topic).into(), out);
             }
+            Operation::Run(Command::Server(ServerCommand::Unsubscribe(topic))) => {
+                self.topics[client].remove(*topic);
+                integer(self.topics[client].reported_count(*topic).into(), out);
+            }
+            Operation::Run(command) => self.run(command, out),
             Operation::Watch(keys) => {
                 keys.iter()
                     .for_each(|key| self.watches[client].keys |= 1 << key);
-                out.extend_from_slice(b"+OK\r\n");
+                out.reply.extend_from_slice(b"+OK\r\n");
             }
             Operation::Unwatch => {
                 self.watches[client] = Watches::default();
-                out.extend_from_slice(b"+OK\r\n");
+                out.reply.extend_from_slice(b"+OK\r\n");
             }
             Operation::Exec(commands) => {
                 if std::mem::take(&mut self.watches[client]).changed {
-                    return out.extend_from_slice(b"*-1\r\n");
+                    return out.reply.extend_from_slice(b"*-1\r\n");
                 }
                 array(commands.len(), out);
                 commands.iter().for_each(|command| self.run(command, out));
-                if commands
-                    .iter()
-                    .any(|command| matches!(command, Command::Program(_)))
-                {
-                    self.unlinked = self.touched;
-                }
             }
             Operation::StandStill(commands) => {
                 array(commands.len() + 1, out);
                 commands.iter().for_each(|command| self.run(command, out));
-                self.unlinked = self.touched;
                 self.run(&Command::MGet((0..KEYS).collect()), out);
             }
         }
     }
 
-    fn run(&mut self, command: &Command, out: &mut Vec<u8>) {
+    fn run(&mut self, command: &Command, out: &mut Output) {
         match command {
+            Command::Server(command) => self.run_server_command(*command, out),
+            Command::Get(_) if self.is_elsewhere => bulk(None, out),
             Command::Get(key) => bulk_number(self.values[*key], out),
             Command::Set(key, value) => {
-                self.put(*key, *value);
+                self.write(*key, *value, "set", out);
                 ok(out);
             }
             Command::Incr(key) => {
                 let value = self.values[*key].unwrap_or(0) + 1;
-                self.put(*key, value);
+                self.write(*key, value, "incrby", out);
                 integer(value, out);
             }
             Command::Del(keys) => {
-                let gone = keys.iter().filter(|key| self.take(**key).is_some()).count();
+                let gone = keys
+                    .iter()
+                    .filter(|key| self.delete(**key, "del", out))
+                    .count();
                 integer(gone as i64, out);
             }
             Command::Exists(keys) => {
@@ -106,62 +176,51 @@ impl Model {
                     .for_each(|key| bulk_number(self.values[*key], out));
             }
             Command::MSet(pairs) => {
-                pairs.iter().for_each(|(key, value)| self.put(*key, *value));
+                pairs
+                    .iter()
+                    .for_each(|(key, value)| self.write(*key, *value, "set", out));
                 ok(out);
             }
             Command::MSetNx(pairs) => {
                 let free = pairs.iter().all(|(key, _)| self.values[*key].is_none());
                 if free {
-                    pairs.iter().for_each(|(key, value)| self.put(*key, *value));
+                    pairs
+                        .iter()
+                        .for_each(|(key, value)| self.write(*key, *value, "set", out));
                 }
                 integer(free.into(), out);
             }
-            Command::Rename(from, to) => match self.take(*from) {
-                Some(value) => {
-                    self.put(*to, value);
-                    ok(out);
-                }
-                None => out.extend_from_slice(b"-ERR no such key\r\n"),
-            },
-            Command::RenameNx(from, to) => match self.values[*from] {
-                None => out.extend_from_slice(b"-ERR no such key\r\n"),
-                Some(value) => {
-                    let free = self.values[*to].is_none();
-                    if free {
-                        self.take(*from);
-                        self.put(*to, value);
-                    }
-                    integer(free.into(), out);
-                }
-            },
+            Command::Rename(from, _) | Command::RenameNx(from, _)
+                if self.values[*from].is_none() =>
+            {
+                out.reply.extend_from_slice(b"-ERR no such key\r\n");
+            }
+            Command::RenameNx(_, to) if self.values[*to].is_some() => integer(0, out),
+            Command::Rename(from, to) => {
+                self.rename(*from, *to, out);
+                ok(out);
+            }
+            Command::RenameNx(from, to) => {
+                self.rename(*from, *to, out);
+                integer(1, out);
+            }
             Command::Copy(from, to) => match (self.values[*from], self.values[*to]) {
                 (Some(value), None) => {
-                    self.put(*to, value);
+                    self.write(*to, value, "copy_to", out);
                     integer(1, out);
                 }
                 _ => integer(0, out),
             },
-            Command::Follow(key) => {
-                let mut value = self.values[*key];
-                array(HOPS + 1, out);
-                bulk_number(value, out);
-                for _ in 0..HOPS {
-                    value = value.and_then(|value| self.values[number(value, KEYS)]);
-                    bulk_number(value, out);
-                }
-                if let Some(value) = value {
-                    self.put(*key, value);
-                }
-            }
+            Command::Follow(key) => self.follow(*key, out),
             // Blocking commands don't wait within MULTI.
             Command::Take(_) | Command::Look(_) => {
                 if !self.attempt(command, out) {
-                    out.extend_from_slice(b"*-1\r\n");
+                    out.reply.extend_from_slice(b"*-1\r\n");
                 }
             }
             Command::Shift(..) => {
                 if !self.attempt(command, out) {
-                    out.extend_from_slice(b"$-1\r\n");
+                    out.reply.extend_from_slice(b"$-1\r\n");
                 }
             }
             Command::Program(program) => self.run_program(program, out),
@@ -175,9 +234,91 @@ impl Model {
         }
     }
 
+    fn rename(&mut self, from: KeyNumber, to: KeyNumber, out: &mut Output) {
+        let value = self.take(from).expect("the key exists");
+        self.put(to, value);
+        // In Redis the target is new even if it replaces a key.
+        out.announce(to, "new");
+        out.announce(from, "rename_from");
+        out.announce(to, "rename_to");
+    }
+
+    fn follow(&mut self, key: KeyNumber, out: &mut Output) {
+        let mut value = self.values[key];
+        array(HOPS + 1, out);
+        bulk_number(value, out);
+        for _ in 0..HOPS {
+            value = value.and_then(|value| self.values[number(value, KEYS)]);
+            bulk_number(value, out);
+        }
+        if let Some(value) = value {
+            self.write(key, value, "set", out);
+        }
+    }
+
+    fn run_server_command(&mut self, command: ServerCommand, out: &mut Output) {
+        match command {
+            ServerCommand::Publish { channel, payload } => {
+                let message = Message::Published { channel, payload };
+                out.notices.push(Notice::Message(message));
+                let receivers = self
+                    .topics
+                    .iter()
+                    .flat_map(|topics| topics.covering(message));
+                integer(receivers.count() as i64, out);
+            }
+            ServerCommand::Subscribe(_) | ServerCommand::Unsubscribe(_) => {
+                unreachable!("no transaction or script subscribes")
+            }
+            ServerCommand::Ping => out.reply.extend_from_slice(b"+PONG\r\n"),
+            ServerCommand::InfoKeyspace => self.run(&Command::DbSize, out),
+            ServerCommand::Scan => {
+                let keys = (0..KEYS).filter(|key| self.values[*key].is_some());
+                array(keys.clone().count(), out);
+                keys.for_each(|key| bulk(Some(name(key)), out));
+            }
+            ServerCommand::SelectEmpty | ServerCommand::SelectContended => {
+                self.is_elsewhere = command == ServerCommand::SelectEmpty;
+                ok(out);
+            }
+            ServerCommand::ConfigSet(value) => {
+                self.parameter = value;
+                ok(out);
+            }
+            ServerCommand::ConfigGet => {
+                array(2, out);
+                bulk(Some(PARAMETER.into()), out);
+                bulk_number(Some(self.parameter), out);
+            }
+            ServerCommand::FunctionLoad(version) => {
+                self.function = Some(version);
+                bulk(Some("versioned".into()), out);
+            }
+            ServerCommand::FCall(_) => match self.function {
+                Some(version) => integer(version, out),
+                None => out.reply.extend_from_slice(b"-ERR Function not found\r\n"),
+            },
+            ServerCommand::ScriptLoad => {
+                self.is_script_loaded = true;
+                bulk(Some(DIGEST.into()), out);
+            }
+            ServerCommand::ScriptFlush => {
+                self.is_script_loaded = false;
+                ok(out);
+            }
+            ServerCommand::EvalSha(key) if self.is_script_loaded => {
+                bulk_number(self.values[key], out)
+            }
+            ServerCommand::EvalSha(_) => {
+                out.reply
+                    .extend_from_slice(b"-NOSCRIPT No matching script. Please use EVAL.\r\n");
+            }
+        }
+    }
+
     /// Runs the steps of a program. If one fails, the previous changes stay.
-    fn run_program(&mut self, program: &Program, out: &mut Vec<u8>) {
-        let start = out.len();
+    fn run_program(&mut self, program: &Program, out: &mut Output) {
+        let start = out.reply.len();
         let replies = program.steps.iter().filter(|step| **step != Step::Pause);
         array(replies.count(), out);
         for step in &program.steps {
@@ -189,31 +330,43 @@ impl Model {
                 },
                 Step::Pause => {}
                 Step::Fail => {
-                    out.truncate(start);
-                    return out.extend_from_slice(FAILED);
+                    out.reply.truncate(start);
+                    return out.reply.extend_from_slice(FAILED);
                 }
             }
         }
     }
 
-    /// Evicts a key. Returns false if it does not exist.
-    pub(super) fn evict(&mut self, key: KeyNumber) -> bool {
-        self.take(key).is_some()
+    /// Deletes a key with this keyspace event. Returns false if it does not exist.
+    pub(super) fn delete(&mut self, key: KeyNumber, event: &'static str, out: &mut Output) -> bool {
+        let existed = self.take(key).is_some();
+        if existed {
+            out.announce(key, event);
+        }
+        existed
     }
 
     /// Runs a blocking command. Returns false if it has to wait.
-    pub(super) fn attempt(&mut self, command: &Command, out: &mut Vec<u8>) -> bool {
+    pub(super) fn attempt(&mut self, command: &Command, out: &mut Output) -> bool {
         match command {
             Command::Take(keys) | Command::Look(keys) => {
-                let first = keys.iter().find(|key| self.values[**key].is_some());
-                let Some(key) = first else { return false };
-                let value = match command {
-                    Command::Take(_) => self.take(*key),
-                    _ => self.values[*key],
-                };
-                array(2, out);
-                bulk(Some(name(*key)), out);
-                bulk_number(value, out);
+                let mut found = keys.clone();
+                found.retain(|key| self.values[*key].is_some());
+                if found.is_empty() {
+                    return false;
+                }
+                let takes = matches!(command, Command::Take(_));
+                if takes {
+                    found.truncate(1);
+                }
+                array(2 * found.len(), out);
+                for key in &found {
+                    bulk(Some(name(*key)), out);
+                    bulk_number(self.values[*key], out);
+                }
+                if takes {
+                    self.delete(found[0], "del", out);
+                }
                 true
             }
             Command::Shift(from, to) => {
@@ -221,8 +374,8 @@ impl Model {
                     return false;
                 };
                 if from != to {
-                    self.take(*from);
-                    self.put(*to, value);
+                    self.delete(*from, "del", out);
+                    self.write(*to, value, "set", out);
                 }
                 bulk_number(Some(value), out);
                 true
@@ -233,70 +386,40 @@ impl Model {
 
     /// True if a client is blocked.
     pub(super) fn waits(&self, client: usize) -> bool {
-        self.queue.contains(&(client as u8 + 1))
+        self.waiting.contains(client)
     }
 
-    /// Client at this place in the order of arrival.
-    pub(super) fn waiting_at(&self, place: usize) -> Option<usize> {
-        usize::from(self.queue[place]).checked_sub(1)
+    /// The blocked clients in order of arrival.
+    pub(super) fn waiting(&self) -> impl Iterator<Item = usize> + use<> {
+        self.waiting.numbers()
     }
 
     pub(super) fn begin_wait(&mut self, client: usize) {
-        let free = self.queue.iter_mut().find(|place| **place == 0);
-        *free.expect("the queue has a place for each client") = client as u8 + 1;
+        self.waiting.add(client);
     }
 
     pub(super) fn end_wait(&mut self, client: usize) {
-        if let Some(place) = self
-            .queue
-            .iter()
-            .position(|who| usize::from(*who) == client + 1)
-        {
-            self.queue.copy_within(place + 1.., place);
-            self.queue[CLIENTS - 1] = 0;
-            self.passed &= !(1 << client);
+        self.waiting.remove(client);
+    }
+
+    /// Takes the next key whose waiting clients have to be served.
+    pub(super) fn take_ready(&mut self) -> Option<KeyNumber> {
+        let key = self.ready.numbers().next()?;
+        self.ready.remove(key);
+        Some(key)
+    }
+
+    fn write(&mut self, key: KeyNumber, value: i64, event: &'static str, out: &mut Output) {
+        if self.values[key].is_none() {
+            out.announce(key, "new");
         }
-    }
-
-    /// Marks the key of such a command as changed, so that the clients queued after it are considered.
-    pub(super) fn touch_waited(&mut self, command: &Command) {
-        if let Command::Shift(from, _) = command {
-            self.touched |= 1 << from;
-            self.unlinked |= 1 << from;
-        }
-    }
-
-    /// Records that keys changed since `before` were changed by serving a client.
-    pub(super) fn note_service(&mut self, before: &Model) {
-        self.unlinked |= self.touched & !before.touched;
-    }
-
-    /// Records that a blocked client was not served although its key exists.
-    pub(super) fn pass(&mut self, client: usize) {
-        self.passed |= 1 << client;
-    }
-
-    /// True if that has happened to the client.
-    pub(super) fn was_passed(&self, client: usize) -> bool {
-        self.passed & 1 << client != 0
-    }
-
-    /// Changed keys for which no clients were considered yet, one bit each.
-    pub(super) fn touched(&self) -> u8 {
-        self.touched
-    }
-
-    /// Clears the mark of a changed key. Returns None if it was not changed, otherwise true if the changing command held the
-    /// locks of waiting clients.
-    pub(super) fn take_touched(&mut self, key: KeyNumber) -> Option<bool> {
-        let (was, unlinked) = (self.touched & 1 << key, self.unlinked & 1 << key);
-        self.touched &= !was;
-        self.unlinked &= !unlinked;
-        (was != 0).then_some(unlinked == 0)
+        self.put(key, value);
+        out.announce(key, event);
     }
 
     fn put(&mut self, key: KeyNumber, value: i64) {
         self.values[key] = Some(value);
+        self.ready.add(key);
         self.touch(key);
     }
 
@@ -309,23 +432,24 @@ impl Model {
     }
 
     fn touch(&mut self, key: KeyNumber) {
-        self.touched |= 1 << key;
         for watches in &mut self.watches {
             watches.changed |= watches.keys & 1 << key != 0;
         }
     }
 }
 
-fn ok(out: &mut Vec<u8>) {
-    out.extend_from_slice(b"+OK\r\n");
+fn ok(out: &mut Output) {
+    out.reply.extend_from_slice(b"+OK\r\n");
 }
 
-fn integer(value: i64, out: &mut Vec<u8>) {
-    out.extend_from_slice(format!(":{value}\r\n").as_bytes());
+fn integer(value: i64, out: &mut Output) {
+    out.reply
+        .extend_from_slice(format!(":{value}\r\n").as_bytes());
 }
 
-fn array(len: usize, out: &mut Vec<u8>) {
-    out.extend_from_slice(format!("*{len}\r\n").as_bytes());
+fn array(len: usize, out: &mut Output) {
+    out.reply
+        .extend_from_slice(format!("*{len}\r\n").as_bytes());
 }
 
 /// Name of a key in replies.
@@ -333,13 +457,15 @@ pub(super) fn name(key: KeyNumber) -> String {
     format!("k{key}")
 }
 
-fn bulk_number(value: Option<i64>, out: &mut Vec<u8>) {
+fn bulk_number(value: Option<i64>, out: &mut Output) {
     bulk(value.map(|value| value.to_string()), out);
 }
 
-fn bulk(value: Option<String>, out: &mut Vec<u8>) {
+fn bulk(value: Option<String>, out: &mut Output) {
     match value {
-        Some(text) => out.extend_from_slice(format!("${}\r\n{text}\r\n", text.len()).as_bytes()),
-        None => out.extend_from_slice(b"$-1\r\n"),
+        Some(text) => out
+            .reply
+            .extend_from_slice(format!("${}\r\n{text}\r\n", text.len()).as_bytes()),
+        None => out.reply.extend_from_slice(b"$-1\r\n"),
     }
 }
