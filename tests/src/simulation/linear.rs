@@ -10,6 +10,7 @@
 //! A blocking command that finds no key joins a queue. Waiting clients are served as Redis 8.8 serves them:
 //! - Directly after the unit (a command, transaction or script) that has written one of their keys, before any other command.
 //! - Key by key, in the order in which the unit first wrote the keys. Keys that served clients write come after these.
+//!   The keys of one MSET have no order: in Redis no command fills two keys for which clients can wait.
 //! - At each key in order of arrival, while the key exists.
 //! - By running the whole command again. So TAKE gets its first key that exists, and LOOK gets all.
 //!
@@ -23,7 +24,7 @@ use std::collections::HashSet;
 use std::fmt;
 
 use super::Failure;
-use super::command::Operation;
+use super::command::{KeyNumber, Operation};
 use super::eviction::Eviction;
 use super::history::{Event, History, Moment, one_line};
 use super::message::{Message, Topic};
@@ -51,6 +52,8 @@ enum Move {
     Leave(usize),
     /// This core evicts its next key.
     Evict(usize),
+    /// This key of an MSET is the next to serve its clients.
+    Serve(KeyNumber),
 }
 
 /// The reason why a move contradicts the history.
@@ -139,7 +142,10 @@ impl<'h> Search<'h> {
     }
 
     fn moves(&self, state: &State) -> Vec<Move> {
-        let mut moves = Vec::new();
+        let mut moves: Vec<Move> = state.model.next_ready().map(Move::Serve).collect();
+        if !moves.is_empty() {
+            return moves;
+        }
         for client in 0..self.history.clients.len() {
             let Some(event) = self.next(client, state) else {
                 continue;
@@ -166,6 +172,7 @@ impl<'h> Search<'h> {
         let deadline = self.deadline(state);
         // Operations without a reply need not have run.
         if deadline == Moment::MAX
+            && state.model.next_ready().count() == 0
             && state.model.values() == self.history.values
             && state.model.function() == self.history.function
         {
@@ -211,6 +218,10 @@ impl<'h> Search<'h> {
                     return Err(Conflict::SentLater);
                 }
                 self.run(client, event, &mut state)?;
+                self.serve_waiting(&mut state)?;
+            }
+            Move::Serve(key) => {
+                self.serve_at(key, &mut state)?;
                 self.serve_waiting(&mut state)?;
             }
             Move::Leave(client) => {
@@ -305,18 +316,28 @@ impl<'h> Search<'h> {
         Ok(())
     }
 
-    /// Completes a unit: serves the clients that wait for the keys that it has written.
+    /// Completes a unit: serves the clients that wait for the keys that it has written. Stops where there is a choice.
     fn serve_waiting(&mut self, state: &mut State) -> Result<(), Conflict> {
-        while let Some(key) = state.model.take_ready() {
-            for client in state.model.waiting() {
-                let event = self
-                    .next(client, state)
-                    .expect("a waiting client has a command");
-                let keys = event.operation.awaited_keys().unwrap_or_default();
-                if keys.contains(&key) && state.model.values()[key].is_some() {
-                    state.model.end_wait(client);
-                    self.run(client, event, state)?;
-                }
+        loop {
+            let has_choice =
+                state.model.next_ready().count() > 1 && state.model.waiting().count() > 1;
+            let Some(key) = state.model.next_ready().next().filter(|_| !has_choice) else {
+                return Ok(());
+            };
+            self.serve_at(key, state)?;
+        }
+    }
+
+    fn serve_at(&mut self, key: KeyNumber, state: &mut State) -> Result<(), Conflict> {
+        state.model.take_ready(key);
+        for client in state.model.waiting() {
+            let event = self
+                .next(client, state)
+                .expect("a waiting client has a command");
+            let keys = event.operation.awaited_keys().unwrap_or_default();
+            if keys.contains(&key) && state.model.values()[key].is_some() {
+                state.model.end_wait(client);
+                self.run(client, event, state)?;
             }
         }
         Ok(())
@@ -394,6 +415,7 @@ impl<'h> Search<'h> {
             }
             Move::Leave(client) => format!("client {client} stops waiting"),
             Move::Evict(core) => format!("core {core} evicts"),
+            Move::Serve(key) => format!("k{key} serves its clients"),
         }
     }
 }

@@ -38,6 +38,8 @@ pub(super) struct Model {
     waiting: Queue<CLIENTS>,
     /// Keys that the current unit has written, and whose waiting clients were not served yet.
     ready: Queue<KEYS>,
+    /// For each of these keys, the bits of those that the same MSET has added.
+    ready_together: [u8; KEYS],
     topics: [Topics; CLIENTS + SUBSCRIBERS],
     parameter: i64,
     function: Option<i64>,
@@ -176,17 +178,13 @@ impl Model {
                     .for_each(|key| bulk_number(self.values[*key], out));
             }
             Command::MSet(pairs) => {
-                pairs
-                    .iter()
-                    .for_each(|(key, value)| self.write(*key, *value, "set", out));
+                self.set_together(pairs, out);
                 ok(out);
             }
             Command::MSetNx(pairs) => {
                 let free = pairs.iter().all(|(key, _)| self.values[*key].is_none());
                 if free {
-                    pairs
-                        .iter()
-                        .for_each(|(key, value)| self.write(*key, *value, "set", out));
+                    self.set_together(pairs, out);
                 }
                 integer(free.into(), out);
             }
@@ -402,11 +400,30 @@ impl Model {
         self.waiting.remove(client);
     }
 
-    /// Takes the next key whose waiting clients have to be served.
-    pub(super) fn take_ready(&mut self) -> Option<KeyNumber> {
-        let key = self.ready.numbers().next()?;
+    fn set_together(&mut self, pairs: &[(KeyNumber, i64)], out: &mut Output) {
+        let earlier = self.ready.numbers().count();
+        for (key, value) in pairs {
+            self.write(*key, *value, "set", out);
+        }
+        let ready = self.ready;
+        let added = || ready.numbers().skip(earlier);
+        let bits = added().fold(0, |bits, key| bits | 1 << key);
+        added().for_each(|key| self.ready_together[key] = bits);
+    }
+
+    /// The keys of which any one may be the next to serve its waiting clients.
+    pub(super) fn next_ready(&self) -> impl Iterator<Item = KeyNumber> {
+        let first = self.ready.numbers().next();
+        let bits = first.map_or(0, |key| self.ready_together[key] | 1 << key);
+        self.ready.numbers().filter(move |key| bits & 1 << key != 0)
+    }
+
+    pub(super) fn take_ready(&mut self, key: KeyNumber) {
         self.ready.remove(key);
-        Some(key)
+        self.ready_together[key] = 0;
+        for bits in &mut self.ready_together {
+            *bits &= !(1 << key);
+        }
     }
 
     fn write(&mut self, key: KeyNumber, value: i64, event: &'static str, out: &mut Output) {
