@@ -40,10 +40,11 @@ fn a_message_and_a_subscribers_reply_wait_for_an_earlier_transaction() {
 }
 
 #[test]
-fn a_core_without_work_delays_no_message() {
+fn a_message_neither_waits_for_a_sleeping_core_nor_wakes_it() {
     let (mut server, [subscriber, publisher, _]) = start();
-    server.hang(Some(2));
+    server.let_sleep(2);
     server.ask(publisher, "PUBLISH news now");
+    assert!(server.sleeps());
     assert_eq!(words(&server.take_text(subscriber)), "message news now");
 }
 

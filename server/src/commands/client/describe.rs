@@ -159,7 +159,10 @@ pub(super) fn flags(client: &Connection) -> String {
         (client.replication.is_primary(), 'M'),
         (client.monitoring.is_on(), 'O'),
         (client.pubsub.is_subscribed(), 'P'),
-        (client.transaction.is_open(), 'x'),
+        (
+            client.transaction.is_open() || client.transaction.locks().is_some(),
+            'x',
+        ),
         (client.hold.is_for_others(), 'b'),
         (tracked.is_some(), 't'),
         (tracked.is_some_and(|own| own.is_broken()), 'R'),
