@@ -6,7 +6,7 @@ use super::keys::KeyFlags;
 bitflags::bitflags! {
     /// Properties for which Redis has no flag.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Traits: u16 {
+    pub struct Traits: u32 {
         /// Runs at once within MULTI.
         const NOT_QUEUED = 1;
         /// Runs at once within MULTI, and ends the transaction.
@@ -35,6 +35,12 @@ bitflags::bitflags! {
         const AWAITS_LOCKS = 1 << 12;
         /// A write that is common at keys with blocked clients, and never makes one ready.
         const UNBLOCKS_NOBODY = 1 << 15;
+        /// Sets the expiry of its key to its second argument.
+        const EXPIRES = 1 << 16;
+        /// That argument is in seconds, not in milliseconds.
+        const EXPIRES_IN_SECONDS = 1 << 17 | Self::EXPIRES.bits();
+        /// That argument is a Unix time, not a duration.
+        const EXPIRES_AT = 1 << 18 | Self::EXPIRES.bits();
     }
 }
 

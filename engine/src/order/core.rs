@@ -549,7 +549,9 @@ impl Core {
             return Submitted::Pending;
         }
         let shards = self.shards_of(&transaction, watching.as_ref());
-        if has_steps || is_linked || (shards.len() > 1 && watching.is_some()) {
+        let ends_together = shards.len() > 1
+            && (watching.is_some() || transaction.may_outlast_its_elements(request.now));
+        if has_steps || is_linked || ends_together {
             self.lock(&mut transaction, &shards, watching.as_ref());
         } else {
             self.send_at_once(&mut transaction, &shards, watching.as_ref());

@@ -219,7 +219,7 @@ impl Core {
         }
         transaction.stage = Stage::Locking;
         transaction.locked = shards.to_vec();
-        if watching.is_none() && transaction.locks_only_for_turns() {
+        if watching.is_none() && transaction.locks_only_for_turns(self.shard_ref().wall_clock) {
             transaction.begin_turns(self.me());
         }
         for shard in shards {

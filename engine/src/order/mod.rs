@@ -34,6 +34,7 @@ mod requests;
 mod scattered;
 pub mod script;
 mod serving;
+mod short_lifetimes;
 pub mod slow;
 mod snapshot_reservations;
 pub mod stamp;

@@ -115,13 +115,19 @@ fn an_element_that_expires_during_its_transaction_is_not_handed_out() {
         "blmove {here}a {there}c left left 0",
     ];
     let script = r#"eval "return redis.call('getdel', KEYS[1])" 1 {here}cold"#;
-    for (wait, slow) in waits
-        .into_iter()
-        .flat_map(|wait| [(wait, "getdel {here}cold"), (wait, script)])
-    {
+    for (wait, slow) in waits.into_iter().flat_map(|wait| {
+        [
+            (wait, "getdel {here}cold"),
+            (wait, "get {there}cold"),
+            (wait, script),
+        ]
+    }) {
         let mut scene = Scene::of(|settings| HandDriven::new(CORES, with_cold_values(settings)));
         let [worker, writer] = std::array::from_fn(|_| scene.client());
-        scene.ask(writer, &format!("set {{here}}cold {}", "x".repeat(500)));
+        scene.ask(
+            writer,
+            &format!("mset {{here}}cold {0} {{there}}cold {0}", "x".repeat(500)),
+        );
         scene.ask(worker, wait);
         scene.server.hold_reads(true);
         let pushes =

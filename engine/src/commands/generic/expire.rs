@@ -13,7 +13,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
 use crate::command::syntax::Check;
-use crate::command::traits::{Release, Requires};
+use crate::command::traits::{Release, Requires, Traits};
 use crate::effect::event::Event;
 use crate::effect::log_form::deletion;
 use crate::resp::reply::ReplyWriter;
@@ -26,7 +26,9 @@ const HISTORY: &[(&str, &str)] = &[("7.0.0", "Takes the options `NX`, `XX`, `GT`
 const EFFECT: WriteEffect = WriteEffect::in_place(Some(CHECK));
 
 pub(super) const EXPIRE: Command = row(
-    Head::write("expire", Needs::Outline, Route::ByKey).effect(EFFECT),
+    Head::write("expire", Needs::Outline, Route::ByKey)
+        .effect(EFFECT)
+        .with(Traits::EXPIRES_IN_SECONDS),
     "1.0.0",
     "Sets the time until a key expires, in seconds",
     &[
@@ -38,7 +40,9 @@ pub(super) const EXPIRE: Command = row(
 );
 
 pub(super) const PEXPIRE: Command = row(
-    Head::write("pexpire", Needs::Outline, Route::ByKey).effect(EFFECT),
+    Head::write("pexpire", Needs::Outline, Route::ByKey)
+        .effect(EFFECT)
+        .with(Traits::EXPIRES),
     "2.6.0",
     "Sets the time until a key expires, in milliseconds",
     &[
@@ -50,7 +54,9 @@ pub(super) const PEXPIRE: Command = row(
 );
 
 pub(super) const EXPIREAT: Command = row(
-    Head::write("expireat", Needs::Outline, Route::ByKey).effect(EFFECT),
+    Head::write("expireat", Needs::Outline, Route::ByKey)
+        .effect(EFFECT)
+        .with(Traits::EXPIRES_AT.union(Traits::EXPIRES_IN_SECONDS)),
     "1.2.0",
     "Sets the Unix time at which a key expires, in seconds",
     &[
@@ -64,6 +70,7 @@ pub(super) const EXPIREAT: Command = row(
 pub(super) const PEXPIREAT: Command = row(
     Head::write("pexpireat", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
+        .with(Traits::EXPIRES_AT)
         .requires(Requires::ForOptions(release_of_options)),
     "2.6.0",
     "Sets the Unix time at which a key expires, in milliseconds",
