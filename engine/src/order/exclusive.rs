@@ -83,7 +83,7 @@ impl Core {
         let keys = self.keys_of_script(script, args).unwrap_or_default();
         let keys = keys.into_iter().map(|at| args.at(at));
         let locks = keys.map(|key| self.placed_lock(key)).collect();
-        transaction.linked = self.participant.links.behind(locks);
+        transaction.linked = self.participant.links.behind(locks, true);
         let id = transaction.id;
         // The script runs on this core's shard, whether it has keys there or not.
         let mut shards = self.shards_of(&transaction, None);

@@ -133,8 +133,8 @@ impl Links {
     }
 
     /// Finds the locks that a write to `keys` needs, these included: it unblocks a command, which may fill its target, which
-    /// may unblock the next command.
-    pub(super) fn behind(&self, keys: Vec<PlacedLock>) -> Linked {
+    /// may unblock the next command. A script may write to any key that it has locked, declared or not.
+    pub(super) fn behind(&self, keys: Vec<PlacedLock>, is_script: bool) -> Linked {
         if self.is_empty() || !keys.iter().any(|(_, key)| self.lead_away(*key)) {
             return Linked::of(keys, None);
         }
@@ -147,6 +147,9 @@ impl Links {
                 if followed.insert(*number) {
                     locks.extend(link.sources.iter().chain(&link.target));
                     open.extend(link.target);
+                    if is_script {
+                        open.extend(&link.sources);
+                    }
                 }
             }
         }
@@ -263,7 +266,7 @@ impl Core {
 
     /// As [`Core::links_behind`], for writes to `keys`.
     pub(super) fn links_behind_keys(&self, keys: &[PlacedLock]) -> Linked {
-        let mut linked = self.participant.links.behind(keys.to_vec());
+        let mut linked = self.participant.links.behind(keys.to_vec(), false);
         if !linked.has_links() {
             return Linked::default();
         }
