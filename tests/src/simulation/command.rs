@@ -263,7 +263,7 @@ impl Mix {
     }
 
     /// A program that mostly uses one key, which it often declares.
-    fn program(self, dice: &mut Random, value: &mut i64) -> Program {
+    pub(super) fn program(self, dice: &mut Random, value: &mut i64) -> Program {
         let home = self.key(dice);
         let plain = Mix {
             programs: 0,

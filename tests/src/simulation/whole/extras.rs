@@ -44,6 +44,10 @@ impl Extras<'_> {
                     let (from, to) = self.plan.mix.two_keys(self.dice);
                     Operation::Run(Command::Rename(from, to))
                 }
+                4 if self.plan.family == Some(Family::Views) => {
+                    let program = self.plan.mix.program(self.dice, self.value);
+                    Operation::Run(self.mix_into_script(Command::Program(program)))
+                }
                 _ => Operation::Run(self.mix_into_script(command)),
             },
             other => other,
