@@ -18,7 +18,7 @@ pub enum Forgery {
     SubscribersDisagree,
     /// All subscribers get `rename_to` before `rename_from`.
     RenameEventsSwapped,
-    /// DEL announces its keys from the last to the first.
+    /// DEL and MSET announce their keys from the last to the first.
     EventsAgainstArguments,
     /// A keyspace event is lost.
     EventLost,
@@ -91,6 +91,12 @@ impl Forgery {
             }
             (Forgery::WaiterReadsOneKey, Operation::Run(Command::Look(_))) if has_waited => {
                 *reply = array_of(&elements(reply)?[..2]);
+            }
+            // With a repeated key the values would differ, too.
+            (Forgery::EventsAgainstArguments, Operation::Run(Command::MSet(pairs)))
+                if pairs.is_sorted_by(|(key, _), (next, _)| key < next) =>
+            {
+                pairs.reverse()
             }
             (Forgery::EventsAgainstArguments, Operation::Run(Command::Del(keys))) => keys.reverse(),
             (
