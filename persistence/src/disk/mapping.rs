@@ -145,9 +145,12 @@ impl Mapping {
 
     /// A copy of all whole words.
     pub(super) fn to_vec(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(self.size());
-        for at in (0..self.size() / 8 * 8).step_by(8) {
-            bytes.extend_from_slice(&self.word(at).load(Ordering::Acquire).to_ne_bytes());
+        let mut bytes = vec![0; self.size() / 8 * 8];
+        for (at, copy) in (0..).step_by(8).zip(bytes.chunks_exact_mut(8)) {
+            // Most of a journal is empty, and a page that is never written needs no memory.
+            if let word @ 1.. = self.word(at).load(Ordering::Acquire) {
+                copy.copy_from_slice(&word.to_ne_bytes());
+            }
         }
         bytes
     }

@@ -45,10 +45,29 @@ struct State {
 
 #[derive(Default)]
 struct Contents {
-    bytes: Vec<u8>,
+    /// Readers share the bytes until the next change, as a journal is opened once for each of its segments.
+    bytes: Arc<Vec<u8>>,
     synced: usize,
     /// Content of a mapped file, in place of `bytes`. A power cut loses all of it.
     mapping: Option<Arc<Mapping>>,
+}
+
+impl Contents {
+    fn shared(&self) -> Arc<Vec<u8>> {
+        match &self.mapping {
+            Some(mapping) => Arc::new(mapping.to_vec()),
+            None => self.bytes.clone(),
+        }
+    }
+}
+
+/// The content that a file had when it was opened for reading.
+struct FileBytes(Arc<Vec<u8>>);
+
+impl AsRef<[u8]> for FileBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
 }
 
 struct OpenFile {
@@ -65,8 +84,7 @@ impl MemoryDisk {
     pub fn read(&self, path: &Path) -> Option<Vec<u8>> {
         let state = self.state();
         let number = state.names.get(path)?;
-        let file = &state.files[*number];
-        Some((file.mapping.as_ref()).map_or_else(|| file.bytes.clone(), |it| it.to_vec()))
+        Some(Arc::unwrap_or_clone(state.files[*number].shared()))
     }
 
     /// Names of all files.
@@ -78,12 +96,29 @@ impl MemoryDisk {
     pub fn put(&self, path: &Path, bytes: &[u8]) {
         let mut state = self.state();
         let number = state.add(Contents {
-            bytes: bytes.to_vec(),
+            bytes: Arc::new(bytes.to_vec()),
             synced: bytes.len(),
             mapping: None,
         });
         state.names.insert(path.to_owned(), number);
         state.safe_names.insert(path.to_owned(), number);
+    }
+
+    /// An independent disk with the files that a kill of their writer would leave.
+    pub fn after_kill(&self) -> MemoryDisk {
+        let state = self.state();
+        let mut copy = State::default();
+        for (name, number) in &state.names {
+            let bytes = state.files[*number].shared();
+            let number = copy.add(Contents {
+                synced: bytes.len(),
+                bytes,
+                mapping: None,
+            });
+            copy.names.insert(name.clone(), number);
+        }
+        copy.safe_names = copy.names.clone();
+        MemoryDisk(Arc::new(Mutex::new(copy)))
     }
 
     /// Number of steps so far. Each write, sync and name change is a step.
@@ -105,8 +140,9 @@ impl MemoryDisk {
         }
         for file in &mut state.files {
             let kept = (file.bytes.len() - file.synced).min(cut.bytes);
-            file.bytes.truncate(file.synced + kept);
-            let torn = file.bytes.iter_mut().rev().take(kept.min(cut.torn));
+            let bytes = Arc::make_mut(&mut file.bytes);
+            bytes.truncate(file.synced + kept);
+            let torn = bytes.iter_mut().rev().take(kept.min(cut.torn));
             torn.for_each(|byte| *byte = !*byte);
             file.synced = file.bytes.len();
             file.mapping = None;
@@ -190,12 +226,12 @@ impl Disk for MemoryDisk {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn Read + Send>> {
-        let bytes = self.read(path).ok_or(io::ErrorKind::NotFound)?;
-        Ok(Box::new(Cursor::new(bytes)))
+        self.open_at(path, 0)
     }
 
     fn open_at(&self, path: &Path, at: u64) -> io::Result<Box<dyn Read + Send>> {
-        let mut bytes = Cursor::new(self.read(path).ok_or(io::ErrorKind::NotFound)?);
+        let state = self.state();
+        let mut bytes = Cursor::new(FileBytes(state.files[state.find(path)?].shared()));
         bytes.set_position(at);
         Ok(Box::new(bytes))
     }
@@ -228,7 +264,7 @@ impl Disk for MemoryDisk {
         state.step()?;
         let number = state.find(path)?;
         let file = &mut state.files[number];
-        file.bytes.truncate(size as usize);
+        Arc::make_mut(&mut file.bytes).truncate(size as usize);
         file.synced = file.synced.min(size as usize);
         Ok(())
     }
@@ -310,7 +346,7 @@ impl DiskFile for OpenFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         let mut state = self.disk.state();
         state.step()?;
-        state.files[self.number].bytes.extend_from_slice(bytes);
+        Arc::make_mut(&mut state.files[self.number].bytes).extend_from_slice(bytes);
         Ok(())
     }
 

@@ -23,12 +23,8 @@ pub(super) struct Files {
 impl Files {
     /// The files that a kill at the time `now` would leave.
     pub(super) fn after_kill(disk: &MemoryDisk, now: Moment) -> Files {
-        let copy = MemoryDisk::default();
-        for name in disk.names() {
-            copy.put(&name, &disk.read(&name).expect("it is listed"));
-        }
         Files {
-            disk: copy,
+            disk: disk.after_kill(),
             is_aof: true,
             between: (now, now),
         }
