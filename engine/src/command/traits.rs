@@ -34,13 +34,13 @@ bitflags::bitflags! {
         /// Runs outside shards, and waits for work that needs their locks. So a transaction can't hold these meanwhile.
         const AWAITS_LOCKS = 1 << 12;
         /// A write that is common at keys with blocked clients, and never makes one ready.
-        const UNBLOCKS_NOBODY = 1 << 15;
+        const UNBLOCKS_NOBODY = 1 << 13;
         /// Sets the expiry of its key to its second argument.
-        const EXPIRES = 1 << 16;
+        const EXPIRES = 1 << 14;
         /// That argument is in seconds, not in milliseconds.
-        const EXPIRES_IN_SECONDS = 1 << 17 | Self::EXPIRES.bits();
+        const EXPIRES_IN_SECONDS = 1 << 15 | Self::EXPIRES.bits();
         /// That argument is a Unix time, not a duration.
-        const EXPIRES_AT = 1 << 18 | Self::EXPIRES.bits();
+        const EXPIRES_AT = 1 << 16 | Self::EXPIRES.bits();
     }
 }
 

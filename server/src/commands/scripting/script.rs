@@ -2,6 +2,8 @@
 
 use super::{FLUSH_MODE, check_flush_mode};
 use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::core::ServerCore;
+use crate::core::exclusive::NO_CLIENT;
 use crate::scripting::busy::{Killed, Origin};
 use crate::scripting::cache::Retention;
 use engine::command::args::Args;
@@ -12,9 +14,11 @@ use engine::command::row::{ON_ALL_NODES, container};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
+use engine::shard::context::Caller;
 use lua::Sha;
 use lua::commands::row;
 use lua::commands::script::{DEBUG, HELP};
+use runtime::waiting::Waiting;
 
 pub(super) const SCRIPT: Command = container(
     Head::server("script", Route::Local),
@@ -139,30 +143,72 @@ fn show(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Do
 
 fn flush(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     check_flush_mode(args, "ERR SCRIPT FLUSH only support SYNC|ASYNC option")?;
-    call.core.context.process.scripting.cache.flush();
-    Ok(call.on_all_cores(|core| core.scripting.pool.borrow_mut().forget_machines()))
+    between_scripts(call, |core, waiting| {
+        core.context.process.scripting.cache.flush();
+        let forget = |core: &mut ServerCore| core.scripting.pool.borrow_mut().forget_machines();
+        core.context
+            .ask_each(forget, move |core, _| core.reply_ok(waiting));
+    });
+    Ok(Answered::Later)
 }
 
 fn load(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let context = &call.core.context;
+    let cache = &call.core.context.process.scripting.cache;
+    if !needs_locks(call) || cache.get(Sha::of(args.at(2))).is_some() {
+        add_to_cache(call.core, args.at(2), reply)?;
+        return Ok(Answered::Now);
+    }
+    let text = args.at(2).to_vec();
+    between_scripts(call, move |core, waiting| {
+        core.reply_to(waiting, |core, reply| add_to_cache(core, &text, reply))
+    });
+    Ok(Answered::Later)
+}
+
+fn add_to_cache(
+    core: &mut ServerCore,
+    text: &[u8],
+    reply: &mut ReplyWriter<'_>,
+) -> Result<(), CommandError> {
+    let context = &core.context;
     if !context
         .process
         .scripting
         .cache
-        .may_load(args.at(2), &context.settings)
+        .may_load(text, &context.settings)
     {
         return Err(CommandError::new(
             "OOM the loaded scripts have used up their budget. Run SCRIPT FLUSH, or raise 'maxmemory'.",
         ));
     }
-    let sha = call
-        .core
+    let sha = core
         .scripting
         .pool
         .borrow_mut()
-        .load(args.at(2), Retention::Permanent)?;
+        .load(text, Retention::Permanent)?;
     reply.bulk(sha.as_bytes());
-    Ok(Answered::Now)
+    Ok(())
+}
+
+/// True if another client's transaction may be between two of its scripts. Within a transaction the caller holds all locks.
+fn needs_locks(call: &Call<'_>) -> bool {
+    let engine = &call.core.context.engine;
+    matches!(call.waiting, Waiting::Client(_))
+        && (engine.active().len() > 1 || !engine.is_unlocked())
+}
+
+/// Changes the cache at a moment at which no transaction is running.
+fn between_scripts(call: &mut Call<'_>, change: impl FnOnce(&mut ServerCore, Waiting) + 'static) {
+    let waiting = call.waiting;
+    if !needs_locks(call) {
+        return change(call.core, waiting);
+    }
+    call.core
+        .context
+        .lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
+            change(core, waiting);
+            core.context.unlock_everything(locks, |_| None, |_| ());
+        });
 }
 
 fn kill(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
