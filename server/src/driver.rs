@@ -242,9 +242,7 @@ impl Driver {
         core.wake_waiting_cores();
         let blocked = port.has_unsent();
         core.context.set_flush_blocked(blocked);
-        if !blocked {
-            core.pubsub.progress.report(&core.context);
-        }
+        core.pubsub.progress.report(&core.context);
         !blocked
     }
 

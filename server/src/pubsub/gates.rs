@@ -46,7 +46,7 @@ pub(crate) const EARLIER_MESSAGES: Gate = Gate {
                 Err(Stop::Hold(Hold::Earlier))
             };
         }
-        if !pubsub.is_at_rest(context) {
+        if !pubsub.is_at_rest(context) || pubsub.progress.may_lack_messages {
             pubsub.add_fence(candidate.connection, context.engine.take_message_position());
         }
         Ok(())
