@@ -79,7 +79,9 @@ fn concerns_server(row: &Command) -> bool {
 }
 
 fn runs_on_shards(command: CommandId) -> bool {
-    command.is(Known::Exec) || !matches!(table().row(command).run, Run::Session(_))
+    command.is(Known::Exec)
+        || command.is(Known::Watch)
+        || !matches!(table().row(command).run, Run::Session(_))
 }
 
 /// Keeps other clients from the state of the server, and calls `then` when their earlier commands have had their effect. The caller
