@@ -1,15 +1,20 @@
 //! Messages of PUBLISH and SPUBLISH. A shard runs these commands like any other, so they have their place in a pipeline, a
 //! transaction or a script, and are undone with it. The server delivers the messages by their positions.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::log_form::EntryPosition;
 use super::log_position::LogPosition;
 use crate::key::placement::ShardId;
+use crate::resp::reply::{Protocol, ReplyWriter};
 use smallvec::SmallVec;
 
 /// Rank of a command's lookups. Its reads come before them and its writes after them, each in the order of the keys.
 pub(crate) const LOOKUPS: u32 = 1 << 31;
+
+/// Bytes that are reserved in a frame besides channel and content.
+const FRAME_BYTES: usize = 64;
 
 /// Namespace in which a message is published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,12 +82,55 @@ pub struct Audience {
 pub struct Message {
     /// Namespace of the channel.
     pub scope: Scope,
-    /// Name of the channel.
-    pub channel: Box<[u8]>,
-    /// Content.
-    pub payload: Box<[u8]>,
+    /// The message as a RESP2 subscriber of its channel gets it. It is encoded once for all cores, and needs no further allocation.
+    frame: Vec<u8>,
+    /// The place of the channel in `frame`.
+    channel: Range<usize>,
+    /// The place of the content.
+    payload: Range<usize>,
     /// The subscribers that it had at its position.
     pub audience: Audience,
+}
+
+impl Message {
+    /// Encodes a message.
+    pub fn new(scope: Scope, channel: &[u8], payload: &[u8], audience: Audience) -> Self {
+        let mut frame = Vec::with_capacity(channel.len() + payload.len() + FRAME_BYTES);
+        frame.extend_from_slice(match scope {
+            Scope::Global => b"*3\r\n$7\r\nmessage\r\n",
+            Scope::Shard => b"*3\r\n$8\r\nsmessage\r\n",
+        });
+        let mut append = |word: &[u8]| {
+            ReplyWriter::new(&mut frame, Protocol::Resp2).bulk(word);
+            let end = frame.len() - "\r\n".len();
+            end - word.len()..end
+        };
+        Message {
+            scope,
+            channel: append(channel),
+            payload: append(payload),
+            frame,
+            audience,
+        }
+    }
+
+    /// The bytes for a RESP2 subscriber of the channel.
+    #[inline]
+    pub fn frame(&self) -> &[u8] {
+        &self.frame
+    }
+
+    /// Name of the channel.
+    #[inline]
+    pub fn channel(&self) -> &[u8] {
+        &self.frame[self.channel.clone()]
+    }
+
+    /// Content.
+    #[inline]
+    pub fn payload(&self) -> &[u8] {
+        &self.frame[self.payload.clone()]
+    }
 }
 
 /// The subscriptions of all cores, which the server keeps.

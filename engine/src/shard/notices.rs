@@ -42,12 +42,7 @@ impl Shard {
             self.log.message(db, args);
         }
         if audience.count > 0 || has_bus {
-            let message = Message {
-                scope,
-                channel: channel.into(),
-                payload: args.at(2).into(),
-                audience,
-            };
+            let message = Message::new(scope, channel, args.at(2), audience);
             let subject = Subject::Message(Arc::new(message));
             self.notices.push(Notice { position, subject });
         }

@@ -34,9 +34,11 @@ impl<'a> Encoded<'a> {
         }
     }
 
+    #[inline]
     fn bytes(&mut self, protocol: Protocol) -> &[u8] {
         let (message, pattern) = (self.message, self.pattern);
         let place = match protocol {
+            Protocol::Resp2 if pattern.is_none() => return message.frame(),
             Protocol::Resp2 => &mut self.resp2,
             Protocol::Resp3 => &mut self.resp3,
         };
@@ -45,25 +47,16 @@ impl<'a> Encoded<'a> {
 }
 
 fn encode(message: &Message, pattern: Option<&[u8]>, protocol: Protocol) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(message.channel.len() + message.payload.len() + 64);
+    let Some(pattern) = pattern else {
+        // A push of RESP3 differs from the array only in its first byte.
+        return [b">", &message.frame()[1..]].concat();
+    };
+    let mut bytes = Vec::with_capacity(message.frame().len() + pattern.len() + 32);
     let mut writer = ReplyWriter::new(&mut bytes, protocol);
-    match (pattern, message.scope) {
-        (Some(pattern), _) => {
-            writer.push(4);
-            writer.bulk(b"pmessage");
-            writer.bulk(pattern);
-        }
-        (None, Scope::Global) => {
-            writer.push(3);
-            writer.bulk(b"message");
-        }
-        (None, Scope::Shard) => {
-            writer.push(3);
-            writer.bulk(b"smessage");
-        }
+    writer.push(4);
+    for word in [b"pmessage", pattern, message.channel(), message.payload()] {
+        writer.bulk(word);
     }
-    writer.bulk(&message.channel);
-    writer.bulk(&message.payload);
     bytes
 }
 
@@ -106,8 +99,8 @@ impl CorePubsub {
                 Item::Message(message, Recipients::Bus) => {
                     if let Some(bus) = &context.process.cluster {
                         bus.publish(
-                            &message.channel,
-                            &message.payload,
+                            message.channel(),
+                            message.payload(),
                             message.scope == Scope::Shard,
                         );
                     }
@@ -164,7 +157,7 @@ fn deliver(
             });
         }
     };
-    send(kind_of_channel(message.scope), &message.channel, None);
+    send(kind_of_channel(message.scope), message.channel(), None);
     for pattern in &message.audience.patterns {
         send(Kind::Pattern, pattern, Some(pattern));
     }

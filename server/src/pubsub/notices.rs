@@ -122,8 +122,8 @@ impl CorePubsub {
             let draft = Draft {
                 position,
                 scope: Scope::Shard,
-                channel: &message.channel,
-                payload: &message.payload,
+                channel: message.channel(),
+                payload: message.payload(),
             };
             self.announce_to(context, draft, Recipients::Feeds);
         }
@@ -195,12 +195,7 @@ impl CorePubsub {
         };
         let audience = directory.audience(scope, channel, position);
         if audience.count > 0 {
-            let message = Arc::new(Message {
-                scope,
-                channel: channel.into(),
-                payload: payload.into(),
-                audience,
-            });
+            let message = Arc::new(Message::new(scope, channel, payload, audience));
             self.send(context, &message.audience.cores, position, &message, to);
         }
     }

@@ -44,9 +44,7 @@ impl Entry {
     fn bytes(&self) -> usize {
         size_of::<Entry>()
             + match &self.item {
-                Item::Message(message, _) => {
-                    size_of::<Message>() + message.channel.len() + message.payload.len()
-                }
+                Item::Message(message, _) => size_of::<Message>() + message.frame().len(),
                 Item::Changes(..) | Item::Fence(_) => 0,
             }
     }
