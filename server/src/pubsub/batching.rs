@@ -88,7 +88,7 @@ pub(crate) fn is_awaited(connection: &Connection) -> bool {
 #[inline]
 fn may_wait(connection: &Connection) -> bool {
     let len = connection.out.len();
-    connection.pubsub.messages == len
+    connection.pubsub.messages as usize == len
         && !connection.output.closes()
         && (1..ENOUGH_BYTES).contains(&len)
 }

@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 pub(crate) struct ClientPubsub {
     /// Subscriptions, if there are any.
     pub(super) subscribed: Option<Box<Subscribed>>,
-    /// Number of bytes in the client's output that are messages.
-    pub(super) messages: usize,
+    /// Number of bytes in the client's output that are messages. Only small numbers have to be exact.
+    pub(super) messages: u32,
     /// True if these messages are delayed, to be sent together with later ones.
     pub(super) is_delayed: bool,
     /// The fences in the client's pipeline, if there are any.

@@ -181,7 +181,7 @@ impl Connection {
     fn push_in_order(&mut self, encoded: &mut Encoded<'_>) {
         if self.pipeline.is_idle() {
             let bytes = encoded.bytes(self.protocol);
-            self.pubsub.messages += bytes.len();
+            self.pubsub.messages = self.pubsub.messages.saturating_add(bytes.len() as u32);
             return self.out.extend_from_slice(bytes);
         }
         let fence = self.pubsub.first_fence();
