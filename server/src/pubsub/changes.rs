@@ -6,6 +6,7 @@ use super::client_state::Fence;
 use super::core_state::CorePubsub;
 use super::directory::Change;
 use super::queue::{Entry, Item};
+use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use cluster::forwarding::Topic;
@@ -74,18 +75,25 @@ impl CorePubsub {
         count
     }
 
-    /// Ends all subscriptions of `connection` without sending confirmations.
-    pub(crate) fn unsubscribe_from_all(
-        &mut self,
-        context: &mut CoreContext,
-        connection: &mut Connection,
-    ) {
+    /// Removes all subscriptions of `connection`. Otherwise as [`Self::subscribe`].
+    pub(super) fn unsubscribe_from_all(&mut self, connection: &mut Connection) {
         for kind in Kind::ALL {
             for name in connection.pubsub.list(kind) {
                 self.unsubscribe(connection, kind, &name);
             }
         }
-        self.commit_changes(context, connection);
+    }
+
+    /// Puts the changes into force for all messages that are not delivered yet, whatever their positions.
+    fn commit_at_once(&mut self, context: &CoreContext, connection: &Connection) {
+        for change in std::mem::take(&mut self.uncommitted) {
+            context
+                .process
+                .pubsub
+                .directory
+                .change_at_once(context.me(), &change);
+            self.subscriptions.change(connection.conn, &change);
+        }
     }
 
     /// Puts the changes of one command into force, all at one position. This precedes the command's reply.
@@ -97,19 +105,15 @@ impl CorePubsub {
         if self.uncommitted.is_empty() {
             return;
         }
-        let changes = std::mem::take(&mut self.uncommitted);
-        let is_alone = context.engine.active().len() == 1
+        if context.engine.active().len() == 1
             && context.engine.is_unlocked()
-            && self.is_at_rest(context);
+            && self.is_at_rest(context)
+        {
+            return self.commit_at_once(context, connection);
+        }
+        let changes = std::mem::take(&mut self.uncommitted);
         let directory = &context.process.pubsub.directory;
         let origin = context.me();
-        if is_alone {
-            for change in &changes {
-                directory.change_at_once(origin, change);
-                self.subscriptions.change(connection.conn, change);
-            }
-            return;
-        }
         // Nobody else publishes while a transaction holds all locks. Otherwise only the future is after all that cores have looked up.
         let in_transaction = connection
             .transaction
@@ -184,5 +188,25 @@ impl CorePubsub {
                 self.subscriptions.add(kind, &name, connection.conn);
             }
         }
+    }
+}
+
+/// Ends all subscriptions for RESET. During a slow script the client may need its connection for SCRIPT KILL, so it does not wait for
+/// the messages that the script holds back.
+pub(crate) fn reset_subscriptions(core: &mut ServerCore, connection: &mut Connection) {
+    core.pubsub.unsubscribe_from_all(connection);
+    match core.context.process.scripting.busy.origin().is_some() && !connection.pubsub.is_changing()
+    {
+        true => core.pubsub.commit_at_once(&core.context, connection),
+        false => core.pubsub.commit_changes(&mut core.context, connection),
+    }
+}
+
+/// Ends all subscriptions of a closed connection. If a transaction has killed the client, its next PUBLISH must not count it.
+pub(super) fn forget_client(core: &mut ServerCore, connection: &mut Connection) {
+    core.pubsub.unsubscribe_from_all(connection);
+    match core.sessions.turns.is_isolated() && !connection.pubsub.is_changing() {
+        true => core.pubsub.commit_at_once(&core.context, connection),
+        false => core.pubsub.commit_changes(&mut core.context, connection),
     }
 }

@@ -227,7 +227,8 @@ mod tests {
             pubsub.subscribe(&mut client, Kind::Pattern, b"a*");
             pubsub.commit_changes(context, &mut client);
             if id == 1 {
-                pubsub.unsubscribe_from_all(context, &mut client);
+                pubsub.unsubscribe_from_all(&mut client);
+                pubsub.commit_changes(context, &mut client);
             }
             context.connections.put(client);
         }

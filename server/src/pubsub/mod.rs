@@ -12,7 +12,7 @@
 //! `client-output-buffer-limit pubsub` are disconnected.
 
 pub(crate) mod batching;
-mod changes;
+pub(crate) mod changes;
 pub(crate) mod client_state;
 pub(crate) mod core_state;
 mod delivery;
@@ -37,7 +37,7 @@ pub(crate) const MODULE: Module = Module {
     publish: delivery::publish_and_deliver,
     has_work: |core| core.pubsub.batching.is_sending(),
     short_deadline: |core| core.pubsub.batching.next(),
-    client_closed: |core, client| core.pubsub.unsubscribe_from_all(&mut core.context, client),
+    client_closed: changes::forget_client,
     park: |core, _| core.pubsub.stop_listening(&core.context),
     reassigned: listening::expect_arriving_clients,
     ..Module::IDLE

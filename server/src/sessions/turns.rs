@@ -34,6 +34,11 @@ impl Turns {
         Hold::Turn
     }
 
+    /// True while a transaction keeps other clients from the state of the server.
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.isolations > 0
+    }
+
     /// Lets the held clients try again.
     pub(crate) fn release(&mut self, context: &mut CoreContext) {
         for conn in std::mem::take(&mut self.held) {
@@ -65,7 +70,7 @@ impl ServerCore {
             return Some(Hold::Earlier);
         }
         // During a slow script of that transaction, the command gets an error instead.
-        let is_isolated = self.sessions.turns.isolations > 0
+        let is_isolated = self.sessions.turns.is_isolated()
             && self.context.process.scripting.busy.origin().is_none();
         is_isolated.then(|| self.sessions.turns.hold(connection))
     }

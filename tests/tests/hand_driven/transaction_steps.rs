@@ -97,3 +97,17 @@ fn client_unblock_does_not_wait_for_a_command_behind_its_own_locks() {
     assert!(replies.ends_with("*2\r\n:1\r\n:1\r\n"), "{replies}");
     assert_eq!(server.take_text(worker), "*-1\r\n");
 }
+
+#[test]
+fn publish_does_not_count_a_subscriber_that_its_transaction_has_killed() {
+    for cores in [1, 3] {
+        let mut server = HandDriven::new(cores, Settings::default());
+        let [operator, subscriber] = [(); 2].map(|()| server.connect());
+        server.ask(subscriber, "SUBSCRIBE c");
+        let replies = server.ask(
+            operator,
+            "MULTI\r\nPUBLISH c 1\r\nCLIENT KILL TYPE pubsub\r\nPUBLISH c 2\r\nEXEC",
+        );
+        assert!(replies.ends_with("*3\r\n:1\r\n:1\r\n:0\r\n"), "{replies}");
+    }
+}

@@ -166,3 +166,22 @@ fn a_function_changes_within_its_transaction_on_a_replica_and_in_the_aof() {
     });
     assert_eq!(release_on(&mut client), Some(RELEASES));
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_subscriber_can_reset_and_kill_a_slow_script() {
+    for cores in [1, 4] {
+        let server = Server::spread(cores);
+        let mut subscriber = subscriber(&server);
+        let mut runner = connect(server.address());
+        ask(&mut runner, "CONFIG SET busy-reply-threshold 10");
+        runner
+            .queue_words(&["EVAL", "while true do end", "0"])
+            .send()
+            .expect("it is sent");
+        until("the script is slow", || {
+            ask(&mut subscriber, "PING").to_string().contains("BUSY")
+        });
+        assert!(flush(subscriber.queue("RESET").queue("SCRIPT KILL"))[1].is_ok());
+    }
+}
