@@ -202,10 +202,15 @@ impl Driver {
     }
 
     /// Ends a loan to `borrower`. Returns true if the owner has to run a tick.
-    fn end_loan(&mut self, borrower: ShardId) -> bool {
-        borrowing::give_back(&mut self.core, borrower);
+    fn end_loan(&mut self, borrower: &mut ServerPort) -> bool {
+        borrowing::give_back(&mut self.core, borrower.id());
+        let has_published = borrowing::has_published(&self.core.context);
         self.flush();
-        self.port.wake_receivers();
+        match has_published {
+            // The subscribers' cores can deliver nothing before the borrower's tick has ended, and would have to wake up twice.
+            true => self.port.leave_wake_ups_to(borrower),
+            false => self.port.wake_receivers(),
+        }
         self.has_work() || borrowing::needs_owner_before(&self.core, self.next_wake)
     }
 

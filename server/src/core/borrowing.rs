@@ -6,7 +6,7 @@
 
 use super::ServerCore;
 use super::context::CoreContext;
-use super::mail::{Mail, Request};
+use super::mail::{Answer, Mail, Request};
 use crate::scripting::cross_shard::resume_cross_shard_runs;
 use crate::scripting::trace_report::publish_script_traces;
 use crate::tracking::invalidation::notify_readers;
@@ -46,6 +46,12 @@ pub(crate) fn errand(context: &CoreContext) -> Option<Errand> {
 fn has_message(context: &CoreContext) -> bool {
     let mut mail = context.outgoing.mail.iter();
     mail.any(|(_, mail)| matches!(mail, Mail::Request(_)))
+}
+
+/// True if messages for the subscribers of other cores wait for the flush.
+pub(crate) fn has_published(context: &CoreContext) -> bool {
+    let mut mail = context.outgoing.mail.iter();
+    mail.any(|(_, mail)| matches!(mail, Mail::Answer(Answer::Messages(_))))
 }
 
 /// True if the requests of `core` are worth the wait for busy cores. `recent` is the number of hops in its last loan.

@@ -7,7 +7,7 @@
 //!
 //! Invariant: all lenders are given back, and have flushed, before the borrower flushes or replies.
 
-use super::Driver;
+use super::{Driver, ServerPort};
 use crate::core::borrowing;
 use engine::order::ShardId;
 use engine::order::borrowing::{Borrowed, Errand, LoanRole};
@@ -61,7 +61,7 @@ pub(super) fn deliver(driver: &mut Driver, ops: &mut NetOps, peers: &Peers<Drive
             driver.core.balance.meter.add_serial(began.elapsed());
         }
         driver.recent_hops = loans.hops;
-        loans.give_back(driver.core.context.me());
+        loans.give_back(&mut driver.port);
         borrowing::end(&mut driver.core);
     }
 }
@@ -69,7 +69,7 @@ pub(super) fn deliver(driver: &mut Driver, ops: &mut NetOps, peers: &Peers<Drive
 /// On core 0: lets sleeping cores report their log positions without waking them.
 #[inline]
 pub(super) fn ask_for_log(driver: &mut Driver, peers: &Peers<Driver>) {
-    let report = |lender: &mut Driver| {
+    let mut report = |lender: &mut Driver| {
         if !borrowing::is_possible(&lender.core.context) {
             return None;
         }
@@ -79,14 +79,14 @@ pub(super) fn ask_for_log(driver: &mut Driver, peers: &Peers<Driver>) {
         (!lender.port.has_mail()).then(|| {
             lender.take_blocks(visible);
             lender.core.log.request_shipment();
-            lender.end_loan(ShardId(0))
+            lender.end_loan(&mut driver.port)
         })
     };
     borrowing::answer_log_questions(&mut driver.core.context, |core| {
         peers
             .borrow(CoreId(core.0), Taking::Asleep)
             .is_some_and(|mut lent| {
-                lent.with(report)
+                lent.with(&mut report)
                     .map(|has_work| lent.give_back(has_work))
                     .is_some()
             })
@@ -191,7 +191,7 @@ impl Loans<'_> {
         true
     }
 
-    fn give_back(self, borrower: ShardId) {
+    fn give_back(self, borrower: &mut ServerPort) {
         for mut lender in self.lenders.into_iter().flatten() {
             let has_work =
                 lender.has_begun && lender.driver.with(|lender| lender.end_loan(borrower));

@@ -157,6 +157,15 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         !self.unwoken.is_empty()
     }
 
+    /// Leaves the wake-ups for this core's last flushes to `other`, which has to call [`Port::wake_receivers`] in its place.
+    pub fn leave_wake_ups_to(&mut self, other: &mut Self) {
+        for receiver in std::mem::take(&mut self.unwoken).iter() {
+            if receiver != other.me {
+                other.unwoken.insert(receiver);
+            }
+        }
+    }
+
     /// Wakes all cores that were sent something since the last call.
     pub fn wake_receivers(&mut self) {
         if self.unwoken.is_empty() {
