@@ -92,10 +92,13 @@ struct Search<'h> {
     output: Output,
 }
 
+/// The search is exponential at worst, and remembers each state. Here it gives up, before it has filled the machine's memory.
+const MAX_STATES: usize = 5_000_000;
+
 /// Returns the number of states searched.
 ///
 /// # Errors
-/// There is no valid order.
+/// There is no valid order, or none was found within [`MAX_STATES`].
 pub(super) fn search(history: &History) -> Result<usize, Failure> {
     let mut search = Search {
         history,
@@ -110,6 +113,9 @@ pub(super) fn search(history: &History) -> Result<usize, Failure> {
     }
     let mut text = history.to_string();
     search.explain(&mut text).expect("a string takes any text");
+    if search.visited.len() == MAX_STATES {
+        return Err(Failure::Undecided(text));
+    }
     Err(Failure::NotSerializable(text))
 }
 
@@ -166,7 +172,7 @@ impl<'h> Search<'h> {
     }
 
     fn finds_end(&mut self, state: &State) -> bool {
-        if !self.visited.insert(*state) {
+        if self.visited.len() == MAX_STATES || !self.visited.insert(*state) {
             return false;
         }
         let deadline = self.deadline(state);

@@ -40,6 +40,8 @@ pub use fault::Fault;
 pub enum Failure {
     /// No linear order of the operations explains the replies; with the history.
     NotSerializable(String),
+    /// The search for a linear order reached its limit, so there may or may not be one; with the history.
+    Undecided(String),
     /// An operation was never answered, or messages never ended; with the remaining ones.
     Stuck(String),
     /// Locks, transactions or watches remained after all operations were answered.
@@ -59,6 +61,9 @@ impl fmt::Display for Failure {
         match self {
             Failure::NotSerializable(history) => {
                 write!(f, "no linear order explains this history:\n{history}")
+            }
+            Failure::Undecided(history) => {
+                write!(f, "too many orders to search in this history:\n{history}")
             }
             Failure::Stuck(what) => write!(f, "stuck: {what}"),
             Failure::Leak(what) => write!(f, "left behind: {what}"),
