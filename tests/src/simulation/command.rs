@@ -77,6 +77,17 @@ impl Operation {
         }
     }
 
+    /// True if the operation only publishes or changes a subscription.
+    pub(super) fn is_pubsub(&self) -> bool {
+        use ServerCommand::{Publish, Subscribe, Unsubscribe};
+        matches!(
+            self,
+            Operation::Run(Command::Server(
+                Publish { .. } | Subscribe(_) | Unsubscribe(_)
+            ))
+        )
+    }
+
     /// The messages that the operation publishes if it runs to its end.
     pub(super) fn published(&self) -> Vec<Message> {
         let message_of = |command: &Command| match *command {

@@ -53,6 +53,11 @@ impl Files {
                 (event.answered, event.reply) = (Moment::MAX, None);
                 event.arrived = None;
             }
+            // Sent after the last reply that counts, these change no reply and no file. They only multiply the states to search.
+            events.retain(|event| {
+                event.asked <= earliest
+                    || !(event.operation.is_plain_read() || event.operation.is_pubsub())
+            });
         }
         for eviction in history.evictions.iter_mut().flatten() {
             eviction.happened = Moment::MAX;
