@@ -29,7 +29,7 @@ impl EventMask {
 pub struct Notice {
     /// Its place among the notices of all shards.
     pub position: MessagePosition,
-    /// What has happened.
+    /// The event or message to report.
     pub subject: Subject,
 }
 

@@ -35,7 +35,7 @@ use crate::shard::DbIndex;
 use crate::shard::waiting::{KeyName, Turn, WaiterId};
 use crate::time::UnixMillis;
 
-/// How far a shard gets in its turn.
+/// Limit on the changed keys whose blocked clients a shard serves in one turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Extent {
     /// It only names its first changed key.

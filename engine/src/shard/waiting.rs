@@ -39,8 +39,8 @@ impl WaiterId {
     }
 }
 
-/// What a served client adds to [`Touched::command`] for the key that it fills. So this follows the keys that the
-/// transaction has filled on any shard.
+/// Offset added to [`Touched::command`] for a key that an unblocked client writes, as BLMOVE does. It sorts that key
+/// after all keys that the transaction itself has written, on any shard.
 const GENERATION: u32 = 1 << 24;
 
 /// A key that has changed.

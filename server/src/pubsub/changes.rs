@@ -114,7 +114,8 @@ impl CorePubsub {
         let changes = std::mem::take(&mut self.uncommitted);
         let directory = &context.process.pubsub.directory;
         let origin = context.me();
-        // Nobody else publishes while a transaction holds all locks. Otherwise only the future is after all that cores have looked up.
+        // The change must follow every message whose subscribers were already looked up. Under all locks no other client
+        // publishes, so the transaction's position is late enough. Otherwise only a position in the future is.
         let in_transaction = connection
             .transaction
             .locks()

@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub(crate) struct CorePubsub {
     /// Pending notifications from before a change of the configuration, with the classes of that time.
     pub(super) set_aside: Vec<(EventClasses, Vec<Notice>)>,
-    /// Whether this core can take subscriptions.
+    /// Readiness of this core to run SUBSCRIBE and its variants.
     pub(super) listening: Listening,
     /// The work of this core that messages wait for, and its knowledge of the other cores' work.
     pub(crate) progress: Progress,

@@ -14,14 +14,14 @@ use std::sync::atomic::Ordering;
 /// Milliseconds for which a core goes on listening after a subscription, so that short ones don't repeat the questions.
 const LINGER: i64 = 1000;
 
-/// Whether a core can take subscriptions.
+/// Readiness of a core to run SUBSCRIBE, which requires that all cores track their progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Listening {
     #[default]
     No,
-    /// The questions are under way.
+    /// The core waits for the other cores to confirm that they track their progress.
     Soon,
-    /// It was last asked for a subscription at this time.
+    /// The core is ready; with the time of the last request for a subscription.
     Yes(SteadyMillis),
 }
 

@@ -28,7 +28,7 @@ pub(super) enum Item {
     Fence(ConnId),
 }
 
-/// Those who get a message from a core.
+/// The destination to which a core delivers a queued message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Recipients {
     Clients,

@@ -64,7 +64,7 @@ pub(super) struct CrossShardRun {
     begun: Option<(Queued, u64)>,
 }
 
-/// What a run is for.
+/// The kind of request that a cross-shard run executes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Script,

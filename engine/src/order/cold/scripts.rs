@@ -25,7 +25,7 @@ const MOST_REPEATS: u32 = 16;
 /// The core of a script's client, and the client.
 pub(super) type ScriptId = (ShardId, Client);
 
-/// What a script has stopped at, although its next run may not.
+/// Data that was missing when a script stopped. Its next run may need other data.
 #[derive(Default)]
 pub(in crate::order) struct Missed {
     /// Cold values.

@@ -21,7 +21,7 @@ use super::promise::Promise;
 const SCRIPT: &str = "local replies, at = {}, 1 while ARGV[at] do local last = at + ARGV[at] \
     replies[#replies + 1] = redis.pcall(unpack(ARGV, at + 1, last)) at = last + 1 end return replies";
 
-/// What surrounds a command and its observers.
+/// The context in which the tested command runs, with the commands that observe its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Frame {
     Transaction,
