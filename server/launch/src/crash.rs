@@ -6,18 +6,20 @@
 //! ------ STACK TRACE ------
 //! darter(+0x1f03b2)                          addr2line -Cfipe darter 0x1f03b2, with a build of packages/build
 //! ------ FUNCTIONS ------
-//! server::driver::Driver::begin at server/src/driver.rs:81
+//!    5: server::driver::Driver::begin
+//!              at server/src/driver.rs:81:9
 //! === DARTER BUG REPORT END ===
 //! ```
 //!
 //! The parts that need no memory allocation come first. Finding the names of functions needs some, and the heap may be damaged:
 //! this happens in a separate thread, and an alarm ends the process if that hangs.
 //!
-//! Invariant: before it starts that thread, the handler only accesses existing memory and makes system calls.
+//! Invariant: before it sets that alarm, the handler only accesses existing memory and makes system calls.
 
 use crate::logging::{self, Target};
 use corosensei::stack::DefaultStack;
 use rustix::fs::{Mode, OFlags, open};
+use std::backtrace::Backtrace;
 use std::ffi::{CString, c_int, c_void};
 use std::fmt::{self, Write as _};
 use std::io;
@@ -149,22 +151,35 @@ fn report(signal: c_int, code: c_int, address: usize) {
         libc::alarm(TIMEOUT);
     }
     log.heading("------ FUNCTIONS ------");
-    let names = std::thread::Builder::new().spawn(move || name(&frames));
+    let stack = Backtrace::force_capture();
+    let names = std::thread::Builder::new().spawn(move || write_names(&stack));
     let _ = names.map(std::thread::JoinHandle::join);
     log.heading("=== DARTER BUG REPORT END ===");
 }
 
+// The unwinder that the standard library links. Unlike `Backtrace`, it allocates no memory and tells the addresses.
+unsafe extern "C" {
+    fn _Unwind_Backtrace(
+        visit: extern "C" fn(*mut c_void, &mut Frames) -> c_int,
+        frames: &mut Frames,
+    ) -> c_int;
+    fn _Unwind_GetIP(context: *mut c_void) -> usize;
+}
+
 fn frames() -> Frames {
-    let (mut frames, mut count) = ([0; MOST], 0);
-    // SAFETY: other threads may trace their stacks at the same time, which does no harm: only finding names uses shared state,
-    // and that is not done here.
-    unsafe {
-        backtrace::trace_unsynchronized(|frame| {
-            frames[count] = frame.ip() as usize;
-            count += 1;
-            count < MOST
-        });
+    const GO_ON: c_int = 0;
+    const END_OF_STACK: c_int = 5;
+    extern "C" fn note(context: *mut c_void, frames: &mut Frames) -> c_int {
+        let Some(free) = frames.iter_mut().find(|frame| **frame == 0) else {
+            return END_OF_STACK;
+        };
+        // SAFETY: the unwinder's context is valid during this call.
+        *free = unsafe { _Unwind_GetIP(context) };
+        GO_ON
     }
+    let mut frames = [0; MOST];
+    // SAFETY: the unwinder only passes `frames` on to `note`, before it returns.
+    unsafe { _Unwind_Backtrace(note, &mut frames) };
     frames
 }
 
@@ -172,20 +187,11 @@ fn shown(frames: &Frames) -> impl Iterator<Item = usize> {
     frames.iter().copied().take_while(|frame| *frame != 0)
 }
 
-fn name(frames: &Frames) {
+fn write_names(stack: &Backtrace) {
     let mut log = Log::open();
-    for frame in shown(frames) {
-        backtrace::resolve(frame as *mut c_void, |symbol| {
-            let Some(function) = symbol.name() else {
-                return;
-            };
-            match (symbol.filename(), symbol.lineno()) {
-                (Some(file), Some(line)) => {
-                    log.line(format_args!("{function:#} at {}:{line}", file.display()))
-                }
-                _ => log.line(format_args!("{function:#}")),
-            }
-        });
+    // With debug information a function has a second line for its file.
+    for line in stack.to_string().lines().take(2 * MOST) {
+        log.line(format_args!("{line}"));
     }
 }
 
