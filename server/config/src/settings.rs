@@ -6,11 +6,18 @@ use super::topic::*;
 macro_rules! settings {
     ($( $(#[doc = $doc:literal])+ $slot:ident : $Topic:ty ),* $(,)?) => {
         /// Values of all parameters. `Default` has the values of Redis 7.2 without a configuration file.
-        #[derive(Debug, Clone, Default, PartialEq)]
+        #[derive(Debug, Default, PartialEq)]
         pub struct Settings {
             $( $(#[doc = $doc])+ pub $slot: $Topic, )*
             /// Values after the file of `DARTER_DEFAULTS` was read, if there is one.
             pub(super) defaults: Option<std::sync::Arc<Settings>>,
+        }
+
+        // A derived `clone` is `#[inline]`, so each crate that calls it would compile its 25 KB again.
+        impl Clone for Settings {
+            fn clone(&self) -> Self {
+                Settings { $( $slot: self.$slot.clone(), )* defaults: self.defaults.clone() }
+            }
         }
 
         /// Parameter rows of each topic, in the order of this struct.

@@ -217,7 +217,7 @@ pub fn run_cores<T: CoreTask>(
         };
         let (make, peers) = (make.clone(), peers.clone());
         let run = move || core_thread.run_and_report(make, &peers);
-        match thread::spawn_joinable(&format!("darter-{index}"), run) {
+        match thread::spawn_joinable(&format!("darter-{index}"), Box::new(run)) {
             Ok((_, handle)) => handles.threads.extend(handle),
             Err(error) => {
                 handles.abandon();

@@ -68,13 +68,13 @@ impl Thread {
 /// # Errors
 /// The system can't create another thread.
 pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<Thread> {
-    spawn_joinable(name, work).map(|(thread, _)| thread)
+    spawn_joinable(name, Box::new(work)).map(|(thread, _)| thread)
 }
 
 /// As [`spawn`], but also returns the join handle. A simulated thread has none.
 pub(crate) fn spawn_joinable(
     name: &str,
-    work: impl FnOnce() + Send + 'static,
+    work: Box<dyn FnOnce() + Send>,
 ) -> io::Result<(Thread, Option<JoinHandle<()>>)> {
     simulated!(|machine| Ok((Thread(Unparker::Simulated(machine.spawn(name, work))), None)));
     let handle = std::thread::Builder::new().name(name.into()).spawn(work)?;

@@ -6,7 +6,7 @@
 
 use super::ServerCore;
 use super::context::CoreContext;
-use super::mail::{Mail, Request, TaskResult};
+use super::mail::{Mail, Request, Task, TaskResult};
 use crate::monitoring::note_time;
 use crate::scripting::cross_shard::take_script_reply;
 use crate::sessions::Hold;
@@ -19,6 +19,8 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 type Then = Box<dyn FnOnce(&mut ServerCore, Vec<TaskResult>)>;
+type Write<'a> =
+    Box<dyn FnOnce(&mut ServerCore, &mut ReplyWriter<'_>) -> Result<(), CommandError> + 'a>;
 
 struct Ask {
     results: Vec<(ShardId, TaskResult)>,
@@ -109,24 +111,35 @@ impl CoreContext {
 
     fn ask<T: Send + 'static>(
         &mut self,
-        cores: impl Iterator<Item = ShardId>,
+        mut cores: impl Iterator<Item = ShardId>,
         task: impl Fn(&mut ServerCore) -> T + Clone + Send + 'static,
         then: impl FnOnce(&mut ServerCore, Vec<T>) + 'static,
     ) {
+        let copy_task = || -> Task {
+            let task = task.clone();
+            Box::new(move |core| Box::new(task(core)))
+        };
+        let then: Then = Box::new(move |core, results| then(core, downcast_all(results)));
+        self.ask_untyped(&mut cores, &copy_task, then);
+    }
+
+    /// The part of [`CoreContext::ask`] that is compiled once, instead of once for each question.
+    fn ask_untyped(
+        &mut self,
+        cores: &mut dyn Iterator<Item = ShardId>,
+        copy_task: &dyn Fn() -> Task,
+        then: Then,
+    ) {
         let ask = self.tasks.asks.next;
         self.tasks.asks.next += 1;
-        let typed = |result: TaskResult| Some(*result.downcast::<T>().ok()?);
         let mut open = Ask {
             results: Vec::new(),
             missing: 0,
-            then: Box::new(move |core, all| {
-                then(core, all.into_iter().filter_map(typed).collect())
-            }),
+            then,
         };
         let submission = self.engine.begin_question();
         for core in cores {
-            let task = task.clone();
-            let task = Box::new(move |core: &mut ServerCore| Box::new(task(core)) as TaskResult);
+            let task = copy_task();
             let request = Request::Ask {
                 ask,
                 submission,
@@ -137,6 +150,14 @@ impl CoreContext {
         }
         self.tasks.asks.open.insert(ask, open);
     }
+}
+
+fn downcast_all<T: 'static>(results: Vec<TaskResult>) -> Vec<T> {
+    let mut typed = Vec::with_capacity(results.len());
+    for result in results {
+        typed.push(*result.downcast().expect("the task returns this type"));
+    }
+    typed
 }
 
 impl ServerCore {
@@ -172,6 +193,11 @@ impl ServerCore {
         waiting: Waiting,
         write: impl FnOnce(&mut ServerCore, &mut ReplyWriter<'_>) -> Result<(), CommandError>,
     ) {
+        self.reply_by(waiting, Box::new(write));
+    }
+
+    /// The part of [`ServerCore::reply_to`] that is compiled once, instead of once for each reply.
+    fn reply_by(&mut self, waiting: Waiting, write: Write<'_>) {
         let conn = match waiting {
             Waiting::Client(client) => ConnId::from_bits(client.connection),
             Waiting::Piece(conn, _) => conn,

@@ -56,13 +56,11 @@ impl Scalar {
     }
 
     /// The inner product of two vectors with the same length.
-    #[inline]
     pub fn product(self, one: &[u8], other: &[u8]) -> f64 {
         self.sum::<false>(one, other)
     }
 
     /// The square of their Euclidean distance.
-    #[inline]
     pub fn squared_distance(self, one: &[u8], other: &[u8]) -> f64 {
         self.sum::<true>(one, other)
     }
