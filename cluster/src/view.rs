@@ -1,8 +1,7 @@
 //! View of the cluster for the cores: what they need to serve a command or to redirect a client. The state machine makes a new
 //! one when something in it changes.
 
-use std::collections::BTreeMap;
-
+use engine::ordered::OrderedMap;
 use engine::table::hash::{HashSeed, hash};
 
 use crate::nodes::{ClientEndpoint, Endpoint, HostName, NodeId};
@@ -45,9 +44,9 @@ pub struct View {
     /// The part of `copied` that the primary is moving away, so that keys may be missing or old.
     pub leaving: SlotSet,
     /// Slots whose keys are being moved to another node.
-    pub migrating: BTreeMap<Slot, Target>,
+    pub migrating: OrderedMap<Slot, Target>,
     /// Slots whose keys are being moved to this node.
-    pub importing: BTreeMap<Slot, Target>,
+    pub importing: OrderedMap<Slot, Target>,
     /// All nodes that have not failed, with true for the primaries.
     pub members: Vec<(Target, bool)>,
     /// Owners with slots.
@@ -72,8 +71,8 @@ impl View {
             hidden: SlotSet::default(),
             copied: SlotSet::default(),
             leaving: SlotSet::default(),
-            migrating: BTreeMap::new(),
-            importing: BTreeMap::new(),
+            migrating: OrderedMap::new(),
+            importing: OrderedMap::new(),
             members: Vec::new(),
             targets: Vec::new(),
             owners: vec![UNOWNED; usize::from(Slot::COUNT)],

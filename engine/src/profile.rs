@@ -1,5 +1,6 @@
 //! Costs of commands by key (HOTKEYS) and by slot (CLUSTER SLOT-STATS). A core counts the commands of its own clients.
 
+use crate::ordered::ColdSort;
 use std::collections::HashMap;
 
 use crate::command::args::Args;
@@ -74,7 +75,7 @@ impl Ranking {
             *sums.entry(key).or_default() += rank.sum;
         }
         let mut top: Vec<_> = sums.into_iter().collect();
-        top.sort_unstable_by_key(|(key, sum)| (std::cmp::Reverse(*sum), *key));
+        top.cold_sort_by_key(|(key, sum)| (std::cmp::Reverse(*sum), *key));
         top.truncate(count);
         top
     }

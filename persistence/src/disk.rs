@@ -7,6 +7,7 @@ mod lock;
 mod mapping;
 mod memory;
 
+use data::ordered::ColdSort;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -154,7 +155,7 @@ impl Disk for RealDisk {
     fn list(&self, folder: &Path) -> io::Result<Vec<PathBuf>> {
         let entries = fs::read_dir(folder)?.map(|entry| entry.map(|entry| entry.path()));
         let mut entries = entries.collect::<io::Result<Vec<_>>>()?;
-        entries.sort();
+        entries.cold_sort();
         Ok(entries)
     }
 

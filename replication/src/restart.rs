@@ -13,8 +13,7 @@
 //!
 //! Invariant: no replica with more data gets a copy before this primary is trusted.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use engine::ordered::{OrderedMap, OrderedSet};
 use engine::time::SteadyMillis;
 
 use crate::history::Former;
@@ -99,7 +98,7 @@ pub enum Standing {
 
 /// Replicas that have more data than their primary, each with the time at which it counts as gone.
 #[derive(Clone, Debug, Default)]
-pub struct Claims(BTreeMap<ReplicaAddress, SteadyMillis>);
+pub struct Claims(OrderedMap<ReplicaAddress, SteadyMillis>);
 
 impl Claims {
     /// Records or renews a claim. If there are too many, the one that ends first is dropped.
@@ -143,7 +142,7 @@ pub struct Restart {
     since: SteadyMillis,
     is_open: bool,
     /// Replicas that have asked, and have no more data.
-    met: BTreeSet<ReplicaAddress>,
+    met: OrderedSet<ReplicaAddress>,
     claims: Claims,
 }
 
@@ -154,7 +153,7 @@ impl Restart {
             gap,
             since: now,
             is_open: false,
-            met: BTreeSet::new(),
+            met: OrderedSet::new(),
             claims: Claims::default(),
         }
     }

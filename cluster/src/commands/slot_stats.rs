@@ -3,6 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::number::integer;
+use engine::ordered::ColdSort;
 use engine::resp::reply::ReplyWriter;
 
 use super::read_range;
@@ -119,7 +120,7 @@ impl SlotStats {
             ascends,
         }) = order
         {
-            slots.sort_by_key(|slot| {
+            slots.cold_sort_by_key(|slot| {
                 if ascends {
                     sums[*slot][figure]
                 } else {

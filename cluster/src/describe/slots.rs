@@ -1,5 +1,6 @@
 //! CLUSTER SLOTS.
 
+use engine::ordered::ColdSort;
 use engine::resp::reply::ReplyWriter;
 
 use super::overview::{EndpointKind, Overview};
@@ -13,7 +14,7 @@ pub fn slots(overview: &Overview, kind: EndpointKind, with_tls: bool, reply: &mu
         ranges.map(move |range| (range, node))
     });
     let mut ranges: Vec<((Slot, Slot), &NodeInfo)> = owned.collect();
-    ranges.sort_by_key(|(range, _)| *range);
+    ranges.cold_sort_by_key(|(range, _)| *range);
     reply.array(ranges.len());
     for ((first, last), owner) in ranges {
         let replicas = overview.replicas_of(owner.id);

@@ -1,7 +1,6 @@
 //! The schedule of further attempts.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use engine::ordered::{OrderedMap, OrderedSet};
 use engine::time::SteadyMillis;
 
 use super::ClientId;
@@ -9,8 +8,8 @@ use super::ClientId;
 /// The times of the next attempts of clients with waiting jobs.
 #[derive(Default)]
 pub(super) struct Agenda {
-    by_time: BTreeSet<(SteadyMillis, ClientId)>,
-    by_client: BTreeMap<ClientId, SteadyMillis>,
+    by_time: OrderedSet<(SteadyMillis, ClientId)>,
+    by_client: OrderedMap<ClientId, SteadyMillis>,
 }
 
 impl Agenda {

@@ -4,9 +4,8 @@
 //! counted twice. After a command about all keys the nodes are therefore asked whether their slots
 //! have changed. If so, the command runs again.
 
-use std::collections::BTreeSet;
-
 use engine::command::route::Merge;
+use engine::ordered::OrderedSet;
 use engine::resp::elements::{array_elements, is_error};
 use engine::time::SteadyMillis;
 
@@ -50,11 +49,11 @@ pub(super) struct Everywhere {
     pub(super) since: SteadyMillis,
     goals: Vec<Goal>,
     /// The servers that have answered the present requests.
-    pub(super) nodes: BTreeSet<Node>,
+    pub(super) nodes: OrderedSet<Node>,
     /// The reply of this round and its servers, while these are asked about their slots.
-    unchecked: Option<(Vec<u8>, BTreeSet<Node>)>,
+    unchecked: Option<(Vec<u8>, OrderedSet<Node>)>,
     /// The encoded keys that disturbed rounds have listed.
-    listed: BTreeSet<Vec<u8>>,
+    listed: OrderedSet<Vec<u8>>,
 }
 
 impl Forwarder {
@@ -77,9 +76,9 @@ impl Forwarder {
             round: 0,
             since: self.now,
             goals: Vec::new(),
-            nodes: BTreeSet::new(),
+            nodes: OrderedSet::new(),
             unchecked: None,
-            listed: BTreeSet::new(),
+            listed: OrderedSet::new(),
         });
         let parts = all.begin_round(&self.topology, self.now);
         self.begin_parts(sender, parts, Scope::Everywhere(all));

@@ -5,7 +5,7 @@
 //! replication nor the bus brings here: keyspace notifications, and a cluster's sharded channels.
 //! Every node knows every subscription, so none has to follow a slot.
 
-use std::collections::{BTreeMap, BTreeSet};
+use engine::ordered::{OrderedMap, OrderedSet};
 use std::sync::Arc;
 
 use engine::resp::elements::{array_elements, bulk};
@@ -101,8 +101,8 @@ impl Topic {
 /// The subscriptions of a core's clients.
 #[derive(Default)]
 pub(super) struct Feeds {
-    by_login: BTreeMap<Arc<Identity>, Audience>,
-    confirming: BTreeMap<(ClientId, u32), Confirmation>,
+    by_login: OrderedMap<Arc<Identity>, Audience>,
+    confirming: OrderedMap<(ClientId, u32), Confirmation>,
     has_changed: bool,
 }
 
@@ -116,10 +116,10 @@ struct Confirmation {
 /// The subscribers with one login.
 #[derive(Default)]
 struct Audience {
-    subscribers: BTreeMap<Topic, BTreeSet<ClientId>>,
+    subscribers: OrderedMap<Topic, OrderedSet<ClientId>>,
     /// Topics whose numbers the open feeds have not got yet.
-    unreported: BTreeSet<Topic>,
-    feeds: BTreeMap<Node, Feed>,
+    unreported: OrderedSet<Topic>,
+    feeds: OrderedMap<Node, Feed>,
     changed_at: SteadyMillis,
 }
 
@@ -288,7 +288,7 @@ impl Forwarder {
                     .subscribers
                     .iter()
                     .filter(|it| it.0.depends_on(node, &self.topology));
-                let clients = BTreeSet::from_iter(cut_off.flat_map(|it| it.1));
+                let clients = OrderedSet::from_iter(cut_off.flat_map(|it| it.1));
                 out.extend(
                     clients
                         .into_iter()
@@ -313,7 +313,7 @@ impl Forwarder {
         {
             for topic in topics {
                 topic.report(
-                    audience.subscribers.get(topic).map_or(0, BTreeSet::len),
+                    audience.subscribers.get(topic).map_or(0, OrderedSet::len),
                     link,
                     &self.topology,
                 );

@@ -1,10 +1,9 @@
 //! Assertions of the invariants that the [module](super) lists.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use super::Forwarder;
 use super::clients::Client;
 use super::links::Usage;
+use data::ordered::{OrderedMap, OrderedSet};
 
 impl Forwarder {
     /// Checks the whole state. Debug builds do so periodically, and the simulation at each tick.
@@ -12,7 +11,7 @@ impl Forwarder {
     /// # Panics
     /// If an invariant is broken.
     pub fn assert_invariants(&self) {
-        let (mut expected, mut leased) = (BTreeMap::new(), BTreeSet::new());
+        let (mut expected, mut leased) = (OrderedMap::new(), OrderedSet::new());
         for (id, link) in &self.links.all {
             let takes_jobs = matches!(link.usage, Usage::Shared(_) | Usage::Leased);
             assert!(takes_jobs || !link.expects_replies(), "4: {id:?} has jobs");
@@ -36,7 +35,7 @@ impl Forwarder {
                 assert_eq!(job.link, link, "3: the link of job {number} of {id:?}");
             }
             let jobs = client.jobs.iter().filter(|job| job.kind.needs_lease());
-            let mut leases: BTreeSet<_> = jobs.filter_map(|job| job.link).collect();
+            let mut leases: OrderedSet<_> = jobs.filter_map(|job| job.link).collect();
             leases.extend(client.watching_link());
 
             for link in leases.iter().filter(|it| self.links.all.contains_key(it)) {
@@ -55,7 +54,7 @@ impl Forwarder {
         if client.parts.is_some() || !jobs.are_ordered() {
             return;
         }
-        let (mut links, mut has_write) = (BTreeSet::new(), false);
+        let (mut links, mut has_write) = (OrderedSet::new(), false);
         for job in jobs.iter() {
             links.insert(job.link);
             has_write |= job.writes;

@@ -6,7 +6,8 @@
 //!               └──────┘
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use engine::ordered::{OrderedMap, OrderedSet};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use engine::time::SteadyMillis;
@@ -221,7 +222,7 @@ struct Pool {
     idle: Vec<LinkId>,
     opening: usize,
     /// Clients that have found no link.
-    waiters: BTreeSet<ClientId>,
+    waiters: OrderedSet<ClientId>,
     /// Set if the last attempt has failed, with its time.
     failure: Option<(Failure, SteadyMillis)>,
 }
@@ -229,8 +230,8 @@ struct Pool {
 /// The links of a core.
 #[derive(Default)]
 pub(super) struct Links {
-    pools: BTreeMap<PoolKey, Pool>,
-    pub(super) all: BTreeMap<LinkId, Link>,
+    pools: OrderedMap<PoolKey, Pool>,
+    pub(super) all: OrderedMap<LinkId, Link>,
     /// Links with requests of this tick.
     unsent: Vec<LinkId>,
     /// Links to open at the end of this tick.
@@ -342,13 +343,13 @@ impl Links {
         id: LinkId,
         result: Result<(), Failure>,
         now: SteadyMillis,
-    ) -> BTreeSet<ClientId> {
+    ) -> OrderedSet<ClientId> {
         let Some(pool) = self
             .all
             .get(&id)
             .and_then(|link| self.pools.get_mut(&link.key()))
         else {
-            return BTreeSet::new();
+            return OrderedSet::new();
         };
         pool.opening -= 1;
         pool.failure = result.err().map(|failure| (failure, now));

@@ -1,7 +1,6 @@
 //! The events of an open link: replies, refusals, silence and its end.
 
-use std::collections::BTreeSet;
-
+use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
 
 use super::jobs::Setback;
@@ -289,7 +288,7 @@ impl Forwarder {
             "UNCERTAIN The command may or may not have run, as no reply came from {why}"
         ));
         // A read that is sent again could see a later write of its own client.
-        let (mut writers, mut closed) = (BTreeSet::new(), BTreeSet::new());
+        let (mut writers, mut closed) = (OrderedSet::new(), OrderedSet::new());
         for expected in jobs.into_iter().rev() {
             let client = self.clients.get_mut(expected.client);
             let Some(job) = client.and_then(|it| it.jobs.get(expected.job)) else {

@@ -1,12 +1,11 @@
 //! `plain-split`: a command or a transaction runs in one part for each slot, so that no move can
 //! divide a part.
 
-use std::collections::BTreeMap;
-
 use engine::command::args::Args;
 use engine::command::route::Merge;
 use engine::command::spec::{Join, Run};
 use engine::command::table::{CommandId, table};
+use engine::ordered::OrderedMap;
 use engine::resp::elements::array_elements;
 
 use super::parts::{Scope, array_of, failure_of, merged};
@@ -83,7 +82,7 @@ struct Divided {
 /// Values by slot, numbered in the order of their first use.
 #[derive(Default)]
 struct BySlot<T> {
-    indexes: BTreeMap<Slot, usize>,
+    indexes: OrderedMap<Slot, usize>,
     values: Vec<(Slot, T)>,
 }
 

@@ -1,12 +1,12 @@
 //! The owners of the data, in a cluster and in a group of a primary with its replicas.
 
+use data::ordered::OrderedMap;
 use std::fmt;
 use std::sync::Arc;
 
 use crate::nodes::{Endpoint, NodeId};
 use crate::slots::{Slot, SlotSet};
 use crate::view::{Target, View};
-use std::collections::BTreeMap;
 
 /// A server's knowledge of the owners.
 #[derive(Clone, Debug, Default)]
@@ -144,7 +144,7 @@ pub(super) struct Topology {
     /// In a cluster: for each slot the index of its owner in `nodes`.
     owners: Vec<Option<u16>>,
     /// The known servers that have not failed, with true for a cluster's primaries. In a group that is only this one.
-    members: BTreeMap<Node, bool>,
+    members: OrderedMap<Node, bool>,
     /// Number of slots that have an owner, or that this node is claiming.
     pub(super) owned_slots: usize,
 }

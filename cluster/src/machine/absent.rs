@@ -13,8 +13,7 @@
 //! does not back the primary. A node that has already saved the fence votes only for replicas with the primary's list of members or
 //! a newer one, and by such a list no replica can be elected without the primary.
 
-use std::collections::BTreeSet;
-
+use data::ordered::OrderedSet;
 use replication::members::{Advice, ListAge, Report, Roster};
 
 use super::{Level, Machine};
@@ -60,7 +59,7 @@ impl Machine {
     }
 
     /// Node IDs of the members that are gone for good.
-    pub(super) fn gone_members(&self) -> BTreeSet<String> {
+    pub(super) fn gone_members(&self) -> OrderedSet<String> {
         self.absent
             .records
             .gone

@@ -12,8 +12,7 @@
 //! A primary has one vote for each epoch, and none for an old one. So candidates of different groups can spoil each other's
 //! elections. Such a candidate repeats its attempt after a short random time, which doubles with each collision.
 
-use std::collections::BTreeSet;
-
+use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
 
 use super::probation::needs_probation;
@@ -62,7 +61,7 @@ pub(super) enum Election {
     Asking {
         epoch: u64,
         cause: Cause,
-        votes: BTreeSet<NodeKey>,
+        votes: OrderedSet<NodeKey>,
         /// Time from which on the attempt is repeated if it has collided.
         repeat: SteadyMillis,
         until: SteadyMillis,
@@ -249,7 +248,7 @@ impl Machine {
         self.election = Election::Asking {
             epoch,
             cause,
-            votes: BTreeSet::new(),
+            votes: OrderedSet::new(),
             repeat,
             until,
         };

@@ -3,8 +3,7 @@
 //! Gossip takes seconds, and for a minute after CLUSTER FORGET it is ignored. A MEET is only sent to a node that has just replied
 //! with the expected id: a stranger at a reused address would merge its cluster with this one.
 
-use std::collections::BTreeSet;
-
+use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
 
 use super::{ClientId, Machine};
@@ -20,7 +19,7 @@ pub(super) struct Joining {
     /// This node knew no other one, so it needs their gossip.
     was_alone: bool,
     /// Nodes that got their MEET.
-    greeted: BTreeSet<NodeKey>,
+    greeted: OrderedSet<NodeKey>,
     /// Operators whose CLUSTER MEET waits until all members know this node, so that their next command can rely on that.
     waiting: Vec<ClientId>,
 }
@@ -32,7 +31,7 @@ impl Machine {
         let joining = self.joining.get_or_insert(Joining {
             since,
             was_alone,
-            greeted: BTreeSet::new(),
+            greeted: OrderedSet::new(),
             waiting: Vec::new(),
         });
         joining.since = since;

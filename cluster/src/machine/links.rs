@@ -1,6 +1,6 @@
 //! Links of the bus. Each pair of nodes has two, one opened by each of them.
 
-use std::collections::BTreeMap;
+use engine::ordered::OrderedMap;
 use std::net::{IpAddr, SocketAddr};
 
 use engine::time::{SteadyMillis, UnixMillis};
@@ -51,7 +51,7 @@ pub(super) struct Link {
 /// All links.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Links {
-    pub(super) all: BTreeMap<LinkId, Link>,
+    pub(super) all: OrderedMap<LinkId, Link>,
     last: u64,
 }
 

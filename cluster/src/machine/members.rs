@@ -15,8 +15,7 @@
 //! 6. The target's replicas, too, stand for no election until they know who owns the moved slots.
 //!    They would delete the copy, while the source deletes the original. Replicas save the move.
 
-use std::collections::BTreeSet;
-
+use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
 use replication::members::{
     ListAge, Report, Roster, Unelectable, choose, choose_without, forget_commands,
@@ -179,7 +178,7 @@ impl Machine {
         let reports = self.reports_since(failed);
         let rosters = reports.iter().filter_map(|report| report.roster.as_ref());
         let roster = rosters.max_by_key(|roster| roster.age())?;
-        let mut absent: BTreeSet<String> = roster
+        let mut absent: OrderedSet<String> = roster
             .members
             .values()
             .map(|listed| listed.address.clone())

@@ -3,11 +3,10 @@
 //! Each Darter announces its open slots to the others. An elected replica opens those of its predecessor, and the node at the
 //! other end of a move continues it with the successor. So ASK finds each key, and an operator can finish the move.
 
-use std::collections::BTreeMap;
-
 use super::{Level, Machine, SlotChange};
 use crate::nodes::{Node, NodeKey};
 use crate::slots::{Direction, Move, Moves, Slot, SlotSet};
+use data::ordered::OrderedMap;
 
 impl Machine {
     /// Records the open slots that a node has announced.
@@ -201,8 +200,8 @@ impl Machine {
     pub(super) fn update_moves(&mut self) {
         self.forget_replicated_moves();
         let mut open = std::mem::take(&mut self.open);
-        let mut grouped = BTreeMap::<_, SlotSet>::new();
-        let mut list = |direction, slots: &mut BTreeMap<Slot, NodeKey>| {
+        let mut grouped = OrderedMap::<_, SlotSet>::new();
+        let mut list = |direction, slots: &mut OrderedMap<Slot, NodeKey>| {
             for (slot, peer) in slots {
                 *peer = self.current_primary(*peer);
                 let entry = grouped.entry((direction, self.table[*peer].id));

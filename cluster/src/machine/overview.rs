@@ -1,5 +1,6 @@
 //! Descriptions of the state: for clients, for nodes.conf and for the cores.
 
+use engine::ordered::OrderedMap;
 use std::sync::Arc;
 
 use engine::time::{SteadyMillis, UnixMillis};
@@ -57,7 +58,7 @@ impl Machine {
             flags.remove(NodeFlags::NO_ADDRESS);
             flags.insert(NodeFlags::MYSELF);
         }
-        let open = |slots: &std::collections::BTreeMap<Slot, NodeKey>| {
+        let open = |slots: &OrderedMap<Slot, NodeKey>| {
             let slots = slots.iter().filter(|_| is_me);
             slots
                 .map(|(slot, other)| (*slot, self.table[*other].id))
@@ -157,7 +158,7 @@ impl Machine {
             };
             view.add_owner(target(&key), slots);
         }
-        let open = |slots: &std::collections::BTreeMap<Slot, NodeKey>| {
+        let open = |slots: &OrderedMap<Slot, NodeKey>| {
             slots
                 .iter()
                 .map(|(slot, key)| (*slot, target(key)))

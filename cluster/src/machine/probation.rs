@@ -3,8 +3,7 @@
 //! The winner and its predecessor each count themselves as a primary. With five primaries, each of them could therefore find a
 //! majority with two of the other four. So the claim must reach enough of those that the predecessor has no majority left.
 
-use std::collections::BTreeSet;
-
+use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
 
 use super::Machine;
@@ -18,7 +17,7 @@ pub(super) struct Probation {
     since: Option<SteadyMillis>,
     predecessor: NodeKey,
     /// Nodes that have replied to a PING with the claim.
-    informed: BTreeSet<NodeKey>,
+    informed: OrderedSet<NodeKey>,
 }
 
 /// True if the winner of an election with this cause begins on probation.
@@ -41,7 +40,7 @@ impl Machine {
         self.probation = Some(Probation {
             since: None,
             predecessor,
-            informed: BTreeSet::new(),
+            informed: OrderedSet::new(),
         });
     }
 
@@ -50,7 +49,7 @@ impl Machine {
         self.probation = Some(Probation {
             since: Some(self.now.steady),
             predecessor,
-            informed: BTreeSet::new(),
+            informed: OrderedSet::new(),
         });
         self.review_probation();
         for key in self.table.other_keys() {

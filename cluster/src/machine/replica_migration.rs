@@ -1,9 +1,8 @@
 //! Migration of replicas: a primary that has lost all its replicas gets one from the group that has most.
 
-use std::collections::BTreeMap;
-
 use super::{Level, Machine};
 use crate::nodes::{Node, NodeKey};
+use data::ordered::OrderedMap;
 
 /// Time in milliseconds for which a primary must be without replicas: after a failover its replicas need a moment to show up.
 const DELAY: i64 = 5000;
@@ -43,8 +42,8 @@ impl Machine {
     }
 
     /// Number of replicas of each primary that have not failed.
-    fn count_replicas(&self) -> BTreeMap<NodeKey, usize> {
-        let mut counts = BTreeMap::new();
+    fn count_replicas(&self) -> OrderedMap<NodeKey, usize> {
+        let mut counts = OrderedMap::new();
         for (_, node) in self.table.iter().filter(|(_, node)| !node.is_failed()) {
             if let Some(primary) = node.primary() {
                 *counts.entry(primary).or_default() += 1;

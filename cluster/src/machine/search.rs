@@ -10,7 +10,8 @@
 //!   id it would replace the link that the receiver may have from this node.
 //! - The search adds no node, so it can't merge clusters.
 
-use std::collections::{BTreeSet, VecDeque};
+use engine::ordered::OrderedSet;
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 
 use engine::time::SteadyMillis;
@@ -42,9 +43,9 @@ pub(super) struct Search {
     /// Hosts of this round whose lookup has not begun.
     waiting: VecDeque<String>,
     /// Hosts whose lookup is under way.
-    resolving: BTreeSet<String>,
+    resolving: OrderedSet<String>,
     /// Hosts whose last lookup has failed, which is logged once.
-    unknown: BTreeSet<String>,
+    unknown: OrderedSet<String>,
 }
 
 impl Machine {
@@ -118,7 +119,7 @@ impl Machine {
         let names = self
             .missing()
             .filter_map(|(node, _)| Some(node.host_name.as_ref()?.to_string()));
-        let hosts: BTreeSet<String> = seeds.chain(names).collect();
+        let hosts: OrderedSet<String> = seeds.chain(names).collect();
         self.search.waiting.extend(hosts);
         self.search.began = Some(now);
         self.begin_lookups();
@@ -155,8 +156,8 @@ impl Machine {
     }
 
     /// Bus ports at which a missing node may listen on this host.
-    fn bus_ports_of(&self, host: &str) -> BTreeSet<u16> {
-        let mut ports = BTreeSet::new();
+    fn bus_ports_of(&self, host: &str) -> OrderedSet<u16> {
+        let mut ports = OrderedSet::new();
         for (node, _) in self.missing() {
             let name = node.host_name.as_ref();
             if name.is_some_and(|name| name.as_str() == host) {
@@ -179,7 +180,7 @@ impl Machine {
 
     /// Opens probes to those addresses of a host whose node is not known.
     fn probe_host(&mut self, host: &str, ips: &[IpAddr]) {
-        let mut taken: BTreeSet<SocketAddr> = self.probes().map(|(_, to, _)| to).collect();
+        let mut taken: OrderedSet<SocketAddr> = self.probes().map(|(_, to, _)| to).collect();
         let room = MOST_PROBES.saturating_sub(taken.len());
         let located = self.table.others().filter(|it| self.is_located(it.1));
         taken.extend(located.filter_map(|(_, Node { endpoint, .. })| {

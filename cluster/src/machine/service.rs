@@ -3,8 +3,7 @@
 //! Invariant: a primary that a majority can't reach stops before a replica can replace it. It serves only while a majority of the
 //! primaries has sent it something within the node timeout; that is how long the others wait, too, before they take it for failed.
 
-use std::collections::BTreeSet;
-
+use engine::ordered::{ColdSort, OrderedSet};
 use engine::time::SteadyMillis;
 
 use super::{Action, Level, Machine, TICK};
@@ -34,7 +33,7 @@ pub(super) struct Service {
     /// Last time at which no majority was reachable.
     cut_off: Option<SteadyMillis>,
     /// Others took this node for failed. Contains the primaries that have confirmed since then that they reach it.
-    doubt: Option<BTreeSet<NodeKey>>,
+    doubt: Option<OrderedSet<NodeKey>>,
     /// Time that the cores know as the end of the service.
     until: SteadyMillis,
     /// Current epoch at the last time at which the cluster was ok.
@@ -207,7 +206,7 @@ impl Machine {
             .map(|(key, _)| &self.table[key].contact)
             .map(|contact| contact.received_at.filter(|_| !contact.is_unacknowledged))
             .collect();
-        times.sort_unstable_by(|a, b| b.cmp(a));
+        times.cold_sort_by(|a, b| b.cmp(a));
         times.get(needed).copied().flatten()
     }
 
@@ -232,7 +231,7 @@ impl Machine {
             }
         }
         let missing = self.majority().saturating_sub(recent);
-        old.sort_unstable_by(|a, b| b.cmp(a));
+        old.cold_sort_by(|a, b| b.cmp(a));
         // Spread over ten ticks.
         for (_, key) in old.into_iter().take(missing.div_ceil(10)) {
             self.ping(key);
@@ -244,7 +243,7 @@ impl Machine {
         if self.service.doubt.is_some() || !self.is_voter() {
             return;
         }
-        self.service.doubt = Some(BTreeSet::new());
+        self.service.doubt = Some(OrderedSet::new());
         self.service
             .fence_above
             .get_or_insert(self.service.served_epoch);

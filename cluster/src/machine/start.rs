@@ -1,7 +1,6 @@
 //! Start of a node, from the content of nodes.conf.
 
-use std::collections::BTreeMap;
-
+use engine::ordered::OrderedMap;
 use engine::random::Random;
 use engine::time::SteadyMillis;
 
@@ -135,7 +134,7 @@ impl Machine {
             let node = Node::new(id, id, Endpoint::default(), self.now.steady);
             self.table.add(node);
         }
-        let keys: BTreeMap<NodeId, NodeKey> = self
+        let keys: OrderedMap<NodeId, NodeKey> = self
             .table
             .iter()
             .map(|(key, node)| (node.id, key))

@@ -1,14 +1,13 @@
 //! Nodes that were removed with CLUSTER FORGET. For a minute they are not added again when other nodes mention them.
 
-use std::collections::BTreeMap;
-
+use engine::ordered::OrderedMap;
 use engine::time::SteadyMillis;
 
 use super::NodeId;
 
 /// Removed nodes, with the time at which they may be added again.
 #[derive(Clone, Debug, Default)]
-pub struct Forgotten(BTreeMap<NodeId, SteadyMillis>);
+pub struct Forgotten(OrderedMap<NodeId, SteadyMillis>);
 
 impl Forgotten {
     /// Time in milliseconds for which a removed node is not added again.

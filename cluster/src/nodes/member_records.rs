@@ -10,7 +10,8 @@
 //! | `strays:RANGE;RANGE` | the sender, the primary of the receiver, still has keys of slots that it has given away. Only on the bus |
 //! | `backs:NODE` | the sender knows of no rival of this primary, for which the message is meant. Only on the bus |
 
-use std::collections::{BTreeMap, VecDeque};
+use data::ordered::OrderedMap;
+use std::collections::VecDeque;
 use std::fmt;
 
 use replication::members::{ListAge, MemberId};
@@ -29,9 +30,9 @@ pub struct MemberRecords {
     /// Members of this node's group that are gone for good, the latest last.
     pub gone: VecDeque<NodeId>,
     /// For each group, the oldest list with which a member may be promoted.
-    pub fences: BTreeMap<MemberId, ListAge>,
+    pub fences: OrderedMap<MemberId, ListAge>,
     /// For each shard, the last member that may have got this node's vote.
-    pub candidates: BTreeMap<GroupId, NodeId>,
+    pub candidates: OrderedMap<GroupId, NodeId>,
     /// Slots whose stray keys the sender has not deleted yet.
     pub strays: Option<Box<SlotSet>>,
     /// The intended receiver, if the sender takes it for the only primary of its shard. Another node may have its address.

@@ -5,7 +5,7 @@
 //! - Ids are unique, and keys are never used again.
 //! - A replica is in the group of its primary, whatever it announces: Redis 7.2 refuses a file that says otherwise.
 
-use std::collections::BTreeMap;
+use engine::ordered::OrderedMap;
 use std::ops::{Index, IndexMut};
 
 use engine::time::SteadyMillis;
@@ -24,8 +24,8 @@ impl NodeKey {
 /// Table of the known nodes.
 #[derive(Clone, Debug)]
 pub struct Table {
-    nodes: BTreeMap<NodeKey, Node>,
-    keys: BTreeMap<NodeId, NodeKey>,
+    nodes: OrderedMap<NodeKey, Node>,
+    keys: OrderedMap<NodeId, NodeKey>,
     next: u32,
 }
 
@@ -33,8 +33,8 @@ impl Table {
     /// A table that contains only this node.
     pub fn new(me: Node) -> Self {
         Table {
-            keys: BTreeMap::from([(me.id, NodeKey::ME)]),
-            nodes: BTreeMap::from([(NodeKey::ME, me)]),
+            keys: OrderedMap::from([(me.id, NodeKey::ME)]),
+            nodes: OrderedMap::from([(NodeKey::ME, me)]),
             next: 1,
         }
     }

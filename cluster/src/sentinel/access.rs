@@ -1,6 +1,6 @@
 //! How commands are sent to a server: its login, and its names of renamed commands.
 
-use std::collections::BTreeMap;
+use data::ordered::OrderedMap;
 
 /// Login and renamed commands of a group's servers, or of other Sentinels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -8,7 +8,7 @@ pub(super) struct Access {
     pub(super) user: Option<Vec<u8>>,
     pub(super) password: Option<Vec<u8>>,
     /// New names by the original ones in upper case.
-    pub(super) renamed: BTreeMap<String, String>,
+    pub(super) renamed: OrderedMap<String, String>,
 }
 
 impl Access {

@@ -1,6 +1,6 @@
 //! State that all groups share: identity, options, time, and the actions that an event has caused.
 
-use std::collections::BTreeMap;
+use data::ordered::OrderedMap;
 use std::net::IpAddr;
 
 use data::random::Random;
@@ -97,7 +97,7 @@ pub(super) struct Context {
     /// Options for which the file has a line.
     pub(super) present: Present,
     /// Owners of the open connections.
-    pub(super) links: BTreeMap<LinkId, Owner>,
+    pub(super) links: OrderedMap<LinkId, Owner>,
     pub(super) last_link: u64,
     pub(super) last_server: u64,
 }

@@ -6,8 +6,7 @@
 //!
 //! A server that ever was a primary is kept, because it must get its new role when it returns.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use data::ordered::{OrderedMap, OrderedSet};
 use data::resp::value::Value;
 use data::time::SteadyMillis;
 
@@ -21,13 +20,13 @@ use super::peer::Peers;
 use super::server::{Server, ServerId};
 
 /// Sentinels that another one lists: their ids, and whether it considers them down.
-type List = BTreeMap<String, bool>;
+type List = OrderedMap<String, bool>;
 
 /// Lists of other Sentinels.
 #[derive(Debug, Default)]
 pub(super) struct Census {
     asked: Option<SteadyMillis>,
-    lists: BTreeMap<String, List>,
+    lists: OrderedMap<String, List>,
 }
 
 impl Group {
@@ -127,7 +126,7 @@ impl Group {
         let agreeing = 1 + lists().filter(|list| list.get(gone) == Some(&true)).count();
         let known = |id: &str| self.voters.contains_key(id) || id == cx.id;
         let forgotten = lists().flat_map(|list| list.keys()).filter(|id| !known(id));
-        let forgotten: BTreeSet<&String> = forgotten.collect();
+        let forgotten: OrderedSet<&String> = forgotten.collect();
         let is_settled = |id: &&String| {
             let without = 1 + lists().filter(|list| !list.contains_key(*id)).count();
             without >= self.majority()

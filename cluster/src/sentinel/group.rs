@@ -3,8 +3,7 @@
 //! The files [`down`](super::down), [`election`](super::election), [`failover`](super::failover), [`repair`](super::repair) and
 //! [`adoption`](super::adoption) add one topic each.
 
-use std::collections::BTreeMap;
-
+use data::ordered::OrderedMap;
 use data::time::SteadyMillis;
 
 use super::access::Access;
@@ -67,7 +66,7 @@ pub(super) struct Group {
     pub(super) primary: Server,
     pub(super) replicas: Vec<Server>,
     /// Other Sentinels by their ids.
-    pub(super) voters: BTreeMap<String, Voter>,
+    pub(super) voters: OrderedMap<String, Voter>,
     /// This Sentinel's vote.
     pub(super) ballot: Ballot,
     /// The primary is objectively down.
@@ -96,7 +95,7 @@ impl Group {
             config_epoch: 0,
             primary: Server::new(address, Role::Primary, cx),
             replicas: Vec::new(),
-            voters: BTreeMap::new(),
+            voters: OrderedMap::new(),
             ballot: Ballot::default(),
             o_down: Down::default(),
             failover: None,
@@ -343,7 +342,7 @@ impl Group {
         self.hurry_configuration(cx);
         self.forget_progress(cx);
         self.replicas.clear();
-        for id in std::mem::take(&mut self.voters).into_keys() {
+        for (id, _) in std::mem::take(&mut self.voters) {
             peers.leave(&id, cx);
         }
         self.primary = Server::new(self.primary.address.clone(), Role::Primary, cx);

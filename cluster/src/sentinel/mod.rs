@@ -51,8 +51,7 @@ mod summary;
 mod switch_request;
 mod tilt;
 
-use std::collections::BTreeMap;
-
+use data::ordered::OrderedMap;
 use data::resp::value::Value;
 use data::time::SteadyMillis;
 
@@ -75,7 +74,7 @@ const TIMER: i64 = 100;
 pub struct Sentinel {
     cx: Context,
     peers: Peers,
-    groups: BTreeMap<String, Group>,
+    groups: OrderedMap<String, Group>,
     /// MONITOR commands that wait for the address of a host name.
     waiting: Vec<(Address, ClientId, Vec<Vec<u8>>)>,
     /// FAILOVER commands that wait for reports of the servers.
@@ -94,7 +93,7 @@ impl Sentinel {
         let mut sentinel = Sentinel {
             cx: setup.context(now),
             peers: Peers::default(),
-            groups: BTreeMap::new(),
+            groups: OrderedMap::new(),
             waiting: Vec::new(),
             switch_requests: Vec::new(),
             twin: None,

@@ -1,6 +1,6 @@
 //! Addresses of host names. The main loop never waits for an answer: it compares addresses that are known already.
 
-use std::collections::BTreeMap;
+use data::ordered::OrderedMap;
 use std::net::IpAddr;
 
 use data::time::SteadyMillis;
@@ -37,7 +37,7 @@ pub(super) enum Lookup {
 /// Host names and their last known addresses.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Names {
-    known: BTreeMap<String, Known>,
+    known: OrderedMap<String, Known>,
 }
 
 impl Names {

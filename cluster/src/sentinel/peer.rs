@@ -1,7 +1,6 @@
 //! Other Sentinels. All groups share one connection to each.
 
-use std::collections::BTreeMap;
-
+use data::ordered::OrderedMap;
 use data::resp::value::Value;
 use data::time::SteadyMillis;
 
@@ -26,7 +25,7 @@ pub(super) struct Peer {
 pub(super) struct Peers {
     /// Login at other Sentinels.
     pub(super) access: Access,
-    all: BTreeMap<String, Peer>,
+    all: OrderedMap<String, Peer>,
 }
 
 impl Peers {

@@ -1,6 +1,6 @@
 //! Configuration of a Sentinel.
 
-use std::collections::BTreeMap;
+use data::ordered::OrderedMap;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -79,7 +79,7 @@ impl Setup {
             log_level: self.log_level.clone(),
             is_executable: self.is_executable,
             present: Present::new(),
-            links: BTreeMap::new(),
+            links: OrderedMap::new(),
             last_link: 0,
             last_server: 0,
         }

@@ -8,8 +8,7 @@
 //!
 //! Options with their default value are omitted, unless the file had a line for them.
 
-use std::collections::BTreeSet;
-
+use data::ordered::OrderedSet;
 use data::resp::words::quote_if_needed;
 
 use super::address::Address;
@@ -18,7 +17,7 @@ use super::group::{Group, GroupOptions};
 use super::peer::Peers;
 
 /// Options for which the file has a line: name, and group or nothing.
-pub(super) type Present = BTreeSet<(String, String)>;
+pub(super) type Present = OrderedSet<(String, String)>;
 
 /// Lines of a state.
 struct Lines<'s> {

@@ -1,9 +1,8 @@
 //! Slots that an operator moves by hand, with CLUSTER SETSLOT and MIGRATE.
 
-use std::collections::BTreeMap;
-
 use super::{Slot, SlotSet};
 use crate::nodes::{NodeId, NodeKey};
+use data::ordered::OrderedMap;
 
 /// Direction in which a node moves slots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,9 +47,9 @@ pub struct Moves {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OpenSlots {
     /// Slots of this node whose keys are being moved to another node.
-    pub migrating: BTreeMap<Slot, NodeKey>,
+    pub migrating: OrderedMap<Slot, NodeKey>,
     /// Slots of other nodes whose keys are being moved to this node.
-    pub importing: BTreeMap<Slot, NodeKey>,
+    pub importing: OrderedMap<Slot, NodeKey>,
 }
 
 impl OpenSlots {

@@ -4,16 +4,15 @@
 //! - A slot has at most one owner, and the set of a node contains exactly the slots that it owns.
 //! - Only slots with an owner can be unclaimed.
 
-use std::collections::BTreeMap;
-
 use super::{Slot, SlotSet};
 use crate::nodes::NodeKey;
+use data::ordered::OrderedMap;
 
 /// Owner of each slot.
 #[derive(Clone, Debug)]
 pub struct Owners {
     by_slot: Vec<Option<NodeKey>>,
-    sets: BTreeMap<NodeKey, SlotSet>,
+    sets: OrderedMap<NodeKey, SlotSet>,
     /// Number of slots that have an owner.
     assigned: usize,
     /// Slots whose owner no longer claims them, while no other node does.
@@ -25,7 +24,7 @@ impl Default for Owners {
     fn default() -> Self {
         Owners {
             by_slot: vec![None; usize::from(Slot::COUNT)],
-            sets: BTreeMap::new(),
+            sets: OrderedMap::new(),
             assigned: 0,
             unclaimed: SlotSet::default(),
             none: SlotSet::default(),

@@ -14,6 +14,7 @@ pub mod limits;
 pub mod memory;
 mod murmur;
 pub mod nearest;
+pub mod ordered;
 pub mod packed;
 pub mod random;
 pub mod ranked;

@@ -13,7 +13,7 @@
 //! - Every core knows of a link before the linked command looks at its keys for the last time, and until it has ended.
 //! - An outdated link costs unneeded locks, but never an element.
 
-use std::collections::BTreeMap;
+use crate::ordered::OrderedMap;
 use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
@@ -66,7 +66,7 @@ struct Known {
 #[derive(Default)]
 pub(super) struct Links {
     known: Map<Arc<Link>, Known>,
-    by_source: Map<LockKey, BTreeMap<u64, Arc<Link>>>,
+    by_source: Map<LockKey, OrderedMap<u64, Arc<Link>>>,
     /// Number of links that are not local.
     distant: usize,
     next: u64,

@@ -8,8 +8,8 @@
 //!   operations on its keys. Otherwise an older transaction could change a key after WATCH had read it, or escape the
 //!   check by EXEC.
 
+use crate::ordered::OrderedSet;
 use hashbrown::HashMap;
-use std::collections::BTreeSet;
 
 use super::block::{Answer, Block, Group, Growth, OpKind};
 use super::borrowing::LoanRole;
@@ -74,7 +74,7 @@ pub struct Participant {
     pub(super) locks: LockTable,
     parked: HashMap<Holder, Parked, foldhash::fast::RandomState>,
     /// The keys that each connection watches here, including those of a WATCH that has to wait.
-    pub(super) watched: HashMap<WatcherId, BTreeSet<LockKey>, foldhash::fast::RandomState>,
+    pub(super) watched: HashMap<WatcherId, OrderedSet<LockKey>, foldhash::fast::RandomState>,
     pub(super) next_passing: u64,
     /// Blocks to be sent to other cores: operations that had to wait and have run since, and messages to the home cores
     /// of blocked clients.
@@ -418,7 +418,10 @@ impl Participant {
                     .iter()
                     .map(|key| self.lock_key(key))
                     .collect();
-                self.watched.entry(watcher).or_default().extend(&keys);
+                self.watched
+                    .entry(watcher)
+                    .or_default()
+                    .extend(keys.iter().copied());
                 keys.push(lock_of(watcher));
                 keys
             }

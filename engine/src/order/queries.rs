@@ -9,7 +9,8 @@
 //! Between two hops it holds no lock and has nothing under way: writes, the log and reassignments
 //! go on. In a transaction or script the same steps run under its locks.
 
-use std::collections::{BTreeMap, VecDeque};
+use crate::ordered::OrderedMap;
+use std::collections::VecDeque;
 
 use search::{Budget, Next, Query};
 
@@ -55,7 +56,7 @@ struct Running {
 /// The queries that a core coordinates outside transactions.
 #[derive(Default)]
 pub struct Queries {
-    running: BTreeMap<QueryId, Running>,
+    running: OrderedMap<QueryId, Running>,
     last: QueryId,
     under_way: usize,
     /// Those that can advance, in turns.

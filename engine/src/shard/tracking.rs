@@ -4,6 +4,7 @@
 //! Invariant: a read is recorded while its command runs, so no later write to the key is missed. As in Redis, a key
 //! counts as the same in all databases, which at worst causes needless invalidations.
 
+use crate::ordered::ColdSort;
 use std::collections::BTreeMap;
 
 use crate::key::partition::{ByPartition, Partition, Partitioning};
@@ -189,7 +190,7 @@ impl TrackTable {
     /// Forgets up to `most` keys, and sends invalidations to their readers as if the keys had changed.
     pub fn forget_some(&mut self, most: usize) {
         let mut partitions: Vec<_> = self.readers.values_mut().iter_mut().collect();
-        partitions.sort_by_key(|it| std::cmp::Reverse(it.by_key.len()));
+        partitions.cold_sort_by_key(|it| std::cmp::Reverse(it.by_key.len()));
         let keys = partitions
             .into_iter()
             .flat_map(|it| it.by_key.extract_if(|_, _| true));

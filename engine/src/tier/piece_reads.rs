@@ -1,6 +1,7 @@
 //! Reads pieces: shares a read among all who want it, bounds the reads in flight, and ends late ones.
 
-use std::collections::{BTreeMap, VecDeque};
+use crate::ordered::OrderedMap;
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
@@ -33,11 +34,11 @@ pub(crate) struct Request {
 /// The reads of pieces by one shard.
 #[derive(Default)]
 pub(crate) struct PieceReads {
-    requests: BTreeMap<PieceId, Request>,
+    requests: OrderedMap<PieceId, Request>,
     /// Searches have the second queue, so that a long one does not delay consumers.
     waiting: [VecDeque<PieceId>; 2],
     /// With the time of their start. A late read stays without its piece, as it still has a thread.
-    in_flight: BTreeMap<u64, Option<(PieceId, SteadyMillis)>>,
+    in_flight: OrderedMap<u64, Option<(PieceId, SteadyMillis)>>,
     arrived: VecDeque<(PieceId, io::Result<Vec<u8>>)>,
     next_id: u64,
 }

@@ -6,7 +6,8 @@
 //! Invariant: the bytes of an item stay in memory until their write has succeeded. So an item can be read from the moment at
 //! which it has an extent, and a failed write loses nothing.
 
-use std::collections::{BTreeMap, VecDeque};
+use crate::ordered::OrderedMap;
+use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, LazyLock};
 
@@ -69,9 +70,9 @@ pub(crate) struct Store {
     pub(crate) clock: SteadyMillis,
     /// The segment that is being filled.
     open: Option<(u32, Buffer)>,
-    unwritten: BTreeMap<u32, Unwritten>,
+    unwritten: OrderedMap<u32, Unwritten>,
     spare: Vec<Buffer>,
-    long: BTreeMap<u64, LongItem>,
+    long: OrderedMap<u64, LongItem>,
     places: Places,
     next_id: u64,
     incoming: Option<Incoming>,
@@ -406,7 +407,7 @@ impl Store {
         self.spare.pop();
         let is_due =
             |_: &u32, it: &mut Unwritten| !it.is_writing && self.clock.0 - it.since.0 >= RETRY;
-        for (number, unwritten) in self.unwritten.extract_if(.., is_due).collect::<Vec<_>>() {
+        for (number, unwritten) in self.unwritten.extract_if(is_due).collect::<Vec<_>>() {
             match self.segments.is_only_pinned(number) {
                 true => self.segments.unpin(number),
                 false => self.write(number, unwritten.buffer, true),

@@ -7,6 +7,7 @@
 //!
 //! The lock is on a file because network file systems don't share the locks of a directory between hosts.
 
+use data::ordered::ColdSort;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -153,7 +154,7 @@ pub fn remove_abandoned(parent: &Path, mut report: impl FnMut(&Path, io::Result<
         })
         .map(|name| name.strip_suffix(".lock").unwrap_or(&name).to_owned())
         .collect();
-    names.sort_unstable();
+    names.cold_sort();
     names.dedup();
     for name in names {
         let folder = parent.join(&name);

@@ -1,6 +1,6 @@
 //! Checks a snapshot by decoding all values, one at a time.
 
-use std::collections::BTreeSet;
+use data::ordered::OrderedSet;
 use std::io::Read;
 use std::path::Path;
 
@@ -33,7 +33,7 @@ pub struct SnapshotFacts {
     /// Number of search indexes.
     pub indexes: usize,
     /// Descriptions of the records that a server drops.
-    pub dropped: BTreeSet<String>,
+    pub dropped: OrderedSet<String>,
 }
 
 impl SnapshotFacts {

@@ -6,7 +6,7 @@
 //!
 //! Folders exist implicitly as parts of names.
 
-use std::collections::BTreeMap;
+use data::ordered::OrderedMap;
 use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,8 +34,8 @@ pub struct MemoryDisk(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     files: Vec<Contents>,
-    names: BTreeMap<PathBuf, usize>,
-    safe_names: BTreeMap<PathBuf, usize>,
+    names: OrderedMap<PathBuf, usize>,
+    safe_names: OrderedMap<PathBuf, usize>,
     /// Name changes since the last sync of their folders.
     pending: Vec<(PathBuf, Option<usize>)>,
     /// Number of further steps that succeed. `None` for no limit.
@@ -153,7 +153,7 @@ impl MemoryDisk {
     }
 }
 
-fn change(names: &mut BTreeMap<PathBuf, usize>, name: PathBuf, number: Option<usize>) {
+fn change(names: &mut OrderedMap<PathBuf, usize>, name: PathBuf, number: Option<usize>) {
     match number {
         Some(number) => names.insert(name, number),
         None => names.remove(&name),

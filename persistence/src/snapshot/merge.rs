@@ -1,6 +1,6 @@
 //! Joins parts of several snapshots of database 0 into one, as for the nodes of a cluster.
 
-use std::collections::BTreeMap;
+use engine::ordered::{ColdSort, OrderedMap};
 use std::io::{self, Read, Write};
 
 use engine::search::schema::Definition;
@@ -22,8 +22,8 @@ pub struct Merge<W> {
     out: SnapshotStream<W>,
     version: Version,
     /// The sources of the function libraries, by their first lines, which have their names.
-    libraries: BTreeMap<Vec<u8>, Vec<u8>>,
-    indexes: BTreeMap<Vec<u8>, Definition>,
+    libraries: OrderedMap<Vec<u8>, Vec<u8>>,
+    indexes: OrderedMap<Vec<u8>, Definition>,
     left_out: Vec<String>,
 }
 
@@ -44,8 +44,8 @@ impl<W: Write> Merge<W> {
         Ok(Merge {
             out,
             version,
-            libraries: BTreeMap::new(),
-            indexes: BTreeMap::new(),
+            libraries: OrderedMap::new(),
+            indexes: OrderedMap::new(),
             left_out: Vec::new(),
         })
     }
@@ -130,7 +130,7 @@ impl<W: Write> Merge<W> {
     /// Ends the snapshot. Returns a description of each thing that it could not take.
     pub fn finish(mut self) -> io::Result<Vec<String>> {
         self.out.finish()?;
-        self.left_out.sort_unstable();
+        self.left_out.cold_sort();
         self.left_out.dedup();
         Ok(self.left_out)
     }

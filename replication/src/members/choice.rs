@@ -1,7 +1,7 @@
 //! Choice of the next primary, for a Sentinel: whether one of the reachable members could be elected, and which (rule 5).
 
+use engine::ordered::OrderedSet;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::fmt;
 
 use super::{MemberId, Roster};
@@ -63,14 +63,17 @@ impl fmt::Display for Unelectable {
 /// # Errors
 /// Reason why none of them could be elected.
 pub fn choose(reports: &[Report]) -> Result<Choice, Unelectable> {
-    choose_without(reports, &BTreeSet::new())
+    choose_without(reports, &OrderedSet::new())
 }
 
 /// As [`choose`], if the members with the addresses `gone` have ended.
 ///
 /// # Errors
 /// As [`choose`].
-pub fn choose_without(reports: &[Report], gone: &BTreeSet<String>) -> Result<Choice, Unelectable> {
+pub fn choose_without(
+    reports: &[Report],
+    gone: &OrderedSet<String>,
+) -> Result<Choice, Unelectable> {
     let mut newest: Vec<&Roster> = Vec::new();
     for roster in reports.iter().filter_map(|report| report.roster.as_ref()) {
         match newest.iter_mut().find(|known| known.group == roster.group) {

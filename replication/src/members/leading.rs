@@ -5,8 +5,7 @@
 //! - A list is replaced only after enough members have it (rule 3), behind a fence, or by one that needs more votes (rule 9).
 //! - Copies of a member count once it has got a list of this term. Parts of the stream that come from log files have no lists.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use engine::ordered::{ColdSort, OrderedMap, OrderedSet};
 use engine::time::SteadyMillis;
 
 use super::{Advice, Hello, ListAge, MemberId, Notice, Refusal, Roster, Shortage, Term, Welcome};
@@ -54,7 +53,7 @@ struct Follower {
 struct Candidacy {
     term: Term,
     /// Members that have promised the term and had no newer data. They may be other members now, after a full copy.
-    votes: BTreeSet<MemberId>,
+    votes: OrderedSet<MemberId>,
 }
 
 /// State of a member that is the primary, or awaits its election.
@@ -69,13 +68,13 @@ pub struct Leading {
     candidacy: Option<Candidacy>,
     /// True if all replicas must connect again to vote.
     calls: bool,
-    followers: BTreeMap<MemberId, Follower>,
+    followers: OrderedMap<MemberId, Follower>,
     /// Replicas whose sync has begun, and that have acknowledged nothing yet.
-    expected: BTreeMap<MemberId, Follower>,
+    expected: OrderedMap<MemberId, Follower>,
     /// Members that have left, with the time.
-    left: BTreeMap<MemberId, SteadyMillis>,
+    left: OrderedMap<MemberId, SteadyMillis>,
     /// Lost members whose terms this primary has left behind.
-    outrun: BTreeSet<MemberId>,
+    outrun: OrderedSet<MemberId>,
     /// End of the newest list in the stream. None until it was sent.
     since: Option<ReplicationOffset>,
     /// Address of this primary, as its replicas know it.
@@ -86,7 +85,7 @@ pub struct Leading {
     advice: Advice,
     fencing: Fencing,
     /// Addresses that the lists of this primary have had.
-    addresses: BTreeSet<String>,
+    addresses: OrderedSet<String>,
 }
 
 impl Leading {
@@ -100,23 +99,23 @@ impl Leading {
             data: Some(roster.term),
             candidacy: None,
             calls: false,
-            followers: BTreeMap::new(),
-            expected: BTreeMap::new(),
+            followers: OrderedMap::new(),
+            expected: OrderedMap::new(),
             left: others.map(|id| (*id, now)).collect(),
-            outrun: BTreeSet::new(),
+            outrun: OrderedSet::new(),
             since: None,
             address: own.map(|own| own.address.clone()).unwrap_or_default(),
             confirmed: ReplicationOffset::default(),
             is_incumbent: true,
             advice: Advice::default(),
             fencing: Fencing::Needless,
-            addresses: BTreeSet::new(),
+            addresses: OrderedSet::new(),
         }
     }
 
     /// A primary that needs the votes of the members in `roster` for its term.
     pub(super) fn candidate(me: MemberId, roster: &Roster, term: Term, now: SteadyMillis) -> Self {
-        let votes = BTreeSet::from([me]);
+        let votes = OrderedSet::from([me]);
         Leading {
             is_elected: false,
             is_incumbent: false,
@@ -223,7 +222,7 @@ impl Leading {
             return Ok(wanted);
         }
         let term = hello.promised.next(self.me);
-        let votes = BTreeSet::from([self.me]);
+        let votes = OrderedSet::from([self.me]);
         self.candidacy = Some(Candidacy { term, votes });
         self.calls = true;
         Ok(term)
@@ -337,7 +336,7 @@ impl Leading {
             return Shortage::Joining;
         }
         let mut addresses: Vec<String> = absent.into_iter().map(str::to_owned).collect();
-        addresses.sort_unstable();
+        addresses.cold_sort();
         addresses.dedup();
         Shortage::Absent {
             addresses,
@@ -396,7 +395,7 @@ impl Leading {
     /// Records that a connection is closed. Its replica may already have another one.
     pub(super) fn leave(&mut self, link: u64, now: SteadyMillis) {
         for replicas in [&mut self.followers, &mut self.expected] {
-            let left = replicas.extract_if(.., |_, replica| replica.link == link);
+            let left = replicas.extract_if(|_, replica| replica.link == link);
             self.left.extend(left.map(|(id, _)| (id, now)));
         }
     }
@@ -524,7 +523,7 @@ impl Leading {
             self.is_lost(roster, *id) || is_fenced && self.present().all(|(other, _)| other != *id)
         };
         let members = roster.members.keys().copied();
-        let lost: BTreeSet<MemberId> = members.filter(is_left_behind).collect();
+        let lost: OrderedSet<MemberId> = members.filter(is_left_behind).collect();
         if !lost.is_subset(&self.outrun) {
             let number = self.proposed_term(roster).number.saturating_add(LEAP);
             let (term, votes) = (
@@ -532,7 +531,7 @@ impl Leading {
                     number,
                     tag: self.me.0,
                 },
-                BTreeSet::from([self.me]),
+                OrderedSet::from([self.me]),
             );
             self.candidacy = Some(Candidacy { term, votes });
             (self.outrun, self.calls) = (lost, true);
@@ -546,9 +545,9 @@ impl Leading {
     }
 
     /// Members that the list should have: this primary, its replicas, and members that are likely to return.
-    fn wanted(&self, roster: &Roster, now: SteadyMillis) -> BTreeSet<MemberId> {
+    fn wanted(&self, roster: &Roster, now: SteadyMillis) -> OrderedSet<MemberId> {
         let followers = self.followers.keys().copied();
-        let mut wanted: BTreeSet<MemberId> =
+        let mut wanted: OrderedSet<MemberId> =
             followers.filter(|id| self.counts(roster, *id)).collect();
         // Without enough replicas nothing can be acknowledged, whatever the list says.
         let is_short = wanted.len() < roster.copies;
@@ -560,7 +559,7 @@ impl Leading {
                 && left.is_none_or(|left| has_newcomer || now.0 - left.0 >= LEFT_FOR_GOOD);
             roster.has_active(**id) && !self.is_lost(roster, **id) && (is_short || !is_late)
         };
-        wanted.extend(roster.members.keys().filter(returns));
+        wanted.extend(roster.members.keys().filter(returns).copied());
         wanted.insert(self.me);
         wanted
     }
@@ -637,7 +636,7 @@ impl Leading {
     /// is no such server.
     fn with_new_heirs(&self, roster: &Roster) -> Option<Roster> {
         let expected = self.expected.iter().map(|(id, it)| (*id, &*it.address));
-        let servers: BTreeMap<MemberId, &str> = self.present().chain(expected).collect();
+        let servers: OrderedMap<MemberId, &str> = self.present().chain(expected).collect();
         let mut next = roster.clone();
         for (id, address) in servers
             .iter()
@@ -656,7 +655,7 @@ impl Leading {
     fn next_roster(&self, roster: &Roster, copies: usize, now: SteadyMillis) -> Roster {
         let since = self.since.unwrap_or_default();
         let others = roster.members.keys().copied().filter(|id| *id != self.me);
-        let holders: BTreeSet<_> = others.filter(|id| self.has(roster, *id, since)).collect();
+        let holders: OrderedSet<_> = others.filter(|id| self.has(roster, *id, since)).collect();
         if let Some(next) = roster
             .with_heirs_in_place()
             .or_else(|| self.with_new_heirs(roster))

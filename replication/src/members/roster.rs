@@ -1,8 +1,7 @@
 //! List of the members of a group. It is a part of the replication stream.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use super::ListAge;
+use engine::ordered::{OrderedMap, OrderedSet};
 
 /// Number of a member: 64 random bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -91,7 +90,7 @@ pub struct Roster {
     /// there are too few copies, or while that number changes.
     pub spared: usize,
     /// The members, with the primary.
-    pub members: BTreeMap<MemberId, Listed>,
+    pub members: OrderedMap<MemberId, Listed>,
 }
 
 impl Roster {
@@ -107,7 +106,7 @@ impl Roster {
             version: 0,
             copies,
             spared: 0,
-            members: BTreeMap::from([(me, first)]),
+            members: OrderedMap::from([(me, first)]),
         }
     }
 
@@ -222,8 +221,8 @@ impl Roster {
     /// of the other. So replies under one of the lists and elections under the other have a member in common.
     pub(super) fn next(
         &self,
-        wanted: &BTreeSet<MemberId>,
-        holders: &BTreeSet<MemberId>,
+        wanted: &OrderedSet<MemberId>,
+        holders: &OrderedSet<MemberId>,
         copies: usize,
     ) -> Roster {
         let listed = self
@@ -239,7 +238,7 @@ impl Roster {
             };
             (*id, listed)
         });
-        let members: BTreeMap<MemberId, Listed> = members.collect();
+        let members: OrderedMap<MemberId, Listed> = members.collect();
         let holders = holders.iter().filter(|id| members.contains_key(id)).count();
         Roster {
             copies: copies.max(self.spared),

@@ -6,7 +6,7 @@
 //!   member_report:<Report>     in INFO, for Sentinels
 //! ```
 
-use std::collections::BTreeMap;
+use engine::ordered::OrderedMap;
 use std::fmt;
 use std::str::{FromStr, SplitAsciiWhitespace};
 
@@ -168,7 +168,7 @@ impl FromStr for Roster {
             version: next(&mut words)?,
             copies: next(&mut words)?,
             spared: next(&mut words)?,
-            members: BTreeMap::new(),
+            members: OrderedMap::new(),
         };
         for word in words {
             let (is_active, word) = match word.split_at_checked(1) {

@@ -1,8 +1,7 @@
 //! Channels that a selector allows: all, or those that match one of its glob patterns (`&p`).
 
-use std::collections::BTreeSet;
-
 use engine::key::glob::{Case, matches};
+use engine::ordered::OrderedSet;
 
 use super::rule::{RuleError, has_blanks};
 
@@ -22,12 +21,12 @@ pub enum Channels {
     All,
     /// Channels that match one of these glob patterns.
     /// The list has their order, and the set finds them.
-    Of(Vec<Box<[u8]>>, BTreeSet<Box<[u8]>>),
+    Of(Vec<Box<[u8]>>, OrderedSet<Box<[u8]>>),
 }
 
 impl Channels {
     /// No channels.
-    pub const NONE: Self = Channels::Of(Vec::new(), BTreeSet::new());
+    pub const NONE: Self = Channels::Of(Vec::new(), OrderedSet::new());
 
     /// True if the channel or the pattern is allowed.
     pub(crate) fn permit(&self, named: Named<'_>) -> bool {

@@ -5,12 +5,11 @@
 //! Invariant: applying the stored rules in order gives the bits and the first arguments. They start from all commands or from
 //! none, as [`CommandRules::covers_future`] says.
 
-use std::collections::BTreeMap;
-
 use engine::command::args::Args;
 use engine::command::flags::Acl;
 use engine::command::missing::missing_feature;
 use engine::command::table::{CommandId, table};
+use engine::ordered::OrderedMap;
 
 use super::rule::{RuleError, has_blanks};
 use engine::command::listing::{is_listed, subcommands};
@@ -27,7 +26,7 @@ pub struct CommandRules {
     /// True if the rules start from all commands, so that future commands are allowed, too.
     covers_future: bool,
     /// Commands that are allowed only with one of these first arguments.
-    first_arguments: BTreeMap<CommandId, Vec<Box<[u8]>>>,
+    first_arguments: OrderedMap<CommandId, Vec<Box<[u8]>>>,
 }
 
 impl CommandRules {
@@ -38,7 +37,7 @@ impl CommandRules {
             allowed: vec![0; table().len().div_ceil(64)],
             is_everything: false,
             covers_future: false,
-            first_arguments: BTreeMap::new(),
+            first_arguments: OrderedMap::new(),
         }
     }
 

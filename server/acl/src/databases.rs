@@ -1,12 +1,11 @@
 //! The databases that a selector allows, in Valkey's rules: `alldbs`, `resetdbs`, `db=0,2`.
 
-use std::collections::BTreeSet;
-
 use engine::command::flags::{Acl, Flags};
 use engine::command::id::Known;
 use engine::command::number::integer;
 use engine::command::table::table;
 use engine::command::traits::Databases as Used;
+use engine::ordered::OrderedSet;
 
 use super::check::Use;
 use super::denial::Denial;
@@ -17,7 +16,7 @@ use engine::command::listing::is_script;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Databases {
     All,
-    Of(BTreeSet<i64>),
+    Of(OrderedSet<i64>),
 }
 
 impl Databases {
@@ -26,7 +25,7 @@ impl Databases {
         !matches!(self, Databases::Of(allowed) if !allowed.contains(&number))
     }
 
-    pub(super) const NONE: Self = Databases::Of(BTreeSet::new());
+    pub(super) const NONE: Self = Databases::Of(OrderedSet::new());
 
     /// Parses the list after `db=`.
     pub(super) fn read(list: &[u8]) -> Result<Self, RuleError> {

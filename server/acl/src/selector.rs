@@ -1,8 +1,6 @@
 //! Selector: a set of allowed commands, with the keys and channels they may access. A user has a root selector, and optionally
 //! others in parentheses.
 
-use std::collections::BTreeMap;
-
 use super::channel_pattern::Channels;
 use super::check::Use;
 use super::command_rules::CommandRules;
@@ -10,6 +8,7 @@ use super::databases::Databases;
 use super::denial::Denial;
 use super::key_pattern::{KeyPattern, Permission};
 use super::rule::RuleError;
+use engine::ordered::OrderedMap;
 
 /// Allowed keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,11 +16,11 @@ pub(crate) enum Keys {
     /// All keys.
     All,
     /// Keys that match one of these patterns. The map has the index of each glob.
-    Of(Vec<KeyPattern>, BTreeMap<Box<[u8]>, usize>),
+    Of(Vec<KeyPattern>, OrderedMap<Box<[u8]>, usize>),
 }
 
 impl Keys {
-    const NONE: Self = Keys::Of(Vec::new(), BTreeMap::new());
+    const NONE: Self = Keys::Of(Vec::new(), OrderedMap::new());
 
     fn permit(&self, key: &[u8], needed: Permission) -> bool {
         match self {

@@ -4,7 +4,7 @@
 //! - There is always a user named `default`.
 //! - Tickets are unique. That of a deleted user is reused only after all others, so that an old ticket finds no user.
 
-use std::collections::BTreeMap;
+use engine::ordered::OrderedMap;
 use std::fmt;
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -68,8 +68,8 @@ impl fmt::Display for SetError {
 /// All users at one moment.
 #[derive(Clone, Debug)]
 pub struct Users {
-    by_name: BTreeMap<Box<[u8]>, Arc<User>>,
-    by_ticket: BTreeMap<UserTicket, Arc<User>>,
+    by_name: OrderedMap<Box<[u8]>, Arc<User>>,
+    by_ticket: OrderedMap<UserTicket, Arc<User>>,
     default: Arc<User>,
     next_number: u64,
     last_ticket: UserTicket,
@@ -84,8 +84,8 @@ impl Users {
         default.set_password(password);
         let default = Arc::new(default.with_ticket(Some(FIRST_TICKET)));
         Users {
-            by_name: BTreeMap::from([(default.name().into(), default.clone())]),
-            by_ticket: BTreeMap::from([(FIRST_TICKET, default.clone())]),
+            by_name: OrderedMap::from([(default.name().into(), default.clone())]),
+            by_ticket: OrderedMap::from([(FIRST_TICKET, default.clone())]),
             default,
             next_number: 1,
             last_ticket: FIRST_TICKET,

@@ -2,6 +2,7 @@
 
 use super::catalogue;
 use super::parameter::{Effect, Parameter};
+use data::ordered::ColdSort;
 use std::path::Path;
 
 /// Collects the source files outside this crate, with all blanks removed.
@@ -61,7 +62,7 @@ fn the_effect_of_every_parameter_is_listed() {
     let mut lines: Vec<String> = catalogue::rows()
         .map(|row| format!("{}\t{}\n", row.name, class(row)))
         .collect();
-    lines.sort_unstable();
+    lines.cold_sort();
     let known = include_str!("testdata/effects.tsv");
     let known: Vec<&str> = known.split_inclusive('\n').collect();
     let changed: Vec<_> = lines

@@ -4,7 +4,7 @@ use super::catalogue;
 use super::parameter::{Effect, Marks, Parameter};
 use super::settings::Settings;
 use super::value::Kind;
-use std::collections::BTreeMap;
+use data::ordered::OrderedMap;
 
 /// Usage of the server and description of every parameter.
 pub fn help() -> String {
@@ -46,7 +46,7 @@ Parameters, with their defaults:
 /// All parameters by topic, in Markdown.
 pub fn reference() -> String {
     let (default, mut text, mut topic) = (Settings::default(), String::new(), "");
-    let mut ignored = BTreeMap::<&str, Vec<String>>::new();
+    let mut ignored = OrderedMap::<&str, Vec<String>>::new();
     for row in catalogue::rows().filter(|row| row.place.0 != "testing") {
         if let Effect::Ignored(why) = row.effect {
             ignored

@@ -14,7 +14,8 @@
 //! | `aof-fsync-always` | one fsync with `appendfsync always` |
 //! | `aof-rename`, `aof-fstat` | one such call for the append-only file |
 
-use std::collections::{BTreeMap, VecDeque};
+use engine::ordered::OrderedMap;
+use std::collections::VecDeque;
 
 /// Maximum number of samples per event; older ones are dropped.
 const MOST_SAMPLES: usize = 160;
@@ -93,7 +94,7 @@ pub struct Figures {
 
 /// Samples of all events, by name.
 #[derive(Debug, Default)]
-pub struct Latency(BTreeMap<&'static str, History>);
+pub struct Latency(OrderedMap<&'static str, History>);
 
 impl Latency {
     /// Adds a sample of an event.

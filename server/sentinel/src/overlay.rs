@@ -12,13 +12,13 @@
 
 use config::directive::{Directive, Origin};
 use config::rewrite::{OF_SENTINEL, sentinel_option};
+use data::ordered::{OrderedMap, OrderedSet};
 use data::resp::words;
 use sha2::{Digest, Sha256};
-use std::collections::{BTreeMap, BTreeSet};
 
 type Words = Vec<Vec<u8>>;
 /// Values by their keys. A key is an option with its group, if it has one. `monitor` has two: `monitor` and `quorum`.
-type Options = BTreeMap<Words, Words>;
+type Options = OrderedMap<Words, Words>;
 
 /// Lines that add to those of the operator.
 const LEARNED: [&[u8]; 6] = [
@@ -107,7 +107,7 @@ pub(crate) fn text(port: u16, written: &[Words], lines: &[String]) -> Vec<u8> {
             text.extend(format!("sentinel {line}\n").bytes());
         }
     }
-    let keys: BTreeSet<&Words> = old.keys().chain(new.keys()).collect();
+    let keys: OrderedSet<&Words> = old.keys().chain(new.keys()).collect();
     for key in keys
         .into_iter()
         .filter(|key| old.get(*key) != new.get(*key))
@@ -127,7 +127,7 @@ pub(crate) fn port(state: &[Directive]) -> Option<u16> {
 }
 
 /// Keys for which the state's value counts, or its lack of one.
-fn replaced(old: &Options, saved: &Options, state: &[Directive]) -> BTreeSet<Words> {
+fn replaced(old: &Options, saved: &Options, state: &[Directive]) -> OrderedSet<Words> {
     if port(state).is_none() {
         let counts = |key: &&Words| key[0] == b"monitor" || !old.contains_key(*key);
         return saved.keys().filter(counts).cloned().collect();

@@ -6,6 +6,7 @@
 use crate::overlay;
 use config::directive::{Directive, Origin};
 use config::redis_file;
+use data::ordered::ColdSort;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -56,7 +57,7 @@ impl ClaimedFile {
             let is_others = overlay::port(&read(&path)?).is_some_and(|other| other != port);
             found.push((is_others, path));
         }
-        found.sort_by_key(|(is_others, _)| *is_others);
+        found.cold_sort_by_key(|(is_others, _)| *is_others);
         let mut free = found.into_iter();
         let place = free.find_map(|(is_others, path)| ClaimedFile::take(path, !is_others));
         // Its last owner may have saved again before it ended.

@@ -1,8 +1,8 @@
 //! Finds the partitions whose long commands delay other clients. Each gets a core of its own.
 
 use engine::key::partition::Partition;
+use engine::ordered::OrderedMap;
 use engine::time::SteadyMillis;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Duration from which a command is long.
@@ -23,7 +23,7 @@ struct Record {
 /// The partitions with recent long commands.
 #[derive(Debug, Default)]
 pub(super) struct Isolation {
-    records: BTreeMap<Partition, Record>,
+    records: OrderedMap<Partition, Record>,
     isolated: Vec<Partition>,
 }
 

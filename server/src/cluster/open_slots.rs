@@ -22,10 +22,11 @@ use crate::sessions::Hold;
 use cluster::redirect::Presence;
 use cluster::slots::Slot;
 use engine::order::ShardId;
+use engine::ordered::OrderedMap;
 use engine::resp::elements::integer;
 use engine::shard::DbIndex;
 use runtime::net::ConnId;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// Work that runs in a turn.
 type Work = Box<dyn FnOnce(&mut ServerCore, Presence) + Send>;
@@ -50,7 +51,7 @@ struct Queue {
 #[derive(Default)]
 pub(super) struct OpenSlots {
     /// On core 0: the slots with a running or a waiting turn.
-    queues: BTreeMap<Slot, Queue>,
+    queues: OrderedMap<Slot, Queue>,
     /// Turns that this core uses at the end of the tick.
     granted: Vec<(Turn, Presence)>,
     /// During the turn of a command: its keys and their presence.

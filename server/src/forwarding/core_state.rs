@@ -17,12 +17,12 @@ use cluster::view::View;
 use config::Settings;
 use engine::order::UnblockReason;
 use engine::order::block::Client;
+use engine::ordered::OrderedMap;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use launch::open_files::room_for_links;
 use peers::links::{PeerEvent, PeerId, Route};
 use runtime::net::ConnId;
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -36,7 +36,7 @@ pub(crate) struct CoreForwarding {
     /// Actions for [`perform`]. Those of a gate's events wait for the end of the tick.
     actions: Vec<Action>,
     /// The links of the machine, with their connections once these are established.
-    links: BTreeMap<LinkId, (PeerId, Option<ConnId>)>,
+    links: OrderedMap<LinkId, (PeerId, Option<ConnId>)>,
     /// Places in pipelines that hold back a reply, until the machine is told of them.
     pub(super) delayed: Vec<(ConnId, u32)>,
     pub(super) own_jobs: super::own_jobs::OwnJobs,

@@ -3,11 +3,11 @@
 use crate::core::context::CoreContext;
 use cluster::forwarding::wire::write_words;
 use cluster::forwarding::{Facts, Identity};
+use engine::ordered::OrderedSet;
 use engine::resp::elements::{array_elements, bulk, element_len};
 use lua::Sha;
 use peers::link_login::credentials;
 use replication::{ReplicationId, ReplicationOffset};
-use std::collections::BTreeSet;
 
 impl Facts for CoreContext {
     fn account(&self) -> Option<(&[u8], &[u8])> {
@@ -42,7 +42,7 @@ impl Facts for CoreContext {
     }
 
     fn write_scripts(&self, mut requests: &[u8], out: &mut Vec<u8>) {
-        let mut names = BTreeSet::new();
+        let mut names = OrderedSet::new();
         while let Some(len) = element_len(requests) {
             let words = array_elements(&requests[..len]);
             names.extend(words.get(1).and_then(|word| Sha::parse(bulk(word)?)));

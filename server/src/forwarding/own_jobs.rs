@@ -9,7 +9,7 @@ use cluster::forwarding::{
 };
 use engine::command::args::Args;
 use engine::command::route::Merge;
-use std::collections::BTreeMap;
+use engine::ordered::OrderedMap;
 use std::sync::Arc;
 
 type Then = Box<dyn FnOnce(&mut ServerCore, &[u8])>;
@@ -17,7 +17,7 @@ type Then = Box<dyn FnOnce(&mut ServerCore, &[u8])>;
 #[derive(Default)]
 pub(super) struct OwnJobs {
     /// Each with its index.
-    open: BTreeMap<ClientId, (u32, Then)>,
+    open: OrderedMap<ClientId, (u32, Then)>,
     free: Vec<u32>,
     serial: u32,
 }

@@ -8,11 +8,11 @@ use crate::sessions::budgets::{Buffer, BufferSizes};
 use crate::sessions::pause::blocked_clients;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
+use engine::ordered::OrderedMap;
 use engine::random::Random;
 use engine::shard::{DbIndex, Shard};
 use reports::info::Report;
 use reports::info::metrics::{CommandMetrics, CoreFigures, DatabaseMetrics, Gauges, Metrics};
-use std::collections::BTreeMap;
 
 /// Number of random keys examined for the mean time to live.
 const TTL_SAMPLES: usize = 64;
@@ -123,7 +123,7 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
         key_sizes,
         commands: match with_commands {
             true => command_metrics(&core.context),
-            false => BTreeMap::new(),
+            false => OrderedMap::new(),
         },
         errors: statistics.errors.clone(),
         shard: shard.stats,
@@ -199,9 +199,9 @@ fn core_gauges(core: &ServerCore) -> Gauges {
 }
 
 /// A subcommand that is hidden from command lists is counted for its container command.
-fn command_metrics(context: &CoreContext) -> BTreeMap<CommandId, CommandMetrics> {
+fn command_metrics(context: &CoreContext) -> OrderedMap<CommandId, CommandMetrics> {
     let times = context.engine.shard_ref().meter.times();
-    let mut used = BTreeMap::<_, CommandMetrics>::new();
+    let mut used = OrderedMap::<_, CommandMetrics>::new();
     for (id, count) in table().ids().zip(context.statistics.by_command.iter()) {
         let time = times
             .get(id.index())

@@ -15,10 +15,10 @@ use engine::command::error::CommandError;
 use engine::command::timeout::Timeout;
 use engine::order::block::Client;
 use engine::order::{LogPosition, ShardId, UnblockReason};
+use engine::ordered::OrderedMap;
 use engine::resp::reply::ReplyWriter;
 use replication::ReplicationOffset;
 use runtime::net::ConnId;
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use storage::aof::state::Phase;
 
@@ -68,7 +68,7 @@ struct CopyWait {
 
 /// Clients of one core that wait in WAITAOF, by the number of their connection.
 #[derive(Debug, Default)]
-pub struct CopyWaits(BTreeMap<u64, CopyWait>);
+pub struct CopyWaits(OrderedMap<u64, CopyWait>);
 
 impl CopyWaits {
     /// Number of waiting clients.

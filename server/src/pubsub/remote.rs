@@ -6,14 +6,14 @@ use super::directory::Change;
 use super::subscriptions::Subscriptions;
 use crate::core::context::CoreContext;
 use cluster::forwarding::Topic;
+use data::ordered::OrderedMap;
 use runtime::net::ConnId;
-use std::collections::BTreeMap;
 
 /// The feeds that end at one core.
 #[derive(Default)]
 pub(crate) struct RemoteSubscribers {
     pub(super) feeds: Subscriptions,
-    counts: BTreeMap<ConnId, BTreeMap<Topic, u32>>,
+    counts: OrderedMap<ConnId, OrderedMap<Topic, u32>>,
 }
 
 impl RemoteSubscribers {
@@ -48,7 +48,10 @@ impl RemoteSubscribers {
 
     /// The topics that have subscribers behind a feed.
     pub(crate) fn topics(&self, feed: ConnId) -> impl Iterator<Item = &Topic> {
-        self.counts.get(&feed).into_iter().flat_map(BTreeMap::keys)
+        self.counts
+            .get(&feed)
+            .into_iter()
+            .flat_map(OrderedMap::keys)
     }
 
     /// Forgets a feed that has ended.

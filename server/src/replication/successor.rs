@@ -3,6 +3,7 @@
 use crate::core::process::Process;
 use config::Settings;
 use config::topic::replication::Primary as Address;
+use data::ordered::ColdSort;
 use peers::login::Login;
 use peers::successor::{Role, Search};
 use std::cmp::Reverse;
@@ -32,7 +33,7 @@ fn online_replicas(process: &Process) -> Vec<Address> {
     let primary = process.replication.primary();
     let mut online: Vec<_> = primary.replicas().iter().collect();
     online.retain(|replica| replica.is_online() && replica.introduction.port != 0);
-    online.sort_by_key(|replica| Reverse(replica.acknowledged));
+    online.cold_sort_by_key(|replica| Reverse(replica.acknowledged));
     let addresses = online.iter().map(|replica| Address {
         host: replica.introduction.ip.as_bytes().into(),
         port: replica.introduction.port,

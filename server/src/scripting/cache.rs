@@ -5,6 +5,7 @@
 //! therefore fetched in each generation, which marks it as recent at no cost for its other calls.
 
 use config::Settings;
+use data::ordered::ColdSort;
 use lua::{Script, Sha};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -112,7 +113,7 @@ impl Scripts {
         self.added = Amount::default();
         let uses = self.evictable.iter().map(|(sha, (_, used))| (*used, *sha));
         let mut oldest_first: Vec<_> = uses.collect();
-        oldest_first.sort_unstable();
+        oldest_first.cold_sort();
         let mut evicted = 0;
         while self.amount.exceeds(3) {
             self.remove_evictable(oldest_first[evicted].1);

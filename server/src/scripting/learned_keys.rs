@@ -14,7 +14,7 @@ use engine::command::execute::key_positions;
 use engine::command::spec::Command;
 use engine::order::exclusive::meets_keys_alone;
 use engine::order::script::Needs;
-use std::collections::BTreeSet;
+use engine::ordered::OrderedSet;
 use std::sync::Arc;
 
 /// Index of the first argument after the command's name, the script and the number of keys.
@@ -28,7 +28,7 @@ const MAX_RUNS: u8 = 8;
 #[derive(Debug)]
 pub struct KeyRecorder {
     words: OwnedArgs,
-    found: BTreeSet<usize>,
+    found: OrderedSet<usize>,
     /// True if the script accessed a key that is not one of its arguments.
     is_beyond: bool,
 }
@@ -38,7 +38,7 @@ impl KeyRecorder {
     pub fn of(words: &OwnedArgs) -> Self {
         KeyRecorder {
             words: words.clone(),
-            found: BTreeSet::new(),
+            found: OrderedSet::new(),
             is_beyond: words.as_args().len() > MAX_ARGS,
         }
     }
@@ -61,7 +61,7 @@ impl KeyRecorder {
 /// Keys learned from a script's runs under all locks.
 #[derive(Debug, Default)]
 pub struct LearnedKeys {
-    words: BTreeSet<usize>,
+    words: OrderedSet<usize>,
     runs: u8,
     needs: Option<Arc<[usize]>>,
 }

@@ -11,11 +11,11 @@ use cluster::forwarding::Reach;
 use engine::command::args::OwnedArgs;
 use engine::command::route::Merge;
 use engine::order::block::Client;
+use engine::ordered::OrderedMap;
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::time::SteadyMillis;
 use runtime::net::ConnId;
-use std::collections::BTreeMap;
 
 /// Milliseconds after which a change looks again whether writes are still paused.
 const PAUSE_CHECK: i64 = 10;
@@ -41,7 +41,7 @@ struct Running {
 /// The changes of one core, the oldest first. They go on if their clients leave.
 #[derive(Default)]
 pub(super) struct Changes {
-    running: BTreeMap<u64, Running>,
+    running: OrderedMap<u64, Running>,
     last: u64,
 }
 

@@ -9,12 +9,12 @@
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
+use engine::ordered::OrderedMap;
 use engine::resp::elements::integer;
 use engine::search::schema::{Index, Serial};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::time::SteadyMillis;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The last use of an index.
@@ -38,7 +38,7 @@ enum Deletion {
 
 #[derive(Default)]
 pub(super) struct Temporary {
-    last_uses: BTreeMap<Serial, LastUse>,
+    last_uses: OrderedMap<Serial, LastUse>,
     deletion: Deletion,
 }
 

@@ -19,10 +19,10 @@ use engine::command::table::CommandId;
 use engine::command::timeout::Timeout;
 use engine::order::block::Client;
 use engine::order::{REFUSED, UnblockReason};
+use engine::ordered::OrderedSet;
 use engine::shard::waiting::WaiterId;
 use engine::time::SteadyMillis;
 use runtime::net::ConnId;
-use std::collections::BTreeSet;
 
 /// Event that a client is blocked on.
 #[derive(Clone, Copy, Debug)]
@@ -80,7 +80,7 @@ impl Blocked {
 
 /// Deadlines of the blocked clients of a core, earliest first, each with the bits of the client's [`ConnId`].
 #[derive(Default)]
-pub struct Deadlines(BTreeSet<(SteadyMillis, u64)>);
+pub struct Deadlines(OrderedSet<(SteadyMillis, u64)>);
 
 impl Deadlines {
     /// Returns the earliest deadline.

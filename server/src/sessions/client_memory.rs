@@ -13,9 +13,9 @@ use super::core_state::CoreSessions;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use engine::order::ShardId;
+use engine::ordered::OrderedSet;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::net::ConnId;
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 
 /// Size class of a client: the binary logarithm of its memory use in bytes, or 0 if it must not be evicted.
@@ -36,7 +36,7 @@ pub struct ClientSize {
 #[derive(Debug, Default)]
 pub struct ClientsBySize {
     total: usize,
-    by_class: BTreeSet<(Class, u64)>,
+    by_class: OrderedSet<(Class, u64)>,
 }
 
 impl ClientsBySize {
@@ -51,7 +51,7 @@ impl ClientsBySize {
     }
 
     fn largest(&self) -> Option<(Class, ConnId)> {
-        let (class, conn) = self.by_class.last()?;
+        let (class, conn) = self.by_class.iter().next_back()?;
         Some((*class, ConnId::from_bits(*conn)))
     }
 }

@@ -6,9 +6,9 @@ use crate::core::context::CoreContext;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::{ShardId, UnblockReason};
+use engine::ordered::OrderedMap;
 use runtime::net::ConnId;
 use runtime::waiting::Waiting;
-use std::collections::BTreeMap;
 
 /// The reply of a command that `CLIENT UNBLOCK id ERROR` has ended.
 pub(crate) const UNBLOCKED: &[u8] = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n";
@@ -44,7 +44,7 @@ impl Unblock {
 
 /// The requests for the clients of a core, by the bits of the blocked client's [`ConnId`].
 #[derive(Debug, Default)]
-pub(crate) struct Unblocks(BTreeMap<u64, Unblock>);
+pub(crate) struct Unblocks(OrderedMap<u64, Unblock>);
 
 impl Unblocks {
     /// Replies to the request for `conn`, if there is one, as its blocked `command` has got `reply`.

@@ -8,12 +8,13 @@ use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use crate::sessions::core_state::CoreSessions;
 use engine::order::{DeferredRead, ShardId};
+use engine::ordered::OrderedMap;
 use runtime::net::ConnId;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// The deferred reads of this core's clients, on any shard.
 #[derive(Default)]
-pub(super) struct DeferredReads(BTreeMap<ConnId, OfClient>);
+pub(super) struct DeferredReads(OrderedMap<ConnId, OfClient>);
 
 #[derive(Default)]
 struct OfClient {

@@ -6,9 +6,9 @@ use super::tracked::Redirect;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use engine::order::ShardId;
+use engine::ordered::{OrderedMap, OrderedSet};
 use engine::shard::tracking::{Invalidation, Origin};
 use runtime::net::ConnId;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// An invalidation for clients of one core.
 #[derive(Clone)]
@@ -40,7 +40,7 @@ pub(crate) fn notify_readers(context: &mut CoreContext, served: Option<&mut Conn
 
 #[cold]
 fn send_invalidations(context: &mut CoreContext, served: Option<&mut Connection>) {
-    let mut invalidations: BTreeMap<ShardId, Vec<CoreInvalidation>> = BTreeMap::new();
+    let mut invalidations: OrderedMap<ShardId, Vec<CoreInvalidation>> = OrderedMap::new();
     for invalid in context.engine.shard().tracking.take_invalid() {
         route_invalidation(context, invalid, &mut invalidations);
     }
@@ -56,7 +56,7 @@ fn send_invalidations(context: &mut CoreContext, served: Option<&mut Connection>
 fn route_invalidation(
     context: &CoreContext,
     invalid: Invalidation,
-    invalidations: &mut BTreeMap<ShardId, Vec<CoreInvalidation>>,
+    invalidations: &mut OrderedMap<ShardId, Vec<CoreInvalidation>>,
 ) {
     match invalid {
         Invalidation::Key {
@@ -82,7 +82,7 @@ fn route_invalidation(
                 }
                 false
             });
-            let mut by_core = BTreeMap::<_, Vec<_>>::new();
+            let mut by_core = OrderedMap::<_, Vec<_>>::new();
             for reader in readers {
                 by_core
                     .entry(ShardId(context.process.tracking.moved.present(reader).core))
@@ -133,7 +133,10 @@ fn deliver_invalidations(
                 let own = present
                     .filter(|it| it.core == context.me().0)
                     .map(|it| it.connection);
-                for conn in BTreeSet::from_iter(own).into_iter().map(ConnId::from_bits) {
+                for conn in OrderedSet::from_iter(own)
+                    .into_iter()
+                    .map(ConnId::from_bits)
+                {
                     notify_reader(context, conn, served.as_deref_mut(), stale, *writer);
                 }
             }

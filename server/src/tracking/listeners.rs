@@ -6,12 +6,12 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::forwarding::client_state::note_tracking;
 use crate::sessions::Connection;
+use data::ordered::OrderedMap;
 use runtime::net::ConnId;
-use std::collections::BTreeMap;
 
 /// Clients by prefix. Invariant: no list is empty.
 #[derive(Default)]
-pub struct Listeners(BTreeMap<Box<[u8]>, Vec<ConnId>>);
+pub struct Listeners(OrderedMap<Box<[u8]>, Vec<ConnId>>);
 
 impl Listeners {
     /// All prefixes with their clients.

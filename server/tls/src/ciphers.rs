@@ -1,5 +1,6 @@
 //! Versions and cipher suites, from the names that OpenSSL has for them.
 
+use engine::ordered::ColdSort;
 use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider, kx_group};
 use rustls::crypto::{CipherSuiteCommon, CryptoProvider};
 use rustls::version::{TLS12, TLS13};
@@ -163,8 +164,10 @@ fn choose(list: &str) -> Vec<(&'static str, SupportedCipherSuite)> {
                 .into_iter()
                 .for_each(|suites| suites.retain(|it| !applies(it))),
             Some('-') => chosen.retain(|it| !applies(it)),
-            Some('+') => chosen.sort_by_key(applies),
-            _ if rule == "@STRENGTH" => chosen.sort_by_key(|(name, _)| name.contains("AES128")),
+            Some('+') => chosen.cold_sort_by_key(applies),
+            _ if rule == "@STRENGTH" => {
+                chosen.cold_sort_by_key(|(name, _)| name.contains("AES128"))
+            }
             _ => {
                 let new: Vec<_> = allowed
                     .iter()

@@ -1,5 +1,6 @@
 //! The files that the `tls-*` parameters name. They are read first and parsed later, so that a renewal can compare their contents.
 
+use engine::ordered::ColdSort;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
@@ -128,7 +129,7 @@ fn read_folder(folder: &Path) -> Result<Vec<File>, String> {
         listed.map_err(|error| format!("Failed to load CA certificates: {shown}: {error}"))?;
     // The link of a removed CA may have stayed behind.
     paths.retain(|path| is_named_by_hash(path) && path.try_exists().unwrap_or(true));
-    paths.sort();
+    paths.cold_sort();
     paths
         .iter()
         .map(|path| File::read("CA certificates", path))

@@ -8,7 +8,8 @@
 //! A waiting handshake costs a descriptor and little else, so there is no queue in which silent peers could delay others. When
 //! descriptors get short, the oldest handshake ends.
 
-use std::collections::{BTreeSet, HashMap};
+use engine::ordered::OrderedSet;
+use std::collections::HashMap;
 use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
@@ -143,7 +144,7 @@ impl Inbox {
                 tls,
                 threads,
                 all: HashMap::new(),
-                deadlines: BTreeSet::new(),
+                deadlines: OrderedSet::new(),
                 established: Vec::new(),
             };
             if let Err(error) = thread.run(&accepted, watched) {
@@ -178,7 +179,7 @@ struct Thread {
     threads: Arc<Threads>,
     all: HashMap<ConnId, Handshake>,
     /// The deadline and the ID of each.
-    deadlines: BTreeSet<(Instant, u64)>,
+    deadlines: OrderedSet<(Instant, u64)>,
     /// Connections that may have sent their last message of the handshake.
     established: Vec<ConnId>,
 }

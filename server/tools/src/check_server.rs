@@ -15,8 +15,8 @@ use data::value::Type;
 use engine::command::missing::missing_feature;
 use engine::command::table::table;
 use engine::commands::search::public_name;
+use engine::ordered::OrderedMap;
 use engine::value::json::Source;
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 /// The parts of a check. Each adds what it finds.
@@ -156,7 +156,7 @@ fn is_known(name: &str) -> bool {
 
 fn settings(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
     let (words, default) = (client.list(&["CONFIG", "GET", "*"])?, Settings::default());
-    let pairs: BTreeMap<_, _> = words
+    let pairs: OrderedMap<_, _> = words
         .chunks_exact(2)
         .filter_map(|pair| pair[0].text().zip(pair[1].text()))
         .collect();
@@ -247,7 +247,7 @@ fn types(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
         .iter()
         .fold(0, |sum: u64, (_, keys)| sum.saturating_add(*keys));
     let (mut lacking, mut progress, mut done) =
-        (BTreeMap::<String, KeyList>::new(), ProgressLine::new(), 0);
+        (OrderedMap::<String, KeyList>::new(), ProgressLine::new(), 0);
     for db in databases
         .iter()
         .filter_map(|(db, _)| db.parse::<u32>().ok())

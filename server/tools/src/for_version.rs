@@ -2,12 +2,12 @@
 
 use super::key_list::KeyList;
 use super::progress::ProgressLine;
+use data::ordered::OrderedMap;
 use persistence::backup::draft::Draft;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::conversion::{Conversion, Loss, Target};
 use persistence::snapshot::reader::SnapshotReader;
 use runtime::clock::unix_now;
-use std::collections::BTreeMap;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct TargetArguments {
@@ -37,7 +37,10 @@ pub(super) fn convert(
     progress: &mut ProgressLine,
 ) -> Result<Vec<String>, LoadFault> {
     let (old, source) = draft.take_last()?;
-    let (mut new, mut losses) = (draft.create(&old.name)?, BTreeMap::<String, KeyList>::new());
+    let (mut new, mut losses) = (
+        draft.create(&old.name)?,
+        OrderedMap::<String, KeyList>::new(),
+    );
     let mut conversion = Conversion {
         target,
         now: unix_now(),

@@ -8,11 +8,11 @@ use super::identity::{Identity, Role, is_plain_port, others_at};
 use super::progress::ProgressLine;
 use cluster::nodes::NodeId;
 use cluster::slots::{Slot, SlotSet};
+use data::ordered::OrderedMap;
 use data::resp::value::Value;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::{Record, SnapshotReader};
 use runtime::clock::Instant;
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(super) struct Upload<'a> {
     /// The slots to restore. None for the whole backup, with its functions and indexes.
     only_slots: Option<&'a SlotSet>,
     /// The primaries so far, by their IDs. A single server has none.
-    receivers: BTreeMap<Option<NodeId>, Receiver>,
+    receivers: OrderedMap<Option<NodeId>, Receiver>,
     db: u32,
     batch: Vec<Key>,
     batch_bytes: usize,
@@ -148,7 +148,7 @@ impl<'a> Upload<'a> {
             finder: None,
             replaces,
             only_slots,
-            receivers: BTreeMap::new(),
+            receivers: OrderedMap::new(),
             db: 0,
             batch: Vec::new(),
             batch_bytes: 0,

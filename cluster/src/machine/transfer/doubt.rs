@@ -4,12 +4,11 @@
 //! have not failed. If none of them knows the claim, the target has not served the slots. A witness that knows the claim sends
 //! it, as it does to each node with an outdated one.
 
-use std::collections::BTreeSet;
-
 use super::{HISTORY, Machine};
 use crate::bus::Step;
 use crate::nodes::{NodeId, NodeKey};
 use crate::slots::Job;
+use data::ordered::OrderedSet;
 
 /// Duration of a round in milliseconds. Answers to earlier rounds may be outdated.
 const ROUND: i64 = 1000;
@@ -24,7 +23,7 @@ pub(super) enum Doubt {
     #[default]
     Open,
     /// These witnesses have answered in this round.
-    Witnessed(u64, BTreeSet<NodeKey>),
+    Witnessed(u64, OrderedSet<NodeKey>),
     /// The target has refused, for this reason.
     Refused(String),
 }
@@ -38,7 +37,7 @@ impl Doubt {
                 witnesses.extend((round == *known).then_some(sender));
             }
             (_, Step::Unclaimed(round)) => {
-                *self = Doubt::Witnessed(round, BTreeSet::from([sender]))
+                *self = Doubt::Witnessed(round, OrderedSet::from([sender]))
             }
             _ => {}
         }
@@ -131,7 +130,7 @@ impl Machine {
         let witnesses = match doubt {
             Doubt::Refused(why) => return Some(why.clone()),
             Doubt::Witnessed(round, witnesses) if *round == self.round() => witnesses,
-            _ => &BTreeSet::new(),
+            _ => &OrderedSet::new(),
         };
         let agrees = |key: NodeKey| key == NodeKey::ME || witnesses.contains(&key);
         let voters = self.owners.iter().filter(|(key, _)| agrees(*key)).count();

@@ -34,7 +34,8 @@ mod rejoin;
 mod replica;
 mod strays;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use engine::ordered::{OrderedMap, OrderedSet};
+use std::collections::VecDeque;
 
 use engine::time::SteadyMillis;
 
@@ -120,9 +121,9 @@ struct Running {
     /// Time of the last note from the other end.
     received_at: SteadyMillis,
     /// Greatest number that each replica has confirmed.
-    confirmed: BTreeMap<NodeKey, u64>,
+    confirmed: OrderedMap<NodeKey, u64>,
     /// Third nodes that have received the target's claim.
-    informed: BTreeSet<NodeKey>,
+    informed: OrderedSet<NodeKey>,
 }
 
 #[derive(Clone, Debug)]
@@ -197,8 +198,8 @@ impl Machine {
             side: side.clone(),
             since: self.now.steady,
             received_at: self.now.steady,
-            confirmed: BTreeMap::new(),
-            informed: BTreeSet::new(),
+            confirmed: OrderedMap::new(),
+            informed: OrderedSet::new(),
         });
         self.enter(side);
     }

@@ -1,6 +1,7 @@
 //! Subcommands that report the state, and the one by which Sentinels vote.
 
 use crate::sentinel::group::Group;
+use data::ordered::ColdSort;
 use data::resp::value::Value;
 use data::value::string::parse_int;
 
@@ -88,7 +89,7 @@ pub(super) fn scripts(sentinel: &mut Sentinel, _: &[&[u8]], _: ClientId) -> Opti
 /// INFO-CACHE name ..
 pub(super) fn info_cache(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId) -> Option<Value> {
     let mut names: Vec<&[u8]> = words.to_vec();
-    names.sort_unstable();
+    names.cold_sort();
     names.dedup();
     let cache = |server: &Server| {
         let age = server

@@ -1,19 +1,18 @@
 //! What a first round learns about a whole index: the counts on which scores depend, and the terms for
 //! which patterns stand. With the counts of single parts, a ranking would depend on their number.
 
-use std::collections::BTreeMap;
-
 use super::Filter;
 use crate::Budget;
 use crate::index::Part;
 use crate::text::STEM_MARK;
+use data::ordered::OrderedMap;
 
 /// A pattern with more terms is compared with the terms of each document instead. So there is no
 /// limit at which results would be lost.
 const MAX_EXPANSIONS: usize = 1024;
 
 /// The terms of a pattern with the numbers of their documents. None if there are too many.
-pub(crate) type Expansions = Option<BTreeMap<Vec<u8>, u64>>;
+pub(crate) type Expansions = Option<OrderedMap<Vec<u8>, u64>>;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Statistics {
@@ -46,7 +45,7 @@ impl Statistics {
     pub(crate) fn new(filter: &Filter, since: Option<u64>) -> Statistics {
         Statistics {
             terms: vec![0; filter.terms.len()],
-            patterns: vec![Some(BTreeMap::new()); filter.patterns.len()],
+            patterns: vec![Some(OrderedMap::new()); filter.patterns.len()],
             since,
             ..Statistics::default()
         }

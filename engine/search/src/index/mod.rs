@@ -14,7 +14,7 @@ mod postings;
 mod tight;
 mod vectors;
 
-use std::collections::{BTreeMap, BTreeSet};
+use data::ordered::{OrderedMap, OrderedSet};
 use std::sync::Arc;
 
 use data::time::UnixMillis;
@@ -65,9 +65,9 @@ impl Garbage {
 pub struct Store {
     catalog: Arc<Catalog>,
     /// The indexes that have yet to read existing keys, each with a cursor of the caller that begins at 0.
-    pub scans: BTreeMap<Serial, u64>,
+    pub scans: OrderedMap<Serial, u64>,
     /// The number of queries, and the stamp of the last one.
-    pub(crate) uses: BTreeMap<Serial, (u64, u64)>,
+    pub(crate) uses: OrderedMap<Serial, (u64, u64)>,
     /// Number of times that all was replaced. The ids of a paused query mean nothing after that.
     pub(crate) generation: u64,
     parts: Parts,
@@ -76,9 +76,9 @@ pub struct Store {
 #[derive(Default)]
 struct Parts {
     /// An index that has had no document here has no entry.
-    all: BTreeMap<Serial, Box<Part>>,
+    all: OrderedMap<Serial, Box<Part>>,
     /// The parts that may have vectors to link.
-    linking: BTreeSet<Serial>,
+    linking: OrderedSet<Serial>,
     bytes: usize,
     scratch: Scratch,
     /// The storage of parts that have lost their last document.

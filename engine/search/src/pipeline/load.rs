@@ -7,6 +7,7 @@ use crate::filter::Filter;
 use crate::index::{EXACT_TAG, FOLDED_TAG, Part};
 use crate::schema::{Definition, Kind};
 use crate::text::{STEM_MARK, fold_case};
+use data::ordered::OrderedSet;
 
 /// The source of a column.
 #[derive(Clone, PartialEq)]
@@ -123,9 +124,8 @@ impl Loader<'_> {
     fn matched_terms(&self, hit: &Hit<'_>, work: &mut usize) -> Value {
         let words = &hit.part.words;
         *work += 300 * words.length(hit.id);
-        let all = std::collections::BTreeSet::from_iter(
-            words.occurrences(hit.id).map(|it| words.terms.get(it.term)),
-        );
+        let all =
+            OrderedSet::from_iter(words.occurrences(hit.id).map(|it| words.terms.get(it.term)));
         let matched = all.into_iter().filter(|it| {
             it.first() != Some(&STEM_MARK) && self.filter.mentions(it, self.definition.language)
         });

@@ -7,6 +7,7 @@ use crate::error::{Result, error, shown};
 use crate::filter::{Clause, bound, circle};
 use crate::pipeline::{Form, Load, Sort, Step};
 use crate::schema::Kind;
+use data::ordered::ColdSort;
 
 pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> Result<Plan> {
     let (text, definition) = (words.word()?, builder.reading.definition);
@@ -109,7 +110,7 @@ fn choose_content(builder: &mut Builder<'_>, returned: Vec<Arguments<'_>>) -> Re
             wanted.push((source, words.alias()?.unwrap_or(source)));
         }
     }
-    wanted.sort_by_key(|(_, name)| {
+    wanted.cold_sort_by_key(|(_, name)| {
         early
             .iter()
             .position(|it| it.0 == *name)

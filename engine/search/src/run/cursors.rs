@@ -1,7 +1,7 @@
 //! Cursors: queries that wait for FT.CURSOR READ. A server has one table of them, as a pool of
 //! connections may continue a cursor on any of its connections.
 
-use std::collections::BTreeMap;
+use data::ordered::OrderedMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::settings::MAX_QUERY_BYTES;
 pub(super) const MAX_OF_INDEX: usize = 128;
 
 /// Each query with the time at which it is dropped.
-type Table = BTreeMap<u64, (Box<Query>, Duration)>;
+type Table = OrderedMap<u64, (Box<Query>, Duration)>;
 
 /// The idle cursors of a server.
 #[derive(Debug, Default)]
@@ -99,6 +99,6 @@ impl Cursors {
             it.1 < now || catalog.get(it.0.plan.index.serial).is_none()
         };
         // They are freed after the lock is released.
-        let _unused = Vec::from_iter(self.table().extract_if(.., is_unused));
+        let _unused = Vec::from_iter(self.table().extract_if(is_unused));
     }
 }

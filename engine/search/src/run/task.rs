@@ -1,6 +1,7 @@
 //! A task: one round in some stores. It travels to their data for each step, and back with its results.
 
-use std::collections::{BTreeMap, VecDeque};
+use data::ordered::OrderedMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use data::time::UnixMillis;
@@ -98,7 +99,7 @@ impl Task {
     ) {
         let (own, mut others) = (
             holder(self.stores.last().copied().unwrap_or(self.home)),
-            BTreeMap::<H, Vec<u16>>::new(),
+            OrderedMap::<H, Vec<u16>>::new(),
         );
         for store in self.stores.extract_if(.., |it| holder(*it) != own) {
             others.entry(holder(store)).or_default().push(store);

@@ -6,8 +6,7 @@
 //!
 //! Invariant: adoption deletes no document, and rebuilds only indexes whose schema differs.
 
-use std::collections::BTreeMap;
-
+use data::ordered::OrderedMap;
 use data::resp::args::{Args, OwnedArgs};
 
 use super::stored::{self, Item};
@@ -60,7 +59,7 @@ impl Catalog {
             dropped: Vec::new(),
         };
         // Names and aliases are freed first, as another index may get them.
-        let by_name = BTreeMap::from_iter(wanted.iter().map(|new| (&new.name, new)));
+        let by_name = OrderedMap::from_iter(wanted.iter().map(|new| (&new.name, new)));
         for index in self.all() {
             adoption.remove_surplus(index, by_name.get(&index.definition.name).copied());
         }

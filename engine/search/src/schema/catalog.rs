@@ -1,6 +1,7 @@
 //! All definitions of a server, by name and by the prefixes of their keys.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use data::ordered::{ColdSort, OrderedMap, OrderedSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use data::value::json::path::Path;
@@ -84,12 +85,12 @@ impl Index {
 /// All indexes. Catalogs that have seen the same changes give them the same serials.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
-    indexes: BTreeMap<Serial, Arc<Index>>,
+    indexes: OrderedMap<Serial, Arc<Index>>,
     /// Names and aliases.
-    names: BTreeMap<Arc<[u8]>, Serial>,
-    prefixes: BTreeMap<Arc<[u8]>, Arc<Vec<Arc<Index>>>>,
+    names: OrderedMap<Arc<[u8]>, Serial>,
+    prefixes: OrderedMap<Arc<[u8]>, Arc<Vec<Arc<Index>>>>,
     /// Lengths that a prefix may have.
-    lengths: BTreeSet<usize>,
+    lengths: OrderedSet<usize>,
     last: Serial,
     version: Version,
 }
@@ -214,7 +215,7 @@ impl Catalog {
             self.names.entry(alias[..].into()).or_insert(index.serial);
         }
         let mut prefixes = Vec::from_iter(&definition.prefixes);
-        prefixes.sort_unstable();
+        prefixes.cold_sort();
         prefixes.dedup_by(|longer, shorter| longer.starts_with(shorter));
         for prefix in prefixes {
             self.lengths.insert(prefix.len());

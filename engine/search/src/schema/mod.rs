@@ -8,8 +8,8 @@ pub mod stored;
 mod syntax;
 mod version;
 
+use data::ordered::{OrderedMap, OrderedSet};
 use data::value::Type;
-use std::collections::{BTreeMap, BTreeSet};
 
 pub use adoption::Adoption;
 pub use catalog::{Catalog, Index, Serial};
@@ -47,7 +47,7 @@ pub struct Definition {
     /// A TEMPORARY index is dropped after this many milliseconds without use.
     pub lifetime_ms: Option<u64>,
     /// Further names of the index.
-    pub aliases: BTreeSet<Vec<u8>>,
+    pub aliases: OrderedSet<Vec<u8>>,
     pub(crate) is_json: bool,
     pub(crate) filter: Option<Vec<u8>>,
     pub(crate) language: Language,
@@ -56,10 +56,10 @@ pub struct Definition {
     pub(crate) score_field: Option<Vec<u8>>,
     pub(crate) payload_field: Option<Vec<u8>>,
     /// None for the default list.
-    pub(crate) stop_words: Option<BTreeSet<Vec<u8>>>,
+    pub(crate) stop_words: Option<OrderedSet<Vec<u8>>>,
     /// The groups of each word.
-    pub synonyms: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
-    pub(crate) hints: BTreeSet<Hint>,
+    pub synonyms: OrderedMap<Vec<u8>, Vec<Vec<u8>>>,
+    pub(crate) hints: OrderedSet<Hint>,
     /// Fields are only ever appended, so their numbers stay valid for a running query.
     pub(crate) fields: Vec<Field>,
 }

@@ -1,5 +1,6 @@
 //! HIGHLIGHT and SUMMARIZE. They divide a text into words again, so the index needs no offsets.
 
+use data::ordered::ColdSort;
 use std::cmp::Reverse;
 use std::ops::Range;
 
@@ -146,7 +147,7 @@ impl Summary {
         fragments
             .sort_by_cached_key(|it| Reverse(words[it.clone()].iter().filter(|it| it.1).count()));
         fragments.truncate(self.fragments);
-        fragments.sort_by_key(|it| it.start);
+        fragments.cold_sort_by_key(|it| it.start);
         if fragments.is_empty() {
             fragments.push(0..words.len().min(self.words));
         }

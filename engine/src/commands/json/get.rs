@@ -1,7 +1,6 @@
 //! JSON.GET and JSON.MGET: values as text.
 
-use std::collections::BTreeSet;
-
+use crate::ordered::OrderedSet;
 use smallvec::SmallVec;
 
 use super::access::{self, Done, LONG_REPLY, NO_PATH};
@@ -126,7 +125,7 @@ fn text(root: Json<'_>, paths: &[&[u8]], style: Style<'_>) -> Done<Vec<u8>> {
                 .iter()
                 .map(|text| access::path(text))
                 .collect::<Done<_>>()?;
-            let (is_legacy, mut seen) = (parsed.iter().all(Path::is_legacy), BTreeSet::new());
+            let (is_legacy, mut seen) = (parsed.iter().all(Path::is_legacy), OrderedSet::new());
             printer.begin(Kind::Object);
             for (text, path) in paths
                 .iter()

@@ -1,7 +1,5 @@
 //! DEBUG DIGEST and DEBUG DIGEST-VALUE: compare the data of two servers.
 
-use std::collections::BTreeMap;
-
 use super::debug_flags::DEBUG_FLAGS;
 use super::digest::Digest;
 use crate::command::args::Args;
@@ -12,6 +10,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Join, Run, anything};
 use crate::keyspace::entry::Entry;
 use crate::keyspace::key::Key;
+use crate::ordered::OrderedMap;
 use crate::resp::elements::{array_elements, bulk, integer};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -85,7 +84,7 @@ fn digest_shard(
 }
 
 fn join(parts: &[&[u8]], reply: &mut ReplyWriter<'_>) {
-    let mut databases: BTreeMap<u32, Digest> = BTreeMap::new();
+    let mut databases: OrderedMap<u32, Digest> = OrderedMap::new();
     for part in parts {
         for pair in array_elements(part).chunks_exact(2) {
             let db = integer(pair[0]).and_then(|db| u32::try_from(db).ok());

@@ -4,8 +4,8 @@
 //! So a command can also wait for its client. Beyond a few values in flight, its reads are deferred
 //! until the client's core has room for the reply.
 
+use crate::ordered::OrderedSet;
 use crate::value::Type;
-use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
 
@@ -67,7 +67,7 @@ pub(super) struct Reads {
     /// Sum of [`Read::unasked_bytes`].
     unasked_bytes: usize,
     /// The deferred commands, by [`Read::last_extent`].
-    deferred: BTreeSet<(Option<Extent>, u64)>,
+    deferred: OrderedSet<(Option<Extent>, u64)>,
     /// Deferred commands that the caller has yet to take.
     announced: Vec<DeferredRead>,
 }

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
 use crate::command::number::integer;
+use crate::ordered::ColdSort;
 use std::collections::BTreeSet;
 
 /// Keys for which a client gets invalidations.
@@ -138,7 +139,7 @@ impl TrackingOptions {
 
 /// The prefixes that overlap with another one. Sorting puts each right before its extensions.
 fn with_overlap(mut prefixes: Vec<&[u8]>) -> BTreeSet<&[u8]> {
-    prefixes.sort_unstable();
+    prefixes.cold_sort();
     let mut found = BTreeSet::new();
     prefixes.dedup_by(|later, kept| {
         let extends = later.starts_with(kept);

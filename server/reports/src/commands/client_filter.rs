@@ -4,8 +4,8 @@ use acl::users::Users;
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
 use engine::command::number::integer;
+use engine::ordered::OrderedMap;
 use runtime::net::PeerAddr;
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// Type of a client.
@@ -113,7 +113,7 @@ impl Condition {
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
     /// The conditions by the words that name them, so that the last of a kind counts.
-    conditions: BTreeMap<Vec<u8>, Condition>,
+    conditions: OrderedMap<Vec<u8>, Condition>,
     /// True to exclude the calling client.
     skip_me: bool,
 }
@@ -133,7 +133,7 @@ impl Filter {
 
     /// Parses pairs of name and value; ID takes several values. A user has to exist in `users`. `skip_me` is the default of SKIPME.
     pub fn read(args: &Args<'_>, users: &Users, mut skip_me: bool) -> Result<Self, CommandError> {
-        let (mut words, mut conditions) = (args.iter().peekable(), BTreeMap::new());
+        let (mut words, mut conditions) = (args.iter().peekable(), OrderedMap::new());
         while let Some(name) = words.next() {
             let (name, value) = (
                 name.to_ascii_lowercase(),

@@ -4,12 +4,13 @@ use super::incidents::{Incidents, Refusals};
 use super::{Exchange, Sources};
 use crate::info::metrics::CoreTotals;
 use crate::info::statistics::Statistics;
+use engine::ordered::OrderedMap;
 use engine::shard::Shard;
 use engine::shard::meter::Spread;
 use runtime::allocator;
 use runtime::clock::Instant;
 use runtime::load::ThreadTimes;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// Time between two readings.
@@ -153,7 +154,7 @@ fn growth(old: &[CoreReading], new: &[CoreReading], counter: fn(&CoreReading) ->
 
 /// Mean and 99th percentile of the durations between two readings.
 fn latency(old: &[CoreReading], new: &[CoreReading]) -> Option<(u64, u64)> {
-    let mut buckets = BTreeMap::<u64, u64>::new();
+    let mut buckets = OrderedMap::<u64, u64>::new();
     for &(limit, calls) in new.iter().flat_map(|core| &core.durations) {
         *buckets.entry(limit).or_default() += u64::from(calls);
     }

@@ -2,8 +2,8 @@
 
 use super::Exchange;
 use crate::info::stats::Counts;
+use engine::ordered::OrderedMap;
 use runtime::clock::Instant;
-use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::replication::state::ReplicationState;
 
@@ -25,7 +25,7 @@ engine::counters! {
 }
 
 impl Refusals {
-    pub(super) fn of(counts: &Counts, errors: &BTreeMap<String, u64>) -> Self {
+    pub(super) fn of(counts: &Counts, errors: &OrderedMap<String, u64>) -> Self {
         Refusals {
             memory: errors.get("OOM").copied().unwrap_or(0),
             unconfirmed: counts.unconfirmed_disconnections,

@@ -12,6 +12,7 @@ use cluster::sentinel::GroupSummary;
 use config::identity;
 use engine::command::id::Known;
 use engine::command::table::table;
+use engine::ordered::ColdSort;
 use replication::primary::Replica;
 use replication::replica::LinkState;
 use serde_json::{Value, json};
@@ -24,7 +25,7 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
     let report = facts.report;
     let (settings, keys) = (&report.settings, report.sum.all_databases());
     let mut warnings = Vec::from_iter(WARNINGS.iter().filter(|it| (it.applies)(facts)));
-    warnings.sort_by_key(|it| it.severity);
+    warnings.cold_sort_by_key(|it| it.severity);
     let warnings = warnings.iter().map(
         |it| json!({ "severity": it.severity.name(), "problem": it.problem, "remedy": it.present_remedy(facts) }),
     );
@@ -124,7 +125,7 @@ fn tier(report: &Report) -> Value {
 fn costly_commands(report: &Report) -> Value {
     let mut commands = Vec::from_iter(report.used_commands());
     commands.retain(|(_, it)| it.count.calls > 0);
-    commands.sort_by_key(|(_, it)| std::cmp::Reverse((it.time.total, it.count.calls)));
+    commands.cold_sort_by_key(|(_, it)| std::cmp::Reverse((it.time.total, it.count.calls)));
     commands.truncate(MOST_COSTLY_COMMANDS);
     let all = report.sum.gauges.command_time.max(1) as f64;
     Value::from_iter(commands.iter().map(|(id, command)| {
@@ -164,7 +165,7 @@ fn slow_commands(report: &Report) -> Value {
 
 fn errors(report: &Report) -> Value {
     let mut errors = Vec::from_iter(&report.sum.errors);
-    errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+    errors.cold_sort_by_key(|(_, count)| std::cmp::Reverse(**count));
     errors
         .iter()
         .map(|(code, count)| json!({ "code": readable(code.as_bytes()), "count": count }))

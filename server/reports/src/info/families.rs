@@ -1,6 +1,7 @@
 //! Metrics in Prometheus's text format 0.0.4.
 
-use std::collections::{BTreeMap, HashSet};
+use engine::ordered::OrderedMap;
+use std::collections::HashSet;
 use std::fmt::{self, Display, Write as _};
 
 /// Names and values of a sample's labels. The values may contain any text.
@@ -53,7 +54,7 @@ pub(crate) const fn counter<'a>(name: &'a str, help: &'a str) -> Family<'a> {
 /// Samples, grouped by their families as the format requires.
 #[derive(Default)]
 pub(crate) struct Families {
-    lines: BTreeMap<String, String>,
+    lines: OrderedMap<String, String>,
     series: HashSet<String>,
 }
 

@@ -6,11 +6,11 @@ use super::stats::Counts;
 use engine::command::table::CommandId;
 use engine::counters;
 use engine::keyspace::sizes::SizeCounts;
+use engine::ordered::OrderedMap;
 use engine::shard::meter::CommandTime;
 use engine::shard::stats::ShardStats;
 use engine::shard::tiering::TierFigures;
 use runtime::load::ThreadTimes;
-use std::collections::BTreeMap;
 
 counters! {
     /// Figures of one database, on one core or on all.
@@ -131,11 +131,11 @@ pub struct Metrics {
     /// By the number of the database.
     pub databases: Vec<DatabaseMetrics>,
     /// For the databases that are not empty.
-    pub key_sizes: BTreeMap<usize, SizeCounts>,
+    pub key_sizes: OrderedMap<usize, SizeCounts>,
     /// Commands that were called, refused or timed; empty if no selected section needs them.
-    pub commands: BTreeMap<CommandId, CommandMetrics>,
+    pub commands: OrderedMap<CommandId, CommandMetrics>,
     /// Number of error replies by error code.
-    pub errors: BTreeMap<String, u64>,
+    pub errors: OrderedMap<String, u64>,
     /// Counters of the shard.
     pub shard: ShardStats,
     /// Figures of its values on a disk.

@@ -5,9 +5,9 @@ use acl::log::Reason;
 use engine::command::error::CommandError;
 use engine::command::table::{CommandId, table};
 use engine::counters;
+use engine::ordered::OrderedMap;
 use engine::resp::elements::is_error;
 use engine::time::SteadyMillis;
-use std::collections::BTreeMap;
 
 counters! {
     /// Number of calls of a command, by result.
@@ -40,7 +40,7 @@ pub struct Statistics {
     /// Calls of each command, indexed by command number.
     pub by_command: Vec<CommandCount>,
     /// Number of error replies by error code.
-    pub errors: BTreeMap<String, u64>,
+    pub errors: OrderedMap<String, u64>,
 }
 
 impl Statistics {
@@ -52,7 +52,7 @@ impl Statistics {
             blocks: 0,
             over_limit: OverLimit::default(),
             by_command: vec![CommandCount::default(); table().len()],
-            errors: BTreeMap::new(),
+            errors: OrderedMap::new(),
         }
     }
 

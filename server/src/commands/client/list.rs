@@ -11,10 +11,10 @@ use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::ordered::OrderedMap;
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::{ADMIN, OWN, row};
 use reports::commands::client_filter::Filter;
-use std::collections::BTreeMap;
 
 /// CLIENT INFO
 pub(super) const INFO: Command = Command {
@@ -108,7 +108,7 @@ pub(super) fn list(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>
             describe_clients(core, &for_cores, asker)
         },
         move |_, lines: Vec<Vec<(u64, Vec<u8>)>>, reply| {
-            let lines: BTreeMap<u64, Vec<u8>> = lines.into_iter().flatten().collect();
+            let lines: OrderedMap<u64, Vec<u8>> = lines.into_iter().flatten().collect();
             let ordered: Vec<&Vec<u8>> = match &wanted {
                 Wanted::Ids(ids) => ids
                     .iter()

@@ -10,8 +10,8 @@ use engine::command::head::{Head, Route};
 use engine::command::help::{Help, session_help_row};
 use engine::command::row::{container, row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::ordered::OrderedSet;
 use engine::resp::reply::ReplyWriter;
-use std::collections::BTreeSet;
 
 /// PUBSUB
 pub(super) const PUBSUB: Command = container(
@@ -184,7 +184,7 @@ fn directories<'a>(call: &'a Call<'_>) -> impl Iterator<Item = &'a Directory> {
     remote.into_iter().chain([&process.pubsub.directory])
 }
 
-fn names(call: &Call<'_>, kind: Kind, pattern: Option<&[u8]>) -> BTreeSet<Name> {
+fn names(call: &Call<'_>, kind: Kind, pattern: Option<&[u8]>) -> OrderedSet<Name> {
     directories(call)
         .flat_map(|it| it.list(kind, pattern))
         .collect()

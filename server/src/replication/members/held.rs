@@ -7,10 +7,11 @@ use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::replication::core_state::CoreReplication;
 use engine::order::LogPosition;
+use engine::ordered::{OrderedMap, OrderedSet};
 use engine::time::SteadyMillis;
 use replication::members::reign::{Fate, ReignNumber};
 use runtime::net::ConnId;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// Sent in place of the first unconfirmed reply. The connection is closed after it: the replies to a pipeline are held as
 /// bytes, so they can't be replaced one by one.
@@ -22,7 +23,7 @@ const UNCONFIRMED: &[u8] = b"-UNCONFIRMED Too few replicas have confirmed the wr
 pub(in crate::replication) struct HeldReplies {
     queue: VecDeque<Held>,
     /// By connection: its number of entries in the queue, and the period of the last one.
-    connections: BTreeMap<ConnId, (usize, ReignNumber)>,
+    connections: OrderedMap<ConnId, (usize, ReignNumber)>,
 }
 
 /// An action on a socket, and the writes that it waits for.
@@ -59,8 +60,8 @@ impl HeldReplies {
         &mut self,
         fate: impl Fn(&Held) -> Fate,
         mut act: impl FnMut(Output),
-    ) -> BTreeSet<ConnId> {
-        let mut failed = BTreeSet::new();
+    ) -> OrderedSet<ConnId> {
+        let mut failed = OrderedSet::new();
         let decided = self.queue.iter().take_while(|it| fate(it) != Fate::Open);
         for held in self.queue.drain(..decided.count()) {
             if let Some((count, _)) = self.connections.get_mut(&held.conn) {
@@ -95,7 +96,7 @@ impl CoreReplication {
         &mut self,
         context: &mut CoreContext,
         outputs: &mut Vec<Output>,
-    ) -> BTreeSet<ConnId> {
+    ) -> OrderedSet<ConnId> {
         let shipped = context.process.storage.append_only.progress.reach().shipped;
         for output in std::mem::take(outputs) {
             let conn = output.conn();
@@ -154,9 +155,9 @@ impl CoreReplication {
         &mut self,
         context: &mut CoreContext,
         confirmed: &mut Vec<Output>,
-    ) -> BTreeSet<ConnId> {
+    ) -> OrderedSet<ConnId> {
         if self.held.is_empty() {
-            return BTreeSet::new();
+            return OrderedSet::new();
         }
         let timeout = i64::from(context.settings.replication.replicas_before_reply_timeout);
         let (me, now) = (context.me(), context.steady);
@@ -216,7 +217,7 @@ mod tests {
             sent,
             [Output::Send(one, vec![0]), Output::Send(two, vec![2])]
         );
-        assert_eq!(failed, BTreeSet::from([one]));
+        assert_eq!(failed, OrderedSet::from([one]));
         assert!(held.reign_of(one).is_none() && held.reign_of(two).is_some());
         assert!(held.release(|_| Confirmed, drop).is_empty());
         assert!(held.is_empty() && held.reign_of(two).is_none());
@@ -232,7 +233,7 @@ mod tests {
         context.connections.put(reader);
         let mut outputs = vec![Output::Send(wrote, vec![0]), Output::Send(read, vec![1])];
         let failed = replication.hold_unconfirmed(context, &mut outputs);
-        assert_eq!(failed, BTreeSet::from([wrote]));
+        assert_eq!(failed, OrderedSet::from([wrote]));
         let expected = [
             Output::Send(read, vec![1]),
             Output::Send(wrote, UNCONFIRMED.to_vec()),

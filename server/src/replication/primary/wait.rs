@@ -15,10 +15,10 @@ use crate::sessions::Connection;
 use crate::sessions::unblock::UNBLOCKED;
 use engine::order::block::Client;
 use engine::order::{LogPosition, ShardId, UnblockReason};
+use engine::ordered::OrderedMap;
 use engine::time::SteadyMillis;
 use replication::ReplicationOffset;
 use runtime::net::ConnId;
-use std::collections::BTreeMap;
 
 /// A client in WAIT.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ struct ReplicaWait {
 
 /// The clients of one core that are blocked in WAIT, by connection.
 #[derive(Debug, Default)]
-pub struct ReplicaWaits(BTreeMap<u64, ReplicaWait>);
+pub struct ReplicaWaits(OrderedMap<u64, ReplicaWait>);
 
 impl ReplicaWaits {
     /// True if no client is waiting.

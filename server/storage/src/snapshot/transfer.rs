@@ -6,13 +6,13 @@ use crate::snapshot::job::Outcome;
 use crate::snapshot::snapshot_memory::SnapshotMemory;
 use cluster::slots::{Slot, SlotSet};
 use engine::order::ShardId;
+use engine::ordered::OrderedMap;
 use engine::shard::Shard;
 use parking_lot::Mutex;
 use persistence::rdb::format::Version;
 use persistence::snapshot::chunk::{Chunk, ChunkMaker, Encoding, Outlet, Part, ROOM, Source};
 use persistence::snapshot::header::DatabaseSize;
 use runtime::allocations;
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, OnceLock};
@@ -34,7 +34,7 @@ const LARGEST_SPARE: usize = 256 << 10;
 #[derive(Clone, Debug, Default)]
 pub struct Cut {
     /// Numbers of keys and of expiring keys, by database.
-    sizes: BTreeMap<u32, (u64, u64)>,
+    sizes: OrderedMap<u32, (u64, u64)>,
     /// Number of changes since the start of the server.
     pub changes: u64,
     /// True if any hash has fields that expire.

@@ -1,6 +1,7 @@
 //! The choice of the slots to move: as few as possible, in long ranges.
 
 use cluster::slots::{Slot, SlotSet};
+use data::ordered::ColdSort;
 use std::cmp::Reverse;
 
 /// Slots to move between two primaries, which are named by their index.
@@ -16,7 +17,7 @@ pub(super) fn even_shares(owned: &[SlotSet]) -> Vec<usize> {
     let total: usize = owned.iter().map(SlotSet::len).sum();
     let mut shares = vec![total / owned.len(); owned.len()];
     let mut richest: Vec<usize> = (0..owned.len()).collect();
-    richest.sort_by_key(|at| Reverse(owned[*at].len()));
+    richest.cold_sort_by_key(|at| Reverse(owned[*at].len()));
     richest[..total % owned.len()]
         .iter()
         .for_each(|at| shares[*at] += 1);

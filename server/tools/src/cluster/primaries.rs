@@ -8,8 +8,8 @@ use crate::identity::{ATTEMPTS, reach};
 use cluster::file::NodesFile;
 use cluster::nodes::{NodeFlags, NodeId, NodeInfo};
 use cluster::slots::SlotSet;
+use data::ordered::{ColdSort, OrderedMap};
 use data::resp::value::Value;
-use std::collections::BTreeMap;
 
 pub(crate) struct Primary {
     pub(crate) id: NodeId,
@@ -29,7 +29,7 @@ pub(crate) struct Finder<'a> {
     /// The node that the first connection to `named` has reached.
     named_id: NodeId,
     /// All nodes that were seen in the cluster.
-    known: BTreeMap<NodeId, NodeInfo>,
+    known: OrderedMap<NodeId, NodeInfo>,
 }
 
 /// An entry of CLUSTER GETSLOTMIGRATIONS.
@@ -99,7 +99,7 @@ impl<'a> Finder<'a> {
         all.retain(|node| {
             !(node.is_replica() || node.slots.is_empty() && node.flags.intersects(absent))
         });
-        all.sort_by_key(|node| (node.slots.iter().next(), node.id));
+        all.cold_sort_by_key(|node| (node.slots.iter().next(), node.id));
         let connect = |node: NodeInfo| {
             let mut client = self.connect(node.id)?;
             Ok(Primary {

@@ -12,8 +12,8 @@
 mod fields;
 mod terms;
 
+use data::ordered::OrderedMap;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use super::{Clause, Filter, Proximity};
 use crate::arguments::{float, named, parsed};
@@ -30,7 +30,7 @@ const MAX_BYTES: usize = 4 << 20;
 pub(crate) struct Reading<'a> {
     pub definition: &'a Definition,
     pub dialect: u8,
-    pub parameters: BTreeMap<&'a [u8], &'a [u8]>,
+    pub parameters: OrderedMap<&'a [u8], &'a [u8]>,
     pub language: Language,
     /// True without stems and synonyms.
     pub is_verbatim: bool,
@@ -275,8 +275,8 @@ impl<'a> Parser<'a> {
     }
 
     /// Takes `=>{$name: value; ..}`, if that follows.
-    fn attributes(&mut self) -> Result<BTreeMap<Vec<u8>, Cow<'a, [u8]>>> {
-        let (start, mut attributes) = (self.at, BTreeMap::new());
+    fn attributes(&mut self) -> Result<OrderedMap<Vec<u8>, Cow<'a, [u8]>>> {
+        let (start, mut attributes) = (self.at, OrderedMap::new());
         if !(self.take("=>") && self.take("{")) {
             self.at = start;
             return Ok(attributes);

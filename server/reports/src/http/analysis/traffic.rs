@@ -3,6 +3,7 @@
 use super::TOP;
 use crate::http::status::readable;
 use engine::command::table::{CommandId, table};
+use engine::ordered::ColdSort;
 use engine::profile::{KeyUses, Ranking};
 use runtime::net::PeerAddr;
 use serde_json::{Value, json};
@@ -70,7 +71,7 @@ pub(super) fn busiest_clients(
             ));
         }
     }
-    busy.sort_by_key(|it| Reverse(it.0));
+    busy.cold_sort_by_key(|it| Reverse(it.0));
     let rate = |count: u64| (count as f64 / time.as_secs_f64()).round();
     Value::from_iter(
         busy.into_iter()

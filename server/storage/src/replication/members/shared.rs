@@ -6,13 +6,14 @@
 use super::guests::Guest;
 use super::identity::MemberFile;
 use engine::order::ShardId;
+use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
 use parking_lot::{Mutex, MutexGuard};
 use replication::ReplicationOffset;
 use replication::members::reign::{Fate, Reign, ReignNumber};
 use replication::members::{Membership, Shortage};
 use replication::restart::{Claims, ReplicaAddress};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 /// Time in milliseconds for which a member with newer data makes a primary outdated. It tries again every second.
@@ -45,11 +46,11 @@ pub struct State {
     /// State of a member without `replicas-before-reply`.
     pub guest: Option<Guest>,
     /// Connected replicas that this primary has invited.
-    pub invited: BTreeSet<u64>,
+    pub invited: OrderedSet<u64>,
     /// The current or last period as primary.
     pub reign: Option<Reign>,
     /// Cores that hold replies, and are not woken yet.
-    pub waiting: BTreeSet<ShardId>,
+    pub waiting: OrderedSet<ShardId>,
     /// Time since which this primary has too few members.
     pub short_since: Option<SteadyMillis>,
     /// The time at which a changed reason for refused writes is logged.
@@ -135,10 +136,10 @@ impl Members {
     }
 
     /// Members that can't follow this primary at present, because their data is newer.
-    pub fn ahead(&self) -> BTreeSet<ReplicaAddress> {
+    pub fn ahead(&self) -> OrderedSet<ReplicaAddress> {
         match self.is_outdated() {
             true => self.lock().ahead.replicas().cloned().collect(),
-            false => BTreeSet::new(),
+            false => OrderedSet::new(),
         }
     }
 

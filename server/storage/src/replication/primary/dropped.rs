@@ -1,15 +1,15 @@
 //! The replicas that were dropped because they can't run a write of the stream.
 
+use data::ordered::OrderedMap;
 use parking_lot::Mutex;
 use replication::primary::screen::Need;
-use std::collections::BTreeMap;
 
 /// Most dropped replicas that are remembered. Their addresses come from clients.
 const MAX_DROPPED: usize = 256;
 
 /// The dropped replicas by their addresses, each with what it lacks and the reason in words.
 #[derive(Debug, Default)]
-pub struct Dropped(Mutex<BTreeMap<String, (Need, String)>>);
+pub struct Dropped(Mutex<OrderedMap<String, (Need, String)>>);
 
 impl Dropped {
     /// Forgets another replica if there are too many. That one is dropped again if it returns.
