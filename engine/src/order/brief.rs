@@ -5,6 +5,7 @@ use super::borrowing::Errand;
 use super::core::Core;
 use crate::command::execute::key_positions;
 use crate::command::flags::{Acl, Flags};
+use crate::command::spec::Run;
 use crate::command::table::{CommandId, table};
 use crate::keyspace::key::Key;
 use crate::value::ValueRef;
@@ -29,7 +30,7 @@ impl Core {
         !saves_values && block.ops.iter().all(is_short)
     }
 
-    /// True if the command has keys, and its duration does not depend on their values, or these are small.
+    /// True for PUBLISH, and for a command with keys whose values are small or don't affect its duration.
     #[inline]
     fn is_brief_command(&self, command: CommandId, block: &Block, op: &Op) -> bool {
         let row = table().row(command);
@@ -42,7 +43,7 @@ impl Core {
             OpKind::Gather { key, .. } => is_small(&(key as usize)),
             _ => key_positions(row.keys, &args()).iter().all(is_small),
         };
-        !row.keys.is_empty() && (is_fast || are_small())
+        (!row.keys.is_empty() && (is_fast || are_small())) || matches!(row.run, Run::Publish(_))
     }
 
     /// True if the value of `key` is small, or is not on this shard.

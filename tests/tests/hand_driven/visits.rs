@@ -50,6 +50,18 @@ fn commands_on_keys_leave_the_core_asleep() {
 }
 
 #[test]
+fn a_transaction_with_publish_leaves_the_core_asleep() {
+    let mut pair = Pair::after(&[]);
+    let subscriber = pair.server.connect();
+    pair.server.ask(subscriber, "SUBSCRIBE news");
+    pair.server.let_sleep(1);
+    let replies = pair.ask("MULTI\r\nSETEX {a} 3600 done\r\nPUBLISH news stored\r\nEXEC");
+    assert!(replies.ends_with("*2\r\n+OK\r\n:1\r\n"), "{replies}");
+    assert!(pair.server.take_text(subscriber).ends_with("stored\r\n"));
+    assert!(pair.server.sleeps());
+}
+
+#[test]
 fn whole_shards_and_long_batches_wake_the_core() {
     let many = format!("MGET{}", " {a}".repeat(600));
     for line in ["KEYS *", "FLUSHALL", "INFO", &many] {
