@@ -7,6 +7,7 @@ use super::slot_keys::count_in_slot;
 use super::transfer::{Export, Import, begin_task, continue_transfer};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::pubsub::changes::{Cause, commit_changes};
 use crate::pubsub::{Kind, Ports, Scope};
 use crate::replication::replica::link::{kill_link, take_verdict};
 use crate::sessions::Hold;
@@ -379,13 +380,13 @@ fn redirect_blocked(core: &mut ServerCore, view: &View) {
 
 /// Ends the subscriptions to sharded channels of lost slots, and informs their clients.
 fn end_subscriptions(core: &mut ServerCore, is_lost: impl Fn(Slot) -> bool) {
-    let context = &mut core.context;
-    let subscribers = context
+    let subscribers = core
+        .context
         .connections
         .iter()
         .filter(|it| it.pubsub.len(Kind::ShardChannel) > 0 && !it.forwarding.is_plain());
     for conn in subscribers.map(|it| it.conn).collect::<Vec<_>>() {
-        let Some(mut client) = context.connections.take(conn) else {
+        let Some(mut client) = core.context.connections.take(conn) else {
             continue;
         };
         let channels = client.pubsub.list(Kind::ShardChannel);
@@ -393,7 +394,7 @@ fn end_subscriptions(core: &mut ServerCore, is_lost: impl Fn(Slot) -> bool) {
             let left = core
                 .pubsub
                 .unsubscribe(&mut client, Kind::ShardChannel, channel);
-            core.pubsub.commit_changes(context, &mut client);
+            commit_changes(core, &mut client, Cause::Confirmed);
             let mut bytes = Vec::new();
             let mut message = ReplyWriter::new(&mut bytes, client.protocol);
             message.push(3);
@@ -402,7 +403,7 @@ fn end_subscriptions(core: &mut ServerCore, is_lost: impl Fn(Slot) -> bool) {
             message.count(left);
             client.push_message(&bytes);
         }
-        context.mark(&mut client);
-        context.connections.put(client);
+        core.context.mark(&mut client);
+        core.context.connections.put(client);
     }
 }

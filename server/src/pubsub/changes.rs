@@ -16,8 +16,17 @@ use engine::effect::message::MessagePosition;
 use engine::order::{LogPosition, ShardId};
 use runtime::mesh::{Clock, MonotonicClock};
 
+/// The reason why a client's subscriptions change.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Cause {
+    /// A change that is confirmed to the client: SUBSCRIBE, UNSUBSCRIBE, their variants, or the loss of a channel's slot.
+    Confirmed,
+    Reset,
+    Closed,
+}
+
 impl CorePubsub {
-    /// Subscribes `connection`. Returns the number of subscriptions for the confirmation. [`Self::commit_changes`] has to follow.
+    /// Subscribes `connection`. Returns the number of subscriptions for the confirmation. [`commit_changes`] has to follow.
     pub(crate) fn subscribe(
         &mut self,
         connection: &mut Connection,
@@ -85,7 +94,7 @@ impl CorePubsub {
     }
 
     /// Puts the changes into force for all messages that are not delivered yet, whatever their positions.
-    fn commit_at_once(&mut self, context: &CoreContext, connection: &Connection) {
+    pub(super) fn commit_at_once(&mut self, context: &CoreContext, connection: &Connection) {
         for change in std::mem::take(&mut self.uncommitted) {
             context
                 .process
@@ -96,21 +105,8 @@ impl CorePubsub {
         }
     }
 
-    /// Puts the changes of one command into force, all at one position. This precedes the command's reply.
-    pub(crate) fn commit_changes(
-        &mut self,
-        context: &mut CoreContext,
-        connection: &mut Connection,
-    ) {
-        if self.uncommitted.is_empty() {
-            return;
-        }
-        if context.engine.active().len() == 1
-            && context.engine.is_unlocked()
-            && self.is_at_rest(context)
-        {
-            return self.commit_at_once(context, connection);
-        }
+    /// Puts the changes into force at one position. The client's next reply waits for the messages before it.
+    fn commit_at_position(&mut self, context: &mut CoreContext, connection: &mut Connection) {
         let changes = std::mem::take(&mut self.uncommitted);
         let directory = &context.process.pubsub.directory;
         let origin = context.me();
@@ -192,22 +188,36 @@ impl CorePubsub {
     }
 }
 
-/// Ends all subscriptions for RESET. During a slow script the client may need its connection for SCRIPT KILL, so it does not wait for
-/// the messages that the script holds back.
-pub(crate) fn reset_subscriptions(core: &mut ServerCore, connection: &mut Connection) {
-    core.pubsub.unsubscribe_from_all(connection);
-    match core.context.process.scripting.busy.origin().is_some() && !connection.pubsub.is_changing()
-    {
-        true => core.pubsub.commit_at_once(&core.context, connection),
-        false => core.pubsub.commit_changes(&mut core.context, connection),
+/// Puts the changes of one command into force together. This precedes the command's reply.
+pub(crate) fn commit_changes(core: &mut ServerCore, connection: &mut Connection, cause: Cause) {
+    let ServerCore {
+        pubsub,
+        context,
+        sessions,
+        ..
+    } = core;
+    if pubsub.uncommitted.is_empty() {
+        return;
+    }
+    let has_all_messages = context.engine.active().len() == 1
+        && context.engine.is_unlocked()
+        && pubsub.is_at_rest(context);
+    let is_urgent = match cause {
+        Cause::Confirmed => false,
+        // A slow script holds messages back, and the client may need its connection for SCRIPT KILL.
+        Cause::Reset => context.process.scripting.busy.origin().is_some(),
+        // If a transaction has killed the client, its next PUBLISH must not count it.
+        Cause::Closed => sessions.turns.is_isolated(),
+    };
+    // Even an urgent change must not overtake an earlier one of its client.
+    match has_all_messages || (is_urgent && !connection.pubsub.is_changing()) {
+        true => pubsub.commit_at_once(context, connection),
+        false => pubsub.commit_at_position(context, connection),
     }
 }
 
-/// Ends all subscriptions of a closed connection. If a transaction has killed the client, its next PUBLISH must not count it.
-pub(super) fn forget_client(core: &mut ServerCore, connection: &mut Connection) {
+/// Ends all subscriptions of a client, without confirmations.
+pub(crate) fn end_subscriptions(core: &mut ServerCore, connection: &mut Connection, cause: Cause) {
     core.pubsub.unsubscribe_from_all(connection);
-    match core.sessions.turns.is_isolated() && !connection.pubsub.is_changing() {
-        true => core.pubsub.commit_at_once(&core.context, connection),
-        false => core.pubsub.commit_changes(&mut core.context, connection),
-    }
+    commit_changes(core, connection, cause);
 }

@@ -225,10 +225,10 @@ mod tests {
             let mut client = client(context, id);
             pubsub.subscribe(&mut client, Kind::Channel, b"ab");
             pubsub.subscribe(&mut client, Kind::Pattern, b"a*");
-            pubsub.commit_changes(context, &mut client);
+            pubsub.commit_at_once(context, &client);
             if id == 1 {
                 pubsub.unsubscribe_from_all(&mut client);
-                pubsub.commit_changes(context, &mut client);
+                pubsub.commit_at_once(context, &client);
             }
             context.connections.put(client);
         }

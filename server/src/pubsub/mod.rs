@@ -37,7 +37,7 @@ pub(crate) const MODULE: Module = Module {
     publish: delivery::publish_and_deliver,
     has_work: |core| core.pubsub.batching.is_sending(),
     short_deadline: |core| core.pubsub.batching.next(),
-    client_closed: changes::forget_client,
+    client_closed: |core, client| changes::end_subscriptions(core, client, changes::Cause::Closed),
     park: |core, _| core.pubsub.stop_listening(&core.context),
     reassigned: listening::expect_arriving_clients,
     ..Module::IDLE

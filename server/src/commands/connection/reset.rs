@@ -3,7 +3,7 @@
 use super::ANYTIME;
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::forwarding::client_state::note_login;
-use crate::pubsub::changes::reset_subscriptions;
+use crate::pubsub::changes::{Cause, end_subscriptions};
 use crate::sessions::transaction::watch::end_watch;
 use engine::command::args::Args;
 use engine::command::head::{Head, Route};
@@ -43,7 +43,7 @@ pub(super) const QUIT: Command = row(
 
 fn reset(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     end_watch(&mut call.core.context, call.connection);
-    reset_subscriptions(call.core, call.connection);
+    end_subscriptions(call.core, call.connection, Cause::Reset);
     call.core
         .monitoring
         .end_monitoring(&mut call.core.context, call.connection);

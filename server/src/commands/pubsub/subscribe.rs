@@ -3,6 +3,7 @@
 use super::BASE;
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::pubsub::Kind;
+use crate::pubsub::changes::{Cause, commit_changes};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -172,9 +173,7 @@ fn end(
 }
 
 fn commit(call: &mut Call<'_>) -> Done {
-    call.core
-        .pubsub
-        .commit_changes(&mut call.core.context, call.connection);
+    commit_changes(call.core, call.connection, Cause::Confirmed);
     Ok(Answered::Unmuted)
 }
 
