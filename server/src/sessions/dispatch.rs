@@ -312,6 +312,8 @@ impl ServerCore {
                 connection.pipeline.answer_now(reply, &mut connection.out);
             }
             Answered::Later => {
+                // EXEC mutes each of its replies itself, as CLIENT REPLY may be among its commands.
+                let muted = muted && !connection.transaction.is_running();
                 connection.pipeline.wait(id, muted);
                 connection.hold = Hold::Answer;
                 self.continue_local_exec(connection);

@@ -1,7 +1,9 @@
 //! A running EXEC, whose reply is assembled from those of its commands.
 
 use super::queue::QueuedCommand;
+use crate::pubsub::gates::is_subscription;
 use engine::command::args::OwnedArgs;
+use engine::command::table::table;
 use engine::order::Exclusive;
 
 /// The relation of an EXEC to the locks of all shards.
@@ -30,11 +32,25 @@ pub(super) struct Assembly {
     pub(super) shown: usize,
     /// True if the shard's commands have run within the call of EXEC, so that no answer will arrive.
     pub(super) has_run_locally: bool,
+    /// True if EXEC began under CLIENT REPLY OFF, so that its array has no header.
+    pub(super) is_muted: bool,
     /// Arguments of EXEC.
     pub(super) exec: OwnedArgs,
 }
 
 impl Assembly {
+    /// Empties the new replies up to the index `end`, for CLIENT REPLY OFF. Confirmations of subscriptions are still sent.
+    pub(super) fn mute_until(&mut self, end: usize) {
+        let new = self.shown..end;
+        for (queued, piece) in self.queue[new.clone()].iter().zip(&mut self.pieces[new]) {
+            if let Some(reply) = piece
+                && (reply.starts_with(b"-") || !is_subscription(table().row(queued.command)))
+            {
+                reply.clear();
+            }
+        }
+    }
+
     /// Returns the index of the first missing reply.
     pub(super) fn next_missing(&self) -> Option<usize> {
         (self.shown..self.pieces.len()).find(|at| self.pieces[*at].is_none())

@@ -70,6 +70,7 @@ impl ServerCore {
             locks,
             queue: queue.commands,
             shown: 0,
+            is_muted: connection.is_muted(),
             has_run_locally: false,
             exec: OwnedArgs::copy(args),
         });

@@ -76,6 +76,7 @@ pub(super) fn run(
         locks: Locks::Unneeded,
         queue,
         shown: 0,
+        is_muted: connection.is_muted(),
         has_run_locally: true,
         exec: OwnedArgs::from_iter([&b"EXEC"[..]]),
     });

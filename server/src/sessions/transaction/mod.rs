@@ -23,6 +23,7 @@ use engine::command::flags::Flags;
 use engine::command::table::CommandId;
 use engine::order::Exclusive;
 use engine::order::core::Watching;
+use engine::session::client::options::ReplyMode;
 use engine::shard::DbIndex;
 pub(crate) use queue::{Queue, leaves_queue};
 
@@ -143,6 +144,11 @@ impl ClientTransaction {
 }
 
 impl Connection {
+    /// True under CLIENT REPLY OFF. SKIP can't apply to EXEC or its commands, as MULTI queues it.
+    fn is_muted(&self) -> bool {
+        self.options.reply_mode == ReplyMode::Off
+    }
+
     /// Begins to queue commands, after MULTI.
     pub(crate) fn begin_queue(&mut self) {
         self.transaction.state().queue = Some(Queue::default());

@@ -113,6 +113,9 @@ impl ServerCore {
                 if let Locks::Requested(locks) = assembly.locks {
                     core.context.forget_exclusive(locks);
                 }
+                if assembly.is_muted {
+                    bytes.clear();
+                }
                 core.end_exec(connection, &assembly, bytes);
             }
         });
@@ -135,17 +138,24 @@ impl ServerCore {
         while let Some(mut assembly) = connection.transaction.state().assembly.take() {
             let next = assembly.next_missing();
             let answered = next.unwrap_or(assembly.queue.len());
+            if connection.is_muted() {
+                assembly.mute_until(answered);
+            }
             self.show_queued(connection, &mut assembly, answered);
             if self.begin_step(connection, &mut assembly, next) {
                 connection.transaction.state().assembly = Some(assembly);
                 return;
             }
             let Some(piece) = next else {
-                let replies = std::mem::take(&mut assembly.pieces)
+                let replies: Vec<_> = std::mem::take(&mut assembly.pieces)
                     .into_iter()
                     .flatten()
                     .collect();
-                return self.end_exec(connection, &assembly, joined(replies));
+                let reply = match assembly.is_muted {
+                    true => replies.concat(),
+                    false => joined(replies),
+                };
+                return self.end_exec(connection, &assembly, reply);
             };
             let queued = &assembly.queue[piece];
             let command = queued.command;
