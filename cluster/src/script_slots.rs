@@ -17,6 +17,8 @@ use crate::routing::{Kind, LocalView, Spread, each_key};
 
 const NOT_LOCAL: CommandError =
     CommandError::new("ERR Script attempted to access a non local key in a cluster node");
+const UNSERVED: CommandError =
+    CommandError::new("ERR Script attempted to access a slot not served");
 const OTHER_SLOT: CommandError =
     CommandError::new("ERR Script attempted to access keys that do not hash to the same slot");
 const DOWN: CommandError =
@@ -145,6 +147,7 @@ impl ScriptSlots {
             Route::Here => {}
             Route::Refused(Refusal::Down) => return Err(DOWN),
             Route::Refused(Refusal::OnlyReads) => return Err(ONLY_READS),
+            Route::Refused(Refusal::Unserved) if (self.is_redis_8)() => return Err(UNSERVED),
             _ => return Err(NOT_LOCAL),
         }
         let first = self.first.get().unwrap_or(slot);

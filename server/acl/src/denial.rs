@@ -74,9 +74,7 @@ impl Denial {
             Denial::Command => "no permission to execute the command or subcommand",
             Denial::Database(_) => "no permission to access the database",
             Denial::Key(_) => "no permission to touch the specified keys",
-            Denial::Channel(_) => {
-                "no permission to access one of the channels used as argument to the command"
-            }
+            Denial::Channel(_) => "no permission to access one of the channels used as arguments",
         };
         format!(
             "ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is no \

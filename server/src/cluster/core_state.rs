@@ -15,7 +15,7 @@ use bus::exchange::{Asker, Duty, ToBus, ToCore};
 use bus::settings::endpoint_kind;
 use cluster::definitions::Fetch;
 use cluster::machine::{Facts, Needs, Order, SlotChange};
-use cluster::redirect::{Access, Route, Service};
+use cluster::redirect::{Access, Refusal, Route, Service};
 use cluster::routing::{LocalView, each_key};
 use cluster::slots::{Slot, SlotSet};
 use cluster::view::View;
@@ -369,7 +369,8 @@ fn redirect_blocked(core: &mut ServerCore, view: &View) {
         let mut refusal = None;
         each_key(command, args, |key| {
             if let Route::Refused(why) = view.route(Slot::of(key), access, service) {
-                refusal.get_or_insert(why);
+                // Unlike a new command, a wait in Redis hears of the failed cluster before it hears of a slot without an owner.
+                refusal.get_or_insert(if view.is_ok { why } else { Refusal::Down });
             }
         });
         refusal.map(|refusal| {
