@@ -49,6 +49,14 @@ impl HandDriven {
         })
     }
 
+    /// As [`HandDriven::new`], with room for only `flushes` flushes on the way from one core to another.
+    pub fn with_mesh_capacity(shards: u16, flushes: usize) -> Self {
+        HandDriven::start(Setup {
+            mesh_capacity: Some(flushes),
+            ..Setup::new(shards, Settings::default())
+        })
+    }
+
     fn start(setup: Setup) -> Self {
         let server = SimulatedServer::start(setup);
         server.settle();
@@ -173,6 +181,13 @@ impl HandDriven {
             server.process.threads.wake(ShardId(core));
             server.settle();
         }
+    }
+
+    /// Makes a further core hang at the beginning of its next tick. It can be borrowed until then.
+    pub fn hang_when_woken(&mut self, core: u16) {
+        self.server
+            .machine
+            .hold(CoreId(core), Some(Point::BeforeTime));
     }
 
     /// Makes a core hang when it is about to send its next messages, which have no stamp yet.

@@ -104,3 +104,27 @@ fn publishers_wait_while_a_slow_command_holds_back_a_full_queue() {
     assert_eq!(server.take_text(publisher), ":1\r\n");
     assert_eq!(server.take_text(subscriber).matches("message").count(), 17);
 }
+
+#[test]
+fn a_subscribers_reply_waits_for_the_events_of_a_lender_without_room_in_the_mesh() {
+    const FLUSHES: usize = 2;
+    let mut server = HandDriven::with_mesh_capacity(3, FLUSHES);
+    let [subscriber, writer, reader] = [(); 3].map(|()| server.connect());
+    server.ask(writer, "CONFIG SET notify-keyspace-events KA");
+    server.ask(subscriber, "SUBSCRIBE __keyspace@0__:a");
+    // The reads fill the way from the core of `a` to that of the subscriber.
+    server.hang(Some(0));
+    for _ in 0..FLUSHES {
+        assert_eq!(server.ask(reader, "GET b"), "");
+    }
+    server.hang_when_woken(2);
+    assert_eq!(server.ask(writer, "SET a 1"), "+OK\r\n");
+    server.hang(Some(2));
+    assert_eq!(server.ask(subscriber, "PING later"), "");
+    server.hang(None);
+    server.pass(20);
+    assert_eq!(
+        words(&server.take_text(subscriber)),
+        "message __keyspace@0__:a set pong later"
+    );
+}

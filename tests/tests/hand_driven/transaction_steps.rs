@@ -1,7 +1,7 @@
 //! EXEC with commands that the connection's core runs, while other clients act or its own client leaves.
 
 use config::Settings;
-use darter_tests::hand_driven::HandDriven;
+use darter_tests::hand_driven::{HandDriven, with_cold_values};
 
 #[test]
 fn a_transaction_runs_whole_after_its_client_has_left() {
@@ -110,4 +110,61 @@ fn publish_does_not_count_a_subscriber_that_its_transaction_has_killed() {
         );
         assert!(replies.ends_with("*3\r\n:1\r\n:1\r\n:0\r\n"), "{replies}");
     }
+}
+
+#[test]
+fn the_cache_of_scripts_does_not_change_during_another_clients_transaction() {
+    const LOAD: &str = "SCRIPT LOAD \"return 1\"";
+    const CALL: &str = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0";
+    for cores in [1, 3] {
+        let mut server = HandDriven::new(cores, with_cold_values(Settings::default()));
+        let [caller, operator] = [(); 2].map(|()| server.connect());
+        for (change, expected) in [(LOAD, "-NOSCRIPT"), ("SCRIPT FLUSH", ":1\r\n")] {
+            server.ask(caller, &format!("SET a {}", "x".repeat(500)));
+            server.hold_reads(true);
+            let queued = server.ask(
+                caller,
+                &format!("MULTI\r\n{CALL}\r\nGET a\r\n{CALL}\r\nEXEC"),
+            );
+            assert!(!queued.contains("*3"), "the transaction waits for the disk");
+            server.ask(operator, change);
+            server.hold_reads(false);
+            let replies = server.take_text(caller);
+            assert_eq!(replies.matches(expected).count(), 2, "{change}: {replies}");
+            assert!(!server.ask(caller, CALL).starts_with(expected), "{change}");
+        }
+    }
+}
+
+#[test]
+fn a_command_on_the_server_follows_the_transaction_that_an_earlier_watch_waits_for() {
+    let mut server = HandDriven::new(3, Settings::default());
+    let [operator, watcher] = [(); 2].map(|()| server.connect());
+    server.hang(Some(2));
+    server.ask(
+        operator,
+        "MULTI\r\nSET b 1\r\nCONFIG SET timeout 777\r\nEXEC",
+    );
+    assert_eq!(server.ask(watcher, "WATCH b\r\nCONFIG GET timeout"), "");
+    server.hang(None);
+    server.pass(20);
+    assert_eq!(
+        server.take_text(watcher),
+        "+OK\r\n*2\r\n$7\r\ntimeout\r\n$3\r\n777\r\n"
+    );
+    assert_eq!(server.ask(watcher, "MULTI\r\nEXEC"), "+OK\r\n*0\r\n");
+}
+
+#[test]
+fn a_client_that_kills_itself_gets_the_whole_reply_of_its_transaction() {
+    let mut server = HandDriven::new(3, Settings::default());
+    let client = server.connect();
+    let replies = server.ask(
+        client,
+        "MULTI\r\nCLIENT KILL TYPE normal SKIPME no\r\nINCRBY a 5\r\nEXEC\r\nINCR a",
+    );
+    assert!(replies.ends_with("*2\r\n:1\r\n:5\r\n"), "{replies}");
+    assert!(!server.is_open(client));
+    let other = server.connect();
+    assert_eq!(server.ask(other, "GET a"), "$1\r\n5\r\n");
 }
