@@ -30,6 +30,8 @@ pub use start::Node;
 pub trait LocalServer: Send + Sync {
     /// Time of the last turn of any core.
     fn last_turn(&self) -> SteadyMillis;
+    /// True if a slow command holds back so many messages for subscribers that no more should arrive.
+    fn has_full_queue(&self) -> bool;
     /// The replication offset.
     fn offset(&self) -> u64;
     /// State of the data, if the server is a replica.

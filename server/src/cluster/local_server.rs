@@ -12,6 +12,10 @@ impl LocalServer for Process {
         self.turns.latest()
     }
 
+    fn has_full_queue(&self) -> bool {
+        self.pubsub.has_full_queue()
+    }
+
     fn offset(&self) -> u64 {
         self.replication.history().offset().0
     }

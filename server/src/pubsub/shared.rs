@@ -42,8 +42,9 @@ impl SharedPubsub {
         self.listening_cores.load(Ordering::Acquire) > 0
     }
 
+    /// True if the sources of messages have to wait. All cores are woken when that ends.
     #[inline]
-    pub(super) fn has_full_queue(&self) -> bool {
+    pub(crate) fn has_full_queue(&self) -> bool {
         self.full_queues.load(Ordering::Acquire) > 0
     }
 }

@@ -551,6 +551,70 @@ fn a_flood_of_messages_reaches_another_node_in_order() {
 
 #[test]
 #[ignore = "starts processes"]
+fn messages_stay_with_their_sender_while_a_slow_script_holds_back_a_full_queue() {
+    // In MiB. That is more than the queues and the buffers of the sockets hold together.
+    const MESSAGES: usize = 80;
+    let Pair(mut sender, mut node) = Pair::start();
+    let [mut subscriber, mut slow] = [(); 2].map(|()| connect(node.address()));
+    ask(&mut subscriber, "SUBSCRIBE news");
+    until("both links are there", || {
+        ask(&mut sender.client, "CLUSTER LINKS").elements().len() == 2
+            && !sender.say("CLUSTER NODES").contains("disconnected")
+    });
+    sender.order("CONFIG SET cluster-node-timeout 600000 cluster-link-sendbuf-limit 1gb");
+    node.order("CONFIG SET cluster-node-timeout 600000 busy-reply-threshold 10");
+    flush(node.client.queue_words(&[
+        "CONFIG",
+        "SET",
+        "client-output-buffer-limit",
+        "pubsub 0 0 0",
+    ]));
+    // The transaction can only end if the waiting bus answers it.
+    slow.queue("MULTI")
+        .queue_words(&["EVAL", "while true do end", "0"]);
+    slow.queue("CLUSTER NODES")
+        .queue("EXEC")
+        .send()
+        .expect("it is connected");
+    until("the script is slow", || {
+        node.say("PING").starts_with("-BUSY")
+    });
+
+    let padding = "x".repeat(1 << 20);
+    for number in 0..MESSAGES {
+        sender.say(&format!("PUBLISH news {number}{padding}"));
+    }
+    // No event shows that a node does not read.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    let unsent = count(&mut sender.client, "memory", "mem_cluster_links");
+    assert!(unsent > 8 << 20, "{unsent}");
+    node.order("SCRIPT KILL");
+    for number in 0..MESSAGES {
+        let message = subscriber.read().expect("a message arrives");
+        assert!(text(message.elements()[2].clone()) == format!("{number}{padding}"));
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_slot_without_an_owner_has_the_errors_of_redis() {
+    let mut node = single(2);
+    node.order("CONFIG SET cluster-require-full-coverage yes");
+    let mut waiter = connect(node.address());
+    waiter.queue("BLPOP b 0").send().expect("it is connected");
+    node.until_blocked();
+    node.order(&format!("CLUSTER DELSLOTS {SLOT}"));
+    let refusal = waiter.read().expect("the wait ends").to_string();
+    assert_eq!(refusal, "-CLUSTERDOWN The cluster is down");
+    assert_eq!(node.say("GET b"), "-CLUSTERDOWN Hash slot not served");
+    until("scripts know of the loss", || {
+        node.say("EVAL return(redis.call('get','b')) 0")
+            .starts_with("-ERR Script attempted to access a slot not served")
+    });
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn scan_finds_all_keys_of_striped_shards() {
     let mut node = single(7);
     let keys: BTreeSet<String> = (0..3000).map(|number| format!("key{number}")).collect();

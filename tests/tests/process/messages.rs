@@ -1,6 +1,7 @@
 //! Messages have the order of their commands on real threads, for all subscribers and on replicas.
 
 use darter_tests::real::crowd::{ask, connect, flush};
+use darter_tests::real::filling::bytes;
 use darter_tests::real::replicas::{count, follow, until, until_linked};
 use darter_tests::real::{Client, Reply, Server};
 
@@ -184,4 +185,47 @@ fn a_subscriber_can_reset_and_kill_a_slow_script() {
         });
         assert!(flush(subscriber.queue("RESET").queue("SCRIPT KILL"))[1].is_ok());
     }
+}
+
+#[test]
+#[ignore = "starts servers"]
+fn a_replica_stops_applying_while_a_slow_script_holds_back_a_full_queue() {
+    const MESSAGES: usize = 32;
+    let primary = Server::with_options(4, &SPREAD);
+    let replica = replica_of(&primary, Server::with_options(4, &SPREAD));
+    let mut subscriber = subscriber(&replica);
+    let [mut operator, mut slow] = [(); 2].map(|()| connect(replica.address()));
+    ask(&mut operator, "CONFIG SET busy-reply-threshold 10");
+    flush(operator.queue_words(&[
+        "CONFIG",
+        "SET",
+        "client-output-buffer-limit",
+        "pubsub 0 0 0",
+    ]));
+    // The key is not on core 0, which runs the stream's PUBLISH.
+    slow.queue_words(&["EVAL_RO", "while true do end", "1", "a"])
+        .send()
+        .expect("it is connected");
+    until("the script is slow", || {
+        ask(&mut operator, "PING").to_string().starts_with("-BUSY")
+    });
+
+    let mut publisher = connect(primary.address());
+    let padding = "x".repeat(1 << 20);
+    for number in 0..MESSAGES {
+        ask(
+            &mut publisher,
+            &format!("PUBLISH changes {number}{padding}"),
+        );
+        if number < 15 {
+            assert_eq!(ask(&mut publisher, "WAIT 1 0").number(), Some(1));
+        }
+    }
+    assert_eq!(ask(&mut publisher, "WAIT 1 2000").number(), Some(0));
+    ask(&mut operator, "SCRIPT KILL");
+    for number in 0..MESSAGES {
+        let message = subscriber.read().expect("a message arrives");
+        assert!(bytes(message.elements()[2].clone()) == format!("{number}{padding}").as_bytes());
+    }
+    assert_eq!(ask(&mut publisher, "WAIT 1 0").number(), Some(1));
 }

@@ -154,6 +154,22 @@ impl Bus {
             self.tick();
         }
         news.into_iter().for_each(|news| self.serve(news));
+        let has_publications = self
+            .for_core
+            .iter()
+            .any(|message| matches!(message, ToCore::Deliver(..)));
+        self.serve_cores();
+        // Further publications stay with their senders. The cores still get answers, as the transaction that holds the queue back
+        // may be waiting for one.
+        while has_publications && self.server.has_full_queue() {
+            runtime::thread::sleep(NAP);
+            self.report_replication();
+            self.serve_cores();
+        }
+    }
+
+    /// Takes the messages of the cores, and passes on all that is due.
+    fn serve_cores(&mut self) {
         for message in self.exchange.take_for_bus() {
             self.take(message);
         }

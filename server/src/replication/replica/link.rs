@@ -227,6 +227,7 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
     followed.is_held = core.context.outgoing.is_flush_blocked
         || core.replication.awaits_any_mark()
         || followed.holds > 0
+        || core.context.process.pubsub.has_full_queue()
         || crate::tier::holds_data(&core.context)
         || core.sessions.pause.what(core.context.steady).is_some()
         || core.context.process.storage.append_only.pressure.is_full();
