@@ -126,7 +126,18 @@ pub enum Action {
         level: Level,
         /// The line.
         line: String,
-        /// The node that the line is about.
-        node: Option<NodeId>,
+        /// What the line is about.
+        subject: Option<LogSubject>,
     },
+}
+
+/// What a line of the log is about, for its fields.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LogSubject {
+    /// A node.
+    Node(NodeId),
+    /// A host whose node is unknown.
+    Peer(String),
+    /// The cluster configuration file.
+    NodesFile,
 }

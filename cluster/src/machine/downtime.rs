@@ -3,6 +3,7 @@
 use engine::time::SteadyMillis;
 
 use super::{Level, Machine};
+use crate::nodes::NodeKey;
 
 /// Time in milliseconds after which the reason is logged, and least time until a changed one is. Most starts and failovers take less.
 const FIRST_LINE: i64 = 3000;
@@ -17,6 +18,13 @@ pub(super) struct Downtime {
     reason: String,
     /// Time of the last line, or else `since`.
     logged: SteadyMillis,
+}
+
+/// Why the cluster is not ok for this node.
+pub(super) struct Reason {
+    pub(super) text: String,
+    /// The first node that the text names, or else this node.
+    pub(super) node: NodeKey,
 }
 
 impl Machine {
@@ -36,7 +44,7 @@ impl Machine {
         if pause < FIRST_LINE {
             return;
         }
-        let reason = self.reason_for_downtime();
+        let Reason { text: reason, node } = self.reason_for_downtime();
         if pause < REPETITION
             && self
                 .downtime
@@ -46,7 +54,8 @@ impl Machine {
             return;
         }
         let seconds = (now.0 - since.0) / 1000;
-        self.log(
+        self.log_about(
+            node,
             Level::Warning,
             format!("The cluster has been down for this node for {seconds} s: {reason}"),
         );

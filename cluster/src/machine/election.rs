@@ -339,7 +339,7 @@ impl Machine {
         let only_imports = slots.is_empty() && self.holds_data(from);
         if is_late || !(self.assign_older(epoch, &slots) || only_imports) {
             let line = "The slots can't be claimed any more: this node stays a replica";
-            self.log(Level::Warning, line.to_owned());
+            self.log_about(from, Level::Warning, line.to_owned());
             return self.follow(from);
         }
         self.table.set_role(NodeKey::ME, Role::Primary);

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use engine::time::{SteadyMillis, UnixMillis};
 
-use super::{Action, Level, Machine};
+use super::{Action, LogSubject, Machine};
 use crate::bus::{Frames, LinkId, Message};
 use crate::nodes::{Address, Endpoint, NodeId, NodeKey};
 
@@ -218,7 +218,7 @@ impl Machine {
                 _ => None,
             };
             let line = format!("A message on the cluster bus from {from} is ignored: {fault}");
-            self.log_for(node, Level::Warning, line);
+            self.warn_about(node.map_or(LogSubject::Peer(from), LogSubject::Node), line);
         }
     }
 

@@ -66,7 +66,7 @@ mod vote;
 use engine::random::Random;
 use engine::time::SteadyMillis;
 
-pub use action::{Action, ClientId, Level, SaveId};
+pub use action::{Action, ClientId, Level, LogSubject, SaveId};
 pub use event::{Event, Now, Replication, Stored, Sync};
 pub use members::Member;
 pub use order::{Facts, FailoverMode, Needs, Order, SlotChange};
@@ -250,7 +250,20 @@ impl Machine {
 
     /// Logs a line about a node that the table may lack.
     fn log_for(&mut self, node: Option<NodeId>, level: Level, line: String) {
-        self.out.push(Action::Log { level, line, node });
+        let subject = node.map(LogSubject::Node);
+        self.out.push(Action::Log {
+            level,
+            line,
+            subject,
+        });
+    }
+
+    fn warn_about(&mut self, subject: LogSubject, line: String) {
+        self.out.push(Action::Log {
+            level: Level::Warning,
+            line,
+            subject: Some(subject),
+        });
     }
 
     /// Id and name of a node, for the log.

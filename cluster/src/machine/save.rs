@@ -5,7 +5,7 @@
 use engine::time::SteadyMillis;
 
 use super::claim::Claim;
-use super::{Action, ClientId, Level, Machine, SaveId};
+use super::{Action, ClientId, LogSubject, Machine, SaveId};
 use crate::file::NodesFile;
 use crate::nodes::NodeKey;
 
@@ -171,7 +171,7 @@ impl Machine {
             let line = format!(
                 "The cluster's state can't be saved, so this node takes part in no election: {why}"
             );
-            self.log(Level::Warning, line);
+            self.warn_about(LogSubject::NodesFile, line);
         }
         self.saves.fault = Some(why.to_owned());
         self.view_is_old = true;

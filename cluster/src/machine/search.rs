@@ -16,7 +16,7 @@ use std::net::{IpAddr, SocketAddr};
 use engine::time::SteadyMillis;
 
 use super::links::Peer;
-use super::{Action, Level, Machine, TICK};
+use super::{Action, Level, LogSubject, Machine, TICK};
 use crate::bus::{Body, Extensions, Header, Heartbeat, LinkId, Message};
 use crate::nodes::{Address, Endpoint, Node, NodeId, NodeKey};
 use crate::slots::SlotSet;
@@ -147,7 +147,7 @@ impl Machine {
             Err(why) => {
                 if self.search.unknown.insert(host.to_owned()) {
                     let line = format!("The search for missing nodes can't resolve {host}: {why}");
-                    self.log(Level::Warning, line);
+                    self.warn_about(LogSubject::Peer(host.to_owned()), line);
                 }
             }
         }

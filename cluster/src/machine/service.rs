@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use engine::time::SteadyMillis;
 
+use super::downtime::Reason;
 use super::{Action, Level, Machine, TICK};
 use crate::nodes::NodeKey;
 use crate::slots::Slot;
@@ -289,13 +290,16 @@ impl Machine {
     }
 
     /// The reason why the cluster is not ok for this node, with the remedy.
-    pub(super) fn reason_for_downtime(&self) -> String {
-        let primaries = |is_meant: &dyn Fn(NodeKey) -> bool| {
+    pub(super) fn reason_for_downtime(&self) -> Reason {
+        let mut node = NodeKey::ME;
+        let mut primaries = |is_meant: &dyn Fn(NodeKey) -> bool| {
             let keys = self
                 .owners
                 .iter()
                 .map(|(key, _)| key)
                 .filter(|key| *key != NodeKey::ME && is_meant(*key));
+            let mut keys = keys.peekable();
+            node = keys.peek().copied().unwrap_or(node);
             keys.map(|key| self.label(key))
                 .collect::<Vec<_>>()
                 .join(", ")
@@ -311,8 +315,7 @@ impl Machine {
             .owners
             .iter()
             .filter(|(key, _)| *key == NodeKey::ME || !is_silent(*key));
-        let failed = primaries(&|key| self.table[key].is_failed());
-        if reachable.count() < self.majority() {
+        let text = if reachable.count() < self.majority() {
             format!(
                 "it reaches no majority of the primaries. Start {}, or mend the network",
                 primaries(&is_silent)
@@ -333,12 +336,16 @@ impl Machine {
             && (self.settings.require_full_coverage || self.is_forgetful())
         {
             "some slots have no known owner. redis-cli --cluster check lists them".to_owned()
-        } else if self.settings.require_full_coverage && !failed.is_empty() {
+        } else if self.settings.require_full_coverage
+            && let failed = primaries(&|key| self.table[key].is_failed())
+            && !failed.is_empty()
+        {
             format!(
                 "no replica has replaced {failed}. Start that primary, or read in the logs of its replicas what they wait for"
             )
         } else {
             "it was cut off or has just started, and waits for news of a replacement".to_owned()
-        }
+        };
+        Reason { text, node }
     }
 }

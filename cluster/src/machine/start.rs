@@ -10,7 +10,7 @@ use super::members::Members;
 use super::restart::Restart;
 use super::role::Data;
 use super::service::Service;
-use super::{Action, Epochs, Level, Machine, Now, Settings};
+use super::{Action, Epochs, Level, LogSubject, Machine, Now, Settings};
 use crate::file::NodesFile;
 use crate::nodes::{
     Endpoint, Forgotten, GroupId, Node, NodeFlags, NodeId, NodeInfo, NodeKey, Role, Table,
@@ -120,7 +120,7 @@ impl Machine {
     fn load(&mut self, file: NodesFile) {
         for flaw in &file.flaws {
             let line = format!("The cluster configuration file is read in spite of this: {flaw}");
-            self.log(Level::Warning, line);
+            self.warn_about(LogSubject::NodesFile, line);
         }
         self.epochs = Epochs {
             current: file.current_epoch,

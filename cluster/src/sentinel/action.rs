@@ -89,8 +89,8 @@ pub enum Action {
         level: Level,
         /// The text.
         line: String,
-        /// Host and port of the server or Sentinel that the line is about.
-        peer: Option<String>,
+        /// What the line is about.
+        subject: Option<LogSubject>,
     },
     /// Change the parameter `loglevel` to this valid value.
     SetLogLevel(String),
@@ -99,4 +99,15 @@ pub enum Action {
         /// Exit status.
         status: i32,
     },
+}
+
+/// What a line of the log is about, for its fields.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LogSubject {
+    /// A server or Sentinel, by its host and, if known, its port.
+    Peer(String),
+    /// A script, by its path.
+    Script(String),
+    /// The configuration file, which also holds the state.
+    Configuration,
 }

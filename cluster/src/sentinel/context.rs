@@ -7,7 +7,7 @@ use data::random::Random;
 use data::time::SteadyMillis;
 
 use super::access::Access;
-use super::action::{Action, Level};
+use super::action::{Action, Level, LogSubject};
 use super::address::Address;
 use super::event::LinkId;
 use super::names::Names;
@@ -120,7 +120,21 @@ impl Context {
 
     /// Adds a line about a peer whose `host:port` may be unknown or invalid.
     pub(super) fn log_for(&mut self, peer: Option<String>, level: Level, line: String) {
-        self.out.push(Action::Log { level, line, peer });
+        self.log_with(peer.map(LogSubject::Peer), level, line);
+    }
+
+    /// Adds a line about the configuration file.
+    pub(super) fn log_about_file(&mut self, level: Level, line: impl Into<String>) {
+        self.log_with(Some(LogSubject::Configuration), level, line.into());
+    }
+
+    /// Adds a line about any subject.
+    pub(super) fn log_with(&mut self, subject: Option<LogSubject>, level: Level, line: String) {
+        self.out.push(Action::Log {
+            level,
+            line,
+            subject,
+        });
     }
 
     /// Opens a connection.

@@ -159,7 +159,7 @@ impl Group {
             Outcome::Failed => {
                 self.ballot.leader = None;
                 let line = format!("{}: no vote, because it can't be saved", self.name);
-                cx.log(Level::Warning, line);
+                cx.log_about_file(Level::Warning, line);
             }
         }
         self.ballot.save = None;
@@ -398,7 +398,7 @@ impl Group {
                 "Next failover delay: no failover of {} in the next {seconds} s{rival}",
                 self.name
             );
-            cx.log(Level::Notice, line);
+            cx.log_about(&self.primary.address, Level::Notice, line);
         }
         is_delayed
     }

@@ -516,7 +516,7 @@ impl Group {
         }
         if failover.epoch <= self.config_epoch {
             let line = format!("{}: a newer configuration ends this failover", self.name);
-            cx.log(Level::Warning, line);
+            cx.log_about(&self.primary.address, Level::Warning, line);
             self.failover = None;
             return false;
         }
@@ -556,7 +556,7 @@ impl Group {
     pub(super) fn log_obstacles(&self, obstacles: &[(ServerId, Obstacle)], cx: &mut Context) {
         if obstacles.is_empty() {
             let line = format!("{}: no replica is known", self.name);
-            cx.log(Level::Notice, line);
+            cx.log_about(&self.primary.address, Level::Notice, line);
         }
         for (id, obstacle) in obstacles {
             if let Some(replica) = self.replica(*id) {

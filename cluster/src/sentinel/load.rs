@@ -242,7 +242,7 @@ impl Sentinel {
 
     fn warn_repeated(&mut self, name: &str, group: &str) {
         let line = format!("A repeated line `sentinel {name} {group}` is ignored");
-        self.cx.log(Level::Warning, line);
+        self.cx.log_about_file(Level::Warning, line);
     }
 }
 

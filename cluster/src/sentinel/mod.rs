@@ -56,7 +56,7 @@ use std::collections::BTreeMap;
 use data::resp::value::Value;
 use data::time::SteadyMillis;
 
-pub use action::{Action, Level};
+pub use action::{Action, Level, LogSubject};
 pub use event::{ClientId, Event, LinkId, SaveId, ScriptEnd, ScriptId};
 pub use setup::{ConfigFault, NumberedLine, Setup};
 pub use summary::{GroupSummary, SentinelInfo};
@@ -133,7 +133,7 @@ impl Sentinel {
             Event::Resolved { name, result } => {
                 if let Err(why) = &result {
                     let line = format!("Failed to resolve host name {name}: {why}");
-                    self.cx.log(Level::Warning, line);
+                    self.cx.log_for(Some(name.clone()), Level::Warning, line);
                 }
                 self.cx.names.resolved(&name, result, self.cx.now);
                 self.retry_commands(&name);
@@ -196,14 +196,14 @@ impl Sentinel {
                 cx.epoch.saved = cx.epoch.saving;
                 cx.is_id_saved = true;
                 if was_failing {
-                    cx.log(Level::Notice, "The Sentinel's state can be saved again");
+                    cx.log_about_file(Level::Notice, "The Sentinel's state can be saved again");
                 }
             }
             Some(why) if !was_failing => {
                 let line = format!(
                     "The Sentinel's state can't be saved: {why}. Until it can, this Sentinel gives no votes and leads no failover"
                 );
-                cx.log(Level::Warning, line);
+                cx.log_about_file(Level::Warning, line);
             }
             Some(_) => {}
         }

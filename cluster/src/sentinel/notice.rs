@@ -6,7 +6,7 @@
 //! Sentinel   sentinel <id> 10.0.0.9 26379 @ mymaster 10.0.0.1 6379
 //! ```
 
-use super::action::{Action, Level};
+use super::action::{Action, Level, LogSubject};
 use super::address::{Address, joined};
 use super::context::Context;
 use super::group::Group;
@@ -84,15 +84,11 @@ impl Context {
         &mut self,
         topic: Topic,
         script: Option<&str>,
-        peer: Option<&Address>,
+        subject: Option<LogSubject>,
         message: String,
     ) {
         let Topic { channel, level } = topic;
-        self.log_for(
-            peer.map(Address::to_string),
-            level,
-            format!("{channel} {message}"),
-        );
+        self.log_with(subject, level, format!("{channel} {message}"));
         if let Some(path) = script.filter(|_| level == Level::Warning) {
             let arguments = vec![channel.to_owned(), message.clone()];
             self.scripts.add(path, arguments);
@@ -118,7 +114,12 @@ impl Group {
         cx: &mut Context,
     ) {
         let script = self.options.notification_script.as_deref();
-        cx.notify(topic, script, Some(peer), message);
+        cx.notify(
+            topic,
+            script,
+            Some(LogSubject::Peer(peer.to_string())),
+            message,
+        );
     }
 
     /// Reports that the primary changes.

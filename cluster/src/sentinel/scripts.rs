@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use data::resp::value::Value;
 use data::time::SteadyMillis;
 
-use super::action::{Action, Level};
+use super::action::{Action, Level, LogSubject};
 use super::context::Context;
 use super::event::{ScriptEnd, ScriptId};
 use super::notice;
@@ -156,13 +156,15 @@ impl Context {
                     is_killed,
                 } if !*is_killed && self.now.0 - since.0 > self.periods.script_run => {
                     *is_killed = true;
-                    late.push((*id, format!("{} {pid}", job.path)));
+                    late.push((*id, job.path.clone(), *pid));
                 }
                 _ => {}
             }
         }
-        for (script, message) in late {
-            self.notify(notice::SCRIPT_TIMEOUT, None, None, message);
+        for (script, path, pid) in late {
+            let message = format!("{path} {pid}");
+            let subject = Some(LogSubject::Script(path));
+            self.notify(notice::SCRIPT_TIMEOUT, None, subject, message);
             self.out.push(Action::KillScript { script });
         }
     }
@@ -179,12 +181,13 @@ impl Context {
             ScriptEnd::Killed { signal, last_line } => (signal, 0, last_line),
         };
         let job = &mut self.scripts.jobs[at];
+        let subject = Some(LogSubject::Script(job.path.clone()));
         if (signal != 0 || code == 1) && job.attempts < ATTEMPTS {
             let delay = self.periods.script_retry;
             let delay = delay.saturating_mul(1 << (job.attempts - 1).min(ATTEMPTS));
             job.state = State::Waiting(SteadyMillis(self.now.0.saturating_add(delay)));
             let line = format!("Script {} failed and is repeated: {why}", job.path);
-            return self.log(Level::Notice, line);
+            return self.log_with(subject, Level::Notice, line);
         }
         let path = self.scripts.jobs.remove(at).map(|job| job.path);
         if signal == 0 && code == 0 {
@@ -192,12 +195,16 @@ impl Context {
         }
         let path = path.unwrap_or_default();
         if !why.is_empty() {
-            self.log(Level::Warning, format!("Script {path} failed: {why}"));
+            self.log_with(
+                subject.clone(),
+                Level::Warning,
+                format!("Script {path} failed: {why}"),
+            );
         }
         self.notify(
             notice::SCRIPT_ERROR,
             None,
-            None,
+            subject,
             format!("{path} {signal} {code}"),
         );
     }

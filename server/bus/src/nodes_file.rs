@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug)]
 pub(crate) struct NodesFile {
     /// Absolute, so that CONFIG SET dir does not separate the node from its file.
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     lock: File,
     /// True if the current file may become the copy.
     is_good: bool,

@@ -158,7 +158,7 @@ fn style() -> Style {
 }
 
 /// True if the log has Redis's format, in which text without a line prefix does no harm.
-pub(crate) fn is_legacy() -> bool {
+pub fn is_legacy() -> bool {
     style().format == LogFormat::Legacy
 }
 

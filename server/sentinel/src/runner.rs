@@ -6,7 +6,7 @@ use crate::scripts::{self, Running};
 use crate::start::Prepared;
 use crate::state_file::StateFile;
 use cluster::sentinel::{
-    Action, Event, Level, SaveId, ScriptEnd, ScriptId, Sentinel, SentinelInfo,
+    Action, Event, Level, LogSubject, SaveId, ScriptEnd, ScriptId, Sentinel, SentinelInfo,
 };
 use config::Settings;
 use config::change::{self, Access};
@@ -143,7 +143,11 @@ impl Runner {
                     running.kill();
                 }
             }
-            Action::Log { level, line, peer } => log(level, &line, peer.as_deref()),
+            Action::Log {
+                level,
+                line,
+                subject,
+            } => self.log(level, &line, subject),
             Action::SetLogLevel(level) => self.set_log_level(&level),
             Action::End { status } => std::process::exit(status),
             Action::Connect { .. }
@@ -204,13 +208,19 @@ impl Runner {
             self.written = changed.settings;
         }
     }
-}
 
-fn log(level: Level, line: &str, peer: Option<&str>) {
-    match level {
-        Level::Debug => tracing::trace!(peer, "{line}"),
-        Level::Verbose => tracing::debug!(peer, "{line}"),
-        Level::Notice => tracing::info!(peer, "{line}"),
-        Level::Warning => tracing::warn!(peer, "{line}"),
+    fn log(&self, level: Level, line: &str, subject: Option<LogSubject>) {
+        let (peer, file) = match subject {
+            Some(LogSubject::Peer(peer)) => (Some(peer), None),
+            Some(LogSubject::Script(path)) => (None, Some(path)),
+            Some(LogSubject::Configuration) => (None, Some(self.file.path().display().to_string())),
+            None => (None, None),
+        };
+        match level {
+            Level::Debug => tracing::trace!(peer, file, "{line}"),
+            Level::Verbose => tracing::debug!(peer, file, "{line}"),
+            Level::Notice => tracing::info!(peer, file, "{line}"),
+            Level::Warning => tracing::warn!(peer, file, "{line}"),
+        }
     }
 }

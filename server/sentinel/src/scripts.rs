@@ -2,10 +2,12 @@
 //!
 //! A script gets the environment and the working directory of the Sentinel, and its standard input and output. Other files are
 //! closed. Its standard error goes to a file in memory, which can't fill up like a pipe, and which a process that outlives the
-//! script may keep open. It is copied to the Sentinel's standard error afterwards.
+//! script may keep open. It is copied to the Sentinel's standard error afterwards. Plain text would break a log in
+//! logfmt or JSON, so there both streams go to that file, and become one event.
 
 use crate::orphans::{self, Awaited};
 use cluster::sentinel::ScriptEnd;
+use launch::logging;
 use parking_lot::Mutex;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::Errno;
@@ -87,7 +89,7 @@ pub(crate) fn run(
     while matches!(waitid(WaitId::Pid(pid), options), Err(Errno::INTR)) {}
     running.end();
     let status = child.wait();
-    let last_line = last_line(&mut errors);
+    let last_line = last_line(path, &mut errors);
     match status {
         Ok(status) => match status.signal() {
             Some(signal) => ScriptEnd::Killed { signal, last_line },
@@ -112,6 +114,9 @@ fn start(path: &str, arguments: &[String]) -> io::Result<((Child, Awaited), File
     let mut command = Command::new(file);
     command.arg0(path).args(arguments);
     command.stderr(errors.try_clone()?);
+    if !logging::is_legacy() {
+        command.stdout(errors.try_clone()?);
+    }
     keep_files_from_children();
     Ok((orphans::spawn(&mut command)?, errors))
 }
@@ -130,8 +135,8 @@ fn keep_files_from_children() {
     }
 }
 
-/// Copies the end of the script's standard error to that of this process, and returns its last line.
-fn last_line(errors: &mut File) -> String {
+/// Copies the end of the script's standard error to that of this process or to the log, and returns its last line.
+fn last_line(path: &str, errors: &mut File) -> String {
     let mut text = Vec::new();
     let size = errors.metadata().map_or(0, |data| data.len());
     let read = errors
@@ -140,8 +145,13 @@ fn last_line(errors: &mut File) -> String {
     if read.is_err() {
         return String::new();
     }
-    // If the terminal is gone, the text can't be shown anywhere.
-    let _ = io::stderr().write_all(&text);
+    if logging::is_legacy() {
+        // If the terminal is gone, the text can't be shown anywhere.
+        let _ = io::stderr().write_all(&text);
+    } else if !text.is_empty() {
+        let output = String::from_utf8_lossy(text.trim_ascii_end());
+        tracing::info!(file = path, "Output of the script {path}: {output}");
+    }
     let text = String::from_utf8_lossy(&text);
     let line = text.trim_end().lines().next_back().unwrap_or_default();
     line.chars()

@@ -74,6 +74,11 @@ impl StateFile {
         Ok((StateFile { file, base, saved }, lines))
     }
 
+    /// Path of the configuration file.
+    pub(crate) fn path(&self) -> &Path {
+        &self.file
+    }
+
     /// True if a part of the state is in a separate file.
     pub(crate) fn has_separate_state(&self) -> bool {
         let saved = self.saved.lock();

@@ -89,7 +89,7 @@ fn empty_and_replay(
     let then = move |core: &mut ServerCore, result: std::io::Result<Result<(), String>>| {
         let result = result.unwrap_or_else(|error| Err(format!("Can't start a thread: {error}")));
         if let Err(why) = result {
-            tracing::warn!("{why}");
+            tracing::warn!(file = %core.context.settings.append_only.appenddirname, "{why}");
             std::process::exit(1);
         }
         record_again(&mut core.context, waiting);
@@ -109,7 +109,10 @@ fn record_again(context: &mut CoreContext, waiting: Waiting) {
         let record = |_| Some(ShardTask::new(|shard: &mut Shard, _| shard.log.resume()));
         core.context.unlock_everything(locks, record, move |core| {
             core.context.process.storage.loading.end();
-            tracing::info!("Append Only File loaded by DEBUG LOADAOF");
+            tracing::info!(
+                file = %core.context.settings.append_only.appenddirname,
+                "Append Only File loaded by DEBUG LOADAOF"
+            );
             answer_loaded(&mut core.context, waiting, Ok(()));
         });
     });

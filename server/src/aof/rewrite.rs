@@ -146,7 +146,7 @@ fn open_and_begin(context: &mut CoreContext) {
         Some(Ok(())) if may_snapshot(&core.context) => begin_base(&mut core.context),
         Some(Ok(())) => schedule_rewrite(&core.context),
         Some(Err(why)) => {
-            tracing::warn!("{why}");
+            tracing::warn!(file = %core.context.settings.append_only.appenddirname, "{why}");
             end_rewrite(&mut core.context, End::Failed);
         }
         None => end_rewrite(&mut core.context, End::Failed),
@@ -278,10 +278,11 @@ fn list_and_end(context: &mut CoreContext, mark: Option<u64>, written: Result<Wh
 }
 
 fn end_rewrite(context: &mut CoreContext, end: End) {
+    let file = &context.settings.append_only.appenddirname;
     match end {
-        End::Good => tracing::info!("Background AOF rewrite finished successfully"),
-        End::Failed => tracing::warn!("Background AOF rewrite terminated with error"),
-        End::Unwanted => tracing::info!("Background AOF rewrite was given up"),
+        End::Good => tracing::info!(%file, "Background AOF rewrite finished successfully"),
+        End::Failed => tracing::warn!(%file, "Background AOF rewrite terminated with error"),
+        End::Unwanted => tracing::info!(%file, "Background AOF rewrite was given up"),
     }
     let is_begun_again = end == End::Unwanted
         && context.process.storage.append_only.phase() == Phase::Beginning

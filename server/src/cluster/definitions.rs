@@ -10,6 +10,7 @@ use crate::core::process::Process;
 use bus::definitions::read_definitions;
 use bus::exchange::ToBus;
 use cluster::definitions::{Fetch, Summary, Version};
+use cluster::nodes::NodeId;
 use config::Settings;
 use engine::command::args::OwnedArgs;
 use engine::order::ShardId;
@@ -105,8 +106,8 @@ pub(super) fn fetch(
                 Fetched::default()
             }
         };
-        adopt_indexes(core, own, fetched.indexes, move |core| {
-            add_libraries(core, fetched.libraries, then)
+        adopt_indexes(core, source, own, fetched.indexes, move |core| {
+            add_libraries(core, source, fetched.libraries, then)
         });
     };
     core.context.on_thread(work, take);
@@ -135,6 +136,7 @@ fn read(
 /// Replaces the search indexes, unless they have changed since they had the version `own`.
 fn adopt_indexes(
     core: &mut ServerCore,
+    source: NodeId,
     own: Version,
     dump: Option<Vec<Vec<u8>>>,
     then: impl FnOnce(&mut ServerCore) + 'static,
@@ -147,13 +149,17 @@ fn adopt_indexes(
     words.extend(dump.iter().map(Vec::as_slice));
     let command = own_command("_ft.adopt", DbIndex(0), &words);
     core.context
-        .run_for(Caller::default(), command, |core, reply| {
+        .run_for(Caller::default(), command, move |core, reply| {
             match integer(&reply) {
                 Some(0) => {}
                 Some(_) => {
-                    tracing::info!("The search indexes have caught up with those of the cluster")
+                    tracing::info!(
+                        node = %source,
+                        "The search indexes have caught up with those of the cluster"
+                    )
                 }
                 None => tracing::warn!(
+                    node = %source,
                     "Can't take the search indexes of the cluster: {}",
                     reply.trim_ascii_end().escape_ascii()
                 ),
@@ -164,6 +170,7 @@ fn adopt_indexes(
 
 fn add_libraries(
     core: &mut ServerCore,
+    source: NodeId,
     libraries: Vec<Arc<Library>>,
     then: impl FnOnce(&mut ServerCore) + 'static,
 ) {
@@ -187,10 +194,14 @@ fn add_libraries(
                         context
                             .engine
                             .log_under(locks, DbIndex(0), &words.as_args());
-                        tracing::info!("Copied the function library {name} from the cluster");
+                        tracing::info!(
+                            node = %source,
+                            "Copied the function library {name} from the cluster"
+                        );
                     }
                     Err(error) => {
                         tracing::warn!(
+                            node = %source,
                             "Can't copy the function library {name} from the cluster: {}",
                             error.line()
                         )

@@ -7,7 +7,7 @@ use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
 use crate::replication::members::on_primary::leave_members;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
-use crate::replication::replica::role::change_role_then;
+use crate::replication::replica::role::{Requester, change_role_then};
 use crate::sessions::pause::Reason;
 use bus::exchange::{Asker, Duty, ToBus};
 use cluster::machine::Stored;
@@ -109,7 +109,7 @@ impl CoreCluster {
         change_role_then(
             context,
             wanted,
-            "cluster".to_owned(),
+            Requester::feature("cluster"),
             Waiting::NoReply,
             |core, _| {
                 node(&mut core.cluster).end_duty(&mut core.context, Some(result));

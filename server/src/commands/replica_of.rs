@@ -1,7 +1,7 @@
 //! REPLICAOF and SLAVEOF: make this server a replica or a primary.
 
 use crate::commands::call::{Answered, Call, Done, Handler};
-use crate::replication::replica::role::change_role;
+use crate::replication::replica::role::{Requester, change_role};
 use config::topic::replication::Primary;
 use config::value::Text;
 use engine::command::args::Args;
@@ -88,10 +88,13 @@ fn replica_of(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> 
         true => None,
         false => Some(primary(args)?),
     };
-    let from = format!(
-        "id={} addr={}",
-        call.connection.id, call.connection.socket.peer
-    );
+    let from = Requester {
+        client: Some(call.connection.id),
+        text: format!(
+            "id={} addr={}",
+            call.connection.id, call.connection.socket.peer
+        ),
+    };
     crate::replication::restart::role_ordered(&mut call.core.context, wanted.is_none());
     change_role(&mut call.core.context, wanted, from, call.waiting);
     Ok(Answered::Later)

@@ -216,6 +216,7 @@ fn replay_session(core: &mut ServerCore, id: CommandId, args: &Args<'_>) {
 fn replay_failed(context: &mut CoreContext, name: &str, error: &[u8]) {
     let text = String::from_utf8_lossy(error.trim_ascii_end());
     tracing::warn!(
+        file = %context.settings.append_only.appenddirname,
         "== CRITICAL == This server is sending an error to its AOF-loading-client: '{text}' after processing the command \
          '{name}'"
     );

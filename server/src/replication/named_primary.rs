@@ -2,7 +2,7 @@
 
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
-use crate::replication::replica::role::change_role;
+use crate::replication::replica::role::{Requester, change_role};
 use config::topic::replication::Primary;
 use peers::login::{Login, shown};
 use peers::named_primary::{Answer, Inquiry, Named, leads_here};
@@ -61,7 +61,12 @@ fn take_answer(context: &mut CoreContext, inquiry: &mut Inquiry, answer: Answer)
 }
 
 fn follow_named(context: &mut CoreContext, primary: Option<Primary>) {
-    change_role(context, primary, "sentinels".to_owned(), Waiting::NoReply);
+    change_role(
+        context,
+        primary,
+        Requester::feature("sentinels"),
+        Waiting::NoReply,
+    );
 }
 
 /// Makes this server a primary if the address of its primary turns out to be its own.
@@ -73,7 +78,12 @@ fn check_address(context: &mut CoreContext, named: Named) {
     context.on_thread(work, move |core, result| {
         let is_own = match result {
             Ok(is_own) => is_own,
-            Err(error) => return tracing::warn!("Can't check the address of the primary: {error}"),
+            Err(error) => {
+                return tracing::warn!(
+                    peer = shown(&primary),
+                    "Can't check the address of the primary: {error}"
+                );
+            }
         };
         let follows = core.context.settings.replication.replicaof.as_ref() == Some(&primary);
         if is_own && follows {

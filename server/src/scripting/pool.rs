@@ -479,6 +479,7 @@ fn log_slow_script(context: &RunContext, sha: Sha) {
     };
     let millis = context.elapsed().as_millis();
     tracing::warn!(
+        script = %name,
         "Slow script detected: {name} runs for {millis} milliseconds; {command} ends it"
     );
 }

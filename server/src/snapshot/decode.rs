@@ -7,6 +7,7 @@ use persistence::snapshot::batch::{Batch, Loaded};
 use runtime::allocator::thread_allocated;
 use runtime::clock::Instant;
 use std::time::Duration;
+use storage::snapshot::loading::Input;
 
 /// Maximum duration of decoding in a tick. Clients may wait that long for a reply, but most of their commands are refused
 /// during a load anyway.
@@ -88,10 +89,22 @@ impl CoreSnapshots {
                 let batch = &mut decoding.batch;
                 let loaded = batch.load(index, shard, now, due_by, duplicates);
                 let loaded = loaded.inspect_err(|fault| {
-                    tracing::warn!("Key '{}' can't be loaded: {fault}", batch.name(index));
+                    let Input { file, peer } = loading.input();
+                    tracing::warn!(
+                        file,
+                        peer,
+                        "Key '{}' can't be loaded: {fault}",
+                        batch.name(index)
+                    );
                 })?;
                 if loaded == Loaded::Empty && loading.summary().empty < MOST_NAMED {
-                    tracing::info!("Rdb loading: skipping empty key: {}", batch.name(index));
+                    let Input { file, peer } = loading.input();
+                    tracing::info!(
+                        file,
+                        peer,
+                        "Rdb loading: skipping empty key: {}",
+                        batch.name(index)
+                    );
                 }
                 loading.count(loaded);
                 decoding.next = index + 1;

@@ -83,7 +83,10 @@ fn load_again(core: &mut ServerCore, reload: Reload, locks: Exclusive, waiting: 
                 move |core| reloaded(&mut core.context, result, waiting),
             ),
             Err(error) => {
-                tracing::warn!("Can't load: {error}");
+                tracing::warn!(
+                    file = %core.context.settings.snapshot.dbfilename,
+                    "Can't load: {error}"
+                );
                 core.context.unlock_everything(locks, |_| None, |_| ());
                 core.reply_to(waiting, |_, _| Err(CANNOT_LOAD));
             }

@@ -115,7 +115,7 @@ impl Certificates {
 
     /// Checks the expiry once a day, and the files every `tls-auto-reload-interval` seconds, on a thread.
     pub fn check_if_due(&self, settings: &Settings, threads: &Arc<Threads>) {
-        self.warn_of_expiry();
+        self.warn_of_expiry(settings);
         let interval = Duration::from_secs(settings.tls.auto_reload_interval.into());
         let Some(contexts) = self.begin_check(interval) else {
             return;
@@ -130,19 +130,29 @@ impl Certificates {
         }
     }
 
-    fn warn_of_expiry(&self) {
+    fn warn_of_expiry(&self, settings: &Settings) {
         let is_due = |it: &&mut Current| it.warned.is_none_or(|at| at.elapsed() >= DAY);
         match self.0.lock().as_mut().filter(is_due) {
             Some(current) => current.warned = Some(Instant::now()),
             None => return,
         }
         for (name, seconds) in self.remaining() {
+            let file = match name {
+                "server" => &settings.tls.cert_file,
+                "client" => &settings.tls.client_cert_file,
+                _ => &settings.tls.ca_cert_file,
+            };
+            let file = file.as_ref().map(ToString::to_string);
             match seconds.div_euclid(3600) {
                 ..0 => tracing::warn!(
+                    file,
                     "The TLS {name} certificate has expired, so peers refuse new connections: renew it"
                 ),
                 hours if hours < 24 * WARNING_DAYS => {
-                    tracing::warn!("The TLS {name} certificate expires in {hours} hours: renew it")
+                    tracing::warn!(
+                        file,
+                        "The TLS {name} certificate expires in {hours} hours: renew it"
+                    )
                 }
                 _ => {}
             }

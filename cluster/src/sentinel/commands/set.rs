@@ -92,7 +92,7 @@ fn change(group: &mut Group, name: &str, values: &[&[u8]], cx: &mut Context) -> 
             options.forget_after = at_least(0)?;
             if options.forget_after != 0 {
                 let line = "redis-sentinel can't read the configuration file any more, because `forget-after` is set";
-                cx.log(Level::Notice, line);
+                cx.log_about_file(Level::Notice, line);
             }
         }
         "notification-script" => {

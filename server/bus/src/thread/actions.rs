@@ -4,7 +4,7 @@ use super::{Bus, Orderer};
 use crate::exchange::{Duty, ToBus, ToCore};
 use crate::settings::BusSettings;
 use cluster::bus::LinkId;
-use cluster::machine::{Action, ClientId, Level, SaveId};
+use cluster::machine::{Action, ClientId, Level, LogSubject, SaveId};
 use cluster::nodes::{Address, Endpoint};
 use config::topic::replication::Primary;
 use peers::resolve::resolve;
@@ -78,14 +78,25 @@ impl Bus {
                 is_sharded,
             } => self.for_core.push(ToCore::Deliver(publication, is_sharded)),
             Action::Reply { client, reply } => self.reply(client, reply),
-            Action::Log { level, line, node } => {
-                let node = node.map(tracing::field::display);
-                match level {
-                    Level::Verbose => tracing::debug!(node, "{line}"),
-                    Level::Notice => tracing::info!(node, "{line}"),
-                    Level::Warning => tracing::warn!(node, "{line}"),
-                }
-            }
+            Action::Log {
+                level,
+                line,
+                subject,
+            } => self.log(level, &line, subject),
+        }
+    }
+
+    fn log(&self, level: Level, line: &str, subject: Option<LogSubject>) {
+        let (node, peer, file) = match subject {
+            Some(LogSubject::Node(id)) => (Some(id.to_string()), None, None),
+            Some(LogSubject::Peer(host)) => (None, Some(host), None),
+            Some(LogSubject::NodesFile) => (None, None, Some(&self.file_name)),
+            None => (None, None, None),
+        };
+        match level {
+            Level::Verbose => tracing::debug!(node, peer, file, "{line}"),
+            Level::Notice => tracing::info!(node, peer, file, "{line}"),
+            Level::Warning => tracing::warn!(node, peer, file, "{line}"),
         }
     }
 

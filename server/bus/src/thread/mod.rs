@@ -72,6 +72,8 @@ struct Bus {
     settings: BusSettings,
     sockets: Sockets,
     file: Arc<Mutex<NodesFile>>,
+    /// Path of the file for the log, which must not wait for the lock of a save.
+    file_name: String,
     role: Role,
     /// The view that the cores have.
     view: Option<Arc<View>>,
@@ -110,6 +112,7 @@ pub(super) fn run(
         machine: parts.machine,
         settings: parts.settings,
         sockets,
+        file_name: parts.file.path.display().to_string(),
         file: Arc::new(Mutex::new(parts.file)),
         role: Role::default(),
         view: None,
@@ -200,7 +203,10 @@ impl Bus {
         let links = self.sockets.traffic();
         let lagging = links.filter(|(_, traffic)| most > 0 && traffic.used as u64 > most);
         for (link, traffic) in lagging.collect::<Vec<_>>() {
+            let known = self.machine.overview(now()).links;
+            let info = known.iter().find(|info| info.link == link);
             tracing::warn!(
+                node = info.map(|info| info.node.to_string()),
                 "A link of the cluster bus is closed: {} unsent bytes exceed cluster-link-sendbuf-limit",
                 traffic.used
             );

@@ -6,7 +6,7 @@ use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::replication::members::on_primary::admit_member;
 use crate::replication::replica::drain_old_primary::await_stream_end;
-use crate::replication::replica::role::change_role_then;
+use crate::replication::replica::role::{Requester, change_role_then};
 use crate::sessions::Connection;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -104,7 +104,10 @@ fn take_over(call: &mut Call<'_>, request: Option<ResyncRequest>) -> Done {
     // that loses this one stays a primary.
     call.connection.replication.note_handover();
     let (id, conn) = (call.connection.id, call.connection.conn);
-    let from = format!("failover id={id} addr={}", call.connection.socket.peer);
+    let from = Requester {
+        client: Some(id),
+        text: format!("failover id={id} addr={}", call.connection.socket.peer),
+    };
     let then = move |core: &mut ServerCore, waiting| {
         // The replication stream that follows is no reply, but replies to earlier requests have to be sent before it.
         core.reply_to(waiting, |_, _| Ok(()));

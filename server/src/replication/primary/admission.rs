@@ -70,7 +70,7 @@ impl CoreReplication {
         drop(primary);
         let supply = match older.is_empty() {
             true => supply,
-            false => supply_older(context, id, older),
+            false => supply_older(context, id, introduction.name(), older),
         };
         if let Some(link) = &mut connection.replication.replica {
             link.screen = Screen::new(&introduction, matches!(supply, Supply::Nothing));

@@ -12,15 +12,21 @@ use storage::replication::primary::link::{Reader, Supply};
 use storage::replication::primary::pipe::{Ending, Pipe, PipeWriter};
 
 /// Sends the replica `id` of this core older parts of the stream. The backlog follows.
-pub(super) fn supply_older(context: &mut CoreContext, id: ReplicaId, older: Vec<Older>) -> Supply {
+pub(super) fn supply_older(
+    context: &mut CoreContext,
+    id: ReplicaId,
+    name: String,
+    older: Vec<Older>,
+) -> Supply {
     let pipe = Arc::new(Pipe::new(context.process.storage.clone(), Ending::Stream));
     pipe.open(std::iter::once((id, context.me())));
     let reader = Reader {
         pipe: pipe.clone(),
         id,
     };
-    let read =
-        move |process: &Process| copy_older(&*process.storage.disk, &older, PipeWriter::new(pipe));
+    let read = move |process: &Process| {
+        copy_older(&*process.storage.disk, &older, &name, PipeWriter::new(pipe))
+    };
     context.on_thread(read, |_, result| _ = thread_result(result));
     Supply::Before(reader)
 }

@@ -339,7 +339,8 @@ impl CoreReplication {
                     Ending::Size(size),
                 ));
                 open_pipe(context, &sync.members, &pipe);
-                let copy = move |_: &_| copy_file(size, file, PipeWriter::new(pipe));
+                let path = context.settings.snapshot.dbfilename.as_path().to_owned();
+                let copy = move |_: &_| copy_file(&path, size, file, PipeWriter::new(pipe));
                 // Without a thread the pipe is broken, so its readers' connections are closed.
                 context.on_thread(copy, |_, result| _ = thread_result(result));
             }

@@ -51,6 +51,7 @@ pub(super) fn load_beside(
     let began = Began::now(size.unwrap_or(0));
     let loading = &context.process.storage.loading;
     loading.begin(began, Destination::Stage { serves });
+    loading.set_peer(primary_address(context));
     let settings = Arc::clone(&context.settings);
     let work = move |process: &Process| {
         let size = size.unwrap_or(u64::MAX);

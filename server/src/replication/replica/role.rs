@@ -116,11 +116,29 @@ impl CoreReplication {
     }
 }
 
-/// REPLICAOF: follows the primary `wanted`, or becomes a primary if None. `from` names the requesting client in the log.
+/// Who has requested a change of the role, for the log.
+#[derive(Clone)]
+pub(crate) struct Requester {
+    /// The ID, if it is a client.
+    pub(crate) client: Option<u64>,
+    pub(crate) text: String,
+}
+
+impl Requester {
+    /// A feature of this server.
+    pub(crate) fn feature(name: &str) -> Self {
+        Requester {
+            client: None,
+            text: name.to_owned(),
+        }
+    }
+}
+
+/// REPLICAOF: follows the primary `wanted`, or becomes a primary if None.
 pub(crate) fn change_role(
     context: &mut CoreContext,
     wanted: Option<Primary>,
-    from: String,
+    from: Requester,
     waiting: Waiting,
 ) {
     change_role_then(context, wanted, from, waiting, ServerCore::reply_ok);
@@ -130,7 +148,7 @@ pub(crate) fn change_role(
 pub(crate) fn change_role_then(
     context: &mut CoreContext,
     wanted: Option<Primary>,
-    from: String,
+    from: Requester,
     waiting: Waiting,
     then: impl FnOnce(&mut ServerCore, Waiting) + 'static,
 ) {
@@ -150,12 +168,13 @@ pub(crate) fn change_role_then(
 fn begin_requested_change(
     core: &mut ServerCore,
     wanted: Option<Primary>,
-    from: &str,
+    requester: &Requester,
 ) -> RoleChange {
+    let Requester { client, text: from } = requester;
     if wanted.is_none()
         && let Err(error) = check_promotion(core)
     {
-        tracing::warn!("{}", error.line());
+        tracing::warn!(client, "{}", error.line());
         return RoleChange::Refused(error);
     }
     let followed = core.replication.followed.as_ref();
@@ -164,6 +183,7 @@ fn begin_requested_change(
     if wanted.is_some() && *present == wanted && !is_halted {
         tracing::info!(
             peer = primary_address(&core.context),
+            client,
             "REPLICAOF would result into synchronization with the master we are already connected with. No operation \
              performed."
         );
@@ -174,12 +194,14 @@ fn begin_requested_change(
             let peer = shown(primary);
             tracing::info!(
                 peer,
+                client,
                 "REPLICAOF {peer} enabled (user request from '{from}')"
             );
         }
         None if present.is_some() => {
             tracing::info!(
                 peer = primary_address(&core.context),
+                client,
                 "MASTER MODE enabled (user request from '{from}')"
             );
         }

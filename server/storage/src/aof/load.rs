@@ -168,6 +168,7 @@ fn load_listed(loader: &Loader<'_>, manifest: &Manifest, end: &mut LogEnd) -> Re
             is_last: last.as_deref() == Some(&file.name),
             json_source,
         };
+        loader.storage.loading.set_file(file_loader.path);
         file_loader.load(end)?;
         // Counts the whole file as loaded, for the progress in INFO.
         let size = loader

@@ -3,7 +3,7 @@
 use crate::Storage;
 use crate::functions::read_library;
 use crate::log::json_source::Author;
-use crate::snapshot::loading::{Began, Destination, Summary};
+use crate::snapshot::loading::{Began, Destination, Input, Summary};
 use crate::snapshot::long_values::LongValues;
 use config::Settings;
 use engine::command::error::CommandError;
@@ -86,6 +86,7 @@ pub fn load_front(
     path: &Path,
     duplicates: Duplicates,
 ) -> Result<Brought, LoadFault> {
+    loader.storage.loading.set_file(path);
     let size = loader.storage.disk.size(path)?;
     let source = loader.storage.disk.open(path)?;
     let brought = load_keys(loader, source, size, duplicates)?;
@@ -119,7 +120,7 @@ pub fn load_keys(
         })
     });
     match &result {
-        Ok(_) => tell(storage.loading.summary()),
+        Ok(_) => tell(storage.loading.summary(), storage.loading.input()),
         Err(_) => storage.loading.give_up(),
     }
     result
@@ -165,7 +166,7 @@ fn take_functions(
     added.map_err(library_fault)
 }
 
-fn tell(summary: Summary) {
+fn tell(summary: Summary, Input { file, peer }: Input) {
     let Summary {
         kept,
         expired,
@@ -173,10 +174,16 @@ fn tell(summary: Summary) {
     } = summary;
     if empty > 0 {
         tracing::info!(
+            file,
+            peer,
             "Done loading RDB, keys loaded: {kept}, keys expired: {expired}, empty keys skipped: {empty}."
         );
     } else {
-        tracing::info!("Done loading RDB, keys loaded: {kept}, keys expired: {expired}.");
+        tracing::info!(
+            file,
+            peer,
+            "Done loading RDB, keys loaded: {kept}, keys expired: {expired}."
+        );
     }
 }
 
@@ -212,6 +219,7 @@ impl<'p> Router<'p> {
         mut reader: SnapshotReader<R>,
         mut long: LongValues<'_, '_>,
     ) -> Result<Brought, LoadFault> {
+        let Input { file, peer } = self.loader.storage.loading.input();
         let mut dropped = std::collections::HashSet::new();
         loop {
             let (mut full, mut is_within_value) = (None, false);
@@ -222,7 +230,7 @@ impl<'p> Router<'p> {
                     if self.brought.author.of_stream() == Source::ValkeyJson
                         && let Some(warning) = stored_rounding(&key.key, key.layout, key.value)
                     {
-                        tracing::warn!("{warning}");
+                        tracing::warn!(file, peer, "{warning}");
                     }
                     let partition = self.loader.partitioning.of_key(&key.key);
                     let is_whole = key.portion == Portion::Whole;
@@ -240,7 +248,11 @@ impl<'p> Router<'p> {
                 Record::Aux(name, text) => self.aux(&name, &text, reader.version()),
                 Record::Dropped(what, _) => {
                     if dropped.insert(what.clone()) {
-                        tracing::warn!("The snapshot contains {what}, which this server drops");
+                        tracing::warn!(
+                            file,
+                            peer,
+                            "The snapshot contains {what}, which this server drops"
+                        );
                     }
                 }
                 Record::Indexes(all) => self.send_indexes(&all)?,
@@ -272,6 +284,7 @@ impl<'p> Router<'p> {
     }
 
     fn send_indexes(&mut self, definitions: &[Definition]) -> Result<(), LoadFault> {
+        let Input { file, peer } = self.loader.storage.loading.input();
         let mut catalog = Catalog::default();
         for definition in definitions {
             catalog
@@ -279,6 +292,8 @@ impl<'p> Router<'p> {
                 .map_err(|why| LoadFault::Indexes(why.0))?;
             if let Err(why) = definition.check_support() {
                 tracing::warn!(
+                    file,
+                    peer,
                     "Some queries of the index \"{}\" will fail: {}",
                     definition.name.escape_ascii(),
                     why.0
@@ -338,18 +353,24 @@ impl<'p> Router<'p> {
         let text = String::from_utf8_lossy(text);
         self.brought.position.take(name, &text);
         self.brought.author.take(name, &text, format);
+        let Input { file, peer } = self.loader.storage.loading.input();
         match name {
             b"redis-ver" | b"valkey-ver" => {
-                tracing::info!("Loading RDB produced by version {text}")
+                tracing::info!(file, peer, "Loading RDB produced by version {text}")
             }
             b"ctime" => {
                 let now = unix_now().0 / 1000;
                 let age = now.saturating_sub(text.parse().unwrap_or_default());
-                tracing::info!("RDB age {} seconds", age.max(0));
+                tracing::info!(file, peer, "RDB age {} seconds", age.max(0));
             }
             b"used-mem" => {
                 let bytes: f64 = text.parse().unwrap_or_default();
-                tracing::info!("RDB memory usage when created {:.2} Mb", bytes / 1048576.0);
+                tracing::info!(
+                    file,
+                    peer,
+                    "RDB memory usage when created {:.2} Mb",
+                    bytes / 1048576.0
+                );
             }
             _ => {}
         }

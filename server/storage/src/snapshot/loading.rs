@@ -10,6 +10,7 @@ use persistence::snapshot::batch::{Batch, Duplicates, Loaded};
 use runtime::clock::{Instant, unix_now};
 use runtime::thread::Condvar;
 use std::collections::VecDeque;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ pub struct Loading {
     /// Time when loading started. `None` while nothing is loaded.
     since: Mutex<Option<Instant>>,
     began: Mutex<Option<Began>>,
+    input: Mutex<Input>,
     queues: Box<[Mutex<VecDeque<Batch>>]>,
     /// Bytes of the batches that are queued or being decoded.
     waiting: AtomicUsize,
@@ -65,6 +67,15 @@ pub enum Destination {
         /// True if clients are served from the old data meanwhile.
         serves: bool,
     },
+}
+
+/// What a load reads, as fields for the log.
+#[derive(Clone, Debug, Default)]
+pub struct Input {
+    /// Path of the file.
+    pub file: Option<String>,
+    /// Address of the primary, if the data comes straight from its socket.
+    pub peer: Option<String>,
 }
 
 /// Start and size of a load.
@@ -114,6 +125,7 @@ impl Loading {
             phase: AtomicU8::new(Phase::Idle as u8),
             since: Mutex::default(),
             began: Mutex::default(),
+            input: Mutex::default(),
             queues: (0..cores).map(|_| Mutex::default()).collect(),
             waiting: AtomicUsize::new(0),
             fault: Mutex::default(),
@@ -192,6 +204,22 @@ impl Loading {
             Destination::Stage { serves: true } => Phase::Beside,
             _ => Phase::Alone,
         });
+    }
+
+    /// What is being read, or was read last.
+    pub fn input(&self) -> Input {
+        self.input.lock().clone()
+    }
+
+    /// Notes that the data comes from this file from now on.
+    pub(crate) fn set_file(&self, path: &Path) {
+        let file = Some(path.display().to_string());
+        *self.input.lock() = Input { file, peer: None };
+    }
+
+    /// Notes that the data comes from the socket of this primary from now on.
+    pub fn set_peer(&self, peer: Option<String>) {
+        *self.input.lock() = Input { file: None, peer };
     }
 
     /// Prepares for the keys of a snapshot: resets their counters and sets the handling of keys that exist already.

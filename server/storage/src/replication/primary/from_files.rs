@@ -5,17 +5,21 @@ use persistence::disk::Disk;
 use replication::trail::Older;
 use std::io;
 use std::io::{Read, Write};
+use std::path::Path;
 
 /// Bytes read from the file at once.
 const BLOCK: usize = 256 << 10;
 /// Empty line. It counts as a byte of the stream, but is no command.
 const SILENCE: u8 = b'\n';
 
-/// Sends older parts of the stream to a replica. After an error the pipe is broken.
-pub fn copy_older(disk: &dyn Disk, older: &[Older], mut pipe: PipeWriter) {
+/// Sends older parts of the stream to the replica `peer`. After an error the pipe is broken.
+pub fn copy_older(disk: &dyn Disk, older: &[Older], peer: &str, mut pipe: PipeWriter) {
     if let Err(error) = copy(disk, older, &mut pipe).and_then(|()| pipe.finish()) {
         // The connection is closed as the pipe is broken. The replica reconnects and gets what is available then.
-        tracing::warn!("Can't read old parts of the stream for a replica: {error}");
+        tracing::warn!(
+            peer,
+            "Can't read old parts of the stream for a replica: {error}"
+        );
     }
 }
 
@@ -35,8 +39,8 @@ fn copy(disk: &dyn Disk, older: &[Older], pipe: &mut PipeWriter) -> io::Result<(
     Ok(())
 }
 
-/// Sends a file to replicas. After an error the pipe is broken.
-pub fn copy_file(size: u64, file: Box<dyn Read + Send>, mut pipe: PipeWriter) {
+/// Sends a file, which was opened as `path`, to replicas. After an error the pipe is broken.
+pub fn copy_file(path: &Path, size: u64, file: Box<dyn Read + Send>, mut pipe: PipeWriter) {
     let copy = || {
         let mut block = vec![0; BLOCK];
         let mut file = file.take(size);
@@ -56,6 +60,6 @@ pub fn copy_file(size: u64, file: Box<dyn Read + Send>, mut pipe: PipeWriter) {
     };
     let result = copy();
     if let Err(error) = result.and_then(|()| pipe.finish()) {
-        tracing::warn!("Read error sending DB to replica: {error}");
+        tracing::warn!(file = %path.display(), "Read error sending DB to replica: {error}");
     }
 }
