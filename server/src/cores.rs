@@ -8,6 +8,7 @@ use crate::sentinel::core_state::begin_sentinel;
 use config::Settings;
 use config::topic::threads::IoBackend;
 use engine::order::ShardId;
+use launch::Ended;
 use launch::listeners::sockets::Opened;
 use parking_lot::Mutex;
 use runtime::event_loop::{Backend, CoreHandles, CoreSpec, run_cores};
@@ -62,7 +63,7 @@ impl RunningCores {
         process: &Arc<Process>,
         settings: &Arc<Settings>,
         parts: Parts,
-    ) -> Result<(Self, StoredData), String> {
+    ) -> Result<(Self, StoredData), Ended> {
         let spec = core_spec(process.threads.cores, settings)?;
         process.replication.following.set_starting(true);
         process.balance.start(process, settings);
@@ -71,7 +72,8 @@ impl RunningCores {
         let (recovery, member) = match parts.sentinel {
             Some(_) => (Recovery::Nothing, None),
             None => (
-                Recovery::choose(&process.storage, settings)?,
+                Recovery::choose(&process.storage, settings)
+                    .map_err(|why| Ended::bad_file(&settings.append_only.appenddirname, why))?,
                 FormerMember::take(&process.storage, settings)?,
             ),
         };
@@ -132,9 +134,14 @@ impl StoredData {
     ///
     /// # Errors
     /// As [`Recovery::run`].
-    pub fn load(self, process: &Arc<Process>, settings: &Settings) -> Result<(), String> {
+    pub fn load(self, process: &Arc<Process>, settings: &Settings) -> Result<(), Ended> {
         let is_from_log = matches!(self.recovery, Recovery::Log(_));
-        self.recovery.run(&process.loader(settings), self.member)?;
+        let loaded = self.recovery.run(&process.loader(settings), self.member);
+        loaded.map_err(|why| match process.storage.loading.input().file {
+            Some(file) => Ended::BadFile { file, why },
+            // Only the append-only directory can fail before a file is read.
+            None => Ended::bad_file(&settings.append_only.appenddirname, why),
+        })?;
         process.replication.following.set_starting(false);
         if let Some(bus) = &process.cluster {
             bus.check_loaded_keys(&process.threads, is_from_log);

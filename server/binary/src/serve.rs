@@ -33,21 +33,19 @@ pub(crate) fn serve(mut launched: Launched) -> ExitCode {
             tracing::warn!("Darter is now ready to exit, bye bye...");
             ExitCode::SUCCESS
         }
-        Err(why) => {
-            tracing::warn!("{why}");
-            Ended::Failed(why).report()
-        }
+        Err(ended) => ended.report(),
     }
 }
 
-fn run(launched: &mut Launched) -> Result<(), String> {
+fn run(launched: &mut Launched) -> Result<(), Ended> {
     let sentinel = launched.sentinel.take();
     let is_sentinel = sentinel.is_some();
     let mut settings = match is_sentinel {
         true => sentinel::core_settings(&launched.loaded.settings),
         false => launched.loaded.settings.clone(),
     };
-    let users = start::users(&settings, &launched.loaded.deferred.users)?;
+    let users = start::users(&settings, &launched.loaded.deferred.users)
+        .map_err(|why| users_failed(&settings, why))?;
     let cores = match settings.threads.cores {
         0 => automatic_cores(available_cores()),
         cores => cores,
@@ -122,7 +120,14 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     if !is_sentinel {
         remove_unfinished(&process, &settings);
     }
-    ended
+    Ok(ended?)
+}
+
+fn users_failed(settings: &Settings, why: String) -> Ended {
+    match settings.security.aclfile.is_empty() {
+        true => Ended::Failed(why),
+        false => Ended::bad_file(&settings.security.aclfile, why),
+    }
 }
 
 fn new_process(

@@ -54,6 +54,8 @@ pub(crate) fn launch(
     };
     let mut loaded = load::load(&sources, &mut io::stdin().lock())
         .map_err(|fault| Ended::Failed(fault.to_string()))?;
+    // Failures have the format of the log from here on, although the log begins later.
+    logging::configure(&loaded.settings.general);
     let failed = |fault: Fatal| Ended::Failed(fault.to_string());
     config::identity::report_version(loaded.settings.general.redis_version);
     commands::register_renamed(&loaded.deferred.renamed_commands, mode).map_err(failed)?;
@@ -64,13 +66,13 @@ pub(crate) fn launch(
     }
     resolve_sentinel_file(&mut loaded.settings);
     // A Sentinel's scripts may have paths relative to this directory.
-    loaded.settings.general.dir.enter().map_err(Ended::Failed)?;
+    loaded.settings.general.dir.enter()?;
     let sentinel = match sources.is_sentinel {
         true => {
             // SAFETY: there is one thread, as the module requires.
-            unsafe { sentinel::end_with_parent() }.map_err(Ended::Failed)?;
+            unsafe { sentinel::end_with_parent() }?;
             logging::set_role(logging::Role::Sentinel);
-            Some(sentinel::prepare(&loaded).map_err(Ended::Failed)?)
+            Some(sentinel::prepare(&loaded)?)
         }
         false => None,
     };
@@ -78,7 +80,7 @@ pub(crate) fn launch(
     let child = child.map(|file| {
         sentinel::ChildSentinel::check(file.as_path(), &loaded.settings, server::http::check_child)
     });
-    let child = child.transpose().map_err(Ended::Failed)?;
+    let child = child.transpose()?;
     // SAFETY: there is one thread, as the module requires.
     let prepared = unsafe { launch::prepare(&loaded.settings, Mapping::survive_fault) }?;
     title::show(&loaded.settings, loaded.source.title());

@@ -9,6 +9,7 @@ use cluster::machine::{Action, ClientId, Event, Facts, Machine, Order, Start};
 use cluster::nodes::Endpoint;
 use config::Settings;
 use engine::order::ShardId;
+use launch::Ended;
 use launch::listeners::sockets::open_for_thread;
 use runtime::threads::Threads;
 use std::sync::{Arc, mpsc};
@@ -30,13 +31,15 @@ impl Node {
     pub fn prepare(
         settings: &mut Settings,
         seed: u64,
-    ) -> Result<Option<(Node, Arc<Exchange>)>, String> {
+    ) -> Result<Option<(Node, Arc<Exchange>)>, Ended> {
         if !settings.cluster.enabled {
             return Ok(None);
         }
         let port = bus_port(settings)?;
+        let path = &settings.cluster.config_file;
+        let bad_file = |why| Ended::bad_file(path, why);
         let (file, start) =
-            NodesFile::open(settings.cluster.config_file.as_path(), settings.tls.cluster)?;
+            NodesFile::open(path.as_path(), settings.tls.cluster).map_err(bad_file)?;
         let listeners = open_for_thread(port, settings).map_err(|why| {
             format!(
                 "{} This is the port of the cluster bus: see cluster-port.",
@@ -68,7 +71,7 @@ impl Node {
             file,
         };
         if is_new {
-            save_identity(&mut parts)?;
+            save_identity(&mut parts).map_err(bad_file)?;
         }
         Ok(Some((Node(parts), exchange)))
     }

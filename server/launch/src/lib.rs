@@ -44,19 +44,30 @@ pub struct Prepared {
 pub enum Ended {
     /// It was only asked for this text, for standard output; exit status 0.
     Answered(String),
-    /// It failed with this message, for standard error; exit status 1.
+    /// It failed with this message, for the log and standard error; exit status 1.
     Failed(String),
+    /// As [`Ended::Failed`], because of a file.
+    BadFile {
+        /// Path of the file or directory.
+        file: String,
+        /// The message.
+        why: String,
+    },
 }
 
-impl fmt::Display for Ended {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Answered(text) | Self::Failed(text) => f.write_str(text),
-        }
+impl From<String> for Ended {
+    fn from(why: String) -> Self {
+        Self::Failed(why)
     }
 }
 
 impl Ended {
+    /// A failure because of `file`.
+    pub fn bad_file(file: &impl fmt::Display, why: String) -> Self {
+        let file = file.to_string();
+        Self::BadFile { file, why }
+    }
+
     /// Prints the text and returns the exit status.
     pub fn report(&self) -> std::process::ExitCode {
         use io::Write;
@@ -64,13 +75,12 @@ impl Ended {
         match self {
             Self::Answered(text) => {
                 let _ = writeln!(io::stdout(), "{text}");
-                std::process::ExitCode::SUCCESS
+                return std::process::ExitCode::SUCCESS;
             }
-            Self::Failed(text) => {
-                let _ = writeln!(io::stderr(), "{text}");
-                std::process::ExitCode::FAILURE
-            }
+            Self::Failed(why) => logging::report_failure(why, None),
+            Self::BadFile { file, why } => logging::report_failure(why, Some(file)),
         }
+        std::process::ExitCode::FAILURE
     }
 }
 

@@ -162,6 +162,25 @@ pub fn is_legacy() -> bool {
     style().format == LogFormat::Legacy
 }
 
+/// Logs why the process fails, and writes it to standard error, too. A container collects both streams together, so with logfmt or
+/// JSON standard error gets a line of that format, and only if standard output has not got it.
+pub(crate) fn report_failure(why: &str, file: Option<&str>) {
+    tracing::warn!(file, "{why}");
+    let mut line = String::new();
+    if is_legacy() {
+        line = format!("{why}\n");
+    } else if TARGET.get() != Some(&Target::Stdout) || filter() < LevelFilter::WARN {
+        let field = file.map(|file| Field {
+            name: "file",
+            value: Value::Text(file.to_owned()),
+        });
+        // Writing to a String can't fail.
+        let _ = line_of_now(Level::WARN, &why, field.as_slice()).write(&mut line, &style());
+    }
+    // If the terminal is gone, the text can't be shown anywhere.
+    let _ = io::stderr().write_all(line.as_bytes());
+}
+
 /// Writes the line of a warning to `output`, without allocating memory.
 pub(crate) fn write_warning(
     output: &mut dyn fmt::Write,

@@ -8,6 +8,7 @@ use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::filling::bytes;
 use darter_tests::real::harm::{filtered, killed_after, limited};
 use darter_tests::real::replicas::{count, follow, info, until};
+use darter_tests::real::watched::Watcher;
 use darter_tests::real::{
     Client, Reply, Scene, Server, free_address, named, run_to_end, run_words, tool,
 };
@@ -386,6 +387,15 @@ fn a_json_log_has_only_objects_and_names_peers_clients_and_files() {
     let synced = event(&scene, "primary", "Synchronization with replica");
     assert_eq!(synced["peer"], replica.address().to_string());
 
+    let loaded = event(&scene, "replica", "Done loading RDB");
+    assert!(loaded["file"].is_string(), "{loaded}");
+    let mut operator = connect(replica.address());
+    assert!(ask(&mut operator, "REPLICAOF NO ONE").is_ok());
+    assert_eq!(
+        event(&scene, "replica", "MASTER MODE")["client"].as_i64(),
+        ask(&mut operator, "CLIENT ID").number()
+    );
+
     let mut client = connect(primary.address());
     ask(
         &mut client,
@@ -420,4 +430,101 @@ fn the_format_of_the_log_changes_at_run_time() {
     let log = read(&scene, "log");
     assert!(regex::Regex::new(line).unwrap().is_match(&log), "{log}");
     assert!(!ask(&mut client, "CONFIG SET log-format xml").is_ok());
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_failed_start_writes_only_json_and_its_reason_once() {
+    let scene = Scene::new("json-failure");
+    std::fs::write(scene.path("bad"), "nonsense\n").expect("there is room");
+    std::fs::create_dir(scene.path("aof")).expect("there is room");
+    std::fs::copy(scene.path("bad"), scene.path("aof/appendonly.aof.manifest")).expect("it exists");
+    let node = format!(
+        "--cluster-enabled yes --cluster-config-file bad --bind 127.0.0.1 --port {} --cluster-port {}",
+        free_address().port(),
+        free_address().port()
+    );
+    for (options, reason, file) in [
+        ("--dbfilename bad", "Fatal error", Some("bad")),
+        ("--dbfilename bad --logfile log", "Fatal error", Some("bad")),
+        (
+            "--dbfilename bad --loglevel nothing",
+            "Fatal error",
+            Some("bad"),
+        ),
+        (
+            "--appendonly yes --appenddirname aof",
+            "manifest",
+            Some("aof"),
+        ),
+        ("--aclfile bad", "ACL", Some("bad")),
+        (&node, "cluster config", Some("bad")),
+        ("--rename-command nothing other", "No such command", None),
+    ] {
+        let dir = scene.path("");
+        let mut words = vec!["--dir", &dir, "--log-format", "json"];
+        words.extend(options.split(' '));
+        let (status, output) = run_to_end(&words);
+        std::fs::write(scene.path("output"), &output).expect("there is room");
+        let mut found = events(&scene, "output");
+        found.retain(|event| event["message"].to_string().contains(reason));
+        assert_eq!((status, found.len()), (1, 1), "{options}: {output}");
+        assert_eq!(found[0]["file"].as_str(), file, "{options}: {output}");
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn the_json_log_of_a_sentinel_names_peers_and_scripts() {
+    let scene = Scene::new("json-sentinel");
+    let server = Server::start(1);
+    let script = scene.path("notify");
+    std::fs::write(&script, "#!/bin/sh\necho one\necho two >&2\nexit 2\n").expect("there is room");
+    let mode = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    std::fs::set_permissions(&script, mode).expect("the test owns it");
+    let lines = format!(
+        "log-format json\nlogfile {}\nsentinel monitor group 127.0.0.1 {} 1\nsentinel notification-script group {script}\n",
+        scene.path("log"),
+        server.address().port()
+    );
+    std::fs::write(scene.path("sentinel.conf"), lines).expect("there is room");
+    let _sentinel = Watcher::Darter.start(&scene.path("sentinel.conf"));
+
+    let monitored = event(&scene, "log", "+monitor");
+    assert_eq!(monitored["peer"], server.address().to_string());
+    assert_eq!(monitored["role"], "sentinel");
+    let output = format!("Output of the script {script}: one\ntwo");
+    for beginning in [&output, "Script ", "-script-error"] {
+        assert_eq!(event(&scene, "log", beginning)["file"], script);
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn soak_the_json_log_of_a_cluster_names_the_node_that_is_missing() {
+    let scene = Scene::new("json-cluster");
+    let start = |name: &str, bus: u16| {
+        let log = scene.path(name);
+        let options = format!(
+            "--log-format json --cluster-enabled yes --cluster-port {bus} --cluster-node-timeout 1000"
+        );
+        let options = options.split(' ').chain(["--logfile", &log]);
+        Server::with_options(1, &Vec::from_iter(options))
+    };
+    let bus = free_address().port();
+    let owner = start("owner", bus);
+    let other = start("other", free_address().port());
+    let mut client = connect(owner.address());
+    assert!(ask(&mut client, "CLUSTER ADDSLOTSRANGE 0 16383").is_ok());
+    let id = String::from_utf8(bytes(ask(&mut client, "CLUSTER MYID"))).expect("UTF-8");
+    let mut client = connect(other.address());
+    let meet = format!("CLUSTER MEET 127.0.0.1 {} {bus}", owner.address().port());
+    assert!(ask(&mut client, &meet).is_ok());
+    event(&scene, "other", "Cluster state changed: ok");
+
+    owner.kill();
+    assert_eq!(
+        event(&scene, "other", "The cluster has been down")["node"],
+        id
+    );
 }
