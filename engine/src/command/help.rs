@@ -2,7 +2,7 @@
 
 use super::flags::{Acl, Flags};
 use super::head::{Head, Route};
-use super::spec::{Arity, Command, Docs, Handler, Run, SessionHandler};
+use super::spec::{Arity, Command, Docs, Handler, HandlerKind, Run, SessionHandler};
 use crate::resp::reply::ReplyWriter;
 
 /// Command row for a container's HELP, with the container's group, its first version and its ACL category. `handler` calls
@@ -29,7 +29,11 @@ pub const fn help_row(
 /// The lines of a HELP subcommand for [`help`], which take the place of a handler in the row of a session command.
 pub struct Help(pub &'static [&'static str]);
 
-impl SessionHandler for Help {}
+impl SessionHandler for Help {
+    fn kind(&self) -> HandlerKind {
+        HandlerKind::Help
+    }
+}
 
 /// As [`help_row`] without a category, for a HELP that runs as a session command.
 pub const fn session_help_row(

@@ -244,7 +244,31 @@ pub type Handler =
 /// Handler of a command that runs on the core of the client's connection. It may need types that the engine does
 /// not know. Therefore each crate implements this trait for its own type of handlers, and the server converts a handler back to that
 /// type before it calls it.
-pub trait SessionHandler: Any + Sync {}
+pub trait SessionHandler: Any + Sync {
+    /// The variant that stands for this type, and for no other.
+    fn kind(&self) -> HandlerKind;
+}
+
+/// The types of [`SessionHandler`]. A new type adds a variant, so that the server compiles only once it can call that type.
+#[derive(Clone, Copy, Debug)]
+pub enum HandlerKind {
+    /// Needs the core.
+    OnCore,
+    /// The lines of a HELP.
+    Help,
+    /// Needs only its arguments.
+    Stateless,
+    /// Needs the options of the client.
+    OnOptions,
+    /// Needs the parameters.
+    OnSettings,
+    /// Needs the users.
+    OnUsers,
+    /// Needs the records of slow commands and events.
+    OnRecords,
+    /// Needs the figures of all cores.
+    OnReport,
+}
 
 /// Parses a query on a shard, which has the definitions of the indexes.
 pub type BeginQuery =

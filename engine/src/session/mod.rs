@@ -11,7 +11,7 @@ pub mod module;
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::spec::SessionHandler;
+use crate::command::spec::{HandlerKind, SessionHandler};
 use crate::resp::reply::ReplyWriter;
 
 /// Result of a handler that has written its reply, unless it fails.
@@ -20,4 +20,8 @@ pub type Done = Result<(), CommandError>;
 /// Handler that needs nothing but its arguments, as its row names it: `Run::Session(&Stateless(count))`.
 pub struct Stateless(pub fn(&Args<'_>, &mut ReplyWriter<'_>) -> Done);
 
-impl SessionHandler for Stateless {}
+impl SessionHandler for Stateless {
+    fn kind(&self) -> HandlerKind {
+        HandlerKind::Stateless
+    }
+}

@@ -2,13 +2,17 @@
 
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Route};
-use engine::command::spec::{Arity, Command, Docs, Run, SessionHandler};
+use engine::command::spec::{Arity, Command, Docs, HandlerKind, Run, SessionHandler};
 use engine::command::table::install;
 use engine::command::traits::{Channels, Databases};
 
 struct NoHandler;
 
-impl SessionHandler for NoHandler {}
+impl SessionHandler for NoHandler {
+    fn kind(&self) -> HandlerKind {
+        HandlerKind::OnCore
+    }
+}
 
 const fn row(name: &'static str) -> Command {
     Command {

@@ -8,7 +8,7 @@ use config::commands::OnSettings;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::help::{Help, help};
-use engine::command::spec::{Run, SessionHandler};
+use engine::command::spec::{HandlerKind, Run, SessionHandler};
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
 use engine::session::Stateless;
@@ -73,7 +73,11 @@ type Function = fn(&mut Call<'_>, &Args<'_>, &mut ReplyWriter<'_>) -> Done;
 /// Result of a handler. An error becomes the reply.
 pub(crate) type Done = Result<Answered, CommandError>;
 
-impl SessionHandler for Handler {}
+impl SessionHandler for Handler {
+    fn kind(&self) -> HandlerKind {
+        HandlerKind::OnCore
+    }
+}
 
 impl Call<'_> {
     /// Runs a session command.
@@ -87,8 +91,7 @@ impl Call<'_> {
         let Run::Session(handler) = row.run else {
             unreachable!("{} is no session command", row.name())
         };
-        let handler: &dyn Any = handler;
-        match handler.downcast_ref() {
+        match (handler as &dyn Any).downcast_ref() {
             Some(Handler(run)) => run(self, args, reply),
             None => self.run_without_core(command, handler, args, reply),
         }
@@ -99,54 +102,74 @@ impl Call<'_> {
     fn run_without_core(
         &mut self,
         command: CommandId,
-        handler: &dyn Any,
+        handler: &dyn SessionHandler,
         args: &Args<'_>,
         reply: &mut ReplyWriter<'_>,
     ) -> Done {
         let context = &self.core.context;
         let (process, settings, now) = (&context.process, &context.settings, context.now);
-        if let Some(Help(lines)) = handler.downcast_ref() {
-            let container = table().row(table().parent(command).unwrap_or(command));
-            help(&container.name().to_string().to_uppercase(), lines, reply);
-        } else if let Some(Stateless(run)) = handler.downcast_ref() {
-            run(args, reply)?;
-        } else if let Some(OnOptions(run)) = handler.downcast_ref() {
-            run(&mut self.connection.options, args, reply)?;
-        } else if let Some(OnSettings(run)) = handler.downcast_ref() {
-            run(settings, args, reply)?;
-        } else if let Some(OnUsers(run)) = handler.downcast_ref() {
-            let call = AclCall {
-                users: &context.users.users,
-                shared: &process.acl,
-                settings,
-                user: self.connection.login.user(),
-                db: self.connection.db,
-                now,
-            };
-            run(&call, args, reply)?;
-        } else if let Some(OnRecords(run)) = handler.downcast_ref() {
-            let call = RecordsCall {
-                records: &process.records,
-                threads: &process.threads,
-                settings,
-                now,
-            };
-            run(&call, args, reply)?;
-        } else {
-            let handler = handler.downcast_ref();
-            let &OnReport {
-                with_commands,
-                write,
-            } = handler.expect("each type of session handlers has a branch");
-            let args = OwnedArgs::copy(args);
-            return Ok(self.ask_all(
-                move |core| core_metrics(core, with_commands),
-                move |core, cores, reply| {
-                    write(&info_report(core, cores), &args.as_args(), reply);
-                    Ok(())
-                },
-            ));
+        match handler.kind() {
+            HandlerKind::OnCore => unreachable!("`run` calls these handlers"),
+            HandlerKind::Help => {
+                let Help(lines) = concrete(handler);
+                let container = table().row(table().parent(command).unwrap_or(command));
+                help(&container.name().to_string().to_uppercase(), lines, reply);
+            }
+            HandlerKind::Stateless => {
+                let Stateless(run) = concrete(handler);
+                run(args, reply)?;
+            }
+            HandlerKind::OnOptions => {
+                let OnOptions(run) = concrete(handler);
+                run(&mut self.connection.options, args, reply)?;
+            }
+            HandlerKind::OnSettings => {
+                let OnSettings(run) = concrete(handler);
+                run(settings, args, reply)?;
+            }
+            HandlerKind::OnUsers => {
+                let OnUsers(run) = concrete(handler);
+                let call = AclCall {
+                    users: &context.users.users,
+                    shared: &process.acl,
+                    settings,
+                    user: self.connection.login.user(),
+                    db: self.connection.db,
+                    now,
+                };
+                run(&call, args, reply)?;
+            }
+            HandlerKind::OnRecords => {
+                let OnRecords(run) = concrete(handler);
+                let call = RecordsCall {
+                    records: &process.records,
+                    threads: &process.threads,
+                    settings,
+                    now,
+                };
+                run(&call, args, reply)?;
+            }
+            HandlerKind::OnReport => {
+                let &OnReport {
+                    with_commands,
+                    write,
+                } = concrete(handler);
+                let args = OwnedArgs::copy(args);
+                return Ok(self.ask_all(
+                    move |core| core_metrics(core, with_commands),
+                    move |core, cores, reply| {
+                        write(&info_report(core, cores), &args.as_args(), reply);
+                        Ok(())
+                    },
+                ));
+            }
         }
         Ok(Answered::Now)
     }
+}
+
+/// Converts a handler back to the type of its kind.
+fn concrete<T: SessionHandler>(handler: &dyn SessionHandler) -> &T {
+    let handler: &dyn Any = handler;
+    handler.downcast_ref().expect("each kind has one type")
 }

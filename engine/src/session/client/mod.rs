@@ -9,7 +9,7 @@ pub mod tracking;
 use crate::command::args::Args;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::Head;
-use crate::command::spec::{Arity, Command, Docs, SessionHandler};
+use crate::command::spec::{Arity, Command, Docs, HandlerKind, SessionHandler};
 use crate::resp::reply::ReplyWriter;
 use crate::session::Done;
 use options::ClientOptions;
@@ -17,7 +17,11 @@ use options::ClientOptions;
 /// Handler that reads or changes the options of its client.
 pub struct OnOptions(pub fn(&mut ClientOptions, &Args<'_>, &mut ReplyWriter<'_>) -> Done);
 
-impl SessionHandler for OnOptions {}
+impl SessionHandler for OnOptions {
+    fn kind(&self) -> HandlerKind {
+        HandlerKind::OnOptions
+    }
+}
 
 /// Flags of subcommands for any user.
 pub const LOCAL: Flags = Flags::NOSCRIPT.union(Flags::LOADING).union(Flags::STALE);

@@ -14,7 +14,7 @@ use crate::users::Users;
 use config::Settings;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
-use engine::command::spec::SessionHandler;
+use engine::command::spec::{HandlerKind, SessionHandler};
 use engine::resp::reply::ReplyWriter;
 use engine::session::Done;
 use engine::shard::DbIndex;
@@ -47,4 +47,8 @@ pub struct AclCall<'a> {
 /// Handler of such a subcommand.
 pub struct OnUsers(pub fn(&AclCall<'_>, &Args<'_>, &mut ReplyWriter<'_>) -> Done);
 
-impl SessionHandler for OnUsers {}
+impl SessionHandler for OnUsers {
+    fn kind(&self) -> HandlerKind {
+        HandlerKind::OnUsers
+    }
+}

@@ -8,7 +8,7 @@ pub mod shutdown;
 use crate::Settings;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
-use engine::command::spec::SessionHandler;
+use engine::command::spec::{HandlerKind, SessionHandler};
 use engine::resp::reply::ReplyWriter;
 use engine::session::Done;
 
@@ -21,4 +21,8 @@ pub const ADMIN: Flags = Flags::ADMIN
 /// Handler that needs only the parameters.
 pub struct OnSettings(pub fn(&Settings, &Args<'_>, &mut ReplyWriter<'_>) -> Done);
 
-impl SessionHandler for OnSettings {}
+impl SessionHandler for OnSettings {
+    fn kind(&self) -> HandlerKind {
+        HandlerKind::OnSettings
+    }
+}

@@ -11,7 +11,7 @@ use crate::info::Report;
 use crate::records::Records;
 use config::Settings;
 use engine::command::args::Args;
-use engine::command::spec::SessionHandler;
+use engine::command::spec::{HandlerKind, SessionHandler};
 use engine::resp::reply::ReplyWriter;
 use engine::session::Done;
 use engine::time::UnixMillis;
@@ -39,7 +39,11 @@ pub struct RecordsCall<'a> {
 /// Handler of such a command.
 pub struct OnRecords(pub fn(&RecordsCall<'_>, &Args<'_>, &mut ReplyWriter<'_>) -> Done);
 
-impl SessionHandler for OnRecords {}
+impl SessionHandler for OnRecords {
+    fn kind(&self) -> HandlerKind {
+        HandlerKind::OnRecords
+    }
+}
 
 /// Handler that runs when the server has collected the figures of all cores.
 pub struct OnReport {
@@ -49,4 +53,8 @@ pub struct OnReport {
     pub write: fn(&Report, &Args<'_>, &mut ReplyWriter<'_>),
 }
 
-impl SessionHandler for OnReport {}
+impl SessionHandler for OnReport {
+    fn kind(&self) -> HandlerKind {
+        HandlerKind::OnReport
+    }
+}
