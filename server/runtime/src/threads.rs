@@ -1,6 +1,7 @@
 //! State that all threads of one server share: memory counts, thread pools, latency events, and the means to wake a core.
 //! A background thread, such as the AOF writer, gets [`Threads`] instead of the server's whole state.
 
+use engine::time::UnixMillis;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -9,7 +10,6 @@ use engine::order::{CoreSet, ShardId};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::allocations::Allocations;
-use crate::clock::unix_now;
 use crate::latency::{Latency, Sample};
 use crate::workers::Workers;
 
@@ -94,10 +94,10 @@ impl Threads {
         self.latency.lock()
     }
 
-    /// Records an event of LATENCY that has just ended.
-    pub fn note_latency(&self, event: &'static str, took: Duration) {
+    /// Records an event of LATENCY that has ended at `now`.
+    pub fn note_latency(&self, event: &'static str, took: Duration, now: UnixMillis) {
         let sample = Sample {
-            time: unix_now().seconds(),
+            time: now.seconds(),
             millis: took.as_millis() as u64,
         };
         self.latency().add(event, sample);

@@ -4,7 +4,6 @@ use super::to_micros;
 use crate::core::context::CoreContext;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
-use runtime::latency::Sample;
 use std::time::Duration;
 
 /// Records a command if it reached the threshold.
@@ -35,11 +34,9 @@ pub(crate) fn end_timing(context: &CoreContext, event: &'static str, began: Opti
 pub(crate) fn note_latency(context: &CoreContext, event: &'static str, micros: u64) {
     let took = Duration::from_micros(micros);
     if context.settings.slow_log.is_latency_event(took) {
-        let (time, millis) = (context.now.0 / 1000, micros / 1000);
         context
             .process
             .threads
-            .latency()
-            .add(event, Sample { time, millis });
+            .note_latency(event, took, context.now);
     }
 }

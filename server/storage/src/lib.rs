@@ -26,8 +26,10 @@ use crate::snapshot::saves::Saves;
 use crate::tier::shared::SharedTier;
 use engine::time::UnixMillis;
 use persistence::disk::{Disk, RealDisk};
+use runtime::clock::unix_now;
 use runtime::threads::Threads;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The state that the threads of this crate share with the cores.
 pub struct Storage {
@@ -57,6 +59,13 @@ impl Storage {
             tier: SharedTier::default(),
             replication: Arc::new(ReplicationState::new(threads.clone(), run_id)),
             threads,
+        }
+    }
+
+    /// Records an operation on the AOF for LATENCY, if it reached the threshold.
+    pub(crate) fn note_latency(&self, event: &'static str, took: Duration) {
+        if self.append_only.settings().slow_log.is_latency_event(took) {
+            self.threads.note_latency(event, took, unix_now());
         }
     }
 

@@ -31,11 +31,7 @@ impl TimedDisk {
     fn time<T>(&self, event: &'static str, work: impl FnOnce(&dyn Disk) -> T) -> T {
         let began = Instant::now();
         let result = work(self.disk());
-        let settings = self.storage.append_only.settings();
-        let took = began.elapsed();
-        if settings.slow_log.is_latency_event(took) {
-            self.storage.threads.note_latency(event, took);
-        }
+        self.storage.note_latency(event, began.elapsed());
         result
     }
 }

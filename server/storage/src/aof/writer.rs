@@ -277,13 +277,6 @@ impl Writer {
         self.settings().append_only.appendfsync == AppendFsync::Always
     }
 
-    /// Reports the duration of an operation to LATENCY.
-    fn note_latency(&self, event: &'static str, took: Duration) {
-        if self.settings().slow_log.is_latency_event(took) {
-            self.storage.threads.note_latency(event, took);
-        }
-    }
-
     fn settings(&self) -> Arc<Settings> {
         self.storage.append_only.settings()
     }

@@ -148,7 +148,8 @@ impl Writer {
         }
         if is_needed {
             if self.syncs_always() {
-                self.note_latency("aof-fsync-always", began.elapsed());
+                self.storage
+                    .note_latency("aof-fsync-always", began.elapsed());
             }
             self.announce_group_commit();
             self.sync_went_well();

@@ -148,8 +148,8 @@ impl Writer {
             } else {
                 "aof-write-alone"
             };
-            self.note_latency(kind, took);
-            self.note_latency("aof-write", took);
+            self.storage.note_latency(kind, took);
+            self.storage.note_latency("aof-write", took);
         }
     }
 }
