@@ -18,7 +18,6 @@ use runtime::net::NetDriver;
 use runtime::park::Waker;
 use runtime::threads::WakeCore;
 use std::sync::Arc;
-use std::time::Duration;
 use storage::replication::members::identity::{FormerMember, record_stop};
 use storage::snapshot::recovery::Recovery;
 use storage::tier::file::ShardFile;
@@ -153,8 +152,7 @@ impl StoredData {
 fn core_spec(cores: u16, settings: &Settings) -> Result<CoreSpec, String> {
     let mut spec =
         CoreSpec::new(cores).map_err(|error| format!("Can't prepare the cores: {error}"))?;
-    let seconds = u64::from(settings.network.tcp_keepalive);
-    spec.net.keepalive = (seconds > 0).then(|| Duration::from_secs(seconds));
+    spec.net.keepalive = settings.network.keepalive();
     spec.net.warn = |line| tracing::warn!("{line}");
     spec.backend = match settings.threads.io_backend {
         IoBackend::Auto => Backend::Auto,

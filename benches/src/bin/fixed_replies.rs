@@ -25,7 +25,7 @@ fn main() -> Result<(), Failure> {
             .ok_or(format!("{name} is missing"))
     };
     let address = SocketAddr::new(flag("--bind")?.parse()?, flag("--port")?.parse()?);
-    let listener = Arc::new(socket::open_tcp(address, BACKLOG)?);
+    let listener = Arc::new(socket::open_tcp(address, BACKLOG, None)?);
     let server = move |_| FixedReplies {
         listener: listener.clone(),
         inputs: Vec::new(),

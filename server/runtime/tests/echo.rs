@@ -147,11 +147,11 @@ fn serve() {
         Mode::Echo
     };
     let port = std::env::var("PORT").map_or(0, |port| port.parse().unwrap());
-    let first = socket::open_tcp(([127, 0, 0, 1], port).into(), 511).unwrap();
+    let first = socket::open_tcp(([127, 0, 0, 1], port).into(), 511, None).unwrap();
     let addr = std::net::TcpListener::from(first.try_clone().unwrap())
         .local_addr()
         .unwrap();
-    let others = (1..cores).map(|_| socket::open_own_tcp(addr, 511).unwrap());
+    let others = (1..cores).map(|_| socket::open_own_tcp(addr, 511, None).unwrap());
     let mut seats: Vec<_> = [first]
         .into_iter()
         .chain(others)

@@ -150,8 +150,7 @@ impl ServerCore {
         }
         let context = &mut self.context;
         if change.settings.network.tcp_keepalive != context.settings.network.tcp_keepalive {
-            let seconds = u64::from(change.settings.network.tcp_keepalive);
-            self.reconfigured.keepalive = Some((seconds > 0).then(|| Duration::from_secs(seconds)));
+            self.reconfigured.keepalive = Some(change.settings.network.keepalive());
         }
         self.reconfigured.revision = change.revision;
         self.pubsub.set_notices_aside(context);

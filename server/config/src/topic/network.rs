@@ -2,6 +2,7 @@
 
 use super::{NATURAL, PORT};
 use crate::value::{FileMode, Kind, Reason, Text, Value, ValueLine};
+use std::time::Duration;
 
 /// Largest number of addresses in `bind`.
 const MOST_ADDRESSES: usize = 16;
@@ -39,6 +40,13 @@ topic! {
         socket_mark_id: u32 = 0, "socket-mark-id", Kind::Integer(0, u32::MAX as i128), [IMMUTABLE];
         /// Largest number of connected clients.
         maxclients: u32 = 10_000, "maxclients", Kind::Integer(1, u32::MAX as i128);
+    }
+}
+
+impl Network {
+    /// Idle time before the first keepalive probe; None if there are no probes.
+    pub fn keepalive(&self) -> Option<Duration> {
+        (self.tcp_keepalive > 0).then(|| Duration::from_secs(self.tcp_keepalive.into()))
     }
 }
 

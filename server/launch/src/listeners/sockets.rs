@@ -128,7 +128,8 @@ fn open_port(port: u16, settings: &Settings, state: Port) -> Result<Vec<Socket>,
             Some(name) => (true, name),
             None => (false, text.as_str()),
         };
-        let outcome = address(name, port).and_then(|at| open_tcp(at, network.tcp_backlog));
+        let outcome = address(name, port)
+            .and_then(|at| open_tcp(at, network.tcp_backlog, network.keepalive()));
         match outcome {
             Ok(socket) => {
                 set_mark(&socket, network.socket_mark_id);
@@ -174,10 +175,14 @@ fn set_mark(socket: &OwnedFd, mark: u32) {
 }
 
 /// As [`open_tcp`], but waits up to [`TIMEOUT`] for a port in use.
-fn open_awaited_tcp(at: SocketAddr, backlog: u32) -> io::Result<OwnedFd> {
+fn open_awaited_tcp(
+    at: SocketAddr,
+    backlog: u32,
+    keepalive: Option<Duration>,
+) -> io::Result<OwnedFd> {
     let end = Instant::now() + TIMEOUT;
     loop {
-        match open_tcp(at, backlog) {
+        match open_tcp(at, backlog, keepalive) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < end => {
                 runtime::thread::sleep(Duration::from_millis(2));
             }

@@ -6,18 +6,19 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::path::Path;
 use std::time::Duration;
 
-/// The keepalive of connections that arrive before a core has set its own on the listening socket.
-const FIRST_KEEPALIVE: Duration = Duration::from_secs(300);
-
 /// Opens a listening socket. It has SO_REUSEPORT, so that another can replace it without a gap.
-/// Port 0 selects a free port. An IPv6 address accepts IPv6 only.
+/// Port 0 selects a free port. An IPv6 address accepts IPv6 only. [`set_keepalive`] explains `keepalive`.
 ///
 /// # Errors
 /// `EADDRINUSE`, even if another program uses the port with SO_REUSEPORT, because the socket gets that option only when it
 /// listens. So of two servers that start at the same moment only one gets the port.
 /// `EADDRNOTAVAIL` for an address this machine does not have.
-pub fn open_tcp(addr: SocketAddr, backlog: u32) -> std::io::Result<OwnedFd> {
-    let socket = listen_tcp(addr, false, backlog)?;
+pub fn open_tcp(
+    addr: SocketAddr,
+    backlog: u32,
+    keepalive: Option<Duration>,
+) -> std::io::Result<OwnedFd> {
+    let socket = listen_tcp(addr, false, backlog, keepalive)?;
     sockopt::set_socket_reuseport(&socket, true)?;
     Ok(socket)
 }
@@ -27,14 +28,23 @@ pub fn open_tcp(addr: SocketAddr, backlog: u32) -> std::io::Result<OwnedFd> {
 ///
 /// # Errors
 /// `EADDRINUSE` if another program uses the port without SO_REUSEPORT; otherwise as [`open_tcp`].
-pub fn open_own_tcp(addr: SocketAddr, backlog: u32) -> std::io::Result<OwnedFd> {
-    listen_tcp(addr, true, backlog)
+pub fn open_own_tcp(
+    addr: SocketAddr,
+    backlog: u32,
+    keepalive: Option<Duration>,
+) -> std::io::Result<OwnedFd> {
+    listen_tcp(addr, true, backlog, keepalive)
 }
 
-fn listen_tcp(addr: SocketAddr, shared: bool, backlog: u32) -> std::io::Result<OwnedFd> {
+fn listen_tcp(
+    addr: SocketAddr,
+    shared: bool,
+    backlog: u32,
+    keepalive: Option<Duration>,
+) -> std::io::Result<OwnedFd> {
     let socket = bind_tcp(addr, shared)?;
     // A connection inherits the options at its handshake, which may be long before it is accepted.
-    tune(&socket, Some(FIRST_KEEPALIVE));
+    tune(&socket, keepalive);
     rustix::net::listen(&socket, backlog.min(i32::MAX as u32) as i32)?;
     Ok(socket)
 }
@@ -175,15 +185,15 @@ mod tests {
 
     #[test]
     fn a_port_is_shared_only_with_a_socket_that_replaces_it() {
-        let socket = open_tcp(([127, 0, 0, 1], 0).into(), 16).unwrap();
+        let socket = open_tcp(([127, 0, 0, 1], 0).into(), 16, None).unwrap();
         let addr = address_of(&socket);
         assert_eq!(
-            open_tcp(addr, 16).unwrap_err().kind(),
+            open_tcp(addr, 16, None).unwrap_err().kind(),
             std::io::ErrorKind::AddrInUse
         );
-        open_own_tcp(addr, 16).unwrap();
+        open_own_tcp(addr, 16, None).unwrap();
         drop(socket);
-        open_tcp(addr, 16).unwrap();
+        open_tcp(addr, 16, None).unwrap();
     }
 
     fn address_of(socket: &OwnedFd) -> SocketAddr {
@@ -197,7 +207,7 @@ mod tests {
             let addr = address_of(&bind_tcp(([127, 0, 0, 1], 0).into(), false).unwrap());
             let open = || {
                 start.wait();
-                open_tcp(addr, 16)
+                open_tcp(addr, 16, None)
             };
             let opened = std::thread::scope(|scope| {
                 [(); 4]

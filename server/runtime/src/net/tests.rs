@@ -549,7 +549,7 @@ fn more_operations_than_ring_entries_are_submitted() {
 #[test]
 fn a_listener_accepts_until_it_is_closed() {
     let mut net = net();
-    let socket = socket::open_tcp(([127, 0, 0, 1], 0).into(), 16).unwrap();
+    let socket = socket::open_tcp(([127, 0, 0, 1], 0).into(), 16, None).unwrap();
     let copy = std::net::TcpListener::from(socket.try_clone().unwrap());
     let addr = copy.local_addr().unwrap();
     drop(copy);
@@ -586,16 +586,20 @@ fn a_listener_accepts_until_it_is_closed() {
 
 #[test]
 fn a_client_that_connects_before_a_core_listens_gets_the_options() {
-    let (listener, addr) = listener(16);
+    let idle = Duration::from_secs(7);
+    let socket = socket::open_tcp(([127, 0, 0, 1], 0).into(), 16, Some(idle)).unwrap();
+    let listener = std::net::TcpListener::from(socket);
+    let addr = listener.local_addr().unwrap();
     let _client = std::net::TcpStream::connect(addr).unwrap();
     let (accepted, _) = listener.accept().unwrap();
     assert!(accepted.nodelay().unwrap());
     assert!(rustix::net::sockopt::socket_keepalive(&accepted).unwrap());
+    assert_eq!(rustix::net::sockopt::tcp_keepidle(&accepted), Ok(idle));
 }
 
 /// A local TCP listener with room for `backlog` + 1 connections, and its address.
 fn listener(backlog: u32) -> (std::net::TcpListener, std::net::SocketAddr) {
-    let socket = socket::open_tcp(([127, 0, 0, 1], 0).into(), backlog).unwrap();
+    let socket = socket::open_tcp(([127, 0, 0, 1], 0).into(), backlog, None).unwrap();
     let listener = std::net::TcpListener::from(socket);
     let addr = listener.local_addr().unwrap();
     (listener, addr)
