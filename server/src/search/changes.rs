@@ -38,7 +38,7 @@ struct Running {
     due: Option<SteadyMillis>,
 }
 
-/// The changes of one core, the oldest first. They go on if their clients leave.
+/// The changes of one core, the oldest first. They go on if their clients leave, so the gate limits their number.
 #[derive(Default)]
 pub(super) struct Changes {
     running: BTreeMap<u64, Running>,
@@ -54,6 +54,10 @@ impl Changes {
             due: Some(now),
         };
         self.running.insert(self.last, running);
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.running.len()
     }
 
     #[inline]

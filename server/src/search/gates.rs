@@ -21,6 +21,8 @@ const PRIMARY_DOWN: CommandError =
 const NOT_QUEUED: CommandError = CommandError::new(
     "CROSSSLOT A change of an index on several nodes can't be a part of a transaction",
 );
+const TOO_MANY: CommandError =
+    CommandError::new("TRYAGAIN Too many changes of indexes are under way");
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let is_repeated = candidate.row().docs.is_internal;
@@ -44,6 +46,10 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     }
 
     let (context, connection) = (&mut candidate.core.context, &mut *candidate.connection);
+    // A client has one change at a time, but those of clients that give up and connect again would pile up.
+    if candidate.core.search.changes.len() >= context.settings.network.maxclients as usize {
+        return Err(TOO_MANY.into());
+    }
     let mut caller = Caller::default().from_connection(connection.origin());
     let login = &connection.login;
     caller.user = login.user().ticket().filter(|_| login.is_checked());

@@ -67,6 +67,24 @@ fn an_interrupted_drop_leaves_the_index_with_the_other_documents() {
     assert_eq!(size(&mut server, other), 0);
 }
 
+#[test]
+fn the_drops_of_clients_that_have_left_are_limited() {
+    let (mut server, client) = start(1, "");
+    let other = after_first_batch(&mut server, "CLIENT PAUSE 1000 WRITE");
+    assert_eq!(server.ask(client, "FT.DROPINDEX cart DD"), "");
+    server.leave(client);
+    server.take_text(other);
+    assert_eq!(server.ask(other, "CONFIG SET maxclients 1"), "+OK\r\n");
+    // The first drop goes on only when time passes.
+    assert_eq!(server.ask(other, "CLIENT UNPAUSE"), "+OK\r\n");
+    let reply = server.ask(other, "FT.DROPINDEX cart DD");
+    assert!(reply.starts_with("-TRYAGAIN Too many changes"), "{reply}");
+    server.pass(100);
+    assert_eq!(size(&mut server, other), 0);
+    server.ask(other, "FT.CREATE cart SCHEMA item TAG");
+    assert_eq!(server.ask(other, "FT.DROPINDEX cart DD"), "+OK\r\n");
+}
+
 /// Ends the temporary index as its timer does. The deletion goes on when time passes.
 fn end_lifetime(server: &mut HandDriven, client: ClientId) {
     assert_eq!(
