@@ -60,6 +60,35 @@ pub fn search<F: Default + Send, E: Send>(
     found.into_inner().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Prints the figures of a `search` among [`seeds`]. Returns them if at least the `usual` number of seeds has run, as fewer
+/// may miss rare events. `shortest` returns the length, log and failure of the shortest failing run of a seed.
+///
+/// # Panics
+/// If a seed fails.
+#[allow(
+    clippy::print_stdout,
+    reason = "figures are for whoever runs it by hand"
+)]
+pub fn pass_all<F: Debug, E: Display>(
+    usual: u64,
+    search: impl FnOnce(Range<u64>) -> (Option<(u64, E)>, F),
+    shortest: impl FnOnce(u64) -> Option<(usize, Vec<String>, E)>,
+) -> Option<F> {
+    let seeds = seeds(usual);
+    let (failed, figures) = search(seeds.clone());
+    println!("seeds {seeds:?}: {figures:?}");
+    if let Some((seed, failure)) = failed {
+        let log = match shortest(seed) {
+            Some((steps, lines, end)) => {
+                format!("after {steps} steps\n{}\n{end}", lines.join("\n"))
+            }
+            None => "it did not fail again".to_owned(),
+        };
+        panic!("SIM_SEED={seed}: {failure}\n{log}");
+    }
+    (seeds.end - seeds.start >= usual).then_some(figures)
+}
+
 /// Searches a failing seed for each fault, among `SIM_SEEDS` or else `enough`. A search begins at 0, or at the seed in `known`,
 /// which only saves time for faults that few seeds detect.
 ///

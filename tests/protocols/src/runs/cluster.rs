@@ -11,7 +11,7 @@
 use std::ops::Range;
 
 use crate::cluster::{Failure, Fault, Figures, TROUBLES, of_darter, of_redis, run, shortest};
-use crate::seeds::{self, number};
+use crate::seeds;
 
 /// Default number of seeds for each test.
 const SEEDS: u64 = 24;
@@ -22,25 +22,12 @@ fn search(seeds: Range<u64>, fault: Fault) -> (Option<(u64, Failure)>, Figures) 
     seeds::search(seeds, |seed| run(seed, TROUBLES, fault), Figures::add)
 }
 
-/// Log of the shortest run of a seed that fails.
-fn shortest_failure(seed: u64) -> String {
-    match shortest(seed, Fault::None) {
-        Some((troubles, lines, failure)) => {
-            format!("after {troubles} troubles\n{}\n{failure}", lines.join("\n"))
-        }
-        None => "it did not fail again".to_owned(),
-    }
-}
-
 #[test]
 fn all_nodes_agree_and_no_confirmed_write_is_lost() {
-    let seeds = seeds::seeds(SEEDS);
-    let (failed, figures) = search(seeds.clone(), Fault::None);
-    println!("seeds {seeds:?}: {figures:?}");
-    if let Some((seed, failure)) = failed {
-        panic!("SIM_SEED={seed}: {failure}\n{}", shortest_failure(seed));
-    }
-    let is_short = seeds.end - seeds.start < SEEDS;
+    let search = |seeds| search(seeds, Fault::None);
+    let Some(figures) = seeds::pass_all(SEEDS, search, |seed| shortest(seed, Fault::None)) else {
+        return;
+    };
     let counts = [
         figures.votes,
         figures.promotions,
@@ -52,25 +39,17 @@ fn all_nodes_agree_and_no_confirmed_write_is_lost() {
         figures.replacements,
     ];
     assert!(
-        is_short || counts.iter().all(|count| *count as u64 > SEEDS / 8),
+        counts.iter().all(|count| *count as u64 > SEEDS / 8),
         "some events are too rare: {figures:?}"
     );
 }
 
 #[test]
 fn every_injected_fault_is_detected() {
-    let most = number("SIM_SEEDS").unwrap_or(ENOUGH);
-    let mut missed = Vec::new();
-    for (fault, first) in Fault::NOTICEABLE {
-        match search(first..first + most, fault).0 {
-            Some((seed, failure)) => println!("{fault:?}: seed {seed}, {failure}"),
-            None => missed.push(fault),
-        }
-    }
-    assert!(
-        missed.is_empty(),
-        "not detected in {most} seeds: {missed:?}"
-    );
+    let faults = Fault::NOTICEABLE.map(|(fault, _)| fault);
+    seeds::detect_all(&faults, &Fault::NOTICEABLE, ENOUGH, |seeds, fault| {
+        search(seeds, fault).0
+    });
 }
 
 #[test]

@@ -3,11 +3,6 @@
 //! `SIM_SEED=7` runs one seed and prints the shortest failing run, if there is one. `SIM_SEEDS=100000` runs this number of
 //! seeds (from `SIM_FIRST`, default 0) and prints statistics. It also limits the search for injected faults.
 
-#![allow(
-    clippy::print_stdout,
-    reason = "figures are for whoever runs it by hand"
-)]
-
 use std::ops::Range;
 
 use crate::replication::{Failure, Fault, Figures, STEPS, run, shortest};
@@ -22,25 +17,12 @@ fn search(seeds: Range<u64>, fault: Fault) -> (Option<(u64, Failure)>, Figures) 
     seeds::search(seeds, |seed| run(seed, STEPS, fault), Figures::add)
 }
 
-/// Log of the shortest run of a seed that fails.
-fn shortest_failure(seed: u64) -> String {
-    match shortest(seed, Fault::None) {
-        Some((steps, lines, failure)) => {
-            format!("after {steps} steps\n{}\n{failure}", lines.join("\n"))
-        }
-        None => "it did not fail again".to_owned(),
-    }
-}
-
 #[test]
 fn all_servers_reach_the_same_history() {
-    let seeds = seeds::seeds(SEEDS);
-    let (failed, figures) = search(seeds.clone(), Fault::None);
-    println!("seeds {seeds:?}: {figures:?}");
-    if let Some((seed, failure)) = failed {
-        panic!("SIM_SEED={seed}: {failure}\n{}", shortest_failure(seed));
-    }
-    let is_short = seeds.end - seeds.start < SEEDS;
+    let search = |seeds| search(seeds, Fault::None);
+    let Some(figures) = seeds::pass_all(SEEDS, search, |seed| shortest(seed, Fault::None)) else {
+        return;
+    };
     let counts = [
         figures.full,
         figures.partial,
@@ -49,15 +31,15 @@ fn all_servers_reach_the_same_history() {
         figures.crashes,
     ];
     assert!(
-        is_short || counts.iter().all(|count| *count as u64 > SEEDS / 4),
+        counts.iter().all(|count| *count as u64 > SEEDS / 4),
         "some events are too rare: {figures:?}"
     );
     assert!(
-        is_short || figures.handed_over as u64 > SEEDS / 20,
+        figures.handed_over as u64 > SEEDS / 20,
         "too few planned failovers: {figures:?}"
     );
     assert!(
-        is_short || figures.from_files as u64 > SEEDS / 20,
+        figures.from_files as u64 > SEEDS / 20,
         "too few replicas are sent files: {figures:?}"
     );
 }
