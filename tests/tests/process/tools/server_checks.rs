@@ -6,6 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use darter_tests::real::crowd::ask;
 use darter_tests::real::free_address;
 use engine::command::table::table;
+use engine::value::Type;
 
 use super::{darter, run, start};
 
@@ -22,6 +23,14 @@ fn nothing_is_lacking_on_a_darter_with_every_type_and_index() {
          FT.CREATE documents ON JSON SCHEMA $.a AS a TEXT $.v AS v VECTOR FLAT 6 TYPE INT8 DIM 3 DISTANCE_METRIC IP; \
          FT.SEARCH books *; FT.CONFIG GET *; JSON.DEBUG MEMORY j",
     );
+    let types = ["s", "l", "t", "z", "book:1", "x", "j", "b", "v", "g"]
+        .map(|key| ask(&mut client, &format!("TYPE {key}")));
+    for name in Type::ALL.iter().map(|known| known.name()) {
+        let is_held = types
+            .iter()
+            .any(|reply| reply.to_string() == format!("+{name}"));
+        assert!(is_held, "the test needs a key of the type {name}");
+    }
     let (status, said) = darter(&format!("check --from {}", server.address()));
     assert_eq!((status, said.matches(": OK").count()), (0, 5), "{said}");
     assert!(
