@@ -13,13 +13,15 @@ use crate::value::collection::Collection;
 const FIELDS_OF_A_LOOK: usize = 1000;
 
 impl Shard {
-    /// Deletes up to `most` expired keys and hash fields, one database after the other, starting where the last call
-    /// stopped. Returns the number deleted; `most` means that there may be more.
-    pub fn expire_some(&mut self, now: UnixMillis, most: usize) -> usize {
+    /// As [`Shard::expire_free`], for all keys.
+    #[cfg(test)]
+    pub(crate) fn expire_some(&mut self, now: UnixMillis, most: usize) -> usize {
         self.expire_free(now, most, |_| true)
     }
 
-    /// As [`Shard::expire_some`], but only for keys with `is_free`; the others stay scheduled.
+    /// Deletes up to `most` expired keys and hash fields, one database after the other, starting where the last call
+    /// stopped. Returns the number deleted; `most` means that there may be more.
+    /// Keys without `is_free` stay scheduled.
     pub(crate) fn expire_free(
         &mut self,
         now: UnixMillis,

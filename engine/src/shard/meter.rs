@@ -140,11 +140,6 @@ impl Meter {
         self.ended
     }
 
-    /// Resets the duration of the last command.
-    pub fn forget(&mut self) {
-        self.took = 0;
-    }
-
     /// Resets all counters.
     pub fn reset(&mut self) {
         self.times = Vec::new();

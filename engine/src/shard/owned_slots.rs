@@ -32,11 +32,6 @@ impl OwnedSlots {
         self.me
     }
 
-    /// The shard of `key`, whether the key exists or not.
-    pub fn owner(&self, key: &[u8]) -> ShardId {
-        self.placement.of_key(key)
-    }
-
     /// True if `key` belongs to this shard, whether it exists or not.
     pub fn holds(&self, key: &[u8]) -> bool {
         self.placement.of_key(key) == self.me

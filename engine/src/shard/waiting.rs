@@ -207,7 +207,8 @@ impl WaitTable {
     }
 
     /// Number of blocked clients.
-    pub fn len(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
         self.waiters.len()
     }
 

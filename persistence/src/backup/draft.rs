@@ -239,11 +239,6 @@ impl DraftFile {
     pub fn bytes(&self) -> u64 {
         self.summing.bytes()
     }
-
-    /// Path within the temporary folder.
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
 }
 
 impl Drop for Draft<'_> {

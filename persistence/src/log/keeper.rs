@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   shard 0   ── entries, "complete below 7" ──┐
-//!   shard 1   ── entries, "complete below 9" ──┼──> below 7, sorted by position ──> bytes, an offset
+//!   shard 1   ── entries, "complete below 9" ──┼──> below 7, sorted by position ──> bytes
 //!   shard 2   ── entries, "complete below 8" ──┘
 //! ```
 //!
@@ -10,7 +10,6 @@
 //! - The output is complete: no shard adds an entry below the highest position that was written.
 //! - The output is sorted by position, unit by unit. So every prefix that ends between two units is a state that the shards
 //!   were in.
-//! - The offset counts every byte of the output.
 
 use std::ops::Range;
 
@@ -93,7 +92,6 @@ pub struct Keeper {
     below: Vec<Option<LogPosition>>,
     waiting: Vec<Run>,
     writer: Writer,
-    offset: u64,
 }
 
 impl Keeper {
@@ -104,7 +102,6 @@ impl Keeper {
             waiting: Vec::new(),
 
             writer: Writer::default(),
-            offset: 0,
         }
     }
 
@@ -129,11 +126,6 @@ impl Keeper {
                 .flatten()
                 .or(Some(complete));
         }
-    }
-
-    /// Number of bytes written so far.
-    pub fn offset(&self) -> u64 {
-        self.offset
     }
 
     /// Database that is selected at the end of the output. `None` if the next command is preceded by a SELECT in any case.
@@ -200,7 +192,6 @@ impl Keeper {
             self.merge_into(&mut batch);
         }
         self.waiting.retain(|run| !run.entries().is_empty());
-        self.offset += batch.bytes.len() as u64;
         batch.selected = self.selected();
         batch
     }
@@ -315,7 +306,6 @@ mod tests {
         let batch = keeper.take();
         assert_eq!(lines(&batch.bytes), ["SET a 1"]);
         assert_eq!(batch.below, message(6, 0));
-        assert_eq!(keeper.offset(), batch.bytes.len() as u64);
         assert!(!keeper.is_waiting() && keeper.last_left().is_none());
     }
 
@@ -468,11 +458,10 @@ mod tests {
                     keeper.put(shipment(shard, below, &entries));
                     bytes.extend(keeper.take().bytes);
                 }
-                (bytes, keeper.offset())
+                bytes
             };
-            let (whole, offset) = ship(&[]);
-            prop_assert_eq!(offset, whole.len() as u64);
-            let (pieces, _) = ship(&cuts);
+            let whole = ship(&[]);
+            let pieces = ship(&cuts);
             prop_assert_eq!(&pieces, &whole);
             let logged = lines(&whole).iter().filter(|line| line.starts_with("SET")).count();
             prop_assert_eq!(logged, writes.len());
@@ -497,7 +486,7 @@ mod tests {
                 (batch.bytes != shipped, batch.units, batch.shipped_bytes),
                 (is_changed, units, shipped.len())
             );
-            assert!(!keeper.is_waiting() && keeper.offset() == batch.bytes.len() as u64);
+            assert!(!keeper.is_waiting());
         }
     }
 }

@@ -3,7 +3,7 @@
 //! The rules are stored as given, without those that later ones override, together with their result: a bit for each command.
 //!
 //! Invariant: applying the stored rules in order gives the bits and the first arguments. They start from all commands or from
-//! none, as [`CommandRules::covers_future`] says.
+//! none, as `covers_future` says.
 
 use std::collections::BTreeMap;
 
@@ -55,11 +55,6 @@ impl CommandRules {
     /// True if every command is allowed.
     pub fn is_everything(&self) -> bool {
         self.is_everything
-    }
-
-    /// True if commands of future versions are allowed.
-    pub fn covers_future(&self) -> bool {
-        self.covers_future
     }
 
     /// True if `command`, as resolved by [`as_clients_know_it`], may run with these arguments.

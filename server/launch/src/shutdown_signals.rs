@@ -112,11 +112,6 @@ impl ShutdownSignals {
     pub fn pending(&self) -> Option<Signal> {
         pending()
     }
-
-    /// Cancels the request; see [`forget`].
-    pub fn clear(&self) {
-        forget();
-    }
 }
 
 /// The pending request.
@@ -214,7 +209,7 @@ mod tests {
                 )
             };
             assert_eq!((read, u64::from_ne_bytes(count)), (8, 1));
-            signals.clear();
+            forget();
             assert_eq!(signals.pending(), None);
         }
         for ignored in [libc::SIGHUP, libc::SIGPIPE] {

@@ -62,11 +62,6 @@ impl Supervisor {
         });
     }
 
-    /// Reports a status text.
-    pub fn status(&self, text: &str) {
-        self.notify(&format!("STATUS={}\n", text.replace('\n', " ")));
-    }
-
     /// Reports that the process is about to end.
     pub fn stopping(&self) {
         self.notify("STOPPING=1\n");
@@ -102,17 +97,16 @@ mod tests {
         let supervisor = Supervisor::from_environment(Supervised::Auto, named);
         supervisor.starting();
         supervisor.ready(false);
-        supervisor.status("a\nb");
         supervisor.stopping();
         let mut received = Vec::new();
-        for _ in 0..4 {
+        for _ in 0..3 {
             let mut bytes = [0; 200];
             let length = systemd.recv(&mut bytes).expect("a message was sent");
             received.push(String::from_utf8_lossy(&bytes[..length]).into_owned());
         }
         std::fs::remove_file(&path).expect("the file exists");
         assert!(received[1].contains("READY=1\n"), "{received:?}");
-        assert_eq!(received[2..], ["STATUS=a b\n", "STOPPING=1\n"]);
+        assert_eq!(received[2..], ["STOPPING=1\n"]);
     }
 
     #[test]

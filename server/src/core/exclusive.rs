@@ -1,10 +1,10 @@
 //! Transactions of the server that hold all locks of all shards, see [`engine::order::exclusive`]. Each step has a
-//! continuation, called when the locks are granted, when commands under them have run, or when the locks are released.
+//! continuation, called when the locks are granted or released.
 
 use super::ServerCore;
 use super::context::CoreContext;
 use engine::order::block::Client;
-use engine::order::core::{Queued, Request, Watching};
+use engine::order::core::{Request, Watching};
 use engine::order::{Exclusive, ExecReply, ShardId, ShardTask};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
@@ -58,17 +58,6 @@ impl CoreContext {
     /// Drops the continuation for locks that will not be granted.
     pub(crate) fn forget_exclusive(&mut self, exclusive: Exclusive) {
         self.tasks.exclusives.open.remove(&exclusive);
-    }
-
-    /// Runs commands under the locks, one after the other, then calls `then` with their replies.
-    pub fn run_under(
-        &mut self,
-        exclusive: Exclusive,
-        queue: Vec<Queued>,
-        then: impl FnOnce(&mut ServerCore, Exclusive, Vec<ExecReply>) + 'static,
-    ) {
-        self.tasks.exclusives.open.insert(exclusive, Box::new(then));
-        self.engine.run_under(exclusive, queue);
     }
 
     /// Runs `task` on every shard, releases the locks in the same flush, and then calls `then`.

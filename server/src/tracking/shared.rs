@@ -88,7 +88,8 @@ impl SharedTracking {
     }
 
     /// Total number of tracked keys, as of the shards' last updates.
-    pub fn keys(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn keys(&self) -> usize {
         self.keys.load(Ordering::Relaxed)
     }
 

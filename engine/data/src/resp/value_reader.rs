@@ -135,7 +135,8 @@ impl ValueReader {
     }
 
     /// True if no part of a reply has arrived that is still incomplete.
-    pub fn is_idle(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_idle(&self) -> bool {
         self.bytes == 0 && self.open.is_empty()
     }
 

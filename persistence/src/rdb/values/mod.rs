@@ -14,7 +14,7 @@ pub(crate) mod stream;
 pub(crate) mod stream_tail;
 mod string;
 
-pub use module::{is_json, module_type, stored_rounding};
+pub use module::{module_type, stored_rounding};
 
 use super::fault::{Fault, FaultKind};
 use super::format::{ValueType, Version};

@@ -53,11 +53,6 @@ pub(crate) fn built_in(id: u64) -> Option<Type> {
     all.find(|value_type| id_of(*value_type) == Some(id & !ENCODING))
 }
 
-/// True if the encoded value of a module's type is a JSON document.
-pub fn is_json(value: &[u8]) -> bool {
-    module_type(value) == Some(Type::Json)
-}
-
 /// The type in the encoded value of a module's type, if it is built in.
 pub fn module_type(value: &[u8]) -> Option<Type> {
     built_in(Reader::new(value).number().ok()?)
