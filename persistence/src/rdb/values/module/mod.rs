@@ -61,23 +61,36 @@ pub fn module_type(value: &[u8]) -> Option<Type> {
 /// Reads the id of a value. Errors: its type or form is not supported.
 pub(crate) fn read_id(reader: &mut Reader<'_>) -> Result<u64, Fault> {
     let (start, id) = (reader.clone(), reader.number()?);
-    match (id & !ENCODING, id & ENCODING) {
-        (json::TYPE, 2..=4) | (vector_set::TYPE, 0) | (suggestions::TYPE, 0..=1) => Ok(id),
-        (bloom::TYPE, 4) if !bloom::has_old_options(reader.clone()) => Ok(id),
-        _ => Err(start.fault(FaultKind::ModuleType(id))),
+    let encoding = id & ENCODING;
+    let is_supported = match built_in(id) {
+        Some(Type::Json) => (2..=4).contains(&encoding),
+        Some(Type::VectorSet) => encoding == 0,
+        Some(Type::Suggestions) => encoding <= 1,
+        Some(Type::Bloom) => encoding == 4 && !bloom::has_old_options(reader.clone()),
+        Some(
+            Type::String | Type::List | Type::Hash | Type::Set | Type::SortedSet | Type::Stream,
+        )
+        | None => false,
+    };
+    match is_supported {
+        true => Ok(id),
+        false => Err(start.fault(FaultKind::ModuleType(id))),
     }
 }
 
 pub(super) fn read(reader: &mut Reader<'_>, maker: &Maker<'_>) -> Result<Value, Fault> {
     let id = read_id(reader)?;
-    let value = match id & !ENCODING {
-        json::TYPE => Value::Json(Box::new(json::read(id & ENCODING, reader, maker.seed)?)),
-        vector_set::TYPE => Value::VectorSet(Box::new(vector_set::read(reader)?)),
-        suggestions::TYPE => {
+    let value = match built_in(id) {
+        Some(Type::Json) => Value::Json(Box::new(json::read(id & ENCODING, reader, maker.seed)?)),
+        Some(Type::VectorSet) => Value::VectorSet(Box::new(vector_set::read(reader)?)),
+        Some(Type::Suggestions) => {
             Value::Suggestions(Box::new(suggestions::read(id & ENCODING, reader)?))
         }
-        bloom::TYPE => Value::Bloom(Box::new(bloom::read(reader)?)),
-        _ => return Err(reader.fault(FaultKind::ModuleType(id))),
+        Some(Type::Bloom) => Value::Bloom(Box::new(bloom::read(reader)?)),
+        Some(
+            Type::String | Type::List | Type::Hash | Type::Set | Type::SortedSet | Type::Stream,
+        )
+        | None => return Err(reader.fault(FaultKind::ModuleType(id))),
     };
     expect_field(END, reader)?;
     Ok(value)
