@@ -5,6 +5,7 @@
 
 mod lock;
 mod mapping;
+#[cfg(any(test, feature = "simulation"))]
 mod memory;
 
 use std::fs::{self, File, OpenOptions};
@@ -15,6 +16,7 @@ use std::sync::Arc;
 
 pub use lock::FilesLock;
 pub use mapping::Mapping;
+#[cfg(any(test, feature = "simulation"))]
 pub use memory::{MemoryDisk, PowerCut};
 
 /// Block size of [`store`], in bytes.

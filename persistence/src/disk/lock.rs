@@ -33,6 +33,7 @@ impl FilesLock {
     }
 
     /// Lock for a disk that no other process can access.
+    #[cfg(any(test, feature = "simulation"))]
     pub(super) fn unshared() -> FilesLock {
         FilesLock { folder: None }
     }

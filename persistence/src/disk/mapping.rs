@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, compiler_fence};
 
-use memmap2::{MmapMut, MmapRaw};
+use memmap2::MmapRaw;
 use rustix::fs::FallocateFlags;
 
 thread_local! {
@@ -54,8 +54,9 @@ impl Mapping {
     }
 
     /// Memory without a file, for [`super::MemoryDisk`].
+    #[cfg(any(test, feature = "simulation"))]
     pub(super) fn anonymous(len: usize) -> io::Result<Mapping> {
-        MmapMut::map_anon(len).map(|memory| Mapping::new(memory.into()))
+        memmap2::MmapMut::map_anon(len).map(|memory| Mapping::new(memory.into()))
     }
 
     /// Size in bytes.
@@ -144,6 +145,7 @@ impl Mapping {
     }
 
     /// A copy of all whole words.
+    #[cfg(any(test, feature = "simulation"))]
     pub(super) fn to_vec(&self) -> Vec<u8> {
         let mut bytes = vec![0; self.size() / 8 * 8];
         for (at, copy) in (0..).step_by(8).zip(bytes.chunks_exact_mut(8)) {
