@@ -8,6 +8,7 @@ use crate::sentinel::core_state::begin_sentinel;
 use config::Settings;
 use config::topic::threads::IoBackend;
 use engine::order::ShardId;
+use launch::Ended;
 use launch::listeners::sockets::Opened;
 use parking_lot::Mutex;
 use runtime::event_loop::{Backend, CoreHandles, CoreSpec, run_cores};
@@ -17,7 +18,6 @@ use runtime::net::NetDriver;
 use runtime::park::Waker;
 use runtime::threads::WakeCore;
 use std::sync::Arc;
-use std::time::Duration;
 use storage::replication::members::identity::{FormerMember, record_stop};
 use storage::snapshot::recovery::Recovery;
 use storage::tier::file::ShardFile;
@@ -62,7 +62,7 @@ impl RunningCores {
         process: &Arc<Process>,
         settings: &Arc<Settings>,
         parts: Parts,
-    ) -> Result<(Self, StoredData), String> {
+    ) -> Result<(Self, StoredData), Ended> {
         let spec = core_spec(process.threads.cores, settings)?;
         process.replication.following.set_starting(true);
         process.balance.start(process, settings);
@@ -71,7 +71,8 @@ impl RunningCores {
         let (recovery, member) = match parts.sentinel {
             Some(_) => (Recovery::Nothing, None),
             None => (
-                Recovery::choose(&process.storage, settings)?,
+                Recovery::choose(&process.storage, settings)
+                    .map_err(|why| Ended::bad_file(&settings.append_only.appenddirname, why))?,
                 FormerMember::take(&process.storage, settings)?,
             ),
         };
@@ -132,9 +133,14 @@ impl StoredData {
     ///
     /// # Errors
     /// As [`Recovery::run`].
-    pub fn load(self, process: &Arc<Process>, settings: &Settings) -> Result<(), String> {
+    pub fn load(self, process: &Arc<Process>, settings: &Settings) -> Result<(), Ended> {
         let is_from_log = matches!(self.recovery, Recovery::Log(_));
-        self.recovery.run(&process.loader(settings), self.member)?;
+        let loaded = self.recovery.run(&process.loader(settings), self.member);
+        loaded.map_err(|why| match process.storage.loading.input().file {
+            Some(file) => Ended::BadFile { file, why },
+            // Only the append-only directory can fail before a file is read.
+            None => Ended::bad_file(&settings.append_only.appenddirname, why),
+        })?;
         process.replication.following.set_starting(false);
         if let Some(bus) = &process.cluster {
             bus.check_loaded_keys(&process.threads, is_from_log);
@@ -146,8 +152,7 @@ impl StoredData {
 fn core_spec(cores: u16, settings: &Settings) -> Result<CoreSpec, String> {
     let mut spec =
         CoreSpec::new(cores).map_err(|error| format!("Can't prepare the cores: {error}"))?;
-    let seconds = u64::from(settings.network.tcp_keepalive);
-    spec.net.keepalive = (seconds > 0).then(|| Duration::from_secs(seconds));
+    spec.net.keepalive = settings.network.keepalive();
     spec.net.warn = |line| tracing::warn!("{line}");
     spec.backend = match settings.threads.io_backend {
         IoBackend::Auto => Backend::Auto,
