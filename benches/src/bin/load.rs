@@ -23,6 +23,9 @@ struct Options {
 }
 
 fn main() -> ExitCode {
+    // `cargo run` passes on the compiler's huge pages from .cargo/config.toml, which would inflate the memory of the peers.
+    // SAFETY: there is only one thread yet.
+    unsafe { std::env::remove_var("MALLOC_CONF") };
     match run(std::env::args().skip(1)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {

@@ -21,8 +21,8 @@ fn a_map_answers_like_a_b_tree() {
         let grows = step / 2_000 % 2 == 0;
         match random.below(500) {
             0 => {
-                map.retain(|other, _| other.abs_diff(key) > 80 && other % 7 != 0);
-                model.retain(|other: &u64, _| other.abs_diff(key) > 80 && other % 7 != 0);
+                map.retain(|other, _| other.abs_diff(key) > 80 && !other.is_multiple_of(7));
+                model.retain(|other: &u64, _| other.abs_diff(key) > 80 && !other.is_multiple_of(7));
             }
             1..200 if grows => assert_eq!(map.insert(key, step), model.insert(key, step)),
             1..200 => assert_eq!(map.pop_first(), model.pop_first()),
