@@ -8,6 +8,7 @@ use engine::command::route::Merge;
 use engine::ordered::OrderedSet;
 use engine::resp::elements::{array_elements, is_error};
 use engine::time::SteadyMillis;
+use std::collections::BTreeSet;
 
 use super::parts::{Next, Scope, array_of, copies, counts, merged};
 use super::topology::Topology;
@@ -53,7 +54,7 @@ pub(super) struct Everywhere {
     /// The reply of this round and its servers, while these are asked about their slots.
     unchecked: Option<(Vec<u8>, OrderedSet<Node>)>,
     /// The encoded keys that disturbed rounds have listed.
-    listed: OrderedSet<Vec<u8>>,
+    listed: BTreeSet<Vec<u8>>,
 }
 
 impl Forwarder {
@@ -78,7 +79,7 @@ impl Forwarder {
             goals: Vec::new(),
             nodes: OrderedSet::new(),
             unchecked: None,
-            listed: OrderedSet::new(),
+            listed: BTreeSet::new(),
         });
         let parts = all.begin_round(&self.topology, self.now);
         self.begin_parts(sender, parts, Scope::Everywhere(all));
