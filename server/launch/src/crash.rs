@@ -6,8 +6,7 @@
 //! ------ STACK TRACE ------
 //! darter(+0x1f03b2)                          addr2line -Cfipe darter 0x1f03b2, with a build of packages/build
 //! ------ FUNCTIONS ------
-//!    5: server::driver::Driver::begin
-//!              at server/src/driver.rs:81:9
+//! server::driver::Driver::begin at server/src/driver.rs:81:9
 //! === DARTER BUG REPORT END ===
 //! ```
 //!
@@ -189,9 +188,15 @@ fn shown(frames: &Frames) -> impl Iterator<Item = usize> {
 
 fn write_names(stack: &Backtrace) {
     let mut log = Log::open();
-    // With debug information a function has a second line for its file.
-    for line in stack.to_string().lines().take(2 * MOST) {
-        log.line(format_args!("{line}"));
+    // The text numbers the functions, and with debug information has a second line for the file of each.
+    let text = stack.to_string();
+    let mut lines = text.lines().map(str::trim_start).take(2 * MOST).peekable();
+    while let Some(line) = lines.next() {
+        let function = line.split_once(": ").map_or(line, |(_, name)| name);
+        match lines.next_if(|next| next.starts_with("at ")) {
+            Some(place) => log.line(format_args!("{function} {place}")),
+            None => log.line(format_args!("{function}")),
+        }
     }
 }
 
