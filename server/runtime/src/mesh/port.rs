@@ -273,12 +273,13 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         time
     }
 
-    /// Reads the clock, once it has passed this core's last stamp.
+    /// Reads the clock, once it has passed this core's last stamp and its logical time. A tick begins just after the former logical
+    /// time. If it then fell back to that time, all its commands would get the same position.
     fn read_clock(&mut self) -> Visible {
         let mut timeout = Timeout::default();
         let reading = loop {
             let reading = self.clock.now();
-            if self.time.may_take(reading) {
+            if reading > self.time.now() && self.time.may_take(reading) {
                 break reading;
             }
             timeout.wait();
@@ -326,6 +327,23 @@ mod tests {
         let mut mail = Vec::new();
         port.receive(&mut |_, item| mail.push(item));
         mail
+    }
+
+    #[test]
+    fn each_tick_has_a_later_time_although_the_clock_is_coarse() {
+        #[derive(Clone, Default)]
+        struct CoarseClock {
+            readings: std::cell::Cell<u64>,
+        }
+        impl Clock for CoarseClock {
+            fn now(&self) -> Stamp {
+                self.readings.update(|readings| readings + 1);
+                Stamp(self.readings.get() / 5)
+            }
+        }
+        let mut ports = mesh::<(), (), _, _>(1, 1, CoarseClock::default(), |_| {});
+        let times = [(); 3].map(|()| ports[0].receive(&mut |_, _| {}));
+        assert_eq!(times, [1, 2, 3].map(Stamp));
     }
 
     #[test]
