@@ -129,7 +129,7 @@ impl Meter {
         self.notable != u64::MAX
     }
 
-    /// Duration of the last command; 0 after [`Meter::forget`] until the next one ends.
+    /// Duration of the last command.
     #[inline]
     pub fn took(&self) -> u64 {
         self.took
