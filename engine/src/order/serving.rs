@@ -214,9 +214,13 @@ impl Participant {
         Look::Done
     }
 
-    /// Brings a changed key into the state in which it serves, and returns the time of that. `None` if its value is
-    /// unreadable. The log position is already set.
+    /// Brings a changed key into the state in which it serves, and returns the time of that. `None` if its clients have
+    /// left, or its value is unreadable. The log position is already set.
     pub(super) fn prepare_key(&mut self, name: &KeyName, now: UnixMillis) -> Option<UnixMillis> {
+        // Without its clients the value may have moved to the disk, and reading it would stop the core for nothing.
+        if !self.shard.waiting.needs(name.db, &name.key) {
+            return None;
+        }
         let now = self.time_of_service(name.db, &name.key, now);
         // Only SWAPDB or a load brings a cold value to a key with blocked clients.
         self.shard.fetch_blocking(name.db, &name.key, now).ok()?;

@@ -168,3 +168,28 @@ fn a_client_that_kills_itself_gets_the_whole_reply_of_its_transaction() {
     let other = server.connect();
     assert_eq!(server.ask(other, "GET a"), "$1\r\n5\r\n");
 }
+
+#[test]
+fn no_value_is_read_from_the_disk_for_a_waiting_client_that_has_left() {
+    for cores in [1, 3] {
+        let mut server = HandDriven::new(cores, with_cold_values(Settings::default()));
+        let [producer, worker] = [(); 2].map(|()| server.connect());
+        let value = "x".repeat(500);
+        server.ask(producer, &format!("SET a {value}"));
+        assert_eq!(server.ask(worker, "BLPOP b 0"), "");
+        server.hold_reads(true);
+        // CONFIG makes the transaction take all locks, under which the new list may move to the disk.
+        let queued = server.ask(
+            producer,
+            &format!("MULTI\r\nRPUSH b {value}\r\nCONFIG GET port\r\nAPPEND a y\r\nEXEC"),
+        );
+        assert!(!queued.contains("*3"), "the transaction waits for the disk");
+        server.leave(worker);
+        server.pass(300);
+        server.hold_reads(false);
+        assert!(server.take_text(producer).ends_with(":501\r\n"));
+        let figures = server.ask(producer, "INFO everything");
+        assert!(figures.contains("tier_blocking_reads:0\r\n"), "{cores}");
+        assert_eq!(server.ask(producer, "LLEN b"), ":1\r\n");
+    }
+}
