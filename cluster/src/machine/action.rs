@@ -126,12 +126,12 @@ pub enum Action {
         level: Level,
         /// The line.
         line: String,
-        /// What the line is about.
+        /// The node, host or file that the line names.
         subject: Option<LogSubject>,
     },
 }
 
-/// What a line of the log is about, for its fields.
+/// The node, host or file that a log line names. JSON and logfmt write it as the field `node`, `peer` or `file`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogSubject {
     /// A node.

@@ -89,7 +89,7 @@ pub enum Action {
         level: Level,
         /// The text.
         line: String,
-        /// What the line is about.
+        /// The server or file that the line names.
         subject: Option<LogSubject>,
     },
     /// Change the parameter `loglevel` to this valid value.
@@ -101,7 +101,7 @@ pub enum Action {
     },
 }
 
-/// What a line of the log is about, for its fields.
+/// The server or file that a log line names. JSON and logfmt write it as the field `peer` or `file`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogSubject {
     /// A server or Sentinel, by its host and, if known, its port.

@@ -128,7 +128,7 @@ impl Context {
         self.log_with(Some(LogSubject::Configuration), level, line.into());
     }
 
-    /// Adds a line about any subject.
+    /// Adds a log line, with the server or file that it names, if any.
     pub(super) fn log_with(&mut self, subject: Option<LogSubject>, level: Level, line: String) {
         self.out.push(Action::Log {
             level,

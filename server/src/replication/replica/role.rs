@@ -116,10 +116,10 @@ impl CoreReplication {
     }
 }
 
-/// Who has requested a change of the role, for the log.
+/// The client or feature that has asked this server to become a primary or a replica. The log names it.
 #[derive(Clone)]
 pub(crate) struct Requester {
-    /// The ID, if it is a client.
+    /// ID of the requesting client; None for a feature such as the cluster.
     pub(crate) client: Option<u64>,
     pub(crate) text: String,
 }

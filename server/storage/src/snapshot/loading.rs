@@ -69,7 +69,7 @@ pub enum Destination {
     },
 }
 
-/// What a load reads, as fields for the log.
+/// The file or primary from which data is loaded. Log events carry it as the field `file` or `peer`.
 #[derive(Clone, Debug, Default)]
 pub struct Input {
     /// Path of the file.
@@ -206,7 +206,7 @@ impl Loading {
         });
     }
 
-    /// What is being read, or was read last.
+    /// The file or primary of the running load, or else of the last load.
     pub fn input(&self) -> Input {
         self.input.lock().clone()
     }
