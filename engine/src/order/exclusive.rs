@@ -50,16 +50,8 @@ pub fn meets_keys_alone(row: &Command, args: &Args<'_>) -> bool {
 
 impl Core {
     /// Requests all locks of all shards. [`Outcome::Granted`] follows when they are held.
-    pub fn submit_exclusive(&mut self, request: Request) -> Exclusive {
-        self.submit_exclusive_if(request, None)
-    }
-
-    /// As [`Core::submit_exclusive`] for an EXEC. If a watched key has changed, [`Outcome::Aborted`] follows instead.
-    pub fn submit_exclusive_if(
-        &mut self,
-        request: Request,
-        watching: Option<&Watching>,
-    ) -> Exclusive {
+    /// If a watched key has changed, [`Outcome::Aborted`] follows instead.
+    pub fn submit_exclusive(&mut self, request: Request, watching: Option<&Watching>) -> Exclusive {
         let mut transaction = self.new_transaction(request, Vec::new());
         transaction.is_exclusive = true;
         let id = transaction.id;

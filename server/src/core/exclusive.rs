@@ -50,7 +50,7 @@ impl CoreContext {
         watching: Option<&Watching>,
         then: impl FnOnce(&mut ServerCore, Exclusive, Vec<ExecReply>) + 'static,
     ) -> Exclusive {
-        let exclusive = self.engine.submit_exclusive_if(request, watching);
+        let exclusive = self.engine.submit_exclusive(request, watching);
         self.tasks.exclusives.open.insert(exclusive, Box::new(then));
         exclusive
     }

@@ -157,9 +157,7 @@ impl CoreScripts {
         is_exec: bool,
         watching: Option<Watching>,
     ) {
-        let exclusive = context
-            .engine
-            .submit_exclusive_if(request, watching.as_ref());
+        let exclusive = context.engine.submit_exclusive(request, watching.as_ref());
         let purpose = if is_exec {
             Purpose::Exec
         } else {

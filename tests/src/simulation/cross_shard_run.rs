@@ -62,7 +62,7 @@ impl CrossShardRun {
         ending: Ending,
     ) -> Self {
         CrossShardRun {
-            exclusive: core.submit_exclusive_if(request, watching.as_ref()),
+            exclusive: core.submit_exclusive(request, watching.as_ref()),
             place: request.client.place,
             left: queue.into(),
             replies: Vec::new(),
