@@ -258,7 +258,7 @@ impl Driver {
         let Driver {
             core, port, round, ..
         } = self;
-        let holds_keys = port.id().0 < core.context.engine.placement().shards();
+        let holds_keys = core.context.engine.placement().is_holder(port.id());
         if let Some(blocks) = round.begin(core.balance.meter.pressure(), holds_keys) {
             port.await_replies(blocks);
         }

@@ -116,13 +116,12 @@ impl LoadMeter {
         let running = running_time();
         let ran = running.saturating_sub(replace(&mut self.running, running));
         let long_commands = take(&mut context.engine.profile.long);
-        let waited_before = self.waited;
         match running >= self.running_at_waits + WORK_PER_READING || !long_commands.is_empty() {
             true => self.read_times(context),
             false => self.count(context),
         }
         let mut reports = context.process.balance.reports.lock();
-        let waited = self.waited.saturating_sub(waited_before);
+        let waited = Duration::from_micros(self.load.waiting);
         let partitioning = context.engine.placement().partitioning();
         for (slot, took) in long_commands {
             // A command also takes long if its thread loses the processor.
@@ -134,7 +133,6 @@ impl LoadMeter {
         }
         let mut load = take(&mut self.load);
         load.working = ran.saturating_sub(take(&mut self.polled)).as_micros() as u64;
-        load.waiting = waited.as_micros() as u64;
         load.serial = serial.as_micros() as u64;
         let now = Instant::now();
         let Some(since) = self.reported.replace(now) else {
@@ -160,7 +158,9 @@ impl LoadMeter {
             ThreadTimes { running, waiting };
         let ran = running.saturating_sub(replace(&mut self.running_at_waits, running));
         if let Some(total) = waiting {
-            self.is_crowded = 4 * total.saturating_sub(replace(&mut self.waited, total)) > ran;
+            let waited = total.saturating_sub(replace(&mut self.waited, total));
+            self.load.waiting += waited.as_micros() as u64;
+            self.is_crowded = 4 * waited > ran;
         }
     }
 

@@ -33,10 +33,10 @@ pub(crate) struct Planner {
     policy: Policy,
     isolation: Isolation,
     neighbours: Neighbours,
-    /// The roles that the policy or the configuration wants.
+    /// The roles under which the loads are measured.
     roles: Roles,
-    /// True while they are not in force, so that the loads say nothing about them.
-    awaits_roles: bool,
+    /// The roles that the policy or the configuration wants. The policy may revise them while attempts fail.
+    wanted_roles: Roles,
     /// By core: its last known load.
     loads: Vec<Load>,
     next_decision: SteadyMillis,
@@ -55,15 +55,16 @@ pub(crate) struct Planner {
 
 impl Planner {
     pub(super) fn new(process: &Process) -> Self {
+        let roles = Roles {
+            holders: 1,
+            serving: 0..1,
+        };
         Planner {
             policy: Policy::default(),
             isolation: Isolation::default(),
             neighbours: Neighbours::default(),
-            roles: Roles {
-                holders: 1,
-                serving: 0..1,
-            },
-            awaits_roles: false,
+            wanted_roles: roles.clone(),
+            roles,
             loads: vec![Load::default(); process.threads.cores.into()],
             next_decision: SteadyMillis(0),
             next_plan: SteadyMillis(0),
@@ -138,7 +139,9 @@ impl Planner {
             layout = Layout::new(current.placement.clone(), layout.serving);
         }
         let is_new = layout.serving != current.serving || layout.placement != current.placement;
-        self.awaits_roles = is_new;
+        if !is_new {
+            self.roles = self.wanted_roles.clone();
+        }
         if is_new || is_for_snapshot || is_requested || balance.is_paused() {
             // A snapshot gets no second attempt.
             let patience = self
@@ -162,7 +165,7 @@ impl Planner {
             self.isolation
                 .count(partition, took, now, most_isolated.into());
         }
-        if now < self.next_decision || self.awaits_roles {
+        if now < self.next_decision {
             return;
         }
         for core in current.active.iter() {
@@ -196,8 +199,10 @@ impl Planner {
             partitions,
             self.neighbours.leave(processors),
         );
-        let roles = self.policy.decide(now, &self.roles, load, limits);
-        if roles != self.roles {
+        let Some(roles) = self.policy.decide(now, &self.roles, load, limits) else {
+            return;
+        };
+        if roles != self.wanted_roles && roles != self.roles {
             if load.busy >= BUSY {
                 // The ticks of a saturated core are long, and its clients wait anyway.
                 self.patience = self.patience.max(PATIENCE[1] / 4);
@@ -207,7 +212,7 @@ impl Planner {
                 self.roles
             );
         }
-        self.roles = roles;
+        self.wanted_roles = roles;
     }
 
     /// Sums up the loads of the cores.
@@ -223,10 +228,11 @@ impl Planner {
             let loads = &self.loads[cores.start.into()..cores.end.into()];
             loads.iter().map(Load::use_of_core).sum::<f64>() / loads.len() as f64
         };
-        let holders = 0..self.roles.holders;
+        // During a snapshot the partitions stay with their former holders.
+        let holders = 0..self.roles.holders.min(current.placement.shared());
         let of_holders = sum(holders.clone(), |load| load.working);
         let of_serving = sum(current.serving.clone(), |load| load.working);
-        let demand = match self.roles.are_separate() {
+        let demand = match current.serving.start >= holders.end {
             true => Demand {
                 serving: of_serving,
                 holding: of_holders,
@@ -260,10 +266,12 @@ impl Planner {
         let cores = process.threads.cores;
         let fixed = settings.threads.serving_cores.min(cores);
         if fixed > 0 {
-            self.roles = limits(settings, cores, cores).fixed_roles(fixed);
+            self.wanted_roles = limits(settings, cores, cores).fixed_roles(fixed);
         }
         let isolated = self.isolation.isolated(context.steady);
-        let isolated = &isolated[..isolated.len().min((cores - self.roles.cores()).into())];
+        let isolated = &isolated[..isolated
+            .len()
+            .min((cores - self.wanted_roles.cores()).into())];
         let others = cores - isolated.len() as u16;
         let for_files = if process
             .storage
@@ -281,13 +289,19 @@ impl Planner {
         let Roles {
             mut holders,
             mut serving,
-        } = self.roles.clone();
+        } = self.wanted_roles.clone();
         // The cores of isolated partitions follow the other holders, and get no clients.
-        if self.roles.are_separate() {
+        if self.wanted_roles.are_separate() {
             serving = serving.start + isolated.len() as u16..serving.end + isolated.len() as u16;
+        } else if !isolated.is_empty()
+            && settings.threads.holding_cores > 0
+            && holders < serving.end
+        {
+            let first = holders + isolated.len() as u16;
+            serving = first..cores.min(first + serving.end);
         } else {
             if !isolated.is_empty() {
-                holders = self.roles.cores();
+                holders = self.wanted_roles.cores();
             }
             if has_stream && fixed == 0 && serving.end >= SPARES_CORE_0_FROM {
                 serving.start = 1;
@@ -317,7 +331,7 @@ impl Planner {
             self.patience = PATIENCE[0];
             if self.is_new {
                 self.next_decision = SteadyMillis(context.steady.0 + PERIOD / 2);
-                self.awaits_roles = false;
+                self.roles = self.wanted_roles.clone();
                 self.loads.fill(Load::default());
                 balance.reports.lock().loads.fill(Load::default());
             }

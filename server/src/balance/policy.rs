@@ -171,14 +171,14 @@ pub(super) struct Policy {
 }
 
 impl Policy {
-    /// Returns the roles that should replace `current`.
+    /// Returns the roles that the cores should have, or None if this period calls for no decision.
     pub(super) fn decide(
         &mut self,
         now: SteadyMillis,
         current: &Roles,
         load: Measurement,
         mut limits: Limits,
-    ) -> Roles {
+    ) -> Option<Roles> {
         let demand = load.demand;
         self.highest.serving = self.highest.serving.max(demand.serving);
         self.highest.holding = self.highest.holding.max(demand.holding);
@@ -214,11 +214,11 @@ impl Policy {
             let fewer = limits.fit(self.highest);
             (f64::from(fewer.cores()) < CLEAR_GAIN * f64::from(current.cores())).then_some(fewer)
         } else {
-            return current.clone();
+            return None;
         };
         self.calm_since = now;
         self.highest = demand;
-        wanted.unwrap_or_else(|| current.clone())
+        wanted.or_else(|| Some(current.clone()))
     }
 }
 

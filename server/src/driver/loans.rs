@@ -104,9 +104,9 @@ pub(super) fn ask_for_log(driver: &mut Driver, peers: &Peers<Driver>) {
 /// After a flush: runs brief commands in the place of receivers that sleep, one receiver at a time, and wakes the others.
 #[inline]
 pub(super) fn reach_receivers(driver: &mut Driver, peers: &Peers<Driver>) {
-    let holders = driver.core.context.engine.placement().shards();
+    let placement = driver.core.context.engine.placement();
     for receiver in driver.port.take_unwoken().iter() {
-        if receiver.0 >= holders || !run_in_place(receiver, &mut driver.port, peers) {
+        if !placement.is_holder(receiver) || !run_in_place(receiver, &mut driver.port, peers) {
             driver.port.wake(receiver);
         }
     }

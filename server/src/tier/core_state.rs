@@ -49,7 +49,7 @@ pub(crate) struct CoreTier {
 }
 
 fn holds_keys(context: &CoreContext) -> bool {
-    context.me().0 < context.engine.placement().shards()
+    context.engine.placement().is_holder(context.me())
 }
 
 impl CoreTier {

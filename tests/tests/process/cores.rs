@@ -248,3 +248,19 @@ fn few_holders_have_all_keys_and_no_clients() {
         }
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn an_isolated_partition_adds_one_core_to_the_fixed_holders() {
+    let server = Server::with_options(8, &["--serving-cores", "5", "--holding-cores", "3"]);
+    let mut client = connect(server.address());
+    let fill = "for at = 1, 200000 do redis.call('RPUSH', KEYS[1], at * 7919 % 200000) end";
+    flush(client.queue_words(&["EVAL", fill, "1", "list"]));
+    let mut holders = 3;
+    until("the list is isolated", || {
+        ask(&mut client, "SORT list LIMIT 0 1");
+        holders = count(&mut client, "server", "darter_holding_cores");
+        holders != 3
+    });
+    assert_eq!(holders, 4);
+}

@@ -31,6 +31,7 @@ pub struct Placement {
     /// By partition.
     holders: Arc<[ShardId]>,
     shards: u16,
+    shared: u16,
 }
 
 impl Placement {
@@ -62,6 +63,7 @@ impl Placement {
             partitioning,
             holders: partitioning.all().map(holder).collect(),
             shards: shared + isolated.len() as u16,
+            shared,
         }
     }
 
@@ -101,10 +103,21 @@ impl Placement {
         self.shards
     }
 
+    /// Number of cores that hold the partitions which are not isolated.
+    pub fn shared(&self) -> u16 {
+        self.shared
+    }
+
+    /// True if `core` holds a partition.
+    #[inline]
+    pub fn is_holder(&self, core: ShardId) -> bool {
+        core.0 < self.shards
+    }
+
     /// The shard on which `core` runs commands without keys: its own, if it holds a partition.
     #[inline]
     pub fn nearest(&self, core: ShardId) -> ShardId {
-        if core.0 < self.shards {
+        if self.is_holder(core) {
             core
         } else {
             ShardId(0)

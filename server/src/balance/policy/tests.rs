@@ -46,6 +46,7 @@ impl Model {
                 serial: self.serial_share * demand.holding,
             };
             let roles = self.policy.decide(self.now, &self.roles, load, self.limits);
+            let roles = roles.unwrap_or_else(|| self.roles.clone());
             if roles != self.roles {
                 changes += 1;
             }
