@@ -3,6 +3,9 @@
 
 use std::mem::MaybeUninit;
 
+/// Number of bytes up to which [`Appender::bytes`] calls no function.
+pub const INLINE_COPY: usize = 32;
+
 /// Writes into the spare capacity of a vector. Its methods panic at the end of that capacity.
 pub struct Appender<'a> {
     spare: &'a mut [MaybeUninit<u8>],
@@ -51,7 +54,7 @@ impl Appender<'_> {
     pub fn bytes(&mut self, bytes: &[u8]) {
         let target = &mut self.spare[self.len..][..bytes.len()];
         match bytes.len() {
-            33.. => copy(target, bytes),
+            len if len > INLINE_COPY => copy(target, bytes),
             16.. => copy_ends::<16>(target, bytes),
             8.. => copy_ends::<8>(target, bytes),
             4.. => copy_ends::<4>(target, bytes),

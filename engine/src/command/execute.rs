@@ -10,7 +10,7 @@ use super::flags::Flags;
 use super::keys::{Begin, KeySpec};
 use super::look::look;
 use super::payload::Payload;
-use super::spec::{Command, Following, Join, Reach, Run, Steps};
+use super::spec::{Command, Following, Handler, Join, Reach, Run, Steps};
 use super::waits::Waits;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::resp::reply_bound::ReplyBound;
@@ -38,7 +38,53 @@ pub fn execute(
 }
 
 /// As [`execute`], in a context that the caller has prepared.
+#[inline(always)]
 pub(crate) fn execute_in(
+    context: &mut ShardContext<'_>,
+    command: &Command,
+    args: &Args<'_>,
+    out: &mut Vec<u8>,
+) {
+    match command.run {
+        Run::OneShard(handler) => execute_handler(context, command, handler, args, out),
+        _ => execute_any(context, command, args, out),
+    }
+}
+
+/// As [`execute_in`], for a command that is just this handler.
+#[inline(always)]
+pub(crate) fn execute_handler(
+    context: &mut ShardContext<'_>,
+    command: &Command,
+    handler: Handler,
+    args: &Args<'_>,
+    out: &mut Vec<u8>,
+) {
+    let caller = context.caller();
+    let mut reply = ReplyWriter::bounded(out, caller.protocol, caller.bound);
+    let start = reply.position();
+    if let Err(error) = handler(context, args, &mut reply) {
+        replace_by_error(context, &mut reply, start, error);
+    }
+    remember_reads(context, command, args);
+}
+
+/// Replaces the part of a reply that a failed command has written from `start` on.
+#[cold]
+fn replace_by_error(
+    context: &mut ShardContext<'_>,
+    reply: &mut ReplyWriter<'_>,
+    start: usize,
+    error: CommandError,
+) {
+    if context.may_share_reply() {
+        context.shard().shared_reply = None;
+    }
+    reply.truncate(start);
+    reply.error(error.line());
+}
+
+fn execute_any(
     context: &mut ShardContext<'_>,
     command: &Command,
     args: &Args<'_>,
@@ -99,11 +145,7 @@ pub(crate) fn execute_in(
     };
     remember_reads(context, command, args);
     if let Err(error) = result {
-        if context.may_share_reply() {
-            context.shard().shared_reply = None;
-        }
-        reply.truncate(start);
-        reply.error(error.line());
+        replace_by_error(context, &mut reply, start, error);
     }
 }
 
@@ -163,12 +205,16 @@ pub(crate) fn remember_read(
 }
 
 /// As [`remember_read`], for all keys of a command.
-#[inline]
+#[inline(always)]
 fn remember_reads(context: &mut ShardContext<'_>, command: &Command, args: &Args<'_>) {
     if is_tracked_read(context, command) {
-        for key in key_positions(command.keys, args) {
-            context.remember_read(args.at(key));
-        }
+        remember_keys(context, command, args);
+    }
+}
+
+fn remember_keys(context: &mut ShardContext<'_>, command: &Command, args: &Args<'_>) {
+    for key in key_positions(command.keys, args) {
+        context.remember_read(args.at(key));
     }
 }
 

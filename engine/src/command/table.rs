@@ -4,6 +4,7 @@
 //! container before its subcommands. They are the same in all threads of the process, and can differ in the next one.
 
 use std::convert::Infallible;
+use std::ops::Range;
 use std::sync::OnceLock;
 
 use hashbrown::HashTable;
@@ -13,16 +14,42 @@ use super::error::{CommandError, printed};
 use super::flags::Flags;
 pub use super::id::CommandId;
 use super::id::Known;
+use super::keys::{Begin, KeySpec};
 use super::name::Name;
-use super::spec::{Command, Run};
+use super::spec::{Arity, Command, Handler, Run};
 
-struct Registered {
-    command: &'static Command,
+/// A command of the table, with the facts that follow from its row and that each request needs.
+pub struct Registered {
+    /// Its number.
+    pub id: CommandId,
+    /// Its row.
+    pub row: &'static Command,
+    /// Its handler, if the slot of its first key is its whole plan.
+    pub(crate) keyed_handler: Option<Handler>,
+    /// Index of its first key among the words; beyond all words if that is not fixed.
+    first_key_index: usize,
+    /// The numbers of words with which the name alone selects this command. Empty for containers and their subcommands.
+    word_counts: Range<usize>,
     /// `name`, or `parent|name`.
     full_name: Box<str>,
     /// Name that clients use, as `full_name` or after a `rename-command`. Empty if the command is disabled.
     called: Spelling,
     parent: Option<CommandId>,
+}
+
+impl Registered {
+    /// True if `args` call this command, with a valid number of words. Clients often repeat a command, and then this replaces
+    /// the lookup. Always false for a subcommand.
+    #[inline(always)]
+    pub fn is_called_by(&self, args: &Args<'_>) -> bool {
+        self.word_counts.contains(&args.len()) && self.called.matches(args.at(0))
+    }
+
+    /// The first key, if it has a fixed position among the words.
+    #[inline(always)]
+    pub fn first_key<'a>(&self, args: &Args<'a>) -> Option<&'a [u8]> {
+        args.get(self.first_key_index)
+    }
 }
 
 /// A name that is compared without regard to case. Most names take one comparison of numbers.
@@ -193,8 +220,25 @@ impl CommandTable {
             let other = self.known[known as usize].replace(id);
             assert!(other.is_none(), "two commands are known as {known:?}");
         }
+        let first_key = command.keys.first();
         self.rows.push(Registered {
-            command,
+            id,
+            row: command,
+            keyed_handler: match command.run {
+                Run::OneShard(handler) => {
+                    first_key.and_then(KeySpec::only_index).and(Some(handler))
+                }
+                _ => None,
+            },
+            first_key_index: match first_key.map(|spec| spec.begin) {
+                Some(Begin::Index(index)) => index,
+                _ => usize::MAX,
+            },
+            word_counts: match command.arity {
+                _ if parent.is_some() || command.is_container() => 0..0,
+                Arity::Exactly(count) => count..count + 1,
+                Arity::AtLeast(count) => count.max(1)..usize::MAX,
+            },
             called: Spelling::new(full_name.as_bytes()),
             full_name,
             parent,
@@ -335,20 +379,22 @@ impl CommandTable {
         last: Option<CommandId>,
         args: &Args<'_>,
     ) -> Result<CommandId, CommandError> {
-        if let Some(id) = last {
-            let row = &self.rows[id.index()];
-            let is_plain = row.parent.is_none() && !row.command.is_container();
-            if is_plain && row.command.arity.admits(args.len()) && row.called.matches(args.at(0)) {
-                return Ok(id);
-            }
+        match last {
+            Some(id) if self.registered(id).is_called_by(args) => Ok(id),
+            _ => self.resolve(args),
         }
-        self.resolve(args)
+    }
+
+    /// The command with this number.
+    #[inline]
+    pub fn registered(&self, id: CommandId) -> &Registered {
+        &self.rows[id.index()]
     }
 
     /// The row of a command.
     #[inline]
     pub fn row(&self, id: CommandId) -> &'static Command {
-        self.rows[id.index()].command
+        self.rows[id.index()].row
     }
 
     /// Full name: `name`, or `parent|name` for a subcommand.

@@ -19,7 +19,7 @@ use super::hops::{APPLIED, GROUP, LOOKED_UP, TURN, UNLOCKED};
 use super::link_directory::LinkDirectory;
 use super::links::Announcements;
 use super::participant::Participant;
-use super::plan::{Owners, Plan, first_key_at, plan_on};
+use super::plan::{Owners, Plan, plan_on};
 use super::requests::Requests;
 use super::scattered::ScatteredTable;
 use super::slow::Slow;
@@ -31,17 +31,13 @@ use super::waits::Wait;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::error::CommandError;
 use crate::command::payload::Payload;
-use crate::command::spec::Command;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_position::LogPosition;
 use crate::key::partition::{Partition, PartitionMask};
 use crate::key::placement::Placement;
-use crate::key::slot::Slot;
-use crate::keyspace::key::Key;
 use crate::profile::Profile;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::Caller;
-use crate::shard::known_key::KnownKey;
 use crate::shard::owned_slots::OwnedSlots;
 use crate::shard::waiting::WaiterId;
 use crate::shard::watch::WatcherId;
@@ -72,17 +68,6 @@ pub enum Submitted {
     /// [`Core::submit_declared`]. As it may have to run again, the caller must not submit later commands of its
     /// connection before it is answered.
     NeedsKeyLocks,
-}
-
-/// The first key of a command, for prefetching.
-#[derive(Clone, Copy, Debug)]
-pub enum FirstKey<'a> {
-    /// This key, which is on this shard.
-    Here(Key<'a>),
-    /// A key of another shard.
-    Elsewhere,
-    /// The command has no key at a fixed position.
-    Unknown,
 }
 
 /// A command in the queue of MULTI.
@@ -146,8 +131,6 @@ pub struct Request {
 
 /// A shard, its requests to other cores, and the transactions that it coordinates.
 pub struct Core {
-    /// See [`Core::set_known_key`].
-    pub(super) known_key: Option<KnownKey>,
     me: ShardId,
     pub(super) placement: Placement,
     /// The cores that hold partitions or may have clients. The others are parked, and get no requests.
@@ -191,7 +174,6 @@ impl Core {
         shard.set_owned_slots(OwnedSlots::new(me, placement.clone()));
         let cores = placement.partitioning().count();
         Core {
-            known_key: None,
             me,
             active: ShardId::first(placement.shards()).collect(),
             placement,
@@ -245,19 +227,6 @@ impl Core {
     /// The shard's data, read-only.
     pub fn shard_ref(&self) -> &Shard {
         &self.participant.shard
-    }
-
-    /// Returns the first key of a command, so that the caller can prefetch its memory.
-    #[inline]
-    pub fn first_key<'a>(&self, command: &Command, args: &Args<'a>) -> FirstKey<'a> {
-        let Some(key) = first_key_at(command, args) else {
-            return FirstKey::Unknown;
-        };
-        let slot = Slot::of(key);
-        if self.placement.of_slot(slot) != self.me {
-            return FirstKey::Elsewhere;
-        }
-        FirstKey::Here(Key::in_slot(key, slot, self.participant.shard.seed()))
     }
 
     /// Number of unfinished transactions and of other commands with several parts.
@@ -644,11 +613,15 @@ impl Core {
     #[inline]
     pub(super) fn serve_after(&mut self, now: UnixMillis) {
         if self.participant.shard.waiting.has_touched() {
-            let paused = self.participant.shard.meter.pause();
-            self.participant.serve_touched(now);
-            self.participant.shard.meter.resume(paused);
-            self.collect_late();
+            self.serve_unblocked(now);
         }
+    }
+
+    fn serve_unblocked(&mut self, now: UnixMillis) {
+        let paused = self.participant.shard.meter.pause();
+        self.participant.serve_touched(now);
+        self.participant.shard.meter.resume(paused);
+        self.collect_late();
     }
 
     fn take_part(

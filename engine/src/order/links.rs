@@ -181,7 +181,7 @@ impl Core {
 
     /// True if a command may unblock another one that only a transaction can serve.
     #[inline]
-    pub(super) fn is_linked(&self, row: &Command, args: &Args<'_>) -> bool {
+    pub fn is_linked(&self, row: &Command, args: &Args<'_>) -> bool {
         !self.participant.links.is_empty() && self.meets_link(row, args)
     }
 

@@ -13,11 +13,11 @@
 
 use super::block::{Block, Op, OpKind};
 use super::core::Core;
-use super::plan::first_key_at;
 use crate::command::execute::first_key_word;
 use crate::command::spec::Run;
 use crate::command::table::table;
 use crate::key::slot::Slot;
+use crate::keyspace::database::Located;
 use crate::keyspace::key::Key;
 use crate::shard::Shard;
 use crate::shard::known_key::KnownKey;
@@ -97,10 +97,10 @@ impl Lookahead {
         self.batches[self.running % STAGES].fill(shard, block, first);
         (self.running, self.passed) = (self.running + 1, 0);
         for key in &self.batch(2).keys {
-            shard.database(key.db).prefetch_bucket(key.slot, key.hash);
+            shard.locate(key).inspect(Located::prefetch_bucket);
         }
         for key in &self.batch(1).keys {
-            shard.database(key.db).prefetch_entry(key.slot, key.hash);
+            shard.locate(key).and_then(Located::prefetch_entry);
         }
     }
 }
@@ -119,10 +119,10 @@ impl Core {
             }
         }
         for key in &batch.keys {
-            shard.database(key.db).prefetch_bucket(key.slot, key.hash);
+            shard.locate(key).inspect(Located::prefetch_bucket);
         }
         for key in &batch.keys {
-            shard.database(key.db).prefetch_entry(key.slot, key.hash);
+            shard.locate(key).and_then(Located::prefetch_entry);
         }
     }
 }
@@ -142,12 +142,14 @@ impl Batch {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn add_keys(&mut self, shard: &Shard, block: &Block, op: &Op) {
         let OpKind::Run(command) = op.kind else {
             return;
         };
-        let (row, args) = (table().row(command), block.args(op));
+        let command = table().registered(command);
+        let row = command.row;
+        let args = block.args(op);
         if let Run::PerKey { width, .. } = row.run {
             let words = first_key_word(row)..args.len();
             if words.len() <= MOST_KEYS * width {
@@ -155,7 +157,7 @@ impl Batch {
                     self.add(shard, op, word, Slot::of(word));
                 }
             }
-        } else if let Some(word) = first_key_at(row, &args) {
+        } else if let Some(word) = command.first_key(&args) {
             self.add(shard, op, word, op.slot.unwrap_or_else(|| Slot::of(word)));
         }
     }

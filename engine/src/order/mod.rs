@@ -30,6 +30,7 @@ pub mod participant;
 mod paused_script;
 pub mod pipeline;
 pub mod plan;
+pub mod prepared;
 pub mod queries;
 pub mod reassignment;
 mod requests;

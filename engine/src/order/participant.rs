@@ -157,6 +157,10 @@ impl Participant {
     /// True if a command of this core's own client may run right now, outside any block, provided that its values are in memory.
     #[inline]
     pub fn may_run(&self, command: &Command, db: DbIndex, args: &Args<'_>) -> bool {
+        self.locks.is_empty() && !self.shard.is_walking() || self.has_free_keys(command, db, args)
+    }
+
+    fn has_free_keys(&self, command: &Command, db: DbIndex, args: &Args<'_>) -> bool {
         (self.locks.is_empty() || self.locks.is_free(&self.scope_of(command, args)))
             && !self.awaits_snapshot(command, db, args)
     }

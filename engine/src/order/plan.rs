@@ -7,7 +7,6 @@ use crate::command::args::Args;
 use crate::command::cursor;
 use crate::command::error::CommandError;
 use crate::command::execute::{first_key_word, key_positions};
-use crate::command::keys::Begin;
 use crate::command::spec::Reach;
 use crate::command::spec::{Command, Run};
 use crate::key::partition::Partition;
@@ -131,15 +130,6 @@ pub(super) fn plan_on(
             slots.placement(),
             slots.placement().nearest(slots.me()),
         ),
-    }
-}
-
-/// The first key of a command, if it has a fixed position among the words.
-#[inline]
-pub(super) fn first_key_at<'a>(command: &Command, args: &Args<'a>) -> Option<&'a [u8]> {
-    match command.keys.first()?.begin {
-        Begin::Index(at) => args.get(at),
-        _ => None,
     }
 }
 

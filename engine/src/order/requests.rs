@@ -97,7 +97,7 @@ impl Index<ShardId> for Requests {
 }
 
 impl IndexMut<ShardId> for Requests {
-    #[inline]
+    #[inline(always)]
     fn index_mut(&mut self, shard: ShardId) -> &mut Block {
         if !std::mem::replace(&mut self.is_listed[shard.index()], true) {
             self.receivers.push(shard);

@@ -3,21 +3,22 @@
 use super::block::{OpKind, ReplyTo};
 use super::cold::needs_cold;
 use super::core::{Core, Request, Submitted, answer_error};
-use super::plan::{Plan, only_key, plan_on};
+use super::plan::{Plan, plan_on};
+use super::prepared::{Keyed, Prepared};
 use super::script::is_script;
 use super::stamp::ShardId;
 use super::transaction::Unit;
 use crate::command::args::{Args, OwnedArgs};
-use crate::command::execute::execute_in;
+use crate::command::execute::{execute_handler, execute_in};
 use crate::command::flags::Flags;
 use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
 use crate::command::timeout::Timeout;
-use crate::key::slot::Slot;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::shard::known_key::KnownKey;
 use crate::value::string::shared::SharedBytes;
+use std::slice;
 
 impl Core {
     /// Runs a command, or sends it to its shards. If the reply is available at once, it is appended to `out`.
@@ -28,16 +29,10 @@ impl Core {
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        let submitted = self.submit_sharing(request, command, args, out);
+        let prepared = self.prepare(table().registered(command), request.db, args);
+        let submitted = self.submit_sharing(request, &prepared, args, out);
         self.copy_shared_reply(out);
         submitted
-    }
-
-    /// Announces the first key of the next command, which was hashed for prefetching. It has to be
-    /// withdrawn before the command's words change.
-    #[inline]
-    pub fn set_known_key(&mut self, key: Option<KnownKey>) {
-        self.known_key = key;
     }
 
     /// Takes the bulk string that is the reply of the command that [`Core::submit_sharing`] has just run, if it was not
@@ -54,64 +49,85 @@ impl Core {
         }
     }
 
+    /// True if no lock, snapshot or tier can keep a command from running at once.
+    #[inline]
+    pub fn is_unobstructed(&self) -> bool {
+        self.participant.is_unhindered() && self.shard_ref().tier.is_none()
+    }
+
+    /// As [`Core::submit_sharing`] with the result [`Submitted::Done`], without the checks. Invariant: the core
+    /// [is unobstructed](Core::is_unobstructed), and the request neither must travel nor [is linked](Core::is_linked).
+    #[inline(always)]
+    pub fn run_keyed(
+        &mut self,
+        request: Request,
+        keyed: Keyed<'_>,
+        args: &Args<'_>,
+        out: &mut Vec<u8>,
+    ) {
+        debug_assert!(
+            self.is_unobstructed() && !request.must_travel && !self.is_linked(keyed.row, args)
+        );
+        let changes = self.shard_ref().changes;
+        let mut context = self.begin_at_once(request, slice::from_ref(keyed.key));
+        execute_handler(&mut context, keyed.row, keyed.handler, args, out);
+        self.participant.record(changes, request.db, args);
+        self.serve_after(request.now);
+    }
+
+    /// Gives a command that runs at once its position in the log, and its context.
+    #[inline(always)]
+    fn begin_at_once<'a>(
+        &'a mut self,
+        request: Request,
+        known: &'a [KnownKey],
+    ) -> ShardContext<'a> {
+        self.begin_own();
+        ShardContext::new(
+            &mut self.participant.shard,
+            request.db,
+            request.now,
+            request.caller,
+        )
+        .knowing(known)
+        .sharing_reply(true)
+    }
+
     /// As [`Core::submit`], but a large string is not copied to `out`. After [`Submitted::Done`] the caller has to call
     /// [`Core::take_shared_reply`].
-    #[inline(always)]
+    #[inline(never)]
     pub fn submit_sharing(
         &mut self,
         request: Request,
-        command: CommandId,
+        prepared: &Prepared,
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        match table().row(command).run {
-            Run::OneShard(_) => self.submit_by_key(request, command, args, out),
-            Run::Query(_) => self.submit_query(request, command, args, out),
-            Run::Publish(_) => self.submit_here(request, command, args, out),
-            _ => self.submit_planned(request, command, args, out),
-        }
-    }
-
-    /// As [`Core::submit`], for a command that any shard can run.
-    #[inline(never)]
-    fn submit_here(
-        &mut self,
-        request: Request,
-        command: CommandId,
-        args: &Args<'_>,
-        out: &mut Vec<u8>,
-    ) -> Submitted {
-        self.submit_to(self.me(), None, request, command, args, out)
-    }
-
-    /// As [`Core::submit`], for a command that runs on the shard of its key. The slot of this key is the whole plan.
-    #[inline(never)]
-    fn submit_by_key(
-        &mut self,
-        request: Request,
-        command: CommandId,
-        args: &Args<'_>,
-        out: &mut Vec<u8>,
-    ) -> Submitted {
-        let row = table().row(command);
-        let Some(key) = only_key(row, args).filter(|_| !self.is_linked(row, args)) else {
-            return self.submit_planned(request, command, args, out);
+        let command = prepared.command;
+        let shard = match (prepared.key.slot(), command.row.run) {
+            (Some(slot), _)
+                if command.keyed_handler.is_some() && !self.is_linked(command.row, args) =>
+            {
+                self.placement.of_slot(slot)
+            }
+            (_, Run::Publish(_)) => self.me(),
+            (_, Run::Query(_)) => return self.submit_query(request, command.id, args, out),
+            _ => return self.submit_planned(request, prepared, args, out),
         };
-        let slot = (self.placement.shards() > 1).then(|| Slot::of(key));
-        let shard = slot.map_or(ShardId(0), |slot| self.placement.of_slot(slot));
-        self.submit_to(shard, slot, request, command, args, out)
+        self.submit_to(shard, request, prepared, args, out)
     }
 
-    /// As [`Core::submit`], for any command.
+    /// As [`Core::submit_sharing`], for any command.
     #[inline(never)]
     fn submit_planned(
         &mut self,
         request: Request,
-        command: CommandId,
+        prepared: &Prepared,
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        let row = table().row(command);
+        let command = prepared.command.id;
+        let row = prepared.command.row;
         if is_script(row) {
             return self.submit_script(request, command, args, out);
         }
@@ -125,20 +141,19 @@ impl Core {
         match plan {
             Plan::Walk(_) => self.begin_walk(request, command, args, plan),
             plan if self.is_linked(row, args) => self.begin_single(request, command, args, plan),
-            Plan::One(shard) => self.submit_to(shard, None, request, command, args, out),
+            Plan::One(shard) => self.submit_to(shard, request, prepared, args, out),
             Plan::Split(_) | Plan::Everywhere => self.scatter(request, command, args, plan),
             Plan::Steps(_) => self.begin_single(request, command, args, plan),
         }
     }
 
-    /// Runs or sends a command that concerns `shard` alone. `slot` is that of its first key, if it is known.
+    /// Runs or sends a command that concerns `shard` alone.
     #[inline(always)]
     fn submit_to(
         &mut self,
         shard: ShardId,
-        slot: Option<Slot>,
         request: Request,
-        command: CommandId,
+        prepared: &Prepared,
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
@@ -149,8 +164,9 @@ impl Core {
             now,
             ..
         } = request;
-        let row = table().row(command);
-        let mut known = self.known_key;
+        let command = prepared.command.id;
+        let row = prepared.command.row;
+        let mut known = prepared.key.here();
         let must_send = self.must_send(shard, request, row, args);
         if must_send
             || self.shard_ref().tier.is_some()
@@ -168,14 +184,12 @@ impl Core {
                 ReplyTo::Client(client),
                 args,
             );
-            block.set_slot(slot);
+            block.set_slot(prepared.key.slot());
             return Submitted::Pending;
         }
         let changes = self.shard_ref().changes;
-        self.begin_own();
-        let context = ShardContext::new(&mut self.participant.shard, db, now, caller);
         execute_in(
-            &mut context.knowing(known.as_slice()).sharing_reply(true),
+            &mut self.begin_at_once(request, known.as_slice()),
             row,
             args,
             out,

@@ -26,7 +26,7 @@ pub fn fresh(limits: &Limits, now: UnixMillis) -> u32 {
 }
 
 /// The bits after one more access.
-#[inline]
+#[inline(always)]
 pub(super) fn touched(
     old: u32,
     limits: &Limits,
@@ -38,12 +38,15 @@ pub(super) fn touched(
         AccessPolicy::Recency => seconds(now),
         AccessPolicy::Modification => old,
         AccessPolicy::Adaptive => evidence.count_hit(old, limits.turnover_clock),
-        AccessPolicy::Frequency => {
-            let counter = frequency(old, limits, now);
-            debug_assert!(counter <= 255, "the counter has 8 bits");
-            minutes(now) << 8 | incremented(counter, limits.lfu_log_factor, random)
-        }
+        AccessPolicy::Frequency => counted(old, limits, now, random),
     }
+}
+
+#[inline(never)]
+fn counted(old: u32, limits: &Limits, now: UnixMillis, random: &mut Random) -> u32 {
+    let counter = frequency(old, limits, now);
+    debug_assert!(counter <= 255, "the counter has 8 bits");
+    minutes(now) << 8 | incremented(counter, limits.lfu_log_factor, random)
 }
 
 /// Time since the last use in milliseconds, precise to a second.
@@ -80,8 +83,10 @@ fn incremented(counter: u32, log_factor: u32, random: &mut Random) -> u32 {
     counter + u32::from(random.unit() < chance)
 }
 
+#[inline]
 fn seconds(now: UnixMillis) -> u32 {
-    (now.seconds() & SECONDS_MASK) as u32
+    // A division without a sign takes half the instructions.
+    (now.0 as u64 / 1000) as u32 & SECONDS_MASK as u32
 }
 
 fn minutes(now: UnixMillis) -> u32 {

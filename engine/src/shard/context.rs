@@ -67,6 +67,7 @@ pub struct ShardContext<'a> {
 
 impl<'a> ShardContext<'a> {
     /// Access to database `db` of `shard` at the time `now`.
+    #[inline(always)]
     pub fn new(shard: &'a mut Shard, db: DbIndex, now: UnixMillis, caller: Caller) -> Self {
         debug_assert!(
             (db.0 as usize) < shard.databases.len(),
@@ -213,9 +214,9 @@ impl<'a> ShardContext<'a> {
 
     #[inline(always)]
     fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
-        match self.known.is_empty() {
-            true => Key::new(bytes, self.shard.seed),
-            false => self.known_key(bytes),
+        match self.known.first().and_then(|first| first.of(bytes)) {
+            Some(key) => key,
+            None => self.known_key(bytes),
         }
     }
 

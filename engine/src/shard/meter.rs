@@ -187,7 +187,7 @@ impl Meter {
     }
 
     /// Ends the current command and starts the next. Returns the duration, or 0 if the meter is off.
-    #[inline]
+    #[inline(always)]
     pub fn lap(&mut self, command: CommandId) -> u64 {
         self.end();
         if self.counts {
@@ -243,19 +243,25 @@ impl Meter {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn add(&mut self, command: CommandId, took: u64) {
         let time = self.time_of(command);
         time.total += took;
         time.spread.get_or_insert_default().add(took);
     }
 
-    #[inline]
+    #[inline(always)]
     fn time_of(&mut self, command: CommandId) -> &mut CommandTime {
         let index = command.index();
         if index >= self.times.len() {
-            self.times.resize_with(index + 1, CommandTime::default);
+            return self.first_time_of(index);
         }
+        &mut self.times[index]
+    }
+
+    #[cold]
+    fn first_time_of(&mut self, index: usize) -> &mut CommandTime {
+        self.times.resize_with(index + 1, CommandTime::default);
         &mut self.times[index]
     }
 
@@ -365,12 +371,8 @@ impl Spread {
 /// The bucket of a value. Values below [`STEPS`] have buckets of their own; for larger ones, the highest bits decide.
 #[inline]
 fn place(value: u64) -> usize {
-    if value < STEPS as u64 {
-        return value as usize;
-    }
-    let doubling = 63 - value.leading_zeros() - STEPS_BITS;
-    let step = (value >> doubling) as usize - STEPS;
-    ((doubling as usize + 1) * STEPS + step).min(STEPS * (DOUBLINGS + 1) - 1)
+    let doubling = (value | STEPS as u64).ilog2() - STEPS_BITS;
+    (doubling as usize * STEPS + (value >> doubling) as usize).min(STEPS * (DOUBLINGS + 1) - 1)
 }
 
 fn greatest(place: usize) -> u64 {

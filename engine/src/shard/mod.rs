@@ -35,7 +35,7 @@ use crate::effect::message::Subscribers;
 use crate::effect::notice::Notice;
 pub use crate::keyspace::DbIndex;
 use crate::keyspace::database::Database;
-use crate::keyspace::database::Discarded;
+use crate::keyspace::database::{Discarded, Located};
 use crate::keyspace::key::{HashSeed, Key};
 use crate::keyspace::retired::Retired;
 use crate::keyspace::sizes::SizeCounts;
@@ -234,20 +234,28 @@ impl Shard {
     }
 
     /// Prefetches the memory of up to 16 keys, so that the accesses overlap.
-    #[inline]
-    pub fn prefetch(&self, keys: impl Iterator<Item = KnownKey> + Clone) {
-        keys.clone()
-            .for_each(|key| self.database(key.db).prefetch_table(key.slot));
-        keys.clone()
-            .for_each(|key| self.database(key.db).prefetch_bucket(key.slot, key.hash));
-        let mut entries = [None; 16];
-        for (entry, key) in entries.iter_mut().zip(keys) {
-            *entry = self.database(key.db).prefetch_entry(key.slot, key.hash);
+    #[inline(never)]
+    pub fn prefetch(&self, keys: impl Iterator<Item = KnownKey>) {
+        let mut places = [None; 16];
+        let mut count = 0;
+        for key in keys {
+            places[count] = self.locate(&key).inspect(Located::prefetch_bucket);
+            count += 1;
         }
-        entries
-            .iter()
-            .flatten()
-            .for_each(|entry| entry.prefetch_value());
+        let mut entries = [None; 16];
+        for (entry, place) in entries.iter_mut().zip(&places[..count]) {
+            if let Some(place) = place {
+                *entry = place.prefetch_entry();
+            }
+        }
+        for entry in entries[..count].iter().flatten() {
+            entry.prefetch_value();
+        }
+    }
+
+    #[inline(always)]
+    pub(crate) fn locate(&self, key: &KnownKey) -> Option<Located<'_>> {
+        self.database(key.db).locate(key.slot, key.hash)
     }
 
     /// Records a write. This is the only place that informs watchers, blocked clients, client-side caches and
@@ -446,10 +454,16 @@ impl Shard {
         self.retired.len()
     }
 
+    /// True if [`Shard::ends_turn`] will be.
+    #[inline]
+    pub fn has_done_heavy_step(&self) -> bool {
+        self.heavy_work >= self.limits.search.step
+    }
+
     /// True once after each step of [heavy work](Shard::heavy_work).
     #[inline]
     pub fn ends_turn(&mut self) -> bool {
-        let is_over = self.heavy_work >= self.limits.search.step;
+        let is_over = self.has_done_heavy_step();
         if is_over {
             self.heavy_work = 0;
         }

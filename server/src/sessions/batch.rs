@@ -4,36 +4,38 @@
 //! are parsed one at a time. If a request has to wait, the requests after it are dropped and parsed again later.
 
 use engine::command::args::{Args, SharedWords, Span};
-use engine::command::table::CommandId;
-use engine::key::slot::Slot;
-use engine::shard::known_key::KnownKey;
+use engine::command::table::{CommandId, Registered, table};
+use engine::order::core::Core;
+use engine::order::prepared::{FirstKey, Prepared};
+use engine::resp::whole_requests::WholeRequests;
+use engine::shard::DbIndex;
 use engine::value::string::shared::SharedBytes;
-use std::cell::Cell;
+use std::ops::Range;
 
 /// Maximum number of requests parsed in advance. With more of them, prefetched keys would evict each other from the CPU cache.
 pub(super) const MOST: usize = 16;
 
-/// Facts about a request that were found while its key was prefetched, so that they need not be found again.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Known {
-    pub(super) command: Option<CommandId>,
-    /// Slot of its first key.
-    pub(super) slot: Option<Slot>,
-    pub(super) key: Option<KnownKey>,
+/// A complete request.
+pub(super) struct BatchedRequest {
+    /// Offset of its end from the start of the batch.
+    pub(super) end: usize,
+    /// Its part of the batch's spans.
+    spans: Range<usize>,
+    /// None if it is no valid call of a command.
+    pub(super) prepared: Option<Prepared>,
 }
 
-/// Position of a request: the index of its first span in the batch, and its start and end in the input.
-struct Parsed {
-    first_span: usize,
-    start: usize,
-    end: usize,
-    known: Cell<Known>,
+impl BatchedRequest {
+    #[inline(always)]
+    fn args<'a>(&self, input: &'a [u8], spans: &'a [Span], shared: &'a SharedWords) -> Args<'a> {
+        Args::with_shared(input, &spans[self.spans.clone()], shared)
+    }
 }
 
-/// Requests parsed in advance.
+/// Requests parsed in advance. The `input` of its methods begins with the first request. After parsing it ends with the last one.
 #[derive(Default)]
 pub(crate) struct Batch {
-    requests: Vec<Parsed>,
+    requests: Vec<BatchedRequest>,
     spans: Vec<Span>,
     /// Large arguments of the first request.
     shared: SharedWords,
@@ -51,15 +53,76 @@ impl Batch {
         self.requests.len()
     }
 
-    /// Adds the request that was just parsed, from `start` to `end` in the input.
-    pub(super) fn take_parsed(&mut self, start: usize, end: usize) {
-        self.requests.push(Parsed {
-            first_span: self.spans.len(),
-            start,
-            end,
-            known: Cell::default(),
-        });
+    /// Makes the request in `parsing`, which has `len` bytes, the first one.
+    pub(super) fn take_parsed(&mut self, len: usize) {
+        debug_assert!(self.requests.is_empty());
         self.spans.extend_from_slice(&self.parsing);
+        self.add(len, 0);
+    }
+
+    /// Number of bytes in the first `count` requests.
+    #[inline]
+    pub(super) fn bytes_of(&self, count: usize) -> usize {
+        self.requests[..count]
+            .last()
+            .map_or(0, |request| request.end)
+    }
+
+    /// Adds the next requests as long as they are whole, until the batch has `most`.
+    #[inline(never)]
+    pub(super) fn parse_whole(&mut self, input: WholeRequests<'_>, most: usize) {
+        let mut start = self.bytes_of(self.len());
+        for _ in self.len()..most {
+            let first_span = self.spans.len();
+            let Some(end) = input.parse_at(start, &mut self.spans) else {
+                break;
+            };
+            self.add(end, first_span);
+            start = end;
+        }
+    }
+
+    #[inline(always)]
+    fn add(&mut self, end: usize, first_span: usize) {
+        self.requests.push(BatchedRequest {
+            end,
+            spans: first_span..self.spans.len(),
+            prepared: None,
+        });
+    }
+
+    /// Finds the command and the first key of each request. `last` is the client's previous command.
+    #[inline(never)]
+    pub(super) fn prepare(
+        &mut self,
+        engine: &Core,
+        db: DbIndex,
+        last: Option<CommandId>,
+        input: &[u8],
+    ) {
+        let mut last = last.map(|id| table().registered(id));
+        for request in &mut self.requests {
+            let args = request.args(input, &self.spans, &self.shared);
+            last = match last {
+                Some(command) if command.is_called_by(&args) => last,
+                // A copy of its own lets `args` stay in registers.
+                _ => find_command(request.args(input, &self.spans, &self.shared)),
+            };
+            if let Some(command) = last {
+                request.prepared = Some(engine.prepare(command, db, &args));
+            }
+        }
+    }
+
+    /// Prefetches the memory that the requests will access. Stops at the first request for another shard: from there on all go
+    /// through the mesh, and the cores that run them prefetch for themselves.
+    pub(super) fn prefetch(&self, engine: &Core) {
+        let keys = self
+            .requests
+            .iter()
+            .filter_map(|request| Some(&request.prepared.as_ref()?.key));
+        let own = keys.take_while(|key| !matches!(key, FirstKey::Elsewhere(_)));
+        engine.shard_ref().prefetch(own.filter_map(FirstKey::here));
     }
 
     /// Makes `word` the argument at `index` of the first request.
@@ -73,25 +136,20 @@ impl Batch {
         self.shared.clear();
     }
 
-    /// Facts that are known about a request.
-    pub(super) fn known(&self, index: usize) -> &Cell<Known> {
-        &self.requests[index].known
+    pub(super) fn requests(&self) -> &[BatchedRequest] {
+        &self.requests
     }
 
-    /// Returns the arguments of a request and its end in `input`, which must be the input that was parsed.
-    pub(super) fn request<'a>(&'a self, index: usize, input: &'a [u8]) -> (Args<'a>, usize) {
-        let request = &self.requests[index];
-        let behind = self
-            .requests
-            .get(index + 1)
-            .map_or(self.spans.len(), |next| next.first_span);
-        (
-            Args::with_shared(
-                &input[request.start..request.end],
-                &self.spans[request.first_span..behind],
-                &self.shared,
-            ),
-            request.end,
-        )
+    /// Returns the arguments of a request. `input` must be the input that was parsed.
+    #[inline(always)]
+    pub(super) fn args<'a>(&'a self, request: &BatchedRequest, input: &'a [u8]) -> Args<'a> {
+        request.args(input, &self.spans, &self.shared)
     }
+}
+
+/// The command of a valid request.
+#[inline(never)]
+pub(super) fn find_command(args: Args<'_>) -> Option<&'static Registered> {
+    args.get(0)?;
+    table().resolve(&args).ok().map(|id| table().registered(id))
 }

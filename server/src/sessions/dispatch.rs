@@ -2,14 +2,13 @@
 //! to a session handler.
 
 use super::budgets::{Buffer, QUEUES_FULL};
-use super::core_state::CoreSessions;
 use super::gates::Stop;
 use super::gates::flags::{WRITES, gate_flags};
 use super::http::{is_http, refuse_http};
 use super::transaction::leaves_queue;
 use super::transaction::watch::end_watch;
 use super::users::admit_command;
-use super::{Connection, Hold, batch};
+use super::{Connection, Hold};
 use crate::commands::call::{Answered, Call};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -24,114 +23,102 @@ use engine::command::id::Known;
 use engine::command::listing::reads_subcommands;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
-use engine::key::slot::Slot;
 use engine::order::core::{Queued, Request, Submitted};
+use engine::order::prepared::Prepared;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::ReplyWriter;
-use engine::shard::waiting::WaiterId;
+use engine::shard::context::Caller;
 use runtime::waiting::Waiting;
 use std::borrow::Cow;
 
 /// Capacity up to which the buffer of a session command's reply is used for the next one.
 const KEPT_REPLY_BYTES: usize = 512;
 
-impl CoreSessions {
-    /// Reserves a reply slot for a command that may block on keys.
-    fn travel_and_wait(
-        &mut self,
-        context: &mut CoreContext,
-        connection: &mut Connection,
-        id: CommandId,
-        args: &Args<'_>,
-        muted: bool,
-        waiter: WaiterId,
-    ) {
-        let place = connection.pipeline.travel(context.clock.logical, id, muted);
-        self.begin_wait(context, connection, waiter, place, table().row(id), args);
-    }
-}
-
 impl ServerCore {
-    /// Runs a request of `connection`. An empty request is ignored.
+    /// Runs a request of `connection`, without scheduling its output. An empty request is ignored.
+    ///
+    /// `caller` keeps the client's properties from one request of a batch to the next; it begins as None.
+    #[inline(never)]
     pub(super) fn dispatch(
         &mut self,
         connection: &mut Connection,
         args: &Args<'_>,
-        known: batch::Known,
+        prepared: Option<&Prepared>,
+        caller: &mut Option<Caller>,
     ) {
-        if args.is_empty() {
-            return;
-        }
+        let Some(prepared) = prepared else {
+            return self.refuse_request(connection, args);
+        };
         self.log.journaling.note_command(&connection.pipeline);
         let muted = connection.options.mutes_next();
-        let resolve = || table().resolve_after(connection.last_command, args);
-        match known.command.map_or_else(resolve, Ok) {
-            Ok(id) => self.dispatch_command(connection, id, args, known.slot, muted),
-            Err(error) if table().top(args.at(0)).is_some_and(|id| id.is(Known::Exec)) => {
-                refuse_exec(&mut self.context, connection, &error, muted)
-            }
-            Err(_) if is_http(args) => refuse_http(&mut self.context, connection),
-            Err(error) => {
-                let error = first_refusal(&mut self.context, connection, args).unwrap_or(error);
-                refuse_command(
-                    &mut self.context,
-                    connection,
-                    table().find_command(args),
-                    &error,
-                    muted,
-                )
-            }
-        }
-        self.context.mark(connection);
-    }
-
-    fn dispatch_command(
-        &mut self,
-        connection: &mut Connection,
-        id: CommandId,
-        args: &Args<'_>,
-        slot: Option<Slot>,
-        muted: bool,
-    ) {
-        let row = table().row(id);
-        if matches!(row.run, Run::Session(_))
-            && let Some(reason) = self.wait_for_turn(connection, id)
-        {
+        let id = prepared.command.id;
+        let row = prepared.command.row;
+        let is_session = matches!(row.run, Run::Session(_));
+        if is_session && let Some(reason) = self.wait_for_turn(connection, id) {
             return hold_back(connection, id, args, muted, reason);
         }
-        if let Err(stop) = self.pass_gates(connection, id, args, slot) {
+        if let Err(stop) = self.pass_gates(connection, prepared, args) {
             return stop_command(&mut self.context, connection, id, args, muted, stop);
         }
         if row.flags.intersects(WRITES) {
             connection.replication.note_write();
         }
         if connection.transaction.is_open() && !leaves_queue(row) {
-            if Buffer::Transactions.is_exceeded(&self.context.process, &self.context.settings)
-                && connection.transaction.memory() >= LARGE
-            {
-                return refuse_command(
-                    &mut self.context,
-                    connection,
-                    Some(id),
-                    &QUEUES_FULL,
-                    muted,
-                );
-            }
-            let flags = gate_flags(&self.context.process, id, args);
-            connection.transaction.push(id, flags, args);
-            return respond(connection, muted, |reply| reply.simple("QUEUED"));
+            return queue_command(&mut self.context, connection, id, args, muted);
         }
         connection.last_command = Some(id);
-        match row.run {
-            Run::Session(_) => self.run_session(connection, id, args, muted),
-            _ => self.run_on_shards(connection, id, args, muted),
+        if is_session {
+            *caller = None;
+            self.run_session(connection, id, args, muted);
+        } else {
+            let caller = caller.unwrap_or_else(|| find_caller(&self.context, connection, caller));
+            debug_assert_eq!(caller, find_caller(&self.context, connection, &mut None));
+            self.run_on_shards(connection, prepared, args, caller, muted);
         }
+        if self.monitoring.is_active
+            || matches!(row.run, Run::Script)
+            || self.context.engine.shard_ref().tracking.has_invalid()
+            || connection.tracked.is_some()
+        {
+            self.inform_observers(connection, id, args);
+        }
+    }
+
+    /// Answers a request that is no valid call of a command.
+    #[cold]
+    fn refuse_request(&mut self, connection: &mut Connection, args: &Args<'_>) {
+        let Some(name) = args.get(0) else { return };
+        let error = table()
+            .resolve(args)
+            .expect_err("a valid request is prepared");
+        self.log.journaling.note_command(&connection.pipeline);
+        let muted = connection.options.mutes_next();
+        let context = &mut self.context;
+        if table().top(name).is_some_and(|id| id.is(Known::Exec)) {
+            refuse_exec(context, connection, &error, muted);
+        } else if is_http(args) {
+            refuse_http(context, connection);
+        } else {
+            let error = first_refusal(context, connection, args).unwrap_or(error);
+            refuse_command(
+                context,
+                connection,
+                table().find_command(args),
+                &error,
+                muted,
+            );
+        }
+    }
+
+    /// Reports a command that has run or is under way to MONITOR and to client-side caches.
+    #[inline(never)]
+    fn inform_observers(&mut self, connection: &mut Connection, id: CommandId, args: &Args<'_>) {
         // EXEC is reported to MONITOR clients after its commands, when all of them have finished.
         if self.monitoring.is_active && !connection.transaction.is_running() {
             self.monitoring
                 .show_command(&mut self.context, connection, id, args);
         }
-        if matches!(row.run, Run::Script) {
+        if matches!(table().row(id).run, Run::Script) {
             // The script may have become slow.
             if self.context.process.scripting.busy.origin().is_some() {
                 self.sessions.forget_gates();
@@ -147,58 +134,55 @@ impl ServerCore {
         }
     }
 
+    #[inline(always)]
     fn run_on_shards(
         &mut self,
         connection: &mut Connection,
-        id: CommandId,
+        prepared: &Prepared,
         args: &Args<'_>,
+        caller: Caller,
         muted: bool,
     ) {
-        let request = Request {
-            client: connection.next_client(),
-            caller: connection.caller(&self.context.settings.memory.client_output_buffer_limit),
-            db: connection.db,
-            must_travel: connection.pipeline.must_travel(self.context.clock.logical),
-            now: self.context.now,
-        };
+        let id = prepared.command.id;
         self.context.statistics.called(id);
-        if connection.pipeline.is_idle() && !muted {
-            let out = &mut connection.out.tail;
-            let start = out.len();
-            match self.context.engine.submit_sharing(request, id, args, out) {
-                Submitted::Done => {
-                    let took = self.context.engine.shard().meter.lap(id);
-                    let reply = &connection.out.tail[start..];
-                    let mut replied = reply.len();
-                    self.context.statistics.check_reply(id, reply);
-                    if let Some(string) = self.context.engine.take_shared_reply() {
-                        replied = bulk_len(&string);
-                        connection.out.push_shared(string);
-                    }
-                    note_time(&mut self.context, connection, id, took, replied, args);
-                }
-                Submitted::Waiting(waiter) => self.sessions.travel_and_wait(
-                    &mut self.context,
-                    connection,
-                    id,
-                    args,
-                    muted,
-                    waiter,
-                ),
-                later => self.travel(connection, request, id, args, muted, later),
-            }
-            return;
+        if !connection.pipeline.is_idle() || muted {
+            return self.run_with_stored_reply(connection, prepared, args, caller, muted);
         }
+        let request = next_request(&self.context, connection, caller);
+        let out = &mut connection.out.tail;
+        let start = out.len();
+        match self
+            .context
+            .engine
+            .submit_sharing(request, prepared, args, out)
+        {
+            Submitted::Done => count_reply(&mut self.context, connection, id, args, start),
+            later => self.travel(connection, request, id, args, muted, later),
+        }
+    }
+
+    /// Runs a command whose reply can't go straight to the output, as it is muted or has to wait for earlier replies.
+    #[inline(always)]
+    fn run_with_stored_reply(
+        &mut self,
+        connection: &mut Connection,
+        prepared: &Prepared,
+        args: &Args<'_>,
+        caller: Caller,
+        muted: bool,
+    ) {
+        let id = prepared.command.id;
+        let request = next_request(&self.context, connection, caller);
         // Commands that go through the mesh are timed by the core that runs them, so they must not restart this core's meter.
         if !request.must_travel {
             self.context.engine.shard().meter.start();
         }
-        let mut scratch = std::mem::take(&mut self.sessions.scratch);
+        let scratch = &mut self.sessions.scratch;
         scratch.clear();
         match self
             .context
             .engine
-            .submit_sharing(request, id, args, &mut scratch)
+            .submit_sharing(request, prepared, args, scratch)
         {
             Submitted::Done => {
                 let took = self.context.engine.shard().meter.lap(id);
@@ -207,15 +191,15 @@ impl ServerCore {
                     .as_ref()
                     .map_or(scratch.len(), |string| bulk_len(string));
                 note_time(&mut self.context, connection, id, took, replied, args);
-                self.context.statistics.check_reply(id, &scratch);
+                self.context.statistics.check_reply(id, scratch);
                 let Connection { pipeline, out, .. } = connection;
                 match shared {
                     _ if muted => {}
                     Some(string) => pipeline.answer_shared_now(string, out),
                     None if scratch.len() < LARGE => {
-                        pipeline.answer_now(Cow::Borrowed(&scratch), out)
+                        pipeline.answer_now(Cow::Borrowed(scratch), out)
                     }
-                    None => pipeline.answer_now(Cow::Owned(std::mem::take(&mut scratch)), out),
+                    None => pipeline.answer_now(Cow::Owned(std::mem::take(scratch)), out),
                 }
             }
             Submitted::Pending => {
@@ -223,20 +207,12 @@ impl ServerCore {
                     .pipeline
                     .travel(self.context.clock.logical, id, muted)
             }
-            Submitted::Waiting(waiter) => self.sessions.travel_and_wait(
-                &mut self.context,
-                connection,
-                id,
-                args,
-                muted,
-                waiter,
-            ),
             later => self.travel(connection, request, id, args, muted, later),
         }
-        self.sessions.scratch = scratch;
     }
 
     /// Reserves a reply slot for a command that is answered later. The shards that run it measure its time.
+    #[inline(never)]
     fn travel(
         &mut self,
         connection: &mut Connection,
@@ -246,10 +222,18 @@ impl ServerCore {
         muted: bool,
         submitted: Submitted,
     ) {
-        connection
+        let place = connection
             .pipeline
             .travel(self.context.clock.logical, id, muted);
         match submitted {
+            Submitted::Waiting(waiter) => self.sessions.begin_wait(
+                &mut self.context,
+                connection,
+                waiter,
+                place,
+                table().row(id),
+                args,
+            ),
             Submitted::PendingAlone => connection.hold = Hold::Earlier,
             Submitted::NeedsKeyLocks => {
                 connection.hold = Hold::Earlier;
@@ -270,6 +254,7 @@ impl ServerCore {
     }
 
     /// Runs a command that the connection's core executes itself, such as CLIENT.
+    #[inline(never)]
     fn run_session(
         &mut self,
         connection: &mut Connection,
@@ -352,6 +337,74 @@ impl ServerCore {
             Answered::Now
         })
     }
+}
+
+/// Returns the client's properties for its next command. Stores them in `kept` if only a session command can change them.
+#[inline(never)]
+fn find_caller(
+    context: &CoreContext,
+    connection: &mut Connection,
+    kept: &mut Option<Caller>,
+) -> Caller {
+    let caller = connection.caller(&context.settings.memory.client_output_buffer_limit);
+    if connection.tracked.is_none() && !connection.forwarding.takes_part() {
+        *kept = Some(caller);
+    }
+    caller
+}
+
+/// Concludes a command that has run at once, and has appended its reply to the client's last buffer at `start`.
+#[inline(always)]
+pub(super) fn count_reply(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    id: CommandId,
+    args: &Args<'_>,
+    start: usize,
+) {
+    let took = context.engine.shard().meter.lap(id);
+    let reply = &connection.out.tail[start..];
+    let mut replied = reply.len();
+    context.statistics.check_reply(id, reply);
+    if let Some(string) = context.engine.take_shared_reply() {
+        replied = bulk_len(&string);
+        connection.out.push_shared(string);
+    }
+    note_time(context, connection, id, took, replied, args);
+}
+
+#[inline(always)]
+pub(super) fn next_request(
+    context: &CoreContext,
+    connection: &mut Connection,
+    caller: Caller,
+) -> Request {
+    Request {
+        client: connection.next_client(),
+        caller,
+        db: connection.db,
+        must_travel: connection.pipeline.must_travel(context.clock.logical),
+        now: context.now,
+    }
+}
+
+/// Adds a command to the client's open transaction.
+#[inline(never)]
+fn queue_command(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    id: CommandId,
+    args: &Args<'_>,
+    muted: bool,
+) {
+    if Buffer::Transactions.is_exceeded(&context.process, &context.settings)
+        && connection.transaction.memory() >= LARGE
+    {
+        return refuse_command(context, connection, Some(id), &QUEUES_FULL, muted);
+    }
+    let flags = gate_flags(&context.process, id, args);
+    connection.transaction.push(id, flags, args);
+    respond(connection, muted, |reply| reply.simple("QUEUED"));
 }
 
 /// Handles a command that a gate has stopped.
@@ -437,6 +490,7 @@ fn refuse_exec(
 }
 
 /// Holds the connection for `reason`. This request runs afterwards, with all modes that applied to it alone.
+#[inline(never)]
 fn hold_back(
     connection: &mut Connection,
     id: CommandId,

@@ -5,7 +5,7 @@
 mod buffer;
 mod large;
 
-use super::batch::{self, Batch, Known};
+use super::batch::{self, Batch};
 use super::budgets::Buffer;
 use super::{Connection, Hold};
 use crate::core::ServerCore;
@@ -18,13 +18,10 @@ use buffer::InputBuffer;
 use cluster::forwarding::MAX_LINK_BYTES;
 use data::table::cell::prefetch_whole;
 use engine::command::args::{Args, Span};
-use engine::command::table::table;
 use engine::order::borrowing::Intake;
-use engine::order::core::FirstKey;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::resp::request::{Parsed, ProtocolError, RequestLimits, RequestParser, Sender};
-use engine::shard::known_key::KnownKey;
 use engine::value::string::shared::SHARED_FROM;
 use large::LargeArguments;
 use runtime::allocator;
@@ -331,7 +328,7 @@ enum Behind {
     /// Possibly more complete requests.
     More,
     /// An inline command.
-    Inline { line: Box<[u8]>, end: usize },
+    Inline { line: Box<[u8]>, len: usize },
     /// An incomplete request.
     Incomplete { need: usize },
     /// Bytes that violate the protocol.
@@ -478,11 +475,11 @@ impl ServerCore {
         let (mut at, mut needed) = (0, 0);
         while at < input.len() {
             batch.clear();
-            let mut behind = parse_ahead(&mut self.context, connection, input, at, &mut batch);
+            let mut behind = parse_ahead(&self.context, connection, &input[at..], &mut batch);
             let has_large = connection.input.large.is_some() && batch.len() > 0;
             if has_large {
                 self.sessions.last_large_argument = Some(self.context.steady);
-                let (_, end) = batch.request(0, input);
+                let end = batch.bytes_of(1);
                 let size = connection.input.of_large(LargeArguments::received);
                 connection.output.expectation.raise(size);
                 if let Err(error) = add_large(&mut connection.input, &mut batch, end) {
@@ -490,10 +487,13 @@ impl ServerCore {
                     behind = Behind::Broken(error);
                 }
             }
-            prefetch(&self.context, connection, &batch, input);
-            let (done, held) = self.run_batch(connection, &batch, input, at);
-            let requests =
-                (0..held.unwrap_or(batch.len())).map(|index| batch.request(index, input).0);
+            let (parsed, later) = input[at..].split_at(batch.bytes_of(batch.len()));
+            let held = self.run_batch(connection, &mut batch, parsed, later.len());
+            let ran = held.unwrap_or(batch.len());
+            let done = at + batch.bytes_of(ran);
+            let requests = batch.requests()[..ran]
+                .iter()
+                .map(|request| batch.args(request, parsed));
             note_requests(
                 &self.context,
                 connection,
@@ -512,13 +512,9 @@ impl ServerCore {
             connection.input.ahead = (2 * connection.input.ahead).min(batch::MOST as u8);
             at = match behind {
                 Behind::More => continue,
-                Behind::Inline { line, end } => {
-                    connection.input.request_len = (end - at) as u32;
-                    self.context.engine.shard().meter.start();
-                    let args = Args::new(&line, &batch.parsing);
-                    self.dispatch(connection, &args, Known::default());
-                    note_requests(&self.context, connection, end - at, [args].into_iter());
-                    end
+                Behind::Inline { line, len } => {
+                    self.run_inline(connection, Args::new(&line, &batch.parsing), len);
+                    at + len
                 }
                 Behind::Incomplete { need } => {
                     needed = need;
@@ -539,30 +535,59 @@ impl ServerCore {
         Served { used, need }
     }
 
-    /// Runs the requests of a batch. Returns the end of the last one that ran as a position in `input`. If the next request has
-    /// to wait, the second value is the number of requests that ran.
+    /// Runs the requests of a batch, which `later` bytes of input follow. If the next request has to wait, returns the number of
+    /// those that ran.
     fn run_batch(
         &mut self,
         connection: &mut Connection,
-        batch: &Batch,
+        batch: &mut Batch,
         input: &[u8],
-        at: usize,
-    ) -> (usize, Option<usize>) {
-        let mut done = at;
-        self.context.engine.shard().meter.start();
-        for index in 0..batch.len() {
-            let (args, end) = batch.request(index, input);
-            connection.input.request_len = (end - done) as u32;
-            let known = batch.known(index).get();
-            self.context.engine.set_known_key(known.key);
-            self.dispatch(connection, &args, known);
-            self.context.engine.set_known_key(None);
-            done = end;
-            if must_wait(&mut self.context, connection, input.len() - done) {
-                return (done, Some(index + 1));
-            }
+        later: usize,
+    ) -> Option<usize> {
+        batch.requests().first()?;
+        let engine = &mut self.context.engine;
+        batch.prepare(engine, connection.db, connection.last_command, input);
+        if batch.len() > 1 && !connection.pipeline.travels(self.context.clock.logical) {
+            batch.prefetch(engine);
         }
-        (done, None)
+        engine.shard().meter.start();
+        let mut caller = None;
+        let mut ran = 0;
+        let mut has_to_wait = false;
+        while !has_to_wait && let Some(request) = batch.requests().get(ran) {
+            ran += self
+                .run_series(connection, batch, ran, input)
+                .unwrap_or_else(|| {
+                    connection.input.request_len = (request.end - batch.bytes_of(ran)) as u32;
+                    self.dispatch(
+                        connection,
+                        &batch.args(request, input),
+                        request.prepared.as_ref(),
+                        &mut caller,
+                    );
+                    1
+                });
+            has_to_wait = must_wait(
+                &mut self.context,
+                connection,
+                input.len() - batch.bytes_of(ran) + later,
+            );
+        }
+        self.context.mark(connection);
+        has_to_wait.then_some(ran)
+    }
+
+    /// Runs an inline command, whose line has `len` bytes.
+    #[inline(never)]
+    fn run_inline(&mut self, connection: &mut Connection, args: Args<'_>, len: usize) {
+        connection.input.request_len = len as u32;
+        let engine = &mut self.context.engine;
+        let prepared =
+            batch::find_command(args).map(|command| engine.prepare(command, connection.db, &args));
+        engine.shard().meter.start();
+        self.dispatch(connection, &args, prepared.as_ref(), &mut None);
+        self.context.mark(connection);
+        note_requests(&self.context, connection, len, [args].into_iter());
     }
 
     /// As [`CoreContext::release`], but runs the commands of the connection before it returns. Only after the messages of a tick.
@@ -620,6 +645,7 @@ impl ServerCore {
 
 /// Returns true if the next command of `connection` has to wait. The connection is served again when the reason is gone.
 /// `input` is the number of its received bytes that have not run.
+#[inline(always)]
 fn must_wait(context: &mut CoreContext, connection: &mut Connection, input: usize) -> bool {
     if connection.hold != Hold::None {
         return true;
@@ -642,74 +668,36 @@ fn must_wait(context: &mut CoreContext, connection: &mut Connection, input: usiz
     owed >= LARGE && owes_much(context, connection, owed, input)
 }
 
-/// Parses up to a batch of complete requests, starting at `at`. Returns the kind of input that follows them.
+/// Parses up to a batch of complete requests at the start of `input`. Returns the kind of input that follows them.
 fn parse_ahead(
-    context: &mut CoreContext,
+    context: &CoreContext,
     connection: &mut Connection,
     input: &[u8],
-    at: usize,
     batch: &mut Batch,
 ) -> Behind {
-    // Before authentication, requests are parsed one at a time: each of them may log the client in, which raises the size
-    // limits.
-    let most = match connection.login.is_authenticated() {
-        true => connection.input.ahead.into(),
-        false => 1,
-    };
     let limits = request_limits(context, connection);
-    let mut start = at;
-    while batch.len() < most && start < input.len() {
-        match connection
-            .input
-            .parser
-            .parse(&input[start..], &limits, &mut batch.parsing)
-        {
-            Ok(Parsed::Complete { consumed }) => {
-                batch.take_parsed(start, start + consumed);
-                start += consumed;
-            }
+    let ClientInput { parser, ahead, .. } = &mut connection.input;
+    loop {
+        // Before authentication this parser is not available. So each request runs before the next one is parsed, and may raise
+        // the size limits for it.
+        if let Some(whole) = parser.whole_requests(input, &limits) {
+            batch.parse_whole(whole, (*ahead).into());
+        }
+        if batch.len() > 0 {
+            return Behind::More;
+        }
+        match parser.parse(input, &limits, &mut batch.parsing) {
+            Ok(Parsed::Complete { consumed }) => batch.take_parsed(consumed),
             Ok(Parsed::Inline { consumed, line }) => {
                 return Behind::Inline {
                     line,
-                    end: start + consumed,
+                    len: consumed,
                 };
             }
             Ok(Parsed::Incomplete { need }) => return Behind::Incomplete { need },
             Err(error) => return Behind::Broken(error),
         }
     }
-    Behind::More
-}
-
-/// Prefetches the memory that the commands of a batch will access. Stops at the first command for another shard: from there
-/// on all commands go through the mesh, and the cores that run them prefetch for themselves.
-fn prefetch(context: &CoreContext, connection: &Connection, batch: &Batch, input: &[u8]) {
-    if batch.len() < 2 || connection.pipeline.travels(context.clock.logical) {
-        return;
-    }
-    let mut last = connection.last_command;
-    for index in 0..batch.len() {
-        let (args, _) = batch.request(index, input);
-        if args.is_empty() {
-            continue;
-        }
-        let Ok(id) = table().resolve_after(last, &args) else {
-            continue;
-        };
-        last = Some(id);
-        let key = match context.engine.first_key(table().row(id), &args) {
-            FirstKey::Here(here) => Some(here),
-            FirstKey::Elsewhere => break,
-            FirstKey::Unknown => None,
-        };
-        batch.known(index).set(Known {
-            command: last,
-            slot: key.map(|key| key.slot()),
-            key: key.map(|key| KnownKey::new(key, connection.db, index)),
-        });
-    }
-    let shard = context.engine.shard_ref();
-    shard.prefetch((0..batch.len()).filter_map(|index| batch.known(index).get().key));
 }
 
 fn refuse_bytes(context: &mut CoreContext, connection: &mut Connection, error: &ProtocolError) {

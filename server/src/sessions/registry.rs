@@ -2,6 +2,7 @@
 
 use crate::sessions::Connection;
 use data::ordered::OrderedMap;
+use data::table::cell::prefetch_whole;
 use runtime::net::ConnId;
 
 /// Connections of a core. A connection that is being served is taken out and put back afterwards.
@@ -65,6 +66,15 @@ impl Registry {
             .get(conn.index())?
             .as_deref()
             .filter(|there| there.conn == conn)
+    }
+
+    /// Prefetches the fields of a connection that a preview reads.
+    #[inline]
+    pub(super) fn prefetch(&self, conn: ConnId) {
+        if let Some(Some(connection)) = self.places.get(conn.index()) {
+            prefetch_whole(&connection.conn);
+            prefetch_whole(&connection.db);
+        }
     }
 
     /// Returns a mutable reference to a connection, unless it is closed or being served.

@@ -9,9 +9,9 @@ impl Slot {
     pub const COUNT: u16 = 16384;
 
     /// Returns the slot of a key.
-    #[inline]
     pub fn of(key: &[u8]) -> Slot {
-        Slot(crc16(hash_tag(key)) % Slot::COUNT)
+        let hashed = if has_brace(key) { hash_tag(key) } else { key };
+        Slot(crc16(hashed) % Slot::COUNT)
     }
 
     /// Returns the slot with this number, or None if the number is too high.
@@ -34,7 +34,7 @@ impl Slot {
 /// any, otherwise the whole key.
 #[inline]
 pub fn hash_tag(key: &[u8]) -> &[u8] {
-    let Some(open) = first_brace(key) else {
+    let Some(open) = key.iter().position(|&byte| byte == b'{') else {
         return key;
     };
     let tail = &key[open + 1..];
@@ -44,22 +44,27 @@ pub fn hash_tag(key: &[u8]) -> &[u8] {
     }
 }
 
-/// Returns the index of the first `{`. Checks eight bytes at a time, because nearly all keys have none.
-#[inline]
-fn first_brace(key: &[u8]) -> Option<usize> {
-    const LOW: u64 = u64::from_ne_bytes([1; 8]);
-    let (words, rest) = key.as_chunks::<8>();
-    for (index, word) in words.iter().enumerate() {
-        // A byte that equals `{` becomes zero, and the subtraction borrows into its top bit. The lowest such bit is
-        // always correct.
-        let differs = u64::from_le_bytes(*word) ^ (LOW * u64::from(b'{'));
-        let found = differs.wrapping_sub(LOW) & !differs & (LOW << 7);
-        if found != 0 {
-            return Some(index * 8 + found.trailing_zeros() as usize / 8);
-        }
+/// True if the key has a `{`. Checks many bytes at a time, because nearly all keys have none.
+#[inline(always)]
+fn has_brace(key: &[u8]) -> bool {
+    // Without an early exit the compiler makes one vector comparison of this.
+    fn among<const N: usize>(bytes: &[u8; N]) -> bool {
+        bytes
+            .iter()
+            .fold(false, |found, byte| found | (*byte == b'{'))
     }
-    let behind = rest.iter().position(|&byte| byte == b'{')?;
-    Some(words.len() * 8 + behind)
+    match key.len() {
+        0..8 => key.contains(&b'{'),
+        len @ 8..=16 => {
+            among::<8>(&key.as_chunks().0[0]) | among::<8>(&key[len - 8..].as_chunks().0[0])
+        }
+        _ => key
+            .as_chunks::<16>()
+            .0
+            .iter()
+            .chain(key.last_chunk())
+            .any(among),
+    }
 }
 
 const SLICES: usize = 8;
@@ -98,6 +103,7 @@ const fn tables() -> [[u16; 256]; SLICES] {
 }
 
 /// Computes CRC16/XMODEM, eight bytes per step.
+#[inline(always)]
 fn crc16(bytes: &[u8]) -> u16 {
     let mut sum = 0u16;
     let (groups, rest) = bytes.as_chunks::<SLICES>();

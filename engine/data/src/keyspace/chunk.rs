@@ -51,7 +51,7 @@ impl Chunk {
     }
 
     /// Returns the table of a slot. Returns None if the slot has no keys, but may also return an empty table.
-    #[inline]
+    #[inline(always)]
     pub(super) fn table(&self, slot: usize) -> Option<&SlotTable> {
         match &self.slots {
             Slots::Dense(tables) => Some(&tables[slot]),
@@ -63,7 +63,7 @@ impl Chunk {
     }
 
     /// Like [`Chunk::table`], with mutable access. The caller must not insert or remove keys.
-    #[inline]
+    #[inline(always)]
     pub(super) fn table_mut(&mut self, slot: usize) -> Option<&mut SlotTable> {
         match &mut self.slots {
             Slots::Dense(tables) => Some(&mut tables[slot]),

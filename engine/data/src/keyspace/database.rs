@@ -12,11 +12,13 @@ mod cold;
 mod defrag;
 mod memory;
 mod partitions;
+mod prefetch;
 mod sample;
 mod snapshot;
 
 pub use cold::Offloaded;
 pub use defrag::Pass;
+pub use prefetch::Located;
 
 use super::chunk::{self, Chunk, SlotTable};
 use super::cold::Extent;
@@ -32,7 +34,6 @@ use super::wheels::Wheels;
 use crate::key::partition::{ByPartition, Partitioning};
 use crate::key::slot::Slot;
 use crate::table::bare_table::below;
-use crate::table::cell::prefetch;
 use crate::time::UnixMillis;
 use crate::value::collection::Collection;
 use crate::value::{NewValue, Value};
@@ -172,31 +173,6 @@ impl Database {
         (slot as u64) << 48 | from >> 16
     }
 
-    /// Prefetches the table of the key's slot. To run a batch of commands, first call this for all their keys, then
-    /// [`Database::prefetch_bucket`], then [`Database::prefetch_entry`]. Each step reads what the previous one has
-    /// prefetched, so the cache misses of all keys overlap.
-    #[inline]
-    pub fn prefetch_table(&self, slot: Slot) {
-        if let Some(table) = self.slot(slot.index()) {
-            prefetch(std::ptr::from_ref(table).cast());
-        }
-    }
-
-    /// Prefetches the key's bucket, see [`Database::prefetch_table`].
-    #[inline]
-    pub fn prefetch_bucket(&self, slot: Slot, hash: u64) {
-        if let Some(table) = self.slot(slot.index()) {
-            table.prefetch_bucket(hash);
-        }
-    }
-
-    /// Prefetches the key's entry, see [`Database::prefetch_table`]. Returns that entry, or rarely
-    /// another one, for [`Entry::prefetch_value`].
-    #[inline(always)]
-    pub fn prefetch_entry(&self, slot: Slot, hash: u64) -> Option<Entry<'_>> {
-        self.slot(slot.index())?.prefetch_item(hash)
-    }
-
     /// Returns the entry of a key.
     #[inline]
     pub fn get(&self, key: Key<'_>) -> Option<Entry<'_>> {
@@ -214,14 +190,14 @@ impl Database {
     }
 
     /// Returns the entry of a key for changes that keep its contents and its size, such as of its access clock.
-    #[inline]
+    #[inline(always)]
     pub fn get_to_touch(&mut self, key: Key<'_>) -> Option<EntryMut<'_>> {
         find(&mut self.chunks, key)
     }
 
     /// Looks a key up for a command that reads it. If the entry has not expired at `now`, replaces its access clock by
     /// the result of `touch`.
-    #[inline]
+    #[inline(always)]
     pub fn look(
         &mut self,
         key: Key<'_>,
@@ -294,13 +270,18 @@ impl Database {
         }
         let (chunk, slot) = split(key.slot().index());
         let (chunk, bytes) = (&mut self.chunks[chunk], self.bytes.settled());
-        let share = self.shares.at_slot(key.slot());
         if let Some(mut entry) = chunk
             .table_mut(slot)
             .and_then(|table| table.get_mut(key.probe()))
         {
             let old = entry.expiry();
             let (expiry, access) = (expiry(old), access(Some(entry.access())));
+            entry.set_access(access);
+            // No count changes if sizes and expiry stay the same.
+            if expiry.is_none() && old.is_none() && entry.overwrite_bytes(&value) {
+                return true;
+            }
+            let share = self.shares.at_slot(key.slot());
             share.count_expiry(&mut self.expiring, old, expiry);
             let mark = reschedule(&mut self.wheel, &key, entry.entry(), expiry);
             if entry.entry().is_cold() {
@@ -312,13 +293,13 @@ impl Database {
                 self.discarded.push(Discarded::Value(entry.take_value()));
                 bytes.add(key.slot(), entry.entry());
             }
-            entry.set_access(access);
             let class = SizeClass::of(entry.entry());
             bytes.change(key.slot(), entry.replace(value, expiry, mark, &share.slabs));
             bytes.reclassify(key.slot(), class, entry.entry());
             self.sweep_now_and_then(expiry);
             return true;
         }
+        let share = self.shares.at_slot(key.slot());
         let (expiry, access) = match gone {
             Some((old, clock)) => (expiry(old), access(Some(clock))),
             None => (expiry(None), access(None)),
@@ -495,10 +476,14 @@ impl Database {
 
     /// Removes stale positions from time to time. They accumulate if keys with an expiry are deleted and set again
     /// repeatedly.
+    #[inline]
     fn sweep_now_and_then(&mut self, expiry: Option<UnixMillis>) {
-        if expiry.is_none() {
-            return;
+        if expiry.is_some() {
+            self.count_for_sweep();
         }
+    }
+
+    fn count_for_sweep(&mut self) {
         self.since_sweep += 1;
         if self.since_sweep < SWEEP_EVERY || self.wheel.len() <= 2 * self.expiring + STALE_ALLOWED {
             return;
@@ -764,14 +749,14 @@ impl Database {
         self.wheel.len()
     }
 
-    #[inline]
+    #[inline(always)]
     fn slot(&self, slot: usize) -> Option<&SlotTable> {
         let (chunk, slot) = split(slot);
         self.chunks.get(chunk)?.table(slot)
     }
 }
 
-#[inline]
+#[inline(always)]
 fn find<'a>(chunks: &'a mut [Chunk], key: Key<'_>) -> Option<EntryMut<'a>> {
     let (chunk, slot) = split(key.slot().index());
     chunks.get_mut(chunk)?.table_mut(slot)?.get_mut(key.probe())

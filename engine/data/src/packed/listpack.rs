@@ -104,9 +104,14 @@ impl Listpack {
     #[inline]
     pub fn len(&self) -> usize {
         match self.counted() {
-            UNKNOWN => self.iter().count(),
+            UNKNOWN => self.count_all(),
             count => usize::from(count),
         }
+    }
+
+    #[cold]
+    fn count_all(&self) -> usize {
+        self.iter().count()
     }
 
     /// True if there are no elements.

@@ -12,4 +12,5 @@ pub mod request;
 pub mod spliced;
 pub mod value;
 pub mod value_reader;
+pub mod whole_requests;
 pub mod words;

@@ -8,7 +8,7 @@
 
 use super::double::DoubleText;
 use super::reply_bound::ReplyBound;
-use crate::appender::{Appender, append};
+use crate::appender::{Appender, INLINE_COPY, append};
 
 /// Length of a line with a type and the longest 64-bit integer.
 const MAX_HEADER_BYTES: usize = 23;
@@ -38,6 +38,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// Creates a writer that omits further elements once the reply exceeds `bound`.
+    #[inline]
     pub fn bounded(out: &'a mut Vec<u8>, protocol: Protocol, bound: ReplyBound) -> Self {
         let end = out.len().saturating_add(bound.bytes());
         ReplyWriter { out, protocol, end }
@@ -78,6 +79,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// Appends `+OK`.
+    #[inline]
     pub fn ok(&mut self) {
         self.out.extend_from_slice(b"+OK\r\n");
     }
@@ -103,6 +105,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// Appends a signed 64-bit integer.
+    #[inline]
     pub fn integer(&mut self, value: i64) {
         self.header(b':', value);
     }
@@ -118,11 +121,31 @@ impl<'a> ReplyWriter<'a> {
         if self.is_full() {
             return;
         }
-        append(self.out, MAX_HEADER_BYTES + bytes.len() + 2, |out| {
-            write_header(out, b'$', bytes.len() as i64);
-            out.bytes(bytes);
-            out.array(*b"\r\n");
-        });
+        // A short string into a buffer with room takes no call, so no registers have to be saved.
+        let has_room = self.out.capacity() - self.out.len() >= MAX_HEADER_BYTES + INLINE_COPY + 2;
+        match bytes.len() <= INLINE_COPY && has_room {
+            true => self.write_bulk(bytes),
+            false => self.write_any_bulk(bytes),
+        }
+    }
+
+    #[inline(never)]
+    fn write_any_bulk(&mut self, bytes: &[u8]) {
+        self.write_bulk(bytes);
+    }
+
+    #[inline(always)]
+    fn write_bulk(&mut self, bytes: &[u8]) {
+        append(
+            self.out,
+            MAX_HEADER_BYTES + bytes.len() + 2,
+            #[inline(always)]
+            |out| {
+                write_header(out, b'$', bytes.len() as i64);
+                out.bytes(bytes);
+                out.array(*b"\r\n");
+            },
+        );
     }
 
     /// Appends the header of a bulk string of `len` bytes. The caller then appends the bytes and the line end.
@@ -272,6 +295,12 @@ impl<'a> ReplyWriter<'a> {
     }
 }
 
+/// Not inlined, so that short headers need few registers.
+#[inline(never)]
+fn decimal(buffer: &mut itoa::Buffer, value: i64) -> &[u8] {
+    buffer.format(value).as_bytes()
+}
+
 /// Writes a line with a type and a number.
 #[inline(always)]
 fn write_header(out: &mut Appender<'_>, kind: u8, value: i64) {
@@ -282,7 +311,7 @@ fn write_header(out: &mut Appender<'_>, kind: u8, value: i64) {
         100..1000 => out.array([kind, digit(100), digit(10), digit(1), b'\r', b'\n']),
         _ => {
             out.array([kind]);
-            out.bytes(itoa::Buffer::new().format(value).as_bytes());
+            out.bytes(decimal(&mut itoa::Buffer::new(), value));
             out.array(*b"\r\n");
         }
     }

@@ -16,6 +16,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use super::inline;
+use super::whole_requests::WholeRequests;
 
 /// Position of an argument: its offset from the start of the request (or of [`Parsed::Inline`]'s line) and its length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -28,6 +29,7 @@ pub struct Span {
 
 impl Span {
     /// Creates a span. Invariant: requests are shorter than 4 GiB, so both numbers fit into 32 bits.
+    #[inline]
     pub(super) fn new(start: usize, len: usize) -> Self {
         debug_assert!(
             u32::try_from(start + len).is_ok(),
@@ -226,6 +228,12 @@ impl RequestParser {
         match std::mem::take(&mut self.state) {
             ParseState::Start => {
                 args.clear();
+                if let Some(consumed) = self
+                    .whole_requests(input, limits)
+                    .and_then(|whole| whole.parse_at(0, args))
+                {
+                    return Ok(Parsed::Complete { consumed });
+                }
                 match input.first() {
                     None => Ok(Parsed::Incomplete { need: 0 }),
                     Some(b'*') => self.array(input, 0, limits, args),
@@ -238,6 +246,17 @@ impl RequestParser {
                 at, left, scanned, ..
             } => self.bulks(input, (at, left, scanned), limits, args),
         }
+    }
+
+    /// A faster parser for the usual requests in `input`. None within a request, and before authentication.
+    #[inline(always)]
+    pub fn whole_requests<'a>(
+        &self,
+        input: &'a [u8],
+        limits: &RequestLimits,
+    ) -> Option<WholeRequests<'a>> {
+        (matches!(self.state, ParseState::Start) && limits.sender == Sender::Known)
+            .then(|| WholeRequests::new(input, limits))
     }
 
     /// Number of bytes of an incomplete request that are already parsed: all complete arguments and the length of the
@@ -408,22 +427,8 @@ fn bulk_len(len: i64, limits: &RequestLimits) -> Result<u64, ProtocolError> {
 
 /// Parses the number after the type byte at `at`. Also returns the offset of the next line. Returns None if the line is
 /// incomplete or is not a number as Redis writes it: without `+`, leading zeros and `-0`.
-#[inline(always)]
-fn number(input: &[u8], at: usize) -> Option<(i64, usize)> {
-    let digit = |byte: u8| i64::from(byte - b'0');
-    // Nearly all counts and lengths have one or two digits.
-    match input.get(at..)?.first_chunk() {
-        Some(&[_, ones @ b'0'..=b'9', b'\r', _, _]) => Some((digit(ones), at + 4)),
-        Some(&[_, tens @ b'1'..=b'9', ones @ b'0'..=b'9', b'\r', _]) => {
-            Some((10 * digit(tens) + digit(ones), at + 5))
-        }
-        _ => any_number(input, at),
-    }
-}
-
-/// As [`number`], with a sign and any number of digits.
 #[inline(never)]
-fn any_number(input: &[u8], at: usize) -> Option<(i64, usize)> {
+pub(super) fn number(input: &[u8], at: usize) -> Option<(i64, usize)> {
     let negative = input.get(at + 1) == Some(&b'-');
     let first = at + 1 + usize::from(negative);
     let mut end = first;

@@ -5,7 +5,7 @@ use super::directory::Directory;
 use super::hash::{HashSeed, Probe};
 use super::item::Item;
 use super::iter::Iter;
-use super::segment::{CellIndex, Segment, order};
+use super::segment::{Segment, order};
 use super::shape::Shape;
 use crate::defrag::Mover;
 use std::ops::Range;
@@ -41,15 +41,15 @@ impl<I: Item> BareTable<I> {
         }
     }
 
-    #[inline]
-    fn segment(&self, hash: u64) -> &Segment<I> {
+    #[inline(always)]
+    pub(crate) fn segment(&self, hash: u64) -> &Segment<I> {
         match self {
             BareTable::Small(segment) => segment,
             BareTable::Large(directory) => directory.segment(hash),
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn segment_mut(&mut self, hash: u64) -> &mut Segment<I> {
         match self {
             BareTable::Small(segment) => segment,
@@ -62,11 +62,6 @@ impl<I: Item> BareTable<I> {
         self.segment(hash).prefetch_bucket(hash);
     }
 
-    #[inline]
-    pub(crate) fn prefetch_item(&self, hash: u64) -> Option<I::Ref<'_>> {
-        self.segment(hash).prefetch_item(hash)
-    }
-
     /// Prefetches the items with which a scan begins.
     pub(crate) fn prefetch_first_items(&self) {
         self.segment(0).prefetch_ahead(0);
@@ -74,15 +69,12 @@ impl<I: Item> BareTable<I> {
 
     #[inline]
     pub(crate) fn get(&self, probe: Probe<'_>) -> Option<I::Ref<'_>> {
-        let segment = self.segment(probe.hash());
-        segment.find(probe).map(|place| segment.item(place))
+        self.segment(probe.hash()).get(probe)
     }
 
     #[inline]
     pub(crate) fn get_mut(&mut self, probe: Probe<'_>) -> Option<I::Mut<'_>> {
-        let segment = self.segment_mut(probe.hash());
-        let place: CellIndex = segment.find(probe)?;
-        Some(segment.item_mut(place))
+        self.segment_mut(probe.hash()).get_mut(probe)
     }
 
     /// Returns the item if it exists. Otherwise inserts the item that `make` creates and returns None.

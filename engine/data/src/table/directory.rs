@@ -79,7 +79,7 @@ impl<I: Item> Directory<I> {
     }
 
     /// First position of the segment that holds this hash.
-    #[inline]
+    #[inline(always)]
     fn position(&self, hash: u64) -> usize {
         // Two shifts, because with depth 0 a single shift would be by 64 bits, which overflows.
         let position = (hash >> 1 >> (63 - self.depth)) as usize;
@@ -88,12 +88,12 @@ impl<I: Item> Directory<I> {
         position >> (self.depth - depth) << (self.depth - depth)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn segment(&self, hash: u64) -> &Segment<I> {
         &self.positions[self.position(hash)]
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn segment_mut(&mut self, hash: u64) -> &mut Segment<I> {
         let position = self.position(hash);
         &mut self.positions[position]

@@ -34,11 +34,29 @@ impl<'a> Probe<'a> {
         self.bytes
     }
 
+    /// True if the key is `other`. Keys of usual lengths need no call of `memcmp`, around which registers would be saved.
+    #[inline(always)]
+    pub(super) fn equals(self, other: &[u8]) -> bool {
+        let key = self.bytes;
+        key.len() == other.len()
+            && match key.len() {
+                8..=16 => have_equal_ends::<8>(key, other),
+                17..=32 => have_equal_ends::<16>(key, other),
+                _ => key == other,
+            }
+    }
+
     /// Returns the hash. Its top 32 bits determine the position in scan order.
     #[inline]
     pub fn hash(self) -> u64 {
         self.hash
     }
+}
+
+#[inline(always)]
+fn have_equal_ends<const N: usize>(one: &[u8], other: &[u8]) -> bool {
+    let last = one.len() - N;
+    one[..N] == other[..N] && one[last..][..N] == other[last..][..N]
 }
 
 const ODD: [u64; 3] = [
@@ -84,7 +102,7 @@ fn fold_blocks(bytes: &[u8], left: u64, right: u64) -> u64 {
 
 /// Reads at most 16 bytes as two words, which overlap if there are fewer. Together with the length they determine the
 /// bytes.
-#[inline]
+#[inline(always)]
 fn ends(bytes: &[u8]) -> (u64, u64) {
     if let (Some(first), Some(last)) = (bytes.first_chunk::<8>(), bytes.last_chunk::<8>()) {
         (u64::from_le_bytes(*first), u64::from_le_bytes(*last))

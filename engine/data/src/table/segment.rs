@@ -59,18 +59,30 @@ impl Bucket {
     }
 
     /// Returns the used cells with this tag. Compares all tags at once.
-    #[inline]
+    #[inline(always)]
     fn candidates(&self, tag: u8) -> Candidates {
-        const ONES: u64 = u64::MAX / 255;
-        const LOW: u64 = ONES * 127;
-        let [first @ .., last] = self.tags;
-        let differing = u64::from_le_bytes(first) ^ (ONES * u64::from(tag));
-        // Sets the high bit of each byte that is zero: adding 127 carries into the high bit from any lower bit that is
-        // set.
-        let equal = !(((differing & LOW) + LOW) | differing | LOW);
-        let last = u128::from(last == tag) << 71;
-        let used = (1u128 << (8 * self.used())) - 1;
-        Candidates((u128::from(equal) | last) & used)
+        Candidates(self.cells_with(tag) & ((1 << self.used()) - 1))
+    }
+
+    /// Sets bit n if cell n has this tag. The bits beyond the cells have no meaning.
+    #[cfg(target_arch = "x86_64")]
+    #[inline(always)]
+    fn cells_with(&self, tag: u8) -> u32 {
+        use std::arch::x86_64::{_mm_cmpeq_epi8, _mm_load_si128, _mm_movemask_epi8, _mm_set1_epi8};
+        // SAFETY: every x86-64 processor has SSE2. A bucket is aligned, and has no padding.
+        let equal = unsafe {
+            let start = _mm_load_si128(ptr::from_ref(self).cast());
+            _mm_movemask_epi8(_mm_cmpeq_epi8(start, _mm_set1_epi8(tag as i8)))
+        };
+        let cells = equal as u32 >> mem::offset_of!(Bucket, tags);
+        debug_assert_eq!(cells % (1 << BUCKET_CELLS), equal_tags(self.tags, tag));
+        cells
+    }
+
+    #[cfg(not(target_arch = "x86_64"))]
+    #[inline(always)]
+    fn cells_with(&self, tag: u8) -> u32 {
+        equal_tags(self.tags, tag)
     }
 
     fn set_reach(&mut self, reach: u8) {
@@ -79,8 +91,22 @@ impl Bucket {
     }
 }
 
-/// Set of cells of a bucket. Cell n is in the set if bit 8 * n + 7 is set.
-struct Candidates(u128);
+/// Sets bit n if `tags[n]` equals `tag`, without vector instructions.
+#[inline(always)]
+fn equal_tags(tags: [u8; BUCKET_CELLS], tag: u8) -> u32 {
+    const ONES: u64 = u64::MAX / 255;
+    const LOW: u64 = ONES * 127;
+    /// A product with this number has the high bits of all bytes in its highest byte.
+    const GATHER: u64 = 0x0002_0408_1020_4081;
+    let [first @ .., last] = tags;
+    let differing = u64::from_le_bytes(first) ^ (ONES * u64::from(tag));
+    // Sets the high bit of each byte that is zero: adding 127 carries into the high bit from any lower bit that is set.
+    let equal = !(((differing & LOW) + LOW) | differing | LOW);
+    (equal.wrapping_mul(GATHER) >> 56) as u32 | u32::from(last == tag) << 8
+}
+
+/// Set of cells of a bucket, with one bit for each.
+struct Candidates(u32);
 
 impl Iterator for Candidates {
     type Item = usize;
@@ -90,7 +116,7 @@ impl Iterator for Candidates {
         if self.0 == 0 {
             return None;
         }
-        let cell = self.0.trailing_zeros() as usize / 8;
+        let cell = self.0.trailing_zeros() as usize;
         self.0 &= self.0 - 1;
         Some(cell)
     }
@@ -274,34 +300,96 @@ impl<I: Item> Segment<I> {
         first.checked_add(offset)?.checked_add(!ORDER).map(order)
     }
 
-    #[inline]
+    #[inline(never)]
     pub(crate) fn find(&self, probe: Probe<'_>) -> Option<CellIndex> {
-        if self.count == 0 {
-            return None;
+        self.search(probe.hash(), |place, cell| {
+            self.is(cell, probe).then_some(place)
+        })
+    }
+
+    /// The address of the cell with this key. The first cell with its tag is nearly always the right one.
+    #[inline(always)]
+    fn cell_of(&self, probe: Probe<'_>) -> Option<NonNull<Cell>> {
+        let first = self.search(
+            probe.hash(),
+            #[inline(always)]
+            |place, _| Some(self.address(place)),
+        )?;
+        // SAFETY: `search` offers cells in use, which own live items. `self` is borrowed.
+        match probe.equals(I::key(&unsafe { I::view(first.read()) })) {
+            true => Some(first),
+            false => self.cell_after_collision(probe.bytes(), probe.hash()),
         }
-        let tag = tag(probe.hash());
-        let home = self.home(probe.hash());
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn cell_after_collision(&self, key: &[u8], hash: u64) -> Option<NonNull<Cell>> {
+        self.find(Probe::with_hash(key, hash))
+            .map(|place| self.address(place))
+    }
+
+    /// The address of a cell that `search` has offered.
+    #[inline(always)]
+    fn address(&self, place: CellIndex) -> NonNull<Cell> {
+        let first_cell = match self.shape.short_cells() {
+            Some(tags) => tags,
+            None => place.bucket * size_of::<Bucket>() + mem::offset_of!(Bucket, cells),
+        };
+        // SAFETY: such a cell is within the segment's memory.
+        unsafe { self.memory.add(first_cell).cast::<Cell>().add(place.cell) }
+    }
+
+    #[inline(always)]
+    pub(crate) fn get(&self, probe: Probe<'_>) -> Option<I::Ref<'_>> {
+        // SAFETY: a cell in use owns a live item, and `self` is borrowed.
+        self.cell_of(probe)
+            .map(|cell| unsafe { I::view(cell.read()) })
+    }
+
+    #[inline(always)]
+    pub(crate) fn get_mut(&mut self, probe: Probe<'_>) -> Option<I::Mut<'_>> {
+        // SAFETY: a cell in use owns a live item, and `self` is borrowed exclusively.
+        self.cell_of(probe)
+            .map(|mut cell| unsafe { I::view_mut(cell.as_mut()) })
+    }
+
+    /// Offers the used cells that may have this hash to `accept`, until it returns something.
+    #[inline(always)]
+    fn search<T>(&self, hash: u64, accept: impl Fn(CellIndex, Cell) -> Option<T>) -> Option<T> {
+        let tag = tag(hash);
         if self.shape.short_cells().is_some() {
-            let (tags, cells) = self.used(home);
-            let is_it = |cell: &usize| tags[*cell] == tag && self.is(cells[*cell], probe);
-            let cell = (0..tags.len()).find(is_it)?;
-            return Some(CellIndex { bucket: home, cell });
-        }
-        let buckets = self.buckets();
-        for distance in 0..=self.reach(home) {
-            let bucket = self.bucket_after(home, distance);
-            let candidates = buckets[bucket].candidates(tag);
-            for cell in candidates {
-                if self.is(buckets[bucket].cells[cell], probe) {
-                    return Some(CellIndex { bucket, cell });
+            let (tags, cells) = self.used(0);
+            for (cell, stored) in tags.iter().enumerate() {
+                if *stored == tag
+                    && let Some(found) = accept(CellIndex { bucket: 0, cell }, cells[cell])
+                {
+                    return Some(found);
                 }
             }
+            return None;
         }
-        None
+        let buckets = self.buckets();
+        let home = self.home(hash);
+        let mut bucket = home;
+        let mut distance = 0;
+        loop {
+            for cell in buckets[bucket].candidates(tag) {
+                if let Some(found) = accept(CellIndex { bucket, cell }, buckets[bucket].cells[cell])
+                {
+                    return Some(found);
+                }
+            }
+            if distance == self.reach(home) {
+                return None;
+            }
+            distance += 1;
+            bucket = self.bucket_after(home, distance);
+        }
     }
 
     /// True if the item of a used cell has this key.
-    #[inline]
+    #[inline(always)]
     fn is(&self, cell: Cell, probe: Probe<'_>) -> bool {
         // SAFETY: a cell in use owns a live item, and `self` is borrowed.
         I::key(&unsafe { I::view(cell) }) == probe.bytes()
@@ -309,35 +397,20 @@ impl<I: Item> Segment<I> {
 
     /// Prefetches the home bucket of a hash and the next one, which one lookup in ten needs, too. `prefetch_item` then
     /// prefetches the item that they point to.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn prefetch_bucket(&self, hash: u64) {
         let (home, buckets) = (self.home(hash), self.memory.as_ptr().cast::<Bucket>());
         prefetch(buckets.wrapping_add(home).cast());
-        prefetch(buckets.wrapping_add(self.bucket_after(home, 1)).cast());
+        prefetch(buckets.wrapping_add(home + 1).cast());
     }
 
     /// Prefetches and returns the item that `find` will compare first. It is the one with this hash, unless another has the same tag.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn prefetch_item(&self, hash: u64) -> Option<I::Ref<'_>> {
-        let cell = self.first_with_tag(hash)?;
+        let cell = self.search(hash, |_, cell| Some(cell))?;
         cell.prefetch_start();
         // SAFETY: a cell in use owns a live item, and `self` is borrowed.
         Some(unsafe { I::view(cell) })
-    }
-
-    #[inline(always)]
-    fn first_with_tag(&self, hash: u64) -> Option<Cell> {
-        let (tag, home) = (tag(hash), self.home(hash));
-        if self.shape.short_cells().is_some() {
-            let (tags, cells) = self.used(home);
-            return Some(cells[tags.iter().position(|stored| *stored == tag)?]);
-        }
-        let buckets = self.buckets();
-        let within = |bucket: &Bucket| Some(bucket.cells[bucket.candidates(tag).next()?]);
-        within(&buckets[home]).or_else(|| {
-            let mut distances = 1..self.reach(home) + 1;
-            distances.find_map(|distance| within(&buckets[self.bucket_after(home, distance)]))
-        })
     }
 
     #[inline]

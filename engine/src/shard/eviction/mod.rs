@@ -149,8 +149,9 @@ impl Shard {
         }
     }
 
+    /// Memory in bytes of this shard's data, as `maxmemory` counts it.
     #[inline]
-    fn data_bytes(&self) -> u64 {
+    pub fn data_bytes(&self) -> u64 {
         let in_tier = self.tier.as_ref().map_or(0, |tier| tier.data_bytes());
         (self.databases.allocated() + self.stage.allocated() + self.indexes.bytes() + in_tier)
             as u64

@@ -130,6 +130,13 @@ impl Net {
     /// # Errors
     /// The ring has become unusable.
     pub fn turn(&mut self, wait: Wait, on: &mut Listener<'_>) -> std::io::Result<usize> {
+        self.collect(wait)?;
+        Ok(self.report(on))
+    }
+
+    /// The first half of a turn: submits, waits, and takes the completions.
+    #[inline]
+    pub(crate) fn collect(&mut self, wait: Wait) -> std::io::Result<()> {
         let retry = self.ops.revive_listeners();
         let in_haste = std::mem::take(&mut self.ops.in_haste);
         let timeout = if self.ops.gone.is_empty() && !in_haste {
@@ -138,8 +145,35 @@ impl Net {
             Timeout::Zero
         };
         self.ops.kernel.enter(timeout, &mut self.buffers)?;
+        self.ops.kernel.reap(&mut self.completions);
+        Ok(())
+    }
+
+    /// Number of completions that [`Net::report`] will handle.
+    pub(crate) fn collected(&self) -> usize {
+        self.completions.len()
+    }
+
+    /// The unencrypted input that [`Net::report`] will deliver.
+    pub(crate) fn inputs(&self) -> impl Iterator<Item = (ConnId, &[u8])> + Clone {
+        self.completions.iter().filter_map(|completion| {
+            let (Token::Receive(index), len @ 1..) = (completion.token, completion.result) else {
+                return None;
+            };
+            let conn = self.ops.conns.at(index)?;
+            let bytes = self.buffers.peek(completion.buffer()?, len as usize);
+            self.ops
+                .conns
+                .get(conn)?
+                .tls
+                .is_none()
+                .then_some((conn, bytes))
+        })
+    }
+
+    /// The second half of a turn: calls `on` with each event.
+    pub(crate) fn report(&mut self, on: &mut Listener<'_>) -> usize {
         let mut completions = std::mem::take(&mut self.completions);
-        self.ops.kernel.reap(&mut completions);
         let mut happened = completions.len();
         self.settle_prompt_sends(&completions, on);
         for completion in completions.drain(..) {
@@ -165,7 +199,7 @@ impl Net {
             self.ops.kernel.release(conn.index() as u32);
             self.ops.conns.remove(conn);
         }
-        Ok(happened)
+        happened
     }
 
     /// Completes the prompt sends that the kernel has processed without a completion: these have sent everything.

@@ -2,8 +2,10 @@
 
 use super::flags::may_write;
 use super::{Candidate, Gate, Stop, When};
+use crate::core::context::CoreContext;
 use crate::core::eviction::{OUT_OF_MEMORY, reserve};
 use crate::sessions::Hold;
+use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::traits::Traits;
 use engine::shard::eviction::Room;
@@ -13,6 +15,16 @@ pub(super) const MEMORY: Gate = Gate {
     when: When::Core(|core| core.context.engine.shard_ref().has_memory_limit()),
     check,
 };
+
+/// Size in bytes below which a value is left to eviction, however small the limit is.
+const SMALL: u64 = 64 << 10;
+
+/// The usual case of [`MEMORY`], in which it admits any command with these arguments.
+#[inline]
+pub(super) fn has_room_for(context: &CoreContext, args: &Args<'_>) -> bool {
+    context.engine.shard_ref().room() == Room::Available
+        && args.iter().all(|word| word.len() as u64 <= SMALL)
+}
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let context = &candidate.core.context;
@@ -41,8 +53,6 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
 
 /// True if the command would store an argument that stays over the limit after all other keys are evicted.
 fn can_never_fit(candidate: &Candidate<'_>) -> bool {
-    /// Below this size, a value is left to eviction however small the limit is.
-    const SMALL: u64 = 64 << 10;
     let context = &candidate.core.context;
     let limit = context.engine.shard_ref().limits.max_memory;
     let largest = limit

@@ -51,8 +51,9 @@ use config::Settings;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
-use engine::key::slot::Slot;
+use engine::order::prepared::Prepared;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
@@ -89,8 +90,10 @@ static GATES: [&Gate; 30] = [
     &EARLIER_MESSAGES,
 ];
 
-/// The active gates of a cluster node in its usual state.
-const ONLY_CLUSTER: GateSet = GateSet(1 << 8);
+/// The gates that stay active in the usual state of a cluster node, a replica and a cache.
+const OF_CLUSTER: GateSet = GateSet(1 << 8);
+const OF_REPLICA: GateSet = GateSet(1 << 10);
+const OF_CACHE: GateSet = GateSet(1 << 20);
 
 /// Gates that a blocked command passes again when the role of the server has changed.
 const GATES_OF_ROLE: [&Gate; 2] = [&READ_ONLY, &STALE_DATA];
@@ -165,6 +168,19 @@ pub(crate) fn pass_script_gates(call: &ScriptCall<'_, '_>) -> Result<(), Box<Ref
     scripts::local_keys(call)
 }
 
+impl GateSet {
+    /// True if each gate of the set admits most commands after a quick look.
+    #[inline]
+    pub(super) fn are_usual(self) -> bool {
+        (OF_CLUSTER | OF_REPLICA | OF_CACHE).has(self)
+    }
+
+    #[inline]
+    fn has(self, gates: GateSet) -> bool {
+        self | gates == self
+    }
+}
+
 impl CoreSessions {
     /// Notes that the state of this core may have changed, and with it the active gates.
     #[inline]
@@ -174,39 +190,79 @@ impl CoreSessions {
 }
 
 impl ServerCore {
-    /// Checks whether a command of `connection` may run now, or may be queued by MULTI. `slot` is that of its first key, if it is
-    /// known.
-    #[inline]
+    /// Checks whether a command of `connection` may run now, or may be queued by MULTI.
+    #[inline(always)]
     pub(super) fn pass_gates(
         &mut self,
         connection: &mut Connection,
-        command: CommandId,
+        prepared: &Prepared,
         args: &Args<'_>,
-        slot: Option<Slot>,
     ) -> Result<(), Stop> {
+        let active = self.active_gates(connection);
+        match self.passes_plainly(active, connection, prepared, args) {
+            true => Ok(()),
+            false => self.check_gates(connection, prepared.command.id, args),
+        }
+    }
+
+    /// The gates that the state of the client and of this core activates.
+    #[inline(always)]
+    pub(super) fn active_gates(&mut self, connection: &Connection) -> GateSet {
         debug_assert!(
             self.knows_gates(connection),
             "the active gates follow from the state of client and core"
         );
-        let active = self.sessions.gates | connection.gates;
-        let is_open = !table().row(command).flags.intersects(ALWAYS_CHECKED)
-            && (active.is_empty()
-                || active == ONLY_CLUSTER && serves_plainly(self, connection, command, args, slot));
-        match is_open {
-            true => Ok(()),
-            false => self.check_gates(connection, command, args),
+        if self.sessions.gates == GateSet::UNKNOWN {
+            self.sessions.gates = GateSet::of_core(self);
         }
+        self.sessions.gates | connection.gates
     }
 
+    /// True if a quick look shows that the `active` gates would admit a command.
+    #[inline(always)]
+    pub(super) fn passes_plainly(
+        &self,
+        active: GateSet,
+        connection: &mut Connection,
+        prepared: &Prepared,
+        args: &Args<'_>,
+    ) -> bool {
+        !prepared.command.row.flags.intersects(ALWAYS_CHECKED)
+            && (active.is_empty() || self.passes_usual_gates(active, connection, prepared, args))
+    }
+
+    #[inline(never)]
+    fn passes_usual_gates(
+        &self,
+        active: GateSet,
+        connection: &mut Connection,
+        prepared: &Prepared,
+        args: &Args<'_>,
+    ) -> bool {
+        let row = prepared.command.row;
+        // The flags of EXEC and of scripts depend on their commands.
+        let only_reads = matches!(row.run, Run::OneShard(_))
+            && !row.flags.intersects(flags::WRITES | Flags::DENYOOM);
+        active.are_usual()
+            && (only_reads || !active.has(OF_REPLICA))
+            && (only_reads || !active.has(OF_CACHE) || memory::has_room_for(&self.context, args))
+            && (!active.has(OF_CLUSTER)
+                || serves_plainly(
+                    self,
+                    connection,
+                    prepared.command.id,
+                    args,
+                    prepared.key.slot(),
+                ))
+    }
+
+    #[inline(never)]
     fn check_gates(
         &mut self,
         connection: &mut Connection,
         command: CommandId,
         args: &Args<'_>,
     ) -> Result<(), Stop> {
-        if self.sessions.gates == GateSet::UNKNOWN {
-            self.sessions.gates = GateSet::of_core(self);
-        }
         let of_command = GateSet::of_command(table().row(command).flags);
         let active = self.sessions.gates | connection.gates | of_command;
         let mut candidate = Candidate {

@@ -30,7 +30,11 @@ fn passes(core: &mut ServerCore, client: &mut Connection, line: &str) -> String 
     let words = words(line);
     let args: Args<'_> = words.as_args();
     let command = table().resolve(&args).expect("the command exists");
-    match core.pass_gates(client, command, &args, None) {
+    let prepared = core
+        .context
+        .engine
+        .prepare(table().registered(command), client.db, &args);
+    match core.pass_gates(client, &prepared, &args) {
         Ok(()) => "ok".to_owned(),
         Err(Stop::Error(error)) => error.code().to_owned(),
         Err(Stop::Hold(Hold::Pause | Hold::Load)) => "hold".to_owned(),
@@ -139,10 +143,16 @@ fn the_first_gate_decides_the_error() {
 }
 
 #[test]
-fn the_fast_path_of_cluster_nodes_names_their_gate() {
-    let gates: Vec<_> = super::ONLY_CLUSTER.into_iter().collect();
-    let [gate] = gates[..] else {
-        panic!("it is one gate")
-    };
-    assert!(std::ptr::eq(gate, &crate::cluster::gates::CLUSTER));
+fn the_quick_look_names_the_right_gates() {
+    for (set, expected) in [
+        (super::OF_CLUSTER, &super::CLUSTER),
+        (super::OF_REPLICA, &super::READ_ONLY),
+        (super::OF_CACHE, &super::memory::MEMORY),
+    ] {
+        let gates: Vec<_> = set.into_iter().collect();
+        let [gate] = gates[..] else {
+            panic!("it is one gate")
+        };
+        assert!(std::ptr::fn_addr_eq(gate.check, expected.check));
+    }
 }

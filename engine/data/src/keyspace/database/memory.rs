@@ -112,7 +112,7 @@ impl ByteCount {
     }
 
     /// Bytes by which the borrowed entry has grown.
-    #[inline]
+    #[inline(always)]
     fn growth(&self) -> isize {
         self.borrowed.map_or(0, |(handle, _, counted, _)| {
             // SAFETY: the handle is valid by the invariant above, and the entry is only read during this call.
@@ -126,15 +126,21 @@ impl ByteCount {
     }
 
     /// Counts the growth of the borrowed entry, and returns the sums for changes.
-    #[inline]
+    #[inline(always)]
     pub(super) fn settled(&mut self) -> &mut Sums {
+        if self.borrowed.is_some() {
+            self.settle();
+        }
+        &mut self.sums
+    }
+
+    fn settle(&mut self) {
         if let Some((handle, slot, _, class)) = self.borrowed {
             self.sums.change(slot, self.growth());
             // SAFETY: as in `growth`.
             self.sums.reclassify(slot, class, unsafe { handle.entry() });
             self.borrowed = None;
         }
-        &mut self.sums
     }
 
     /// Lends an entry of this database for changes of its size.

@@ -141,6 +141,26 @@ impl<'a> EntryMut<'a> {
         is_int
     }
 
+    /// Replaces a string within the entry by one of the same length and encoding. Returns false, and changes nothing, in any
+    /// other case.
+    #[inline(always)]
+    pub(in crate::keyspace) fn overwrite_bytes(&mut self, value: &NewValue<'_>) -> bool {
+        let entry = self.entry();
+        let at = entry.value_at();
+        let (bytes, (start, len)) = match (value, entry.embedded_len()) {
+            (NewValue::Embedded(bytes), Some(len)) => (bytes, (at, len)),
+            (NewValue::Raw(bytes), None) if entry.header().kind() == Kind::InlineRaw => {
+                (bytes, entry.run_at(at))
+            }
+            _ => return false,
+        };
+        if bytes.len() == len {
+            // SAFETY: the new bytes take the place of as many old ones.
+            unsafe { self.writer(start) }.bytes(bytes);
+        }
+        bytes.len() == len
+    }
+
     /// Returns a range of the string's bytes for changes, after appending zeros if it is too short.
     /// Afterwards the string has the encoding "raw". A short one stays in its entry unless it grows.
     pub fn into_part_mut(self, part: Range<usize>) -> &'a mut [u8] {

@@ -84,9 +84,12 @@ macro_rules! kinds {
             }
 
             /// Prefetches the start of the value, as far as the entry's own bytes tell its address.
-            #[inline]
+            #[inline(always)]
             pub fn prefetch_value(&self) {
                 let at = self.value_at();
+                if let Some(len) = self.embedded_len() {
+                    return prefetch(self.0.as_ptr().wrapping_add(at + len - 1));
+                }
                 let (start, len) = match self.header().kind() {
                     Kind::Int | Kind::Cold => return,
                     Kind::Embedded | Kind::InlineRaw => (self.0.as_ptr().cast_const(), self.len()),
