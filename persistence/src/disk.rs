@@ -85,6 +85,11 @@ pub trait DiskFile: Send {
     /// Appends all of `bytes`. After an error, the file may contain a part of them.
     fn write(&mut self, bytes: &[u8]) -> io::Result<()>;
 
+    /// As [`DiskFile::write`], for several slices. None of them is empty.
+    fn write_slices(&mut self, slices: &mut [io::IoSlice<'_>]) -> io::Result<()> {
+        slices.iter().try_for_each(|slice| self.write(slice))
+    }
+
     /// Makes all written data durable.
     fn sync(&mut self) -> io::Result<()>;
 
@@ -184,6 +189,21 @@ impl Disk for RealDisk {
 impl DiskFile for File {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.write_all(bytes)
+    }
+
+    fn write_slices(&mut self, mut slices: &mut [io::IoSlice<'_>]) -> io::Result<()> {
+        if let [only] = slices {
+            return self.write_all(only);
+        }
+        while !slices.is_empty() {
+            match self.write_vectored(slices) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(written) => io::IoSlice::advance_slices(&mut slices, written),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     fn sync(&mut self) -> io::Result<()> {

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Replicas share the pieces: while a piece is being sent, the sender holds a reference to it, not a copy. The tail becomes the
-//! next piece; bytes of it are copied when they are sent.
+//! next piece; bytes of it are copied when they are sent. A large value is a piece of its own, shared with the keyspace.
 //!
 //! Invariants:
 //! - Pieces and tail hold the stream from `start` to `end` without a gap. The tail is shorter than a piece.
@@ -14,17 +14,21 @@
 //!   append-only file needs more.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+
+use engine::resp::spliced;
+use engine::value::string::shared::{SHARED_FROM, SharedBytes};
 
 use crate::offset::ReplicationOffset;
 
-/// Largest piece, in bytes: with the two reference counts of its `Arc` it fills an 8 KiB allocation.
-const MOST_PIECE: usize = (8 << 10) - 2 * size_of::<usize>();
+/// Largest piece of copied bytes.
+const MOST_PIECE: usize = 8 << 10;
+/// Largest value in bytes that becomes a piece as it is. A longer one is copied, so that it can be sent and freed in parts.
+const MOST_SHARED: usize = 1 << 20;
 
 /// The rest of a piece, from an offset to its end.
 #[derive(Clone, Debug)]
 pub struct Slice {
-    piece: Arc<[u8]>,
+    piece: SharedBytes,
     from: usize,
 }
 
@@ -33,12 +37,20 @@ impl Slice {
     pub fn bytes(&self) -> &[u8] {
         &self.piece[self.from..]
     }
+
+    /// The same bytes, for sharing if that is cheaper than a copy.
+    pub fn as_piece(&self) -> spliced::Piece<'_> {
+        match self.from == 0 && self.piece.len() > SHARED_FROM {
+            true => spliced::Piece::Shared(&self.piece),
+            false => spliced::Piece::Plain(self.bytes()),
+        }
+    }
 }
 
 #[derive(Debug)]
 struct Piece {
     start: ReplicationOffset,
-    bytes: Arc<[u8]>,
+    bytes: SharedBytes,
 }
 
 /// The newest part of the replication stream.
@@ -107,7 +119,27 @@ impl Backlog {
         self.trim();
     }
 
-    /// Appends bytes of the stream.
+    /// Appends bytes of the stream, if possible without copying them.
+    pub fn push_piece(&mut self, piece: spliced::Piece<'_>) {
+        match piece {
+            spliced::Piece::Shared(value)
+                if value.len() <= MOST_SHARED && value.len() as u64 <= self.limit =>
+            {
+                if !self.tail.is_empty() {
+                    self.end_piece();
+                }
+                self.pieces.push_back(Piece {
+                    start: self.end(),
+                    bytes: value.clone(),
+                });
+                self.len += value.len() as u64;
+                self.trim();
+            }
+            _ => self.push(piece.bytes()),
+        }
+    }
+
+    /// Appends a copy of bytes of the stream.
     pub fn push(&mut self, mut bytes: &[u8]) {
         // A backlog that exceeds its limit is large: smaller pieces would only add overhead.
         let is_large = self.excess() > MOST_PIECE as u64;
@@ -118,7 +150,7 @@ impl Backlog {
             if now.len() == piece_len {
                 self.pieces.push_back(Piece {
                     start: self.end(),
-                    bytes: now.into(),
+                    bytes: now.to_vec().into(),
                 });
             } else {
                 self.tail.reserve_exact(room);
@@ -141,9 +173,9 @@ impl Backlog {
                 .is_none_or(|last| last.start + last.bytes.len() == start),
             "a gap between the pieces of the backlog"
         );
-        let bytes = Arc::from(&self.tail[..]);
+        self.tail.shrink_to_fit();
+        let bytes = std::mem::take(&mut self.tail).into();
         self.pieces.push_back(Piece { start, bytes });
-        self.tail.clear();
     }
 
     fn tail_start(&self) -> ReplicationOffset {
@@ -178,7 +210,7 @@ impl Backlog {
         }
         let from = (offset - self.tail_start()) as usize;
         if bytes < most && from < self.tail.len() {
-            let piece = Arc::from(&self.tail[from..]);
+            let piece = self.tail[from..].to_vec().into();
             slices.push(Slice { piece, from: 0 });
         }
         Some(slices)
@@ -236,6 +268,23 @@ mod tests {
         assert_eq!(bytes_since(&backlog, 110).as_deref(), Some(&b""[..]));
         assert_eq!(bytes_since(&backlog, 103), None);
         assert_eq!(bytes_since(&backlog, 111), None);
+    }
+
+    #[test]
+    fn a_large_value_is_sent_from_its_own_memory() {
+        let value = SharedBytes::from(vec![7; 20_000]);
+        let mut backlog = backlog(0, 1 << 20, MOST_PIECE);
+        backlog.push(b"ab");
+        backlog.push_piece(spliced::Piece::Shared(&value));
+        backlog.push(b"cd");
+        assert_eq!(
+            bytes_since(&backlog, 1),
+            Some([&b"b"[..], &value, b"cd"].concat())
+        );
+        let slices = backlog.slices(ReplicationOffset(2), 1).unwrap();
+        assert!(
+            matches!(slices[0].as_piece(), spliced::Piece::Shared(sent) if sent.as_ptr() == value.as_ptr())
+        );
     }
 
     #[test]

@@ -13,6 +13,7 @@ use crate::command::args::Args;
 use crate::effect::log_position::LogPosition;
 use crate::keyspace::DbIndex;
 use crate::resp::reply::{Protocol, ReplyWriter};
+use crate::resp::spliced::Spliced;
 
 /// The unit to which a command belongs, among those with the same position. Units are logged in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -81,7 +82,7 @@ const MOST_ROOM: (usize, usize) = (1 << 10, 64 << 10);
 #[derive(Clone, Debug, Default)]
 pub struct LogStream {
     entries: Vec<Entry>,
-    bytes: Vec<u8>,
+    bytes: Spliced,
 }
 
 impl LogStream {
@@ -90,7 +91,7 @@ impl LogStream {
         let (entries, bytes) = MOST_ROOM;
         LogStream {
             entries: Vec::with_capacity((self.entries.len() * 3 / 2).min(entries)),
-            bytes: Vec::with_capacity((self.bytes.len() * 3 / 2).min(bytes)),
+            bytes: Vec::with_capacity((self.bytes.buffer().len() * 3 / 2).min(bytes)).into(),
         }
     }
 
@@ -118,10 +119,13 @@ impl LogStream {
         self.bytes.len()
     }
 
-    /// Adds a command.
+    /// Adds a command. Words with allocations of their own are shared instead of copied.
     pub fn push(&mut self, place: LogPosition, part: Part, db: DbIndex, words: &Args<'_>) {
         let start = self.bytes.len();
-        encode(words, &mut self.bytes);
+        match words.stretch() {
+            Some(_) => encode(words, self.bytes.buffer_mut()),
+            None => encode_sharing(words, &mut self.bytes),
+        }
         debug_assert!(!words.is_empty(), "a command has a name");
         debug_assert!(u32::try_from(self.bytes.len() - start).is_ok());
         let len = (self.bytes.len() - start) as u32;
@@ -156,7 +160,7 @@ impl LogStream {
     /// Appends the entries of another stream.
     pub(crate) fn append(&mut self, other: LogStream) {
         self.entries.extend(other.entries);
-        self.bytes.extend(other.bytes);
+        self.bytes.append(&other.bytes);
     }
 
     /// Gives all entries this position. Invariant: they belong to one unit.
@@ -172,13 +176,23 @@ impl LogStream {
     }
 
     /// The bytes of all commands.
-    pub fn bytes(&self) -> &[u8] {
+    pub fn bytes(&self) -> &Spliced {
         &self.bytes
     }
 
     /// Takes the bytes of all commands.
-    pub fn into_bytes(self) -> Vec<u8> {
+    pub fn into_bytes(self) -> Spliced {
         self.bytes
+    }
+}
+
+fn encode_sharing(words: &Args<'_>, out: &mut Spliced) {
+    ReplyWriter::new(out.buffer_mut(), Protocol::Resp2).array(words.len());
+    for index in 0..words.len() {
+        match words.shared(index) {
+            Some(word) => out.push_bulk(word.clone()),
+            None => ReplyWriter::new(out.buffer_mut(), Protocol::Resp2).bulk(words.at(index)),
+        }
     }
 }
 

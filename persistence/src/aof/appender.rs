@@ -216,6 +216,12 @@ impl Appender {
 
     /// Appends `bytes`. Errors: those of the disk. None of the bytes count then.
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.append_slices(&mut [io::IoSlice::new(bytes)])
+    }
+
+    /// As [`Appender::append`], for bytes that lie in several places.
+    pub fn append_slices(&mut self, slices: &mut [io::IoSlice<'_>]) -> io::Result<()> {
+        let len: usize = slices.iter().map(|slice| slice.len()).sum();
         let Some(current) = &mut self.current else {
             return Err(io::Error::other("no file is open"));
         };
@@ -223,11 +229,11 @@ impl Appender {
             self.disk.truncate(&current.path, current.size)?;
             current.is_torn = false;
         }
-        if let Err(error) = current.file.write(bytes) {
+        if let Err(error) = current.file.write_slices(slices) {
             current.is_torn = true;
             return Err(error);
         }
-        current.size += bytes.len() as u64;
+        current.size += len as u64;
         Ok(())
     }
 

@@ -17,6 +17,7 @@ use engine::effect::log_position::LogPosition;
 use engine::effect::readers::Reader;
 use engine::effect::stream::LogStream;
 use engine::order::stamp::ShardId;
+use engine::resp::spliced::Spliced;
 use engine::shard::DbIndex;
 
 use super::merge::Writer;
@@ -48,7 +49,7 @@ pub struct Partial {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     /// Commands, encoded as requests.
-    pub bytes: Vec<u8>,
+    pub bytes: Spliced,
     /// Marks, each with the number of bytes that precede it; see [`LogStream::mark`].
     pub marks: Vec<(u64, usize)>,
     /// Parts for one reader alone, in order.
@@ -72,13 +73,22 @@ impl Batch {
 
     /// Removes the parts that files do not store.
     pub fn for_files(mut self) -> Batch {
-        for part in self.only_for(Reader::Replicas).into_iter().rev() {
+        let left_out = self.only_for(Reader::Replicas);
+        if !left_out.is_empty() {
             for (_, at) in &mut self.marks {
-                if *at >= part.end {
-                    *at -= part.len();
-                }
+                *at -= left_out
+                    .iter()
+                    .filter(|part| part.end <= *at)
+                    .map(Range::len)
+                    .sum::<usize>();
             }
-            self.bytes.drain(part);
+            let all = std::mem::take(&mut self.bytes);
+            let mut start = 0;
+            for part in left_out {
+                self.bytes.extend_from(&all, start..part.start);
+                start = part.end;
+            }
+            self.bytes.extend_from(&all, start..all.len());
         }
         self.partial.clear();
         self
@@ -208,7 +218,7 @@ impl Keeper {
         }
         (batch.units, batch.shipped_bytes, batch.bytes) =
             (entries.len() as u64, run.size(), run.take_buffer()?);
-        batch.bytes.shrink_to(2 * batch.shipped_bytes);
+        batch.bytes.buffer_mut().shrink_to(2 * batch.shipped_bytes);
         Some(())
     }
 
@@ -220,9 +230,11 @@ impl Keeper {
             .collect();
         // Reserves room for the ready entries only, because a batch can stay in the queue of the disk for long.
         batch.shipped_bytes = ready.iter().map(|front| front.bytes.len()).sum();
-        batch
-            .bytes
-            .reserve(batch.shipped_bytes + batch.shipped_bytes / 8);
+        let copied: usize = ready
+            .iter()
+            .map(|front| front.bytes.len().min(front.source.buffer().len()))
+            .sum();
+        batch.bytes.buffer_mut().reserve(copied + copied / 8);
         merge(&mut ready, |items| self.writer.write(items, batch));
     }
 
@@ -304,7 +316,7 @@ mod tests {
         );
         keeper.put(shipment(1, message(6, 0), &[]));
         let batch = keeper.take();
-        assert_eq!(lines(&batch.bytes), ["SET a 1"]);
+        assert_eq!(lines(&batch.bytes.to_vec()), ["SET a 1"]);
         assert_eq!(batch.below, message(6, 0));
         assert!(!keeper.is_waiting() && keeper.last_left().is_none());
     }
@@ -345,7 +357,7 @@ mod tests {
             "LPOP l",
             "INCR c",
         ];
-        assert_eq!(lines(&keeper.take().bytes), expected);
+        assert_eq!(lines(&keeper.take().bytes.to_vec()), expected);
     }
 
     #[test]
@@ -356,7 +368,7 @@ mod tests {
             keeper.put(shipment(shard, message(9, 0), &flush));
         }
         let expected = "*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n*1\r\n$8\r\nFLUSHALL\r\n";
-        assert_eq!(keeper.take().bytes, expected.as_bytes());
+        assert_eq!(keeper.take().bytes.to_vec(), expected.as_bytes());
     }
 
     #[test]
@@ -372,7 +384,10 @@ mod tests {
         assert_eq!(batch.marks.len(), 1);
         let (number, at) = batch.marks[0];
         assert_eq!((number, at), (77, batch.bytes.len() / 2));
-        assert_eq!(batch.bytes[..at].len(), batch.bytes[at..].len());
+        assert_eq!(
+            batch.bytes.to_vec()[..at].len(),
+            batch.bytes.to_vec()[at..].len()
+        );
     }
 
     #[test]
@@ -391,10 +406,10 @@ mod tests {
         marked.stream.mark(message(5, 4), 7);
         keeper.put(marked);
         let batch = keeper.take();
-        assert_eq!(lines(&batch.bytes).len(), 3);
+        assert_eq!(lines(&batch.bytes.to_vec()).len(), 3);
         let of_file = batch.for_files();
         let expected = "*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n";
-        assert_eq!(of_file.bytes, expected.as_bytes());
+        assert_eq!(of_file.bytes.to_vec(), expected.as_bytes());
         assert_eq!(of_file.marks, [(7, expected.len())]);
     }
 
@@ -420,7 +435,7 @@ mod tests {
         ];
         keeper.put(shipment(0, end, &entries));
         let batch = keeper.take();
-        let mut stream = batch.bytes.clone();
+        let mut stream = batch.bytes.to_vec();
         let of_files = batch.only_for(Reader::AppendOnlyFile);
         of_files
             .into_iter()
@@ -429,7 +444,7 @@ mod tests {
         let expected = ["MULTI", "SET b 1", "SET c 1", "EXEC", "SET f 1"];
         assert_eq!(lines(&stream), expected);
         let expected = ["MULTI", "SET a 1", "SET c 1", "SET d 1", "EXEC", "SET e 1"];
-        assert_eq!(lines(&batch.for_files().bytes), expected);
+        assert_eq!(lines(&batch.for_files().bytes.to_vec()), expected);
     }
 
     proptest! {
@@ -456,7 +471,7 @@ mod tests {
                     *since = upto.max(*since);
                     let below = message(*since, 0);
                     keeper.put(shipment(shard, below, &entries));
-                    bytes.extend(keeper.take().bytes);
+                    bytes.extend(keeper.take().bytes.to_vec());
                 }
                 bytes
             };
@@ -483,7 +498,11 @@ mod tests {
             keeper.put(only);
             let batch = keeper.take();
             assert_eq!(
-                (batch.bytes != shipped, batch.units, batch.shipped_bytes),
+                (
+                    batch.bytes.to_vec() != shipped,
+                    batch.units,
+                    batch.shipped_bytes
+                ),
                 (is_changed, units, shipped.len())
             );
             assert!(!keeper.is_waiting());

@@ -4,24 +4,28 @@
 //! command that several shards log with the same words appears once.
 
 use std::collections::HashSet;
+use std::ops::Range;
 
 use engine::command::args::OwnedArgs;
 use engine::effect::log_position::LogPosition;
 use engine::effect::readers::{Reader, Readers};
 use engine::effect::stream::{Entry, Part, encode};
 use engine::order::stamp::ShardId;
+use engine::resp::spliced::Spliced;
 use engine::shard::DbIndex;
 
 use super::keeper::{Batch, Partial};
 
 /// A command or a mark of one shard.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Item<'r> {
     pub place: LogPosition,
     pub part: Part,
     pub from: ShardId,
     pub db: DbIndex,
-    pub bytes: &'r [u8],
+    pub source: &'r Spliced,
+    /// Its range in `source`.
+    pub bytes: Range<usize>,
 }
 
 impl Item<'_> {
@@ -109,7 +113,7 @@ impl Writer {
         if let [only] = unit {
             return self.command(only, batch);
         }
-        self.select(unit[0].db, &mut batch.bytes);
+        self.select(unit[0].db, batch.bytes.buffer_mut());
         let gets_several = |reader: &Reader| {
             let mut commands = unit.iter().filter(|item| item.readers().has(*reader));
             commands.nth(1).is_some()
@@ -128,10 +132,10 @@ impl Writer {
     #[inline(always)]
     fn command(&mut self, item: &Item<'_>, batch: &mut Batch) {
         // For all readers: what follows relies on it.
-        self.select(item.db, &mut batch.bytes);
+        self.select(item.db, batch.bytes.buffer_mut());
         let changes_data = !item.part.is_message();
         write_for(item.readers(), changes_data, batch, |out| {
-            out.extend_from_slice(item.bytes);
+            out.extend_from(item.source, item.bytes.clone());
         });
     }
 
@@ -154,7 +158,7 @@ fn write_for(
     readers: Readers,
     changes_data: bool,
     batch: &mut Batch,
-    write: impl FnOnce(&mut Vec<u8>),
+    write: impl FnOnce(&mut Spliced),
 ) {
     if !readers.any() {
         return;
@@ -172,19 +176,24 @@ fn write_for(
 
 /// Removes repetitions from a unit: commands that another shard has logged with the same words.
 fn without_repetitions<'r>(unit: &[Item<'r>]) -> Vec<Item<'r>> {
+    let bytes_of = |item: &Item<'r>| item.source.contiguous(item.bytes.clone());
     let mut kept = Vec::with_capacity(unit.len());
     for command in unit.chunk_by(|one, other| one.part == other.part) {
+        if let [only] = command {
+            kept.push(only.clone());
+            continue;
+        }
         let mut logged = HashSet::new();
         for shard in command.chunk_by(|one, other| one.from == other.from) {
-            let is_new = |item: &&Item<'_>| !logged.contains(item.bytes);
-            kept.extend(shard.iter().filter(is_new));
-            logged.extend(shard.iter().map(|item| item.bytes));
+            let is_new = |item: &&Item<'r>| !logged.contains(&bytes_of(item));
+            kept.extend(shard.iter().filter(is_new).cloned());
+            logged.extend(shard.iter().map(bytes_of));
         }
     }
     kept
 }
 
-fn word(word: &[u8], out: &mut Vec<u8>) {
+fn word(word: &[u8], out: &mut Spliced) {
     let words: OwnedArgs = [word].into_iter().collect();
-    encode(&words.as_args(), out);
+    encode(&words.as_args(), out.buffer_mut());
 }

@@ -12,6 +12,7 @@ use data::table::cell::prefetch;
 use engine::effect::log_position::LogPosition;
 use engine::effect::stream::{Entry, LogStream};
 use engine::order::stamp::ShardId;
+use engine::resp::spliced::Spliced;
 
 use super::merge::Item;
 
@@ -41,6 +42,7 @@ impl Run {
             .for_each(|entry| prefetch(std::ptr::from_ref(entry).cast()));
         stream
             .bytes()
+            .buffer()
             .chunks(64)
             .take(AHEAD)
             .for_each(|line| prefetch(line.as_ptr()));
@@ -66,7 +68,7 @@ impl Run {
     }
 
     /// Takes the buffer of the shipment, if the run still has all of it.
-    pub(super) fn take_buffer(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn take_buffer(&mut self) -> Option<Spliced> {
         let stream = Arc::get_mut(&mut self.stream).filter(|it| it.len() == self.bytes.len())?;
         (self.entries, self.bytes) = (0..0, 0..0);
         Some(std::mem::take(stream).into_bytes())
@@ -79,12 +81,13 @@ impl Run {
             return None;
         }
         let (entries, rest) = all.split_at(all.partition_point(|entry| entry.place < below));
-        let bytes = &self.stream.bytes()[self.bytes.start..self.bytes.end - size(rest)];
+        let bytes = self.bytes.start..self.bytes.end - size(rest);
         self.entries.start += entries.len();
         self.bytes.start += bytes.len();
         Some(Front {
             from: self.from,
             entries,
+            source: self.stream.bytes(),
             bytes,
         })
     }
@@ -94,7 +97,9 @@ impl Run {
 pub(super) struct Front<'r> {
     from: ShardId,
     entries: &'r [Entry],
-    pub(super) bytes: &'r [u8],
+    pub(super) source: &'r Spliced,
+    /// The range of the entries in `source`.
+    pub(super) bytes: Range<usize>,
 }
 
 impl<'r> Front<'r> {
@@ -106,17 +111,23 @@ impl<'r> Front<'r> {
             db,
             len,
         } = self.entries[0];
-        let bytes;
-        (bytes, self.bytes) = self.bytes.split_at(len as usize);
+        let bytes = self.bytes.start..self.bytes.start + len as usize;
+        self.bytes.start = bytes.end;
         self.entries = &self.entries[1..];
         for ahead in [256, 320] {
-            prefetch(self.bytes.as_ptr().wrapping_add(ahead));
+            prefetch(
+                self.source
+                    .buffer()
+                    .as_ptr()
+                    .wrapping_add(bytes.end + ahead),
+            );
         }
         Item {
             place,
             part,
             from: self.from,
             db,
+            source: self.source,
             bytes,
         }
     }

@@ -23,6 +23,7 @@ use crate::history::{History, Resync};
 use crate::id::ReplicationId;
 use crate::offset::ReplicationOffset;
 use crate::trail::{Older, Passage, Trail, TrailNumber};
+use engine::resp::spliced::Piece;
 
 /// Request of a replica for a partial resync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,6 +149,16 @@ impl Primary {
 
     /// Appends bytes to the stream. Returns the trail they belong to if the append-only file gets them, too.
     pub fn push(&mut self, bytes: &[u8], status: LogStatus) -> Option<TrailNumber> {
+        self.push_pieces(std::iter::once(Piece::Plain(bytes)), bytes.len(), status)
+    }
+
+    /// As [`Primary::push`], for pieces with `len` bytes in all.
+    pub fn push_pieces<'a>(
+        &mut self,
+        pieces: impl Iterator<Item = Piece<'a>>,
+        len: usize,
+        status: LogStatus,
+    ) -> Option<TrailNumber> {
         let start = self.backlog.as_ref()?.end();
         let trail = match status {
             LogStatus::Unlogged => {
@@ -156,12 +167,13 @@ impl Primary {
             }
             LogStatus::Logged => Some(self.trail.expect(start)),
             LogStatus::NoData => {
-                self.trail.pass(start, start + bytes.len());
+                self.trail.pass(start, start + len);
                 None
             }
         };
         self.keep_what_is_needed();
-        self.backlog.as_mut()?.push(bytes);
+        let backlog = self.backlog.as_mut()?;
+        pieces.for_each(|piece| backlog.push_piece(piece));
         trail
     }
 

@@ -28,7 +28,7 @@ pub(crate) struct Journaling {
     me: ShardId,
     lane: Option<Lane>,
     /// Number of entries and of bytes in the shard's stream that are journaled.
-    copied: (usize, usize),
+    copied: usize,
     /// Highest position among the entries that the lane lacks, until the append-only file has them.
     gap: Option<LogPosition>,
     /// Horizon that covers all writes which output may report from now on.
@@ -163,13 +163,12 @@ impl Journaling {
     /// Journals the rest of the shard's stream, which is about to be shipped.
     pub(super) fn end_stream(&mut self, log: &ShardLog, state: &AppendOnlyState) {
         self.record(log, state);
-        self.copied = (0, 0);
+        self.copied = 0;
     }
 
     fn record(&mut self, log: &ShardLog, state: &AppendOnlyState) {
-        let (all, bytes) = (log.stream().entries(), log.stream().bytes());
-        let (entries, bytes) = (&all[self.copied.0..], &bytes[self.copied.1..]);
-        self.copied = (all.len(), log.stream().len());
+        let entries = &log.stream().entries()[self.copied..];
+        self.copied += entries.len();
         let horizon = entries.iter().map(|entry| entry.place.horizon()).max();
         let Some(horizon) = horizon.filter(|_| is_on(log)) else {
             return;
@@ -179,7 +178,7 @@ impl Journaling {
         // Later entries may depend on those that the lane lacks, so it gets none before the file has these.
         self.gap.take_if(|last| *last < state.journal.written());
         let lane = self.lane.as_mut().filter(|_| self.gap.is_none());
-        if lane.is_none_or(|lane| lane.append(entries, bytes, horizon).is_err()) {
+        if lane.is_none_or(|lane| lane.append(entries, log.stream().bytes(), horizon).is_err()) {
             self.widen_gap(entries, state);
         }
     }

@@ -81,7 +81,7 @@ impl Log {
         let late = stream.entries().iter().find(|entry| entry.place < earlier);
         assert_eq!(late, None, "a kill would have torn this unit");
         if self.is_awaited {
-            for_each_command(&stream.clone().into_bytes(), |words| {
+            for_each_command(&stream.bytes().to_vec(), |words| {
                 self.told_at
                     .extend(numbers(words).map(|value| (value, now)));
             });
@@ -91,7 +91,7 @@ impl Log {
             below,
             stream,
         });
-        self.bytes.extend(self.keeper.take().bytes);
+        self.bytes.extend(self.keeper.take().bytes.to_vec());
     }
 
     /// Marks the log as complete.
@@ -103,7 +103,7 @@ impl Log {
                 stream: Default::default(),
             });
         }
-        self.bytes.extend(self.keeper.take().bytes);
+        self.bytes.extend(self.keeper.take().bytes.to_vec());
     }
 
     /// Checks that clients that wait for the log were not answered before their writes were logged.

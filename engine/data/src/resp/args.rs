@@ -11,7 +11,7 @@ pub use super::request::Span;
 use crate::value::string::shared::{SHARED_FROM, SharedBytes};
 
 /// Arguments with allocations of their own.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct SharedWords(Vec<SharedBytes>);
 
 static NO_SHARED_WORDS: SharedWords = SharedWords(Vec::new());
@@ -196,6 +196,7 @@ impl Index<usize> for Args<'_> {
 pub struct OwnedArgs {
     bytes: Vec<u8>,
     spans: Vec<Span>,
+    shared: Option<Box<SharedWords>>,
 }
 
 impl OwnedArgs {
@@ -209,6 +210,7 @@ impl OwnedArgs {
         OwnedArgs {
             bytes: Vec::with_capacity(bytes),
             spans: Vec::with_capacity(words),
+            shared: None,
         }
     }
 
@@ -224,8 +226,7 @@ impl OwnedArgs {
     pub fn assign(&mut self, args: &Args<'_>) {
         self.clear();
         let Some((stretch, spans)) = args.stretch() else {
-            self.bytes.reserve(args.iter().map(<[u8]>::len).sum());
-            return args.iter().for_each(|word| self.push(word));
+            return (0..args.len()).for_each(|index| self.push_from(args, index));
         };
         self.bytes.extend_from_slice(stretch);
         self.spans.extend(spans);
@@ -241,20 +242,41 @@ impl OwnedArgs {
         });
     }
 
+    /// Appends the argument at `index` of `args`. One with an allocation of its own is shared instead of copied.
+    pub fn push_from(&mut self, args: &Args<'_>, index: usize) {
+        match args
+            .shared(index)
+            .filter(|_| !self.shared_words().is_full())
+        {
+            Some(word) => self
+                .spans
+                .push(self.shared.get_or_insert_default().push(word.clone())),
+            None => self.push(args.at(index)),
+        }
+    }
+
+    #[inline]
+    fn shared_words(&self) -> &SharedWords {
+        self.shared.as_deref().unwrap_or(&NO_SHARED_WORDS)
+    }
+
     /// Removes all arguments and keeps the memory.
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.spans.clear();
+        self.shared = None;
     }
 
     /// Borrows the arguments.
+    #[inline]
     pub fn as_args(&self) -> Args<'_> {
-        Args::new(&self.bytes, &self.spans)
+        Args::with_shared(&self.bytes, &self.spans, self.shared_words())
     }
 
     /// Allocated memory in bytes.
     pub fn allocated(&self) -> usize {
-        self.bytes.capacity() + self.spans.capacity() * size_of::<Span>()
+        let shared: usize = self.shared_words().0.iter().map(|word| word.len()).sum();
+        shared + self.bytes.capacity() + self.spans.capacity() * size_of::<Span>()
     }
 }
 

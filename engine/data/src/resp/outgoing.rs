@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use super::spliced::{Spliced, bulk_len};
+use super::spliced::{Piece, Spliced, bulk_len};
 use crate::value::string::shared::SharedBytes;
 
 /// Minimum size in bytes of a reply that keeps its own buffer. Copying it would cost more than sending an additional
@@ -69,14 +69,28 @@ impl Outgoing {
 
     /// Appends a bulk string without copying it.
     pub fn push_shared(&mut self, string: SharedBytes) {
+        self.full_bytes += bulk_len(&string);
+        self.last_full().push_bulk(string);
+    }
+
+    /// Appends a piece of encoded bytes, without copying a shared one.
+    pub fn push_piece(&mut self, piece: Piece<'_>) {
+        match piece {
+            Piece::Plain(bytes) => self.extend_from_slice(bytes),
+            Piece::Shared(string) => {
+                self.full_bytes += string.len();
+                self.last_full().push_shared(string.clone());
+            }
+        }
+    }
+
+    /// Empties `tail`, and returns the buffer that has its bytes now.
+    fn last_full(&mut self) -> &mut Spliced {
         if !self.join_tail() {
             let tail = std::mem::take(&mut self.tail);
             self.add_full(tail);
         }
-        self.full_bytes += bulk_len(&string);
-        if let Some(last) = self.full.last_mut() {
-            last.push_bulk(string);
-        }
+        self.full.last_mut().expect("a buffer has taken the tail")
     }
 
     /// Moves a small `tail` to the buffer before it, if that has shared strings and room for more, so that both are
@@ -152,6 +166,9 @@ mod tests {
         let full = out.take_full();
         assert!(out.is_empty() && full.len() == 2);
         assert_eq!([full[0].to_vec(), full[1].to_vec()].concat(), expected);
-        assert_eq!(full[0].pieces().nth(1).unwrap().as_ptr(), string.as_ptr());
+        assert_eq!(
+            full[0].slices(0..full[0].len()).nth(1).unwrap().as_ptr(),
+            string.as_ptr()
+        );
     }
 }

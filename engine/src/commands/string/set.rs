@@ -4,7 +4,7 @@ use super::comparison::{IFDEQ, IFDNE, IFEQ, IFNE};
 use super::expiry_option::{ExpiryOption, ExpiryUnit};
 use super::set_options::{Condition, SetOptions};
 use super::stored::{from_argument, reply_with_key};
-use crate::command::args::Args;
+use crate::command::args::{Args, OwnedArgs};
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
@@ -144,7 +144,7 @@ fn log_effect(context: &mut ShardContext<'_>, args: &Args<'_>, options: &SetOpti
     match (options.expiry, ttl) {
         _ if options.comparison.is_some() => log_plain(context, args.at(1), args.at(2), ttl),
         (ExpiryOption::At(unit, _), Ttl::At(at)) if unit != ExpiryUnit::UnixMillis => {
-            log_with_expiry(context, args.at(1), args.at(2), at);
+            log_with_expiry(context, args, 2, at);
         }
         (ExpiryOption::At(..), _) => {}
         _ if options.returns_old && context.log().is_read => {
@@ -167,15 +167,35 @@ pub(super) fn log_plain(context: &mut ShardContext<'_>, key: &[u8], value: &[u8]
     match ttl {
         Ttl::Clear => context.log().instead(&[b"SET", key, value]),
         Ttl::Keep => context.log().instead(&[b"SET", key, value, b"KEEPTTL"]),
-        Ttl::At(at) => log_with_expiry(context, key, value, at),
+        Ttl::At(at) => context.log().instead(&[
+            b"SET",
+            key,
+            value,
+            b"PXAT",
+            itoa::Buffer::new().format(at.0).as_bytes(),
+        ]),
     }
 }
 
-fn log_with_expiry(context: &mut ShardContext<'_>, key: &[u8], value: &[u8], at: UnixMillis) {
-    let mut buffer = itoa::Buffer::new();
-    context
-        .log()
-        .instead(&[b"SET", key, value, b"PXAT", buffer.format(at.0).as_bytes()]);
+/// Logs a SET of the key to the argument at `value_index`, without copying a large one.
+fn log_with_expiry(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    value_index: usize,
+    at: UnixMillis,
+) {
+    if context.log().is_read {
+        let mut digits = itoa::Buffer::new();
+        let at = digits.format(at.0);
+        let copied = args.at(1).len() + args.at(value_index).len().min(SHARED_FROM);
+        let mut words = OwnedArgs::with_capacity(5, "SETPXAT".len() + copied + at.len());
+        words.push(b"SET");
+        words.push(args.at(1));
+        words.push_from(args, value_index);
+        words.push(b"PXAT");
+        words.push(at.as_bytes());
+        context.log().instead_owned(words);
+    }
 }
 
 pub(super) const SETNX: Command = Command {
@@ -256,10 +276,10 @@ fn store_for(
     command: &str,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let (key, value) = (args.at(1), args.at(3));
+    let key = args.at(1);
     let at = unit.moment(args.at(2), context.now(), command)?;
     store(context, key, from_argument(args, 3), Ttl::At(at));
-    log_with_expiry(context, key, value, at);
+    log_with_expiry(context, args, 3, at);
     reply.ok();
     Ok(())
 }

@@ -152,7 +152,11 @@ pub(super) fn words<const N: usize>(bytes: &[u8], at: usize) -> Option<[u64; N]>
 
 /// The CRC of a record at `offset` of a lane. `parts` are its bytes after the first word.
 #[inline]
-pub(super) fn record_crc(lane: u16, offset: u64, parts: [&[u8]; 2]) -> u64 {
+pub(super) fn record_crc<'a>(
+    lane: u16,
+    offset: u64,
+    parts: impl IntoIterator<Item = &'a [u8]>,
+) -> u64 {
     let seed = offset as u32 ^ u32::from(lane).reverse_bits();
     let mut crc = crc32fast::Hasher::new_with_initial(seed);
     parts.into_iter().for_each(|part| crc.update(part));

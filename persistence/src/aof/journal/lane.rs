@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use engine::effect::stream::Entry;
 use engine::order::{LogPosition, Stamp};
+use engine::resp::spliced::Spliced;
 
 use super::Journal;
 use super::format::{ENTRY, Layout, RECORD_HEAD, SEGMENT, encode_entry, record_crc, segment_id};
@@ -54,13 +55,20 @@ impl Lane {
         self.journal.is_closed()
     }
 
-    /// Appends entries and the bytes of their commands. A start finds all of them or none. `horizon` is the highest among their
+    /// Appends entries, whose commands are at the end of `stream`. A start finds all of them or none. `horizon` is the highest among their
     /// positions.
     ///
     /// # Errors
     /// There are too few free segments, or the file system has failed.
-    pub fn append(&mut self, entries: &[Entry], bytes: &[u8], horizon: Stamp) -> Result<(), Full> {
-        let len = RECORD_HEAD + ENTRY * entries.len() + bytes.len();
+    pub fn append(
+        &mut self,
+        entries: &[Entry],
+        stream: &Spliced,
+        horizon: Stamp,
+    ) -> Result<(), Full> {
+        let size: usize = entries.iter().map(|entry| entry.len as usize).sum();
+        let commands = stream.len() - size..stream.len();
+        let len = RECORD_HEAD + ENTRY * entries.len() + size;
         let (start, within) = (self.end, self.end as usize % SEGMENT);
         let before = self.highest;
         if within + len > SEGMENT * self.segments.len() {
@@ -69,14 +77,23 @@ impl Lane {
         }
         self.highest = before.max(horizon);
         let mut head = std::mem::take(&mut self.head);
-        head.extend([0, entries.len() as u64, bytes.len() as u64].map(u64::to_le_bytes));
+        head.extend([0, entries.len() as u64, size as u64].map(u64::to_le_bytes));
         head.reserve(4 * entries.len());
         for entry in entries {
             head.extend_from_slice(&encode_entry(entry));
         }
-        head[0] = record_crc(self.number, start, [head[1..].as_flattened(), bytes]).to_le_bytes();
+        head[0] = record_crc(
+            self.number,
+            start,
+            std::iter::once(head[1..].as_flattened()).chain(stream.slices(commands.clone())),
+        )
+        .to_le_bytes();
         self.copy(within, head.as_flattened());
-        self.copy(within + len - bytes.len(), bytes);
+        let mut at = within + len - size;
+        for slice in stream.slices(commands) {
+            self.copy(at, slice);
+            at += slice.len();
+        }
         head.clear();
         head.shrink_to(HEAD_KEPT / 8);
         self.head = head;

@@ -190,7 +190,7 @@ impl<'a> Contents<'a> {
                     .ok_or(JournalFault::Damaged)?,
             });
         }
-        Ok(keeper.take().for_files().bytes)
+        Ok(keeper.take().for_files().bytes.to_vec())
     }
 
     /// The last records of a lane, which include all its entries from the checkpoint on, and the offset of the first one.

@@ -153,9 +153,13 @@ fn a_start_completes_the_log_wherever_the_writer_was_killed() {
                 server.write(dice.below(3) as u16, dice.below(2) as u32, len);
             }
             let batch = server.merge();
-            expected.extend_from_slice(&batch.bytes);
+            expected.extend_from_slice(batch.bytes.buffer());
             let cut = dice.below(batch.bytes.len() as u64 + 1) as usize;
-            let pieces = [&[], &batch.bytes[..cut], &batch.bytes[cut..]];
+            let pieces = [
+                &[],
+                &batch.bytes.buffer()[..cut],
+                &batch.bytes.buffer()[cut..],
+            ];
             for (piece, is_between_units) in pieces.into_iter().zip([true, false, true]) {
                 server.append(piece);
                 let disk = server.kill();
@@ -180,10 +184,10 @@ fn a_lane_that_ends_with_its_segment_continues_in_the_next() {
         for core in [0, 1, 1, 0] {
             server.write(core, 0, len);
             let (disk, batch) = (server.kill(), server.merge());
-            expected.extend_from_slice(&batch.bytes);
+            expected.extend_from_slice(batch.bytes.buffer());
             start(&disk).expect("the journal applies");
             assert!(log(&disk) == expected, "{len} bytes");
-            server.append(&batch.bytes);
+            server.append(batch.bytes.buffer());
             server.set_checkpoint(&batch);
         }
     }
@@ -193,7 +197,7 @@ fn a_lane_that_ends_with_its_segment_continues_in_the_next() {
 fn writes_beyond_the_horizon_are_left_out() {
     let mut server = Server::new(2, 4);
     server.write(0, 0, 1);
-    let acknowledged = server.merge().bytes;
+    let acknowledged = server.merge().bytes.to_vec();
     server.record(1, 0, 1).expect("the journal has room");
     let disk = server.kill();
     start(&disk).expect("the journal applies");
@@ -204,9 +208,9 @@ fn writes_beyond_the_horizon_are_left_out() {
 fn timestamps_in_the_file_are_skipped_and_a_torn_one_is_cut_off() {
     let mut server = Server::new(1, 2);
     server.write(0, 0, 1);
-    let first = server.merge().bytes;
+    let first = server.merge().bytes.to_vec();
     server.write(0, 0, 2);
-    let second = server.merge().bytes;
+    let second = server.merge().bytes.to_vec();
     server.append(&[b"#TS:1\r\n", &first[..], b"#TS:2"].concat());
     let disk = server.kill();
     start(&disk).expect("the journal applies");
@@ -218,11 +222,11 @@ fn files_that_another_program_has_changed_stay_as_they_are() {
     let mut server = Server::new(1, 2);
     server.write(0, 0, 1);
     let written = server.merge();
-    server.append(&written.bytes);
+    server.append(written.bytes.buffer());
     server.set_checkpoint(&written);
     server.write(0, 0, 1);
-    let continued = [&written.bytes[..], b"*1\r\n$8\r\nFLUSHALL\r\n"].concat();
-    for changed in [&continued[..], &written.bytes[..10]] {
+    let continued = [written.bytes.buffer(), b"*1\r\n$8\r\nFLUSHALL\r\n"].concat();
+    for changed in [&continued[..], &written.bytes.buffer()[..10]] {
         let disk = server.kill();
         disk.put(&first_increment(), changed);
         assert!(matches!(start(&disk), Err(JournalFault::OtherFiles(_))));
@@ -236,13 +240,13 @@ fn a_write_without_room_does_not_cost_acknowledged_ones() {
     assert_eq!(server.record(0, 0, 3 * SEGMENT), Err(Full));
     server.write(1, 0, 1);
     let batch = server.merge();
-    server.append(&batch.bytes[..SEGMENT]);
+    server.append(&batch.bytes.buffer()[..SEGMENT]);
     let disk = server.kill();
     start(&disk).expect("the journal applies");
     let expected = "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*3\r\n$3\r\nSET\r\n$1\r\n3\r\n$1\r\nv\r\n";
     assert_eq!(log(&disk), expected.as_bytes());
     let removed = disk.read(&first_increment().with_extension("aof.removed.1"));
-    assert!(removed.unwrap() == batch.bytes[SELECT.len()..SEGMENT]);
+    assert!(removed.unwrap() == batch.bytes.buffer()[SELECT.len()..SEGMENT]);
 }
 
 const SELECT: &[u8] = b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n";
@@ -253,7 +257,7 @@ fn server_with_gap() -> (Server, Batch) {
     let mut server = Server::new(2, 2);
     server.write(1, 0, 1);
     let first = server.merge();
-    server.append(&first.bytes);
+    server.append(first.bytes.buffer());
     server.set_checkpoint(&first);
     assert_eq!(server.record(0, 0, 2 * SEGMENT), Err(Full));
     server.write(1, 0, 1);
@@ -266,8 +270,8 @@ fn server_with_gap() -> (Server, Batch) {
 fn a_complete_write_that_the_journal_lacks_stays_in_the_file() {
     for unwritten in 0..=2 * 27 {
         let (mut server, batch) = server_with_gap();
-        let expected = [log(&server.disk), batch.bytes.clone()].concat();
-        server.append(&batch.bytes[..batch.bytes.len() - unwritten]);
+        let expected = [log(&server.disk), batch.bytes.to_vec()].concat();
+        server.append(&batch.bytes.buffer()[..batch.bytes.len() - unwritten]);
         let disk = server.kill();
         start(&disk).expect("the journal applies");
         assert!(log(&disk) == expected, "{unwritten} bytes were not written");
@@ -283,7 +287,7 @@ fn a_gap_does_not_cost_the_writes_of_a_later_server() {
     };
     assert_eq!(
         commands,
-        [SELECT, &batch.bytes[batch.bytes.len() - 2 * 27..]].concat()
+        [SELECT, &batch.bytes.buffer()[batch.bytes.len() - 2 * 27..]].concat()
     );
 }
 
@@ -292,10 +296,10 @@ fn a_gap_does_not_cost_the_writes_of_a_later_server() {
 fn an_outdated_journal_leaves_the_file_as_it_is() {
     let (mut server, batch) = server_with_gap();
     let outdated = server.kill();
-    server.append(&batch.bytes);
+    server.append(batch.bytes.buffer());
     server.write(1, 1, 1);
     let later = server.merge();
-    server.append(&later.bytes);
+    server.append(later.bytes.buffer());
     outdated.put(&first_increment(), &log(&server.disk));
     assert_eq!(start(&outdated).ok(), Some(false));
 }
@@ -304,7 +308,7 @@ fn an_outdated_journal_leaves_the_file_as_it_is() {
 fn a_start_that_fails_on_a_full_disk_can_be_repeated() {
     let mut server = Server::new(1, 2);
     server.write(0, 0, 1);
-    let expected = server.merge().bytes;
+    let expected = server.merge().bytes.to_vec();
     // The repair has two steps that can fail: the write and the sync.
     for steps in 0..2 {
         let disk = server.kill();
@@ -326,7 +330,7 @@ fn a_damaged_journal_adds_no_other_bytes_than_those_of_the_log() {
     (0..8).for_each(|number| server.write(number % 2, 0, 5));
     let (whole, path) = (server.kill(), folder().journal_path());
     let journal = whole.read(&path).expect("it exists");
-    let expected = server.merge().bytes;
+    let expected = server.merge().bytes.to_vec();
     let (mut dice, mut refused) = (Random::new(1), 0);
     for _ in 0..1000 {
         let mut damaged = journal.clone();

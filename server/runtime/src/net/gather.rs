@@ -29,28 +29,15 @@ impl Gather {
     pub(super) fn span(&mut self, start: usize, len: usize) -> Span {
         self.vectors.clear();
         self.vectors.extend(
-            pieces_within(&self.replies, start, len).map(|piece| libc::iovec {
-                iov_base: piece.as_ptr().cast_mut().cast(),
-                iov_len: piece.len(),
-            }),
+            self.replies
+                .slices(start..start + len)
+                .map(|piece| libc::iovec {
+                    iov_base: piece.as_ptr().cast_mut().cast(),
+                    iov_len: piece.len(),
+                }),
         );
         self.header.msg_iov = self.vectors.as_mut_ptr();
         self.header.msg_iovlen = self.vectors.len() as _;
         Span::Message(&raw const self.header, len as u32)
     }
-}
-
-/// The pieces that contain `len` bytes from the offset `start` on. None of them is empty.
-pub(super) fn pieces_within(
-    replies: &Spliced,
-    mut start: usize,
-    mut len: usize,
-) -> impl Iterator<Item = &[u8]> {
-    replies.pieces().filter_map(move |piece| {
-        let rest = &piece[start.min(piece.len())..];
-        start -= piece.len() - rest.len();
-        let within = &rest[..len.min(rest.len())];
-        len -= within.len();
-        (!within.is_empty()).then_some(within)
-    })
 }

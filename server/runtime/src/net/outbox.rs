@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use engine::resp::spliced::Spliced;
 
-use super::gather::{Gather, pieces_within};
+use super::gather::Gather;
 use super::kernel::Span;
 
 /// Largest number of bytes in one send, because the result is an `i32`.
@@ -132,9 +132,10 @@ impl Outbox {
         };
         match &flight.parcel {
             Parcel::Buffer(buf) => take(&buf[flight.taken..][..len]),
-            Parcel::Gather(gather) => {
-                pieces_within(&gather.replies, flight.taken, len).try_for_each(take)
-            }
+            Parcel::Gather(gather) => gather
+                .replies
+                .slices(flight.taken..flight.taken + len)
+                .try_for_each(take),
         }
     }
 

@@ -176,7 +176,12 @@ pub(crate) fn tap_log(core: &mut ServerCore, batch: &Batch) {
         .client_output_buffer_limit
         .replica
         .hard;
-    let (name, result) = (running.name, running.tail.add(&batch.bytes[start..]));
+    let (name, result) = (
+        running.name,
+        running
+            .tail
+            .add(&batch.bytes.contiguous(start..batch.bytes.len())),
+    );
     let why = match result {
         Err(why) => why,
         Ok(()) if limit == 0 || running.memory() as u64 <= limit => return,

@@ -13,6 +13,7 @@ use crate::replication::members::on_primary::member_acknowledges;
 use crate::sessions::Connection;
 use engine::order::ShardId;
 use engine::resp::outgoing::Outgoing;
+use engine::resp::spliced::Piece;
 use engine::value::json::Source;
 use peers::links::PeerEvent;
 use replication::ReplicationOffset;
@@ -138,14 +139,17 @@ fn fill_replica(context: &mut CoreContext, connection: &mut Connection) -> Deliv
                 if slices.is_empty() {
                     return Delivery::Enough;
                 }
+                let copied = slices
+                    .iter()
+                    .filter(|slice| matches!(slice.as_piece(), Piece::Plain(_)));
                 connection
                     .out
                     .tail
-                    .reserve(slices.iter().map(|it| it.bytes().len()).sum());
+                    .reserve(copied.map(|slice| slice.bytes().len()).sum());
                 for slice in slices {
                     match &mut link.screen {
                         Some(screen) => screen.put(slice.bytes()),
-                        None => connection.out.extend_from_slice(slice.bytes()),
+                        None => connection.out.push_piece(slice.as_piece()),
                     }
                     context.statistics.counts.replica_bytes_sent += slice.bytes().len() as u64;
                 }

@@ -8,6 +8,7 @@ use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use engine::effect::readers::Reader;
 use engine::order::{CoreSet, ShardId};
+use engine::resp::spliced::{Piece, Spliced};
 use persistence::log::{Batch, Partial};
 use replication::ReplicationOffset;
 use replication::excerpt::Excerpt;
@@ -37,7 +38,23 @@ impl CoreReplication {
         bytes: &[u8],
         status: LogStatus,
     ) -> Option<Fed> {
-        if bytes.is_empty() || !context.process.replication.is_active() {
+        self.feed_pieces(
+            context,
+            std::iter::once(Piece::Plain(bytes)),
+            bytes.len(),
+            status,
+        )
+    }
+
+    /// As [`CoreReplication::feed`], for pieces with `len` bytes in all.
+    fn feed_pieces<'a>(
+        &mut self,
+        context: &mut CoreContext,
+        pieces: impl Iterator<Item = Piece<'a>>,
+        len: usize,
+        status: LogStatus,
+    ) -> Option<Fed> {
+        if len == 0 || !context.process.replication.is_active() {
             return None;
         }
         let state = &context.process.replication;
@@ -47,9 +64,9 @@ impl CoreReplication {
         }
         let mut history = state.history();
         let start = history.offset();
-        history.advance(bytes.len());
+        history.advance(len);
         drop(history);
-        let trail = primary.push(bytes, status);
+        let trail = primary.push_pieces(pieces, len, status);
         state.note_excess(&primary);
         let cores: CoreSet = primary
             .replicas()
@@ -64,7 +81,7 @@ impl CoreReplication {
                 context.process.threads.wake(core);
             }
         }
-        self.count_stream_bytes(bytes.len());
+        self.count_stream_bytes(len);
         Some(Fed { start, trail })
     }
 
@@ -103,7 +120,12 @@ impl CoreReplication {
         for Partial { bytes, reader, .. } in batch.partial.iter().filter(is_within) {
             self.feed_shared(context, &batch.bytes, from..bytes.start, excerpt);
             if *reader == Reader::Replicas {
-                self.feed(context, &batch.bytes[bytes.clone()], LogStatus::Unlogged);
+                self.feed_pieces(
+                    context,
+                    batch.bytes.pieces(bytes.clone()),
+                    bytes.len(),
+                    LogStatus::Unlogged,
+                );
             }
             from = bytes.end;
         }
@@ -114,7 +136,7 @@ impl CoreReplication {
     fn feed_shared(
         &mut self,
         context: &mut CoreContext,
-        bytes: &[u8],
+        bytes: &Spliced,
         part: Range<usize>,
         excerpt: &mut Option<Excerpt>,
     ) {
@@ -122,7 +144,7 @@ impl CoreReplication {
             true => LogStatus::Logged,
             false => LogStatus::Unlogged,
         };
-        let fed = self.feed(context, &bytes[part.clone()], status);
+        let fed = self.feed_pieces(context, bytes.pieces(part.clone()), part.len(), status);
         if let Some(Fed {
             start,
             trail: Some(trail),

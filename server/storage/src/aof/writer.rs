@@ -17,6 +17,7 @@ use crate::replication::members::notes::PendingNote;
 use config::Settings;
 use config::topic::append_only::AppendFsync;
 use engine::order::LogPosition;
+use engine::resp::spliced::Spliced;
 use engine::shard::DbIndex;
 use persistence::aof::appender::Appender;
 use persistence::aof::journal::Journal;
@@ -49,7 +50,7 @@ const MAX_JOINED_BYTES: usize = 32 << 10;
 /// Bytes that wait to be written.
 #[derive(Default)]
 struct Pending {
-    bytes: Vec<u8>,
+    bytes: Spliced,
     /// Parts of the replication stream among these bytes.
     excerpt: Option<Excerpt>,
     /// Number of bytes that the back-pressure subtracts when these are written.
@@ -78,7 +79,7 @@ impl Pending {
         if let Some((excerpt, later)) = self.excerpt.as_mut().zip(next.excerpt) {
             excerpt.append(self.bytes.len(), later);
         }
-        self.bytes.extend_from_slice(&next.bytes);
+        self.bytes.append(&next.bytes);
         self.shipped_bytes += next.shipped_bytes;
         (self.below, self.selected, self.note) = (next.below, next.selected, next.note);
     }
@@ -355,7 +356,7 @@ impl Writer {
             let (_, increment) = self.marks.remove(index);
             let behind = excerpt.as_mut().map(|it| it.split_off(at - from));
             self.pending.push_back(Pending {
-                bytes: bytes[from..at].to_vec(),
+                bytes: bytes.part(from..at),
                 excerpt: std::mem::replace(&mut excerpt, behind),
                 begins: Some((mark, increment)),
                 ..Pending::default()
@@ -365,7 +366,7 @@ impl Writer {
         let bytes = if from == 0 {
             bytes
         } else {
-            bytes[from..].to_vec()
+            bytes.part(from..bytes.len())
         };
         let next = Pending {
             shipped_bytes,

@@ -126,11 +126,17 @@ impl Writer {
             if let Some(excerpt) = &mut pending.excerpt {
                 excerpt.shift(note.len());
             }
-            pending.bytes.splice(..0, note);
+            let commands = std::mem::replace(&mut pending.bytes, note.into());
+            pending.bytes.append(&commands);
             self.noted_at = now;
         }
         let (began, len) = (Instant::now(), pending.bytes.len());
-        self.appender.append(&pending.bytes)?;
+        let mut slices: Vec<_> = pending
+            .bytes
+            .slices(0..len)
+            .map(std::io::IoSlice::new)
+            .collect();
+        self.appender.append_slices(&mut slices)?;
         self.note_write(len, began.elapsed());
         Ok(())
     }
