@@ -15,7 +15,7 @@ impl Shard {
     /// Takes one step of a pass, in which about `most` allocations of a value are examined. Returns false at the end.
     /// Invariant: no snapshot is running.
     pub fn defrag(&mut self, pass: &mut ShardPass, most: u64, mover: &mut Mover<'_>) -> bool {
-        let Some(database) = self.databases.get_mut(pass.db) else {
+        let Some(database) = self.databases.all_mut().nth(pass.db) else {
             return false;
         };
         if database.is_empty() || !database.defrag(&mut pass.within, most, mover) {

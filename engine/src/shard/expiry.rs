@@ -28,6 +28,7 @@ impl Shard {
         most: usize,
         is_free: impl Fn(&[u8]) -> bool,
     ) -> usize {
+        self.databases.forget_vacant(now);
         if !self.active_expire {
             return 0;
         }
@@ -35,15 +36,16 @@ impl Shard {
             return self.expire_own(now, most, &is_free);
         }
         let mut gone = 0;
-        for _ in 0..self.databases.len() {
-            let db = DbIndex(self.next_expiring_db as u32);
+        let count = self.databases.numbers().len();
+        for _ in 0..count {
+            let db = self.databases.numbers()[self.next_expiring_db % count];
             gone += self.expire_keys_some(db, now, most - gone, &is_free);
             gone += self.expire_fields_some(db, now, most - gone, &is_free);
             if gone >= most {
                 self.stats.expire_budget_reached += 1;
                 return gone;
             }
-            self.next_expiring_db = (self.next_expiring_db + 1) % self.databases.len();
+            self.next_expiring_db = (self.next_expiring_db + 1) % count;
         }
         gone
     }

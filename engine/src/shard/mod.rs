@@ -4,6 +4,7 @@ pub mod access;
 pub mod caller;
 pub mod cas;
 pub mod context;
+mod databases;
 pub mod defrag;
 pub mod eviction;
 pub mod expiry;
@@ -40,12 +41,12 @@ use crate::keyspace::key::{HashSeed, Key};
 use crate::keyspace::retired::Retired;
 use crate::keyspace::sizes::SizeCounts;
 use crate::limits::{AccessPolicy, Limits};
-use crate::memory::Summed;
 use crate::order::ShardId;
 use crate::random::Random;
 use crate::shard::tiering::{Tier, tier_of};
 use crate::time::UnixMillis;
 use crate::value::string::shared::SharedBytes;
+use databases::Databases;
 use eviction::{Eviction, Ledger};
 use known_key::KnownKey;
 use meter::Meter;
@@ -62,7 +63,7 @@ const MOST_WARNINGS: usize = 64;
 
 /// A shard of the keyspace: the keys of the partitions that a core holds, in every database.
 pub struct Shard {
-    databases: Summed<Database>,
+    databases: Databases,
     seed: HashSeed,
     /// Parameters for commands; replaced as a whole when the configuration changes.
     pub limits: Limits,
@@ -114,12 +115,13 @@ pub struct Shard {
     /// Former contents of databases that a snapshot has not saved yet.
     set_aside: Vec<Database>,
     /// Databases into which a data set is loaded while the others are served; empty otherwise.
-    stage: Summed<Database>,
+    stage: Databases,
     is_walking: bool,
     /// Number of times that all databases were emptied at once.
     pub flushes: u64,
     /// Value of [`Shard::changed_elements`] when that last happened.
     pub changes_at_flush: u64,
+    /// Place among the databases in use at which expiry goes on.
     next_expiring_db: usize,
     owned_slots: OwnedSlots,
     /// The record of the script whose command is running, if that script may have to be undone.
@@ -140,7 +142,7 @@ impl Shard {
     pub fn new(seed: HashSeed, random_seed: u64, limits: Limits) -> Self {
         assert!(limits.databases > 0, "database 0 always exists");
         Shard {
-            databases: (0..limits.databases).map(|_| Database::new(seed)).collect(),
+            databases: Databases::new((0..limits.databases).map(|_| Database::new(seed))),
             seed,
             limits,
             stats: ShardStats::default(),
@@ -167,7 +169,7 @@ impl Shard {
             eviction: Eviction::new(Ledger::new(1, 0).into(), ShardId(0)),
             retired: Vec::new(),
             set_aside: Vec::new(),
-            stage: Summed::default(),
+            stage: Databases::default(),
             is_walking: false,
             flushes: 0,
             changes_at_flush: 0,
@@ -199,22 +201,21 @@ impl Shard {
     /// Adjusts the expiry timers after the wall clock was set back to `now`. Otherwise they would be late by that
     /// amount.
     pub fn clock_was_set_back(&mut self, now: UnixMillis) {
-        let databases = self.databases.iter_mut();
-        let databases = databases.chain(&mut self.stage);
+        self.databases.forget_vacant(now);
+        let databases = self.databases.all_mut().chain(self.stage.all_mut());
         databases.for_each(|database| database.turn_back(now));
     }
 
-    /// Every database with its number.
+    /// The databases that have keys, with their numbers in ascending order.
     pub fn databases(&self) -> impl Iterator<Item = (DbIndex, &Database)> {
-        self.databases
-            .iter()
-            .enumerate()
-            .map(|(index, db)| (DbIndex(index as u32), db))
+        self.databases.filled()
     }
 
     /// See [`Database::has_expiring_fields`]; true if it holds for any database.
     pub fn has_expiring_fields(&mut self) -> bool {
-        self.databases.iter_mut().any(Database::has_expiring_fields)
+        self.databases
+            .in_use_mut()
+            .any(Database::has_expiring_fields)
     }
 
     /// See [`Database::sizes`].

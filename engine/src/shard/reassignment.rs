@@ -16,7 +16,7 @@ impl Shard {
         let partitioning = owned_slots.placement().partitioning();
         let former = std::mem::replace(&mut self.owned_slots, owned_slots);
         if partitioning != former.placement().partitioning() {
-            assert!(self.databases.iter().all(|database| database.is_empty()));
+            assert!(self.databases.filled().next().is_none());
             self.databases = self.empty_databases();
             self.waiting = WaitTable::new(partitioning);
             self.watch = WatchTable::new(partitioning);

@@ -16,7 +16,7 @@ impl Shard {
             self.set_aside.is_empty(),
             "the last snapshot has walked all databases that were set aside"
         );
-        for (index, database) in self.databases.iter_mut().enumerate() {
+        for (index, database) in self.databases.all_mut().enumerate() {
             if database.is_empty() {
                 database.skip_walk();
             } else {
@@ -37,7 +37,7 @@ impl Shard {
 
     /// True if an entry has been saved only in part.
     pub fn is_within_entry(&self) -> bool {
-        let mut databases = self.databases.iter().chain(&self.set_aside);
+        let mut databases = self.databases.in_use().chain(&self.set_aside);
         self.is_walking && databases.any(Database::is_within_entry)
     }
 
@@ -54,7 +54,7 @@ impl Shard {
         if !self.is_walking {
             return 0;
         }
-        let databases = self.databases.iter().chain(&self.set_aside);
+        let databases = self.databases.in_use().chain(&self.set_aside);
         databases.map(Database::bytes_for_walk).sum()
     }
 
@@ -64,7 +64,7 @@ impl Shard {
         // databases, as their memory can be freed afterwards. Cold values come last.
         let aside = self.set_aside.iter_mut().rev();
         let walked = aside
-            .chain(&mut self.databases)
+            .chain(self.databases.in_use_mut())
             .filter(|db| db.is_walking());
         let next = walked.min_by_key(|db| (!db.is_within_entry(), db.awaits_cold()));
         self.is_walking = next.is_some();
@@ -90,7 +90,7 @@ impl Shard {
 
     /// Cancels the snapshot.
     pub fn give_up_snapshot(&mut self) {
-        let databases = self.databases.iter_mut().chain(&mut self.set_aside);
+        let databases = self.databases.in_use_mut().chain(&mut self.set_aside);
         databases.for_each(Database::give_up_walk);
         self.tier.iter_mut().for_each(|tier| tier.end_scan());
     }

@@ -2,19 +2,18 @@
 //!
 //! Invariant: between two calls `databases` holds the data that is served, whatever has been loaded so far.
 
+use super::databases::Databases;
 use super::{DbIndex, Shard, presence};
 use crate::keyspace::database::Database;
 use crate::keyspace::key::Key;
-use crate::memory::Summed;
 use crate::time::UnixMillis;
 
 impl Shard {
-    pub(super) fn empty_databases(&self) -> Summed<Database> {
+    pub(super) fn empty_databases(&self) -> Databases {
         let partitioning = self.owned_slots.placement().partitioning();
-        self.databases
-            .iter()
-            .map(|_| Database::partitioned(self.seed, partitioning))
-            .collect()
+        Databases::new(
+            (0..self.databases.len()).map(|_| Database::partitioned(self.seed, partitioning)),
+        )
     }
 
     /// Runs `work` on the data being loaded, which `work` sees as the shard's databases. It must only load keys.

@@ -8,9 +8,11 @@ use crate::sessions::budgets::{Buffer, BufferSizes};
 use crate::sessions::pause::blocked_clients;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
+use engine::keyspace::database::Database;
 use engine::ordered::OrderedMap;
 use engine::random::Random;
 use engine::shard::{DbIndex, Shard};
+use engine::time::UnixMillis;
 use reports::info::Report;
 use reports::info::metrics::{CommandMetrics, CoreFigures, DatabaseMetrics, Gauges, Metrics};
 
@@ -79,7 +81,7 @@ fn core_figures(context: &CoreContext, clients: &[(u16, u64)], sum: &Metrics) ->
 
 fn partition_keys(shard: &Shard) -> Vec<u64> {
     let mut keys = Vec::new();
-    for (_, database) in shard.databases().filter(|(_, it)| !it.is_empty()) {
+    for (_, database) in shard.databases() {
         keys.resize(database.partitioning().count().into(), 0);
         for (sum, partition) in keys.iter_mut().zip(database.partitioning().all()) {
             *sum += database.partition_len(partition) as u64;
@@ -97,21 +99,14 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
         .threads
         .allocations
         .note(core.context.me());
-    let databases = 0..core.context.settings.general.databases;
-    let databases = databases.map(|db| database_metrics(&mut core.context, DbIndex(db)));
-    let databases: Vec<_> = databases.collect();
-    let used = (0..databases.len()).filter(|db| databases[*db].keys > 0);
-    let key_sizes = used
-        .map(|db| {
-            (
-                db,
-                core.context
-                    .engine
-                    .shard()
-                    .sizes(DbIndex(db as u32))
-                    .clone(),
-            )
-        })
+    let shard = core.context.engine.shard();
+    let databases: OrderedMap<_, _> = shard
+        .databases()
+        .map(|(db, database)| (db.0 as usize, database_metrics(database, core.context.now)))
+        .collect();
+    let key_sizes = databases
+        .keys()
+        .map(|db| (*db, shard.sizes(DbIndex(*db as u32)).clone()))
         .collect();
     let statistics = &core.context.statistics;
     let shard = core.context.engine.shard_ref();
@@ -223,12 +218,7 @@ fn command_metrics(context: &CoreContext) -> OrderedMap<CommandId, CommandMetric
     used
 }
 
-fn database_metrics(context: &mut CoreContext, db: DbIndex) -> DatabaseMetrics {
-    let (shard, now) = (context.engine.shard(), context.now);
-    let database = shard.database(db);
-    if database.is_empty() {
-        return DatabaseMetrics::default();
-    }
+fn database_metrics(database: &Database, now: UnixMillis) -> DatabaseMetrics {
     let mut metrics = DatabaseMetrics {
         keys: database.len() as u64,
         expiring: database.expiring_len() as u64,
@@ -239,9 +229,14 @@ fn database_metrics(context: &mut CoreContext, db: DbIndex) -> DatabaseMetrics {
     if metrics.expiring > 0 {
         // The samples are random keys of any kind. If few keys have an expiry, there may be no sample.
         let mut random = Random::new(now.0 as u64);
-        for _ in 0..TTL_SAMPLES {
-            let entry = shard.database(db).random(|| random.next_u64());
-            if let Some(expiry) = entry.and_then(|entry| entry.expiry()) {
+        let mut sample = Vec::with_capacity(2 * TTL_SAMPLES);
+        database.sample(
+            TTL_SAMPLES as f64 / database.len() as f64,
+            &mut random,
+            &mut sample,
+        );
+        for entry in sample {
+            if let Some(expiry) = entry.expiry() {
                 let left = u64::try_from(expiry.0 - now.0).unwrap_or(0);
                 metrics.ttl_sum = metrics.ttl_sum.saturating_add(left);
                 metrics.ttl_samples += 1;

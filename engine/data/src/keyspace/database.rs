@@ -135,6 +135,18 @@ impl Database {
         self.len == 0
     }
 
+    /// True if there are no keys, and nothing is left for expiry or a snapshot to do.
+    pub fn is_vacant(&self) -> bool {
+        self.len + self.wheel.len() + self.field_wheel.len() == 0 && self.walk.is_none()
+    }
+
+    /// Sets the time of a vacant database. With an outdated time, expiry would have to schedule its first keys twice.
+    pub fn catch_up(&mut self, now: UnixMillis) {
+        debug_assert!(self.is_vacant());
+        self.wheel.step(now);
+        self.field_wheel.step(now);
+    }
+
     /// Number of keys with an expiry.
     pub fn expiring_len(&self) -> usize {
         self.expiring

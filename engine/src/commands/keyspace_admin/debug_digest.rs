@@ -65,9 +65,7 @@ fn digest_shard(
 ) -> Result<(), CommandError> {
     let mut digests = Vec::new();
     let shard = context.shard();
-    let filled = shard
-        .databases()
-        .filter(|(_, database)| !database.is_empty());
+    let filled = shard.databases();
     for db in filled.map(|(db, _)| db).collect::<Vec<_>>() {
         let mut all = Digest::default();
         shard.inspect_all(db, |entry: Entry<'_>, value| {

@@ -279,11 +279,7 @@ impl Shard {
     fn figures(&self) -> Figures<u64> {
         let mut candidates = [0; 2];
         if self.eviction.empty_turns < MOST_EMPTY_TURNS {
-            for database in self
-                .databases
-                .iter()
-                .filter(|database| !database.is_empty())
-            {
+            for (_, database) in self.databases.filled() {
                 for among in [Among::All, Among::Volatile] {
                     candidates[among as usize] += self.candidates_in(database, among) as u64;
                 }

@@ -98,11 +98,7 @@ impl Shard {
             Vec::with_capacity(2 * size as usize),
             Vec::with_capacity(2 * size as usize),
         );
-        for (database, db) in databases
-            .iter()
-            .zip((0..).map(DbIndex))
-            .filter(|(database, _)| !database.is_empty())
-        {
+        for (db, database) in databases.filled() {
             if is_sparse(database, among) {
                 let names = sparse.iter().filter(|(of, _)| *of == db);
                 entries.extend(names.filter_map(|(_, key)| database.get(Key::new(key, *seed))));
@@ -150,7 +146,8 @@ impl Shard {
     /// Samples the databases in which few keys are candidates, by their expiry wheels.
     fn sample_sparse(&mut self, share: f64) -> Names {
         let mut names = Names::default();
-        for db in 0..self.databases.len() {
+        for place in 0..self.databases.numbers().len() {
+            let db = self.databases.numbers()[place].0 as usize;
             if is_sparse(&self.databases[db], self.limits.eviction.among()) {
                 let count = self.databases[db].expiring_len() as f64 * share + self.random.unit();
                 for _ in 0..count as usize {

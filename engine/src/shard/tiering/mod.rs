@@ -274,7 +274,7 @@ impl Shard {
             .map_or_else(TierFigures::default, |tier| TierFigures {
                 keys: self
                     .databases
-                    .iter()
+                    .in_use()
                     .map(|database| database.cold_len() as u64)
                     .sum(),
                 live_bytes: tier.store.segments.live_bytes(),
@@ -319,9 +319,9 @@ impl Shard {
     ) -> Option<(&mut Database, &mut Tier)> {
         let mut all = self
             .databases
-            .iter_mut()
+            .all_mut()
             .chain(&mut self.set_aside)
-            .chain(&mut self.stage);
+            .chain(self.stage.all_mut());
         let database = all.find(|database| database.serial(partition) == Some(serial))?;
         Some((database, tier_of(&mut self.tier)))
     }

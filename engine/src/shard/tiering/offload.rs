@@ -187,14 +187,15 @@ impl Shard {
         }
         let tier = tier_of(&mut self.tier);
         // Databases take turns, so that a sample has values of all.
-        let all = self.databases.iter_mut().chain(&mut self.stage).zip(0..);
+        let staged = self.stage.numbered_mut(self.databases.len() as u32);
+        let all = self.databases.numbered_mut(0).chain(staged);
         let Some((database, db)) = all
             .filter(|(database, _)| database.hand().is_some())
             .min_by_key(|(database, _)| database.hand())
         else {
             self.databases
-                .iter_mut()
-                .chain(&mut self.stage)
+                .all_mut()
+                .chain(self.stage.all_mut())
                 .for_each(Database::rewind_hand);
             return tier.end_lap(&self.eviction, now);
         };

@@ -36,7 +36,7 @@ impl Shard {
         own.passes.move_partition(partition, &mut others.passes);
         // The other shard begins a new lap.
         others.hand.movable = 0;
-        if self.databases.iter().all(|database| database.is_empty()) {
+        if self.databases.filled().next().is_none() {
             // This core may be parked, and would then not keep these figures up to date.
             self.eviction.share_threshold(None);
             if own.loaded_bytes() > 0 {

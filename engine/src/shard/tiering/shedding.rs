@@ -163,8 +163,8 @@ impl Shard {
         let key = Key::new(&name, self.seed);
         let database = self
             .databases
-            .iter_mut()
-            .chain(&mut self.stage)
+            .all_mut()
+            .chain(self.stage.all_mut())
             .nth(db as usize);
         if !is_free(key) {
             // It can move when its lock ends.

@@ -287,7 +287,7 @@ impl Shard {
     fn fail_incomplete_walks(&mut self) {
         let incomplete = self
             .databases
-            .iter_mut()
+            .in_use_mut()
             .chain(&mut self.set_aside)
             .filter(|database| database.awaits_cold());
         for keys in incomplete

@@ -13,10 +13,13 @@ const ALWAYS_EXPORTED: usize = 256;
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let exported = match report.settings.cluster.answers_as_cluster() {
+        _ if !text.has_metrics() => 0,
         true => 1,
-        false => ALWAYS_EXPORTED,
+        false => ALWAYS_EXPORTED.min(report.settings.general.databases as usize),
     };
-    for (number, database) in report.sum.databases.iter().enumerate() {
+    let filled = &report.sum.databases;
+    for number in (0..exported).chain(filled.keys().copied().filter(|number| *number >= exported)) {
+        let database = filled.get(&number).copied().unwrap_or_default();
         let (keys, expiring, ttl) = (database.keys, database.expiring, database.mean_ttl());
         let name = format_args!("db{number}");
         let labels: Labels = &[("db", &name)];
@@ -32,9 +35,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
             text.line(&name.to_string(), fields);
             text.sample(MEAN_TTL, labels, ttl as f64 / 1e3);
         }
-        if keys > 0 || number < exported {
-            text.sample(KEYS, labels, keys);
-            text.sample(EXPIRING, labels, expiring);
-        }
+        text.sample(KEYS, labels, keys);
+        text.sample(EXPIRING, labels, expiring);
     }
 }

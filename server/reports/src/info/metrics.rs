@@ -129,7 +129,7 @@ counters! {
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     /// By the number of the database.
-    pub databases: Vec<DatabaseMetrics>,
+    pub databases: OrderedMap<usize, DatabaseMetrics>,
     /// For the databases that are not empty.
     pub key_sizes: OrderedMap<usize, SizeCounts>,
     /// Commands that were called, refused or timed; empty if no selected section needs them.
@@ -170,10 +170,8 @@ impl Metrics {
     }
 
     fn add(&mut self, other: &Metrics) {
-        let databases = self.databases.len().max(other.databases.len());
-        self.databases.resize(databases, DatabaseMetrics::default());
-        for (sum, more) in self.databases.iter_mut().zip(&other.databases) {
-            sum.add(*more);
+        for (db, more) in &other.databases {
+            self.databases.entry(*db).or_default().add(*more);
         }
         for (id, more) in &other.commands {
             self.commands.entry(*id).or_default().add(more);
@@ -211,7 +209,7 @@ impl Metrics {
     pub(crate) fn all_databases(&self) -> DatabaseMetrics {
         let mut all = DatabaseMetrics::default();
         self.databases
-            .iter()
+            .values()
             .for_each(|database| all.add(*database));
         all
     }

@@ -48,6 +48,10 @@ impl Text {
         self.families.unwrap_or_default()
     }
 
+    pub(super) fn has_metrics(&self) -> bool {
+        self.families.is_some()
+    }
+
     /// Begins a section.
     pub(super) fn heading(&mut self, title: &str) {
         if !self.lines.is_empty() {

@@ -16,7 +16,7 @@ pub(super) fn table_stats(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWri
         .filter(|number| *number < databases);
     let number = number.ok_or(CommandError::new("ERR Out of range database"))? as usize;
     Ok(call.ask_all(
-        move |core| core_metrics(core, false).databases[number],
+        move |core| core_metrics(core, false).databases.remove(&number).unwrap_or_default(),
         |_, parts, reply| {
             let mut text = String::new();
             for (core, part) in parts.iter().enumerate() {

@@ -71,7 +71,7 @@ impl Cut {
             self.catalog = shard.catalog();
         }
         self.fields_expire = self.fields_expire || shard.has_expiring_fields();
-        for (db, database) in shard.databases().filter(|(_, db)| !db.is_empty()) {
+        for (db, database) in shard.databases() {
             let (keys, expiring) = self.sizes.entry(db.0).or_default();
             *keys += database.len() as u64;
             *expiring += database.expiring_len() as u64;

@@ -11,17 +11,14 @@ const PAIRS: usize = 27;
 
 pub(super) fn stats(report: &Report, _: &Args<'_>, reply: &mut ReplyWriter<'_>) {
     let Report { usage, sum, .. } = report;
-    let databases = sum
-        .databases
-        .iter()
-        .enumerate()
-        .filter(|(_, database)| database.keys > 0);
-    reply.map(PAIRS + 2 * report.memory.budgets.len() + databases.clone().count());
+    reply.map(PAIRS + 2 * report.memory.budgets.len() + sum.databases.len());
     count("peak.allocated", usage.peak, reply);
     count("total.allocated", usage.used, reply);
     count("startup.allocated", usage.start, reply);
     write_buffers(report, reply);
-    databases.for_each(|(number, database)| write_database(number, database, reply));
+    for (number, database) in &sum.databases {
+        write_database(*number, database, reply);
+    }
     count("overhead.total", usage.overhead(), reply);
     let keys = sum.all_databases().keys as usize;
     count("keys.count", keys, reply);

@@ -1,0 +1,154 @@
+//! The numbered databases of a shard. Most of them are never used, and there may be thousands. So expiry, eviction, snapshots and
+//! INFO visit only those **in use**: a database is in use from its first change until expiry finds it vacant.
+//!
+//! Invariant: a database that is not in use [is vacant](Database::is_vacant).
+
+use super::DbIndex;
+use crate::keyspace::database::Database;
+use crate::memory::Allocated;
+use crate::time::UnixMillis;
+use std::ops::{Index, IndexMut};
+
+/// All databases, and their memory. Repeated changes of one database cost only a comparison.
+pub(super) struct Databases {
+    all: Box<[Database]>,
+    /// In ascending order.
+    in_use: Vec<DbIndex>,
+    /// Index of the database that was last borrowed for changes, or [`SEVERAL`].
+    changed: usize,
+    /// Memory of the other databases in bytes.
+    unchanged_bytes: usize,
+    /// Time of the last pass of expiry.
+    time: UnixMillis,
+}
+
+/// Stands for an index after several databases were borrowed for changes.
+const SEVERAL: usize = usize::MAX;
+
+impl Databases {
+    /// Takes vacant databases.
+    pub(super) fn new(all: impl Iterator<Item = Database>) -> Self {
+        Databases {
+            all: all.collect(),
+            in_use: Vec::new(),
+            changed: SEVERAL,
+            unchanged_bytes: 0,
+            time: UnixMillis::default(),
+        }
+    }
+
+    /// Number of all databases.
+    pub(super) fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// The numbers of the databases in use, in ascending order.
+    pub(super) fn numbers(&self) -> &[DbIndex] {
+        &self.in_use
+    }
+
+    /// The databases that have keys.
+    pub(super) fn filled(&self) -> impl Iterator<Item = (DbIndex, &Database)> {
+        self.in_use
+            .iter()
+            .copied()
+            .zip(self.in_use())
+            .filter(|(_, database)| !database.is_empty())
+    }
+
+    pub(super) fn in_use(&self) -> impl Iterator<Item = &Database> {
+        self.in_use.iter().map(|db| &self.all[db.0 as usize])
+    }
+
+    pub(super) fn in_use_mut(&mut self) -> impl Iterator<Item = &mut Database> {
+        self.numbered_mut(0).map(|(database, _)| database)
+    }
+
+    /// The databases in use, each with its number plus `offset`.
+    pub(super) fn numbered_mut(
+        &mut self,
+        offset: u32,
+    ) -> impl Iterator<Item = (&mut Database, u32)> {
+        self.changed = SEVERAL;
+        let mut later = self.all.iter_mut();
+        let mut next = 0;
+        self.in_use.iter().filter_map(move |db| {
+            let skipped = db.0 - std::mem::replace(&mut next, db.0 + 1);
+            Some((later.nth(skipped as usize)?, offset + db.0))
+        })
+    }
+
+    /// All databases, for changes that leave vacant ones vacant.
+    pub(super) fn all_mut(&mut self) -> std::slice::IterMut<'_, Database> {
+        self.changed = SEVERAL;
+        self.all.iter_mut()
+    }
+
+    /// Stops visiting the databases that have become vacant.
+    pub(super) fn forget_vacant(&mut self, now: UnixMillis) {
+        self.time = now;
+        self.in_use
+            .retain(|db| db.0 as usize == self.changed || !self.all[db.0 as usize].is_vacant());
+    }
+
+    pub(super) fn swap(&mut self, one: usize, other: usize) {
+        self.turn_to(one);
+        self.turn_to(other);
+        self.all.swap(one, other);
+        self.changed = SEVERAL;
+    }
+
+    pub(super) fn into_vec(self) -> Vec<Database> {
+        self.all.into_vec()
+    }
+
+    #[cold]
+    fn turn_to(&mut self, index: usize) {
+        let db = DbIndex(index as u32);
+        if let Err(place) = self.in_use.binary_search(&db) {
+            self.in_use.insert(place, db);
+            self.all[index].catch_up(self.time);
+        }
+        self.unchanged_bytes = self.allocated() - self.all[index].allocated();
+        self.changed = index;
+    }
+}
+
+impl Default for Databases {
+    fn default() -> Self {
+        Databases::new(std::iter::empty())
+    }
+}
+
+impl Allocated for Databases {
+    #[inline]
+    fn allocated(&self) -> usize {
+        match self.all.get(self.changed) {
+            Some(changed) => self.unchanged_bytes + changed.allocated(),
+            None => self.in_use().map(Database::allocated).sum(),
+        }
+    }
+}
+
+impl Index<usize> for Databases {
+    type Output = Database;
+
+    #[inline]
+    fn index(&self, index: usize) -> &Database {
+        &self.all[index]
+    }
+}
+
+impl IndexMut<usize> for Databases {
+    #[inline]
+    fn index_mut(&mut self, index: usize) -> &mut Database {
+        if index != self.changed {
+            self.turn_to(index);
+        }
+        &mut self.all[index]
+    }
+}
