@@ -3,9 +3,7 @@
 use super::process_figures::Moment;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::sessions::Connection;
-use crate::sessions::budgets::{Buffer, BufferSizes};
-use crate::sessions::pause::blocked_clients;
+use crate::sessions::census::ClientCounts;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
 use engine::keyspace::database::Database;
@@ -108,10 +106,17 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
         .keys()
         .map(|db| (*db, shard.sizes(DbIndex(*db as u32)).clone()))
         .collect();
+    let outputs = core
+        .context
+        .connections
+        .uncounted()
+        .map(|client| client.owed());
+    core.sessions
+        .peaks
+        .note(core.context.steady, 0, outputs.max().unwrap_or(0));
+    let clients = core.context.connections.counts();
     let statistics = &core.context.statistics;
     let shard = core.context.engine.shard_ref();
-    let connections = core.context.connections.iter();
-    let outputs = connections.map(|connection| connection.owed());
     let (largest_input, largest_output) = core.sessions.peaks.recent(core.context.steady);
     Metrics {
         databases,
@@ -125,9 +130,9 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
         tier: shard.tier_figures(),
         counts: statistics.counts,
         rates: statistics.rates.per_second(),
-        gauges: core_gauges(core),
+        gauges: core_gauges(core, clients),
         largest_input,
-        largest_output: largest_output.max(outputs.max().unwrap_or(0)),
+        largest_output,
         tracked_prefixes: shard.tracking.prefixes(),
         over_limit: statistics.over_limit,
         core: core.context.me().0,
@@ -135,21 +140,9 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
     }
 }
 
-fn core_gauges(core: &ServerCore) -> Gauges {
+fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
     let shard = core.context.engine.shard_ref();
     let (waited_keys, keys_awaiting_deletion) = shard.waiting.keys();
-    let connections = core.context.connections.iter();
-    let client_bytes: usize = connections.map(|connection| connection.memory()).sum();
-    let count = |is_so: fn(&&Connection) -> bool| {
-        core.context.connections.iter().filter(is_so).count() as u64
-    };
-    let buffers: Vec<_> = core
-        .context
-        .connections
-        .iter()
-        .map(BufferSizes::of)
-        .collect();
-    let bytes = |buffer| buffers.iter().map(|sizes| sizes.bytes(buffer)).sum();
     let (links, link_bytes) = core
         .forwarding
         .as_ref()
@@ -166,10 +159,10 @@ fn core_gauges(core: &ServerCore) -> Gauges {
         indexing_failures: search.failures,
         unlinked_vectors: search.unlinked,
         unscanned_keys: search.unscanned,
-        input_bytes: bytes(Buffer::Input),
-        reply_bytes: bytes(Buffer::Replies),
-        transaction_bytes: bytes(Buffer::Transactions),
-        push_bytes: bytes(Buffer::Pushes),
+        input_bytes: clients.input_bytes,
+        reply_bytes: clients.reply_bytes,
+        transaction_bytes: clients.transaction_bytes,
+        push_bytes: clients.push_bytes,
         links: links as u64,
         link_bytes: link_bytes as u64,
         move_bytes: core.cluster.as_ref().map_or(0, |it| it.move_bytes() as u64),
@@ -178,14 +171,17 @@ fn core_gauges(core: &ServerCore) -> Gauges {
         changes_at_flush: shard.changes_at_flush,
         retired: shard.retired() as u64,
         clients: core.context.connections.len() as u64,
-        blocked: blocked_clients(&core.context) as u64,
-        subscribers: count(|client| client.pubsub.is_subscribed()),
-        watchers: count(|client| client.transaction.watched_keys() > 0),
+        // A blocking command counts only when it is registered for its keys, so that a later push is certain to serve it.
+        blocked: clients
+            .waiting
+            .saturating_sub(core.context.engine.open_looks() as u64),
+        subscribers: clients.subscribers,
+        watchers: clients.watchers,
         watched_keys: shard.watch.len() as u64,
         deadlines: core.sessions.deadlines.len() as u64,
         waited_keys: waited_keys as u64,
         keys_awaiting_deletion: keys_awaiting_deletion as u64,
-        client_bytes: client_bytes as u64,
+        client_bytes: clients.bytes,
         lua_bytes: core.scripting.pool.borrow().used_memory() as u64,
         tracked_keys: shard.tracking.keys() as u64,
         tracked_items: shard.tracking.items() as u64,

@@ -27,7 +27,7 @@ use storage::log::horizon::Report;
 pub(crate) struct Journaling {
     me: ShardId,
     lane: Option<Lane>,
-    /// Number of entries and of bytes in the shard's stream that are journaled.
+    /// Number of entries in the shard's stream that are journaled.
     copied: usize,
     /// Highest position among the entries that the lane lacks, until the append-only file has them.
     gap: Option<LogPosition>,
@@ -55,7 +55,7 @@ impl Journaling {
         Journaling {
             me,
             lane: None,
-            copied: (0, 0),
+            copied: 0,
             gap: None,
             needed: Stamp(0),
             reached: Stamp(0),

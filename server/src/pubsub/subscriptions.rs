@@ -65,6 +65,8 @@ impl Subscriptions {
 #[derive(Clone, Debug, Default)]
 pub struct Subscribed {
     by_kind: [HashSet<Box<[u8]>>; Kind::ALL.len()],
+    /// Total length of all names in bytes.
+    name_bytes: usize,
 }
 
 impl Subscribed {
@@ -79,12 +81,20 @@ impl Subscribed {
     /// Adds a subscription. Returns true if it is new.
     pub(super) fn add(&mut self, kind: Kind, name: &[u8]) -> bool {
         let names = self.names_mut(kind);
-        !names.contains(name) && names.insert(name.into())
+        let is_new = !names.contains(name) && names.insert(name.into());
+        if is_new {
+            self.name_bytes += name.len();
+        }
+        is_new
     }
 
     /// Removes a subscription. Returns true if it existed.
     pub(super) fn remove(&mut self, kind: Kind, name: &[u8]) -> bool {
-        self.names_mut(kind).remove(name)
+        let has_existed = self.names_mut(kind).remove(name);
+        if has_existed {
+            self.name_bytes -= name.len();
+        }
+        has_existed
     }
 
     /// Number of subscriptions of this kind.
@@ -113,8 +123,7 @@ impl Subscribed {
     /// Approximate memory in bytes.
     pub fn memory(&self) -> usize {
         const PLACE: usize = 32;
-        let names = Kind::ALL.into_iter().flat_map(|kind| self.names(kind));
-        names.map(|name| name.len() + PLACE).sum()
+        self.name_bytes + PLACE * self.by_kind.iter().map(HashSet::len).sum::<usize>()
     }
 }
 

@@ -220,7 +220,7 @@ fn count_keys(context: &mut CoreContext, then: fn(&mut ServerCore, bool)) {
     debug_assert_eq!(context.me(), ShardId(0));
     let has_keys = |core: &mut ServerCore| {
         let mut databases = core.context.engine.shard_ref().databases();
-        databases.any(|(_, database)| !database.is_empty())
+        databases.next().is_some()
     };
     context.ask_each(has_keys, move |core, found| {
         then(core, found.contains(&true));

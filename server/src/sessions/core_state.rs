@@ -37,6 +37,8 @@ pub(crate) struct CoreSessions {
     pub(super) buffers: CoreBuffers,
     /// Recent maximum sizes of clients' buffers, for INFO.
     pub(crate) peaks: Peaks,
+    /// No client to which `timeout` applies has been silent since before this time.
+    pub(super) longest_silence_since: SteadyMillis,
     /// Requests parsed in advance for the connection that is being served.
     pub(crate) batch: Batch,
     /// Clients that should move to other cores.

@@ -38,6 +38,12 @@ pub(super) struct Mobility {
 }
 
 impl Mobility {
+    /// True if reviews change nothing until the client's next transfer.
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.seat
+            .is_none_or(|seat| seat.pace == Pace::Silent && self.transfers == 0 && self.rest == 0)
+    }
+
     #[inline]
     pub(super) fn note_transfer(&mut self) {
         self.transfers = self.transfers.saturating_add(1);
@@ -170,9 +176,9 @@ impl ServerCore {
         let core = context.me();
         let balance = &context.process.balance;
         let layout = &self.balance.layout;
-        for connection in context.connections.iter_mut() {
+        context.connections.for_each_active(|connection| {
             let Some(seat) = connection.mobility.seat else {
-                continue;
+                return;
             };
             let pace = match layout.serves(core) || connection.is_movable() {
                 true => connection.pace(seat.pace, context.steady, review),
@@ -187,7 +193,7 @@ impl ServerCore {
                 mobility.transfers = mobility.transfers.min(BUSY_TRANSFERS) * 3 / 4;
                 mobility.rest = mobility.rest.saturating_sub(1);
             }
-        }
+        });
         let dealing = &mut self.sessions.dealing;
         for pace in [Pace::Light, Pace::Busy] {
             let better = balance

@@ -16,6 +16,7 @@ use crate::monitoring::note_requests;
 use crate::peers::links::link_received;
 use buffer::InputBuffer;
 use cluster::forwarding::MAX_LINK_BYTES;
+use data::ordered::OrderedMap;
 use data::table::cell::prefetch_whole;
 use engine::command::args::{Args, Span};
 use engine::order::borrowing::Intake;
@@ -354,8 +355,13 @@ impl CoreContext {
 
     /// Ends all holds for this reason on this core.
     pub(crate) fn release_all(&mut self, hold: Hold) {
-        let held = self.connections.iter().filter(|it| it.hold == hold);
-        for conn in held.map(|it| it.conn).collect::<Vec<_>>() {
+        debug_assert_ne!(hold, Hold::Blocked, "a blocked client may be dormant");
+        let held = self
+            .connections
+            .active()
+            .filter(|client| client.hold == hold);
+        let held: OrderedMap<_, _> = held.map(|client| (client.id, client.conn)).collect();
+        for (_, conn) in held {
             self.release(conn, hold);
         }
     }

@@ -57,12 +57,22 @@ impl CoreContext {
     }
 }
 
+impl Connection {
+    /// True if periodic work has nothing to do for this client, except to end it at its `timeout`.
+    pub(super) fn is_dormant(&self, now: SteadyMillis) -> bool {
+        self.idle(now) > INPUT_KEPT
+            && self.owed() + self.pipeline.held() == 0
+            && self.input.is_empty()
+            && matches!(self.hold, Hold::None | Hold::Blocked)
+            && self.mobility.is_at_rest()
+    }
+}
+
 impl CoreSessions {
     /// Closes idle clients, and frees input buffers that are not in use.
     pub(super) fn run_client_tasks(&mut self, context: &mut CoreContext) {
-        let idle_limit = Duration::from_secs(context.settings.network.timeout.into());
-        let (mut timed_out, mut resumed) = (Vec::new(), Vec::new());
-        for connection in context.connections.iter_mut() {
+        let mut resumed = Vec::new();
+        context.connections.for_each_active(|connection| {
             let idle = connection.idle(context.steady);
             let output = connection.owed();
             self.peaks
@@ -75,12 +85,35 @@ impl CoreSessions {
             {
                 resumed.push(connection.conn);
             }
-            if idle > idle_limit && !idle_limit.is_zero() && !connection.may_be_silent() {
-                timed_out.push(connection.conn);
+            if !connection.may_be_silent() {
+                self.longest_silence_since = self
+                    .longest_silence_since
+                    .min(connection.socket.last_active);
             }
-        }
+        });
         for conn in resumed {
             context.act(Output::ResumeReceive(conn));
+        }
+        let limit = Duration::from_secs(context.settings.network.timeout.into());
+        if !limit.is_zero() && context.steady.since(self.longest_silence_since) > limit {
+            self.close_silent_clients(context, limit);
+        }
+    }
+
+    fn close_silent_clients(&mut self, context: &mut CoreContext, limit: Duration) {
+        self.longest_silence_since = context.steady;
+        let mut timed_out = Vec::new();
+        for connection in context
+            .connections
+            .iter()
+            .filter(|client| !client.may_be_silent())
+        {
+            self.longest_silence_since = self
+                .longest_silence_since
+                .min(connection.socket.last_active);
+            if connection.idle(context.steady) > limit {
+                timed_out.push(connection.conn);
+            }
         }
         for conn in timed_out {
             context.act(Output::Close(conn));
@@ -265,15 +298,14 @@ impl ServerCore {
         let now = context.steady;
         let budget = Buffer::Pushes.budget(&context.settings);
         let is_exceeded = Buffer::Pushes.is_exceeded(&context.process, &context.settings);
-        let over = |connection: &mut &mut Connection| {
-            connection.owes_too_much(limits, now)
+        let mut slow = Vec::new();
+        context.connections.for_each_active(|connection| {
+            if connection.owes_too_much(limits, now)
                 || is_exceeded && connection.hoards_pushes(budget, now)
-        };
-        let slow: Vec<ConnId> = context
-            .connections
-            .iter_mut()
-            .filter_map(|mut c| over(&mut c).then_some(c.conn))
-            .collect();
+            {
+                slow.push(connection.conn);
+            }
+        });
         for conn in slow {
             let counts = &mut self.context.statistics.counts;
             counts.output_buffer_limit_disconnections += 1;

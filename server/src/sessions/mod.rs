@@ -3,6 +3,7 @@
 pub(crate) mod batch;
 pub mod blocked;
 pub(crate) mod budgets;
+pub(crate) mod census;
 pub mod client_memory;
 pub(crate) mod core_state;
 pub(crate) mod database_number;
@@ -74,6 +75,7 @@ pub(crate) const MODULE: Module = Module {
         core.sessions.run_client_tasks(&mut core.context);
         core.close_slow_readers();
         core.review_clients(Review::Periodic);
+        core.context.connections.forget_dormant(core.context.steady);
     },
     before_clients: |core| {
         core.end_waits_in_time();

@@ -118,14 +118,3 @@ impl ServerCore {
         }
     }
 }
-
-/// Number of clients of this core that wait for an external event, as reported by INFO. A client with a blocking command
-/// counts only when it is registered for its keys, so that a later push is certain to serve it.
-pub fn blocked_clients(context: &CoreContext) -> usize {
-    let held = context
-        .connections
-        .iter()
-        .filter(|connection| connection.hold.is_for_others())
-        .count();
-    held.saturating_sub(context.engine.open_looks())
-}

@@ -1,9 +1,16 @@
 //! The connections of one core, by [`ConnId`].
+//!
+//! Most of many thousand clients are idle, and must cost nothing. So each mutable access makes a connection **active**, until it has
+//! become [dormant](Connection::is_dormant) again. Periodic work visits only the active ones.
 
+use super::census::{Census, ClientCounts};
 use crate::sessions::Connection;
+use acl::user::User;
 use data::ordered::OrderedMap;
 use data::table::cell::prefetch_whole;
+use engine::time::SteadyMillis;
 use runtime::net::ConnId;
+use std::sync::Arc;
 
 /// Connections of a core. A connection that is being served is taken out and put back afterwards.
 ///
@@ -11,9 +18,53 @@ use runtime::net::ConnId;
 /// [`ConnId`], which is stale.
 #[derive(Default)]
 pub struct Registry {
-    places: Vec<Option<Box<Connection>>>,
+    places: Vec<Place>,
+    lists: Lists,
+    census: Census,
     len: usize,
     stand_ins: OrderedMap<ConnId, StandIn>,
+}
+
+#[derive(Default)]
+struct Place {
+    connection: Option<Box<Connection>>,
+    state: PlaceState,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum PlaceState {
+    #[default]
+    Dormant,
+    Active,
+    /// Active, and the census may be outdated.
+    Changed,
+}
+
+/// Indexes of places.
+#[derive(Default)]
+struct Lists {
+    /// Those that are not dormant.
+    active: Vec<usize>,
+    changed: Vec<usize>,
+}
+
+impl Lists {
+    /// Gives access to a place for changes.
+    #[inline]
+    fn open<'p>(&mut self, index: usize, place: &'p mut Place) -> &'p mut Option<Box<Connection>> {
+        if place.state != PlaceState::Changed {
+            self.note_change(index, place);
+        }
+        &mut place.connection
+    }
+
+    #[cold]
+    fn note_change(&mut self, index: usize, place: &mut Place) {
+        if std::mem::replace(&mut place.state, PlaceState::Changed) == PlaceState::Dormant {
+            self.active.push(index);
+        }
+        self.changed.push(index);
+    }
 }
 
 struct StandIn {
@@ -37,8 +88,8 @@ impl Registry {
     #[inline]
     pub fn take(&mut self, conn: ConnId) -> Option<Box<Connection>> {
         let taken = self
-            .places
-            .get_mut(conn.index())?
+            .lists
+            .open(conn.index(), self.places.get_mut(conn.index())?)
             .take_if(|there| there.conn == conn)?;
         self.len -= 1;
         Some(taken)
@@ -53,9 +104,12 @@ impl Registry {
     pub fn put(&mut self, connection: Box<Connection>) {
         let index = connection.conn.index();
         if self.places.len() <= index {
-            self.places.resize_with(index + 1, || None);
+            self.places.resize_with(index + 1, Place::default);
         }
-        let earlier = self.places[index].replace(connection);
+        let earlier = self
+            .lists
+            .open(index, &mut self.places[index])
+            .replace(connection);
         assert!(earlier.is_none(), "a place holds one connection");
         self.len += 1;
     }
@@ -64,6 +118,7 @@ impl Registry {
     pub fn get(&self, conn: ConnId) -> Option<&Connection> {
         self.places
             .get(conn.index())?
+            .connection
             .as_deref()
             .filter(|there| there.conn == conn)
     }
@@ -71,7 +126,11 @@ impl Registry {
     /// Prefetches the fields of a connection that a preview reads.
     #[inline]
     pub(super) fn prefetch(&self, conn: ConnId) {
-        if let Some(Some(connection)) = self.places.get(conn.index()) {
+        if let Some(Place {
+            connection: Some(connection),
+            ..
+        }) = self.places.get(conn.index())
+        {
             prefetch_whole(&connection.conn);
             prefetch_whole(&connection.db);
         }
@@ -80,8 +139,8 @@ impl Registry {
     /// Returns a mutable reference to a connection, unless it is closed or being served.
     #[inline]
     pub fn get_mut(&mut self, conn: ConnId) -> Option<&mut Connection> {
-        self.places
-            .get_mut(conn.index())?
+        self.lists
+            .open(conn.index(), self.places.get_mut(conn.index())?)
             .as_deref_mut()
             .filter(|there| there.conn == conn)
     }
@@ -92,7 +151,7 @@ impl Registry {
         let placed = self
             .places
             .get_mut(conn.index())
-            .and_then(Option::as_deref_mut);
+            .and_then(|place| self.lists.open(conn.index(), place).as_deref_mut());
         placed
             .filter(|there| there.conn == conn)
             .or_else(|| Some(&mut *self.stand_ins.get_mut(&conn)?.connection))
@@ -100,7 +159,10 @@ impl Registry {
 
     /// Iterates over the connections that [`Registry::recipient`] finds.
     pub(crate) fn recipients(&self) -> impl Iterator<Item = &Connection> {
-        let here = self.places.iter().filter_map(Option::as_deref);
+        let here = self
+            .places
+            .iter()
+            .filter_map(|place| place.connection.as_deref());
         here.chain(
             self.stand_ins
                 .values()
@@ -110,18 +172,103 @@ impl Registry {
 
     /// Iterates over all connections, except for those being served.
     pub fn iter(&self) -> impl Iterator<Item = &Connection> {
-        let here = self.places.iter().filter_map(Option::as_deref);
+        let here = self
+            .places
+            .iter()
+            .filter_map(|place| place.connection.as_deref());
         here.chain(self.listed_stand_ins())
     }
 
-    /// Searches the connections of [`Registry::iter`] for the one with this client id.
+    /// Finds the connection of [`Registry::iter`] with this client id.
     pub fn find(&self, id: u64) -> Option<&Connection> {
-        self.iter().find(|connection| connection.id == id)
+        let counted = self.census.find(id).and_then(|conn| self.get(conn));
+        let mut candidates = counted.into_iter().chain(self.uncounted());
+        candidates.find(|connection| connection.id == id)
+    }
+
+    /// The connections of [`Registry::iter`] that may have changed since the last count.
+    pub(crate) fn uncounted(&self) -> impl Iterator<Item = &Connection> {
+        self.among(&self.lists.changed)
+    }
+
+    /// The connections of [`Registry::iter`] that are not dormant, in any order.
+    pub(crate) fn active(&self) -> impl Iterator<Item = &Connection> {
+        self.among(&self.lists.active)
+    }
+
+    fn among<'a>(&'a self, indexes: &'a [usize]) -> impl Iterator<Item = &'a Connection> {
+        let here = indexes
+            .iter()
+            .filter_map(|index| self.places[*index].connection.as_deref());
+        here.chain(self.listed_stand_ins())
+    }
+
+    /// Visits the connections of [`Registry::active`].
+    pub(super) fn for_each_active(&mut self, mut visit: impl FnMut(&mut Connection)) {
+        for rank in 0..self.lists.active.len() {
+            let index = self.lists.active[rank];
+            if let Some(connection) = self.lists.open(index, &mut self.places[index]) {
+                visit(connection);
+            }
+        }
+        for stand_in in self
+            .stand_ins
+            .values_mut()
+            .filter(|stand_in| stand_in.is_listed)
+        {
+            visit(&mut stand_in.connection);
+        }
+    }
+
+    /// Stops visiting the connections that have become dormant.
+    pub(super) fn forget_dormant(&mut self, now: SteadyMillis) {
+        self.count_changed();
+        self.lists.active.retain(|index| {
+            let place = &mut self.places[*index];
+            if place
+                .connection
+                .as_ref()
+                .is_none_or(|connection| connection.is_dormant(now))
+            {
+                place.state = PlaceState::Dormant;
+            }
+            place.state != PlaceState::Dormant
+        });
+    }
+
+    fn count_changed(&mut self) {
+        for index in self.lists.changed.drain(..) {
+            let place = &mut self.places[index];
+            place.state = PlaceState::Active;
+            self.census.count(index, place.connection.as_deref());
+        }
+    }
+
+    /// The sums over the connections of [`Registry::iter`].
+    pub(crate) fn counts(&mut self) -> ClientCounts {
+        self.count_changed();
+        let mut sums = self.census.sums;
+        self.listed_stand_ins()
+            .for_each(|stand_in| sums.add(ClientCounts::of(stand_in)));
+        sums
+    }
+
+    /// The users of the connections of [`Registry::iter`].
+    pub(super) fn users(&mut self) -> impl Iterator<Item = &Arc<User>> {
+        self.count_changed();
+        self.census.users().chain(
+            self.listed_stand_ins()
+                .map(|stand_in| stand_in.login.user()),
+        )
     }
 
     /// As [`Registry::iter`], with mutable references.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
-        let here = self.places.iter_mut().filter_map(Option::as_deref_mut);
+        let here = self
+            .places
+            .iter_mut()
+            .enumerate()
+            .filter_map(|(index, place)| self.lists.open(index, place).as_deref_mut());
         let listed = self
             .stand_ins
             .values_mut()

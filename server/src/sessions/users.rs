@@ -84,6 +84,15 @@ impl ServerCore {
             .pool
             .borrow_mut()
             .set_users(version.users.clone());
+        let is_current = |user: &Arc<User>| {
+            version
+                .users
+                .find(user.name())
+                .is_some_and(|current| Arc::ptr_eq(current, user))
+        };
+        if self.context.connections.users().all(is_current) {
+            return false;
+        }
         let mut out: Vec<(ConnId, u64)> = Vec::new();
         let mut has_changed = false;
         for connection in self.context.connections.iter_mut() {

@@ -151,7 +151,10 @@ pub(super) fn notify_all(
     mut served: Option<&mut Connection>,
     time: Stamp,
 ) {
-    let there = context.connections.recipients().chain(served.as_deref());
+    let has_trackers =
+        context.connections.counts().trackers > 0 || context.connections.stand_ins() > 0;
+    let others = has_trackers.then(|| context.connections.recipients());
+    let there = others.into_iter().flatten().chain(served.as_deref());
     let tracking =
         there.filter(|connection| connection.tracked.is_some() && connection.takes_pushes_of(time));
     let conns: Vec<ConnId> = tracking.map(|connection| connection.conn).collect();

@@ -19,6 +19,8 @@ pub struct Tracked {
     pub(super) held: Vec<Stale>,
     /// Keys for which it gets invalidations.
     pub(super) mode: Mode,
+    /// Approximate memory of the prefixes of `mode` in bytes.
+    prefix_bytes: usize,
     /// True to get no invalidations for its own writes (NOLOOP).
     pub(crate) no_loop: bool,
     /// The client that receives its invalidations, if not itself.
@@ -28,7 +30,14 @@ pub struct Tracked {
 impl Tracked {
     /// Options of CLIENT TRACKING ON.
     pub fn new(mode: Mode, no_loop: bool, redirect: Option<Redirect>) -> Self {
+        const PLACE: usize = 64;
         Tracked {
+            prefix_bytes: match &mode {
+                Mode::Broadcast(prefixes) => {
+                    prefixes.iter().map(|prefix| prefix.len() + PLACE).sum()
+                }
+                _ => 0,
+            },
             held: Vec::new(),
             mode,
             no_loop,
@@ -109,9 +118,7 @@ impl Tracked {
 
     /// Approximate memory in bytes, here and in the tables of shards.
     pub fn memory(&self) -> usize {
-        const PLACE: usize = 64;
-        let prefixes = self.prefixes().map(|prefix| prefix.len() + PLACE);
-        size_of::<Self>() + prefixes.sum::<usize>()
+        size_of::<Self>() + self.prefix_bytes
     }
 
     /// True if it tracks prefixes.

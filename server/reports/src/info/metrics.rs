@@ -128,7 +128,7 @@ counters! {
 /// Figures of one core, or the sum of several.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// By the number of the database.
+    /// The databases that have keys, by their numbers.
     pub databases: OrderedMap<usize, DatabaseMetrics>,
     /// For the databases that are not empty.
     pub key_sizes: OrderedMap<usize, SizeCounts>,

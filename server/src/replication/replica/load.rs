@@ -46,7 +46,7 @@ pub(super) fn begin_store(
     }
     let is_empty = |core: &mut ServerCore| {
         let mut databases = core.context.engine.shard_ref().databases();
-        databases.all(|(_, database)| database.is_empty())
+        databases.next().is_none()
     };
     context.ask_each(is_empty, move |core, are| {
         let is_empty = are.iter().all(|is_empty| *is_empty);
