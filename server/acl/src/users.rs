@@ -1,10 +1,10 @@
-//! All users at one moment. Copies share the user objects.
+//! All users at one moment. Copies share the users and the nodes of their maps, so a new version costs only by what changes.
 //!
 //! Invariants:
 //! - There is always a user named `default`.
 //! - Tickets are unique. That of a deleted user is reused only after all others, so that an old ticket finds no user.
 
-use engine::ordered::OrderedMap;
+use rpds::RedBlackTreeMapSync;
 use std::fmt;
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -68,8 +68,8 @@ impl fmt::Display for SetError {
 /// All users at one moment.
 #[derive(Clone, Debug)]
 pub struct Users {
-    by_name: OrderedMap<Box<[u8]>, Arc<User>>,
-    by_ticket: OrderedMap<UserTicket, Arc<User>>,
+    by_name: RedBlackTreeMapSync<Box<[u8]>, Arc<User>>,
+    by_ticket: RedBlackTreeMapSync<UserTicket, Arc<User>>,
     default: Arc<User>,
     next_number: u64,
     last_ticket: UserTicket,
@@ -84,8 +84,8 @@ impl Users {
         default.set_password(password);
         let default = Arc::new(default.with_ticket(Some(FIRST_TICKET)));
         Users {
-            by_name: OrderedMap::from([(default.name().into(), default.clone())]),
-            by_ticket: OrderedMap::from([(FIRST_TICKET, default.clone())]),
+            by_name: FromIterator::from_iter([(default.name().into(), default.clone())]),
+            by_ticket: FromIterator::from_iter([(FIRST_TICKET, default.clone())]),
             default,
             next_number: 1,
             last_ticket: FIRST_TICKET,
@@ -105,7 +105,7 @@ impl Users {
     /// Next unused ticket.
     fn free_ticket(&mut self) -> Option<UserTicket> {
         let all = 1..=u16::MAX;
-        if self.by_ticket.len() >= all.len() {
+        if self.by_ticket.size() >= all.len() {
             return None;
         }
         loop {
@@ -162,9 +162,9 @@ impl Users {
         }
         self.next_number += 1;
         if let Some(ticket) = user.ticket() {
-            self.by_ticket.insert(ticket, user.clone());
+            self.by_ticket.insert_mut(ticket, user.clone());
         }
-        self.by_name.insert(user.name().into(), user);
+        self.by_name.insert_mut(user.name().into(), user);
     }
 
     /// Deletes a user, except `default`. Returns true if it existed.
@@ -172,9 +172,10 @@ impl Users {
         if name == self.default.name() {
             return false;
         }
-        let removed = self.by_name.remove(name);
+        let removed = self.find(name).cloned();
+        self.by_name.remove_mut(name);
         if let Some(ticket) = removed.as_ref().and_then(|user| user.ticket()) {
-            self.by_ticket.remove(&ticket);
+            self.by_ticket.remove_mut(&ticket);
         }
         removed.is_some()
     }
@@ -192,8 +193,9 @@ impl Users {
             (keeps_logins || user.name() == users.default.name())
                 && users.find(user.name()).is_some()
         };
-        self.by_name.retain(|_, user| stays(user));
-        self.by_ticket.retain(|_, user| stays(user));
+        for user in self.clone().iter().filter(|user| !stays(user)) {
+            self.remove(user.name());
+        }
         for user in users.iter() {
             let (number, ticket) = self
                 .find(user.name())
