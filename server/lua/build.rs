@@ -1,4 +1,4 @@
-//! Compiles Lua 5.1 from the crate `lua-src`, with a hash function that reads whole strings.
+//! Compiles Lua 5.1 from the crate `lua-src`, with a hash function that reads whole strings, and a cheaper check for hooks.
 //!
 //! Stock Lua hashes at most 32 bytes of a string. Long strings that differ elsewhere, such as the
 //! jobs of a queue, then collide, and reading N of them takes N² steps.
@@ -14,19 +14,32 @@ const STOCK_STEP: &str = "(l>>5)+1";
 /// ones, the seed is a faster hash, and Lua's own loop adds one byte.
 const OUR_STEP: &str = "l <= 128 ? 1 : (h = hash_long_string(str, l), l)";
 
+/// The two conditions that `lvm.c` checks before each instruction, and their replacements. Our only hook counts instructions, so
+/// one decrement is enough for nearly all of them.
+const HOOK_CHECK: [[&str; 2]; 2] = [
+    [
+        "L->hookmask & (LUA_MASKLINE | LUA_MASKCOUNT)",
+        "__builtin_expect(--*(unsigned *)&L->hookcount == 0, 0)",
+    ],
+    [
+        "--L->hookcount == 0 || L->hookmask & LUA_MASKLINE",
+        "L->hookmask & LUA_MASKCOUNT",
+    ],
+];
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=long_strings.h");
     let out = PathBuf::from(env::var("OUT_DIR")?);
     let source = find_source(&out.join("stock"))?;
-    let strings = fs::read_to_string(source.join("lstring.c"))?;
-    if strings.matches(STOCK_STEP).count() != 1 {
-        return Err("lstring.c has another hash function than expected".into());
-    }
-    let patched = format!(
-        "#include \"long_strings.h\"\n{}",
-        strings.replace(STOCK_STEP, OUR_STEP)
-    );
-    fs::write(out.join("lstring.c"), patched)?;
+    let strings = patched(&source.join("lstring.c"), &[[STOCK_STEP, OUR_STEP]])?;
+    fs::write(
+        out.join("lstring.c"),
+        format!("#include \"long_strings.h\"\n{strings}"),
+    )?;
+    fs::write(
+        out.join("lvm.c"),
+        patched(&source.join("lvm.c"), &HOOK_CHECK)?,
+    )?;
 
     let mut build = cc::Build::new();
     if env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_some() {
@@ -36,9 +49,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         .files(
             files_in(&source, "c")?
                 .iter()
-                .filter(|it| !it.ends_with("lstring.c")),
+                .filter(|it| !it.ends_with("lstring.c") && !it.ends_with("lvm.c")),
         )
-        .file(out.join("lstring.c"))
+        .files([out.join("lstring.c"), out.join("lvm.c")])
         .includes([&source, Path::new(".")])
         .define("LUA_USE_LINUX", None)
         .warnings(false)
@@ -46,6 +59,18 @@ fn main() -> Result<(), Box<dyn Error>> {
         .link_lib_modifier("+whole-archive")
         .try_compile("lua5.1")?;
     Ok(())
+}
+
+/// The text of a file, in which each first text of `changes` is replaced by the second.
+fn patched(file: &Path, changes: &[[&str; 2]]) -> Result<String, Box<dyn Error>> {
+    let mut text = fs::read_to_string(file)?;
+    for [stock, ours] in changes {
+        if text.matches(stock).count() != 1 {
+            return Err(format!("{} does not have `{stock}` exactly once", file.display()).into());
+        }
+        text = text.replace(stock, ours);
+    }
+    Ok(text)
 }
 
 /// The directory with Lua's source. The crate can only build it, so the compiler is asked for
