@@ -27,6 +27,18 @@ pub fn append(out: &mut Vec<u8>, max_bytes: usize, write: impl FnOnce(&mut Appen
     unsafe { out.set_len(out.len() + appended) };
 }
 
+/// Appends the line `name:value` to a text.
+pub fn push_field(text: &mut String, name: &str, value: &str) {
+    // SAFETY: only whole strings are appended, so the text stays UTF-8.
+    let bytes = unsafe { text.as_mut_vec() };
+    append(bytes, name.len() + value.len() + ":\r\n".len(), |out| {
+        out.bytes(name.as_bytes());
+        out.array(*b":");
+        out.bytes(value.as_bytes());
+        out.array(*b"\r\n");
+    });
+}
+
 impl Appender<'_> {
     /// Appends a fixed number of bytes.
     #[inline(always)]

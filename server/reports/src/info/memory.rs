@@ -110,8 +110,8 @@ fn budgets(report: &Report, text: &mut Text) {
         "Limit of a user of memory; 0 for none.",
     );
     for Budget { name, used, limit } in &report.memory.budgets {
-        text.line(&format!("mem_budget_{name}"), used);
-        text.line(&format!("mem_budget_{name}_limit"), limit);
+        text.line(&["mem_budget_", name].concat(), used);
+        text.line(&["mem_budget_", name, "_limit"].concat(), limit);
         text.sample(USED, &[("budget", name)], used);
         text.sample(LIMIT, &[("budget", name)], limit);
     }
@@ -166,9 +166,9 @@ fn ratios(report: &Report, text: &mut Text) {
             "redis"
         };
         let ratio = FixedPoint::new(part(more, less), 2);
-        text.line(&format!("{name}_ratio"), ratio)
+        text.line(&[name, "_ratio"].concat(), ratio)
             .gauge(format_args!("{prefix}_{name}_ratio"));
-        text.line(&format!("{name}_bytes"), more as i64 - less as i64)
+        text.line(&[name, "_bytes"].concat(), more as i64 - less as i64)
             .gauge(format_args!("{prefix}_{name}_bytes"));
     }
 }

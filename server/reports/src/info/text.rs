@@ -9,7 +9,12 @@
 
 use super::families::{Families, Family, Kind, Labels};
 use super::ratio;
+use engine::appender::push_field;
+use engine::resp::fixed_point::FixedPoint;
+use replication::{ReplicationId, ReplicationOffset, members};
+use std::borrow::Cow;
 use std::fmt::{Display, Write as _};
+use std::ops::Range;
 
 /// Collects the lines of INFO, and the metrics if they are requested.
 pub(crate) struct Text {
@@ -20,10 +25,59 @@ pub(crate) struct Text {
 /// The line that was written last.
 pub(super) struct Row<'a> {
     name: &'a str,
-    value: &'a str,
+    /// Its value within the text's lines.
+    value: Range<usize>,
     labels: Labels<'a>,
-    families: Option<&'a mut Families>,
+    text: &'a mut Text,
 }
+
+/// The value of a line. Most are integers, for which `Display` takes several times as long.
+pub(super) trait FieldValue {
+    /// Appends `name:value` to `lines`, and returns the range of the value.
+    fn write_line(&self, name: &str, lines: &mut String) -> Range<usize>;
+}
+
+impl FieldValue for str {
+    fn write_line(&self, name: &str, lines: &mut String) -> Range<usize> {
+        let start = lines.len() + name.len() + 1;
+        push_field(lines, name, self);
+        start..start + self.len()
+    }
+}
+
+impl FieldValue for std::fmt::Arguments<'_> {
+    fn write_line(&self, name: &str, lines: &mut String) -> Range<usize> {
+        lines.push_str(name);
+        lines.push(':');
+        let start = lines.len();
+        let _ = lines.write_fmt(*self);
+        let value = start..lines.len();
+        lines.push_str("\r\n");
+        value
+    }
+}
+
+impl<T: FieldValue + ?Sized> FieldValue for &T {
+    fn write_line(&self, name: &str, lines: &mut String) -> Range<usize> {
+        T::write_line(self, name, lines)
+    }
+}
+
+macro_rules! field_values {
+    ($($type:ty),* => |$value:ident| $text:expr) => {$(
+        impl FieldValue for $type {
+            fn write_line(&self, name: &str, lines: &mut String) -> Range<usize> {
+                let $value = self;
+                $text.write_line(name, lines)
+            }
+        }
+    )*};
+}
+
+field_values!(u8, u16, u32, u64, u128, usize, i32, i64 => |number| itoa::Buffer::new().format(*number));
+field_values!(String, Cow<'_, str> => |text| text[..]);
+field_values!(FixedPoint, config::value::Text, std::slice::EscapeAscii<'_> => |value| format_args!("{value}"));
+field_values!(ReplicationId, ReplicationOffset, members::Report => |value| format_args!("{value}"));
 
 impl Text {
     pub(super) fn for_info() -> Self {
@@ -61,8 +115,9 @@ impl Text {
     }
 
     /// Adds `name:value`.
-    pub(super) fn line<'a>(&'a mut self, name: &'a str, value: impl Display) -> Row<'a> {
-        self.line_before(name, &value, None)
+    pub(super) fn line<'a>(&'a mut self, name: &'a str, value: impl FieldValue) -> Row<'a> {
+        let value = value.write_line(name, &mut self.lines);
+        self.row(name, value)
     }
 
     /// Adds a line that has no metric.
@@ -70,37 +125,21 @@ impl Text {
         let _ = write!(self.lines, "{name}:{value}\r\n");
     }
 
-    fn line_before<'a>(
-        &'a mut self,
-        name: &'a str,
-        value: &dyn Display,
-        next: Option<&dyn Display>,
-    ) -> Row<'a> {
-        let start = self.lines.len() + name.len() + 1;
-        self.lines.push_str(name);
-        self.lines.push(':');
-        let _ = write!(self.lines, "{value}");
-        let end = self.lines.len();
-        self.lines.push_str("\r\n");
-        if let Some(next) = next {
-            let _ = write!(self.lines, "{next}");
-        }
+    fn row<'a>(&'a mut self, name: &'a str, value: Range<usize>) -> Row<'a> {
         Row {
             name,
-            value: &self.lines[start..end],
+            value,
             labels: &[],
-            families: self.families.as_mut(),
+            text: self,
         }
     }
 
     /// Adds a number of bytes, and a second line with it in readable form.
     pub(super) fn bytes<'a>(&'a mut self, name: &'a str, bytes: usize) -> Row<'a> {
-        let human = ratio::human(bytes as u64);
-        self.line_before(
-            name,
-            &bytes,
-            Some(&format_args!("{name}_human:{human}\r\n")),
-        )
+        let value = bytes.write_line(name, &mut self.lines);
+        self.lines.push_str(name);
+        push_field(&mut self.lines, "_human", &ratio::human(bytes as u64));
+        self.row(name, value)
     }
 
     /// Adds a boolean as 1 or 0.
@@ -111,8 +150,7 @@ impl Text {
     /// Adds each name with the value 0, for features that the server does not have.
     pub(super) fn zeros(&mut self, names: &[&str]) {
         for name in names {
-            self.lines.push_str(name);
-            self.lines.push_str(":0\r\n");
+            push_field(&mut self.lines, name, "0");
         }
     }
 
@@ -149,10 +187,10 @@ impl<'a> Row<'a> {
     }
 
     fn export(self, kind: Kind, name: &dyn Display) {
-        let Some(families) = self.families else {
+        let Some(families) = &mut self.text.families else {
             return;
         };
-        let value = match self.value {
+        let value = match &self.text.lines[self.value] {
             "ok" | "up" => "1",
             "err" | "down" | "fail" => "0",
             number => number,
