@@ -127,12 +127,24 @@ fn run(launched: &mut Launched) -> Result<(), Ended> {
 }
 
 fn processor_lists(threads: &Threads) -> processors::Lists {
-    processors::Lists {
+    let lists = processors::Lists {
         cores: threads.server_cpulist.processors().to_vec(),
         background: background_processors("bio_cpulist", threads.bio_cpulist.as_ref()),
         snapshot: background_processors("bgsave_cpulist", threads.bgsave_cpulist.as_ref()),
         rewrite: background_processors("aof_rewrite_cpulist", threads.aof_rewrite_cpulist.as_ref()),
+    };
+    for (name, list) in [
+        ("server", &lists.cores),
+        ("bio", &lists.background),
+        ("bgsave", &lists.snapshot),
+        ("aof_rewrite", &lists.rewrite),
+    ] {
+        let missing = processors::unavailable_among(list);
+        if !missing.is_empty() {
+            tracing::warn!("{name}_cpulist names processors that are not available: {missing:?}");
+        }
     }
+    lists
 }
 
 fn users_failed(settings: &Settings, why: String) -> Ended {

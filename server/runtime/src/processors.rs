@@ -45,6 +45,15 @@ impl Lists {
     }
 }
 
+/// The processors of `list` that the process may not use now.
+pub fn unavailable_among(list: &[usize]) -> Vec<usize> {
+    let allowed = of_process();
+    list.iter()
+        .copied()
+        .filter(|processor| allowed.is_some_and(|allowed| !allowed.is_set(*processor)))
+        .collect()
+}
+
 /// The work of a thread that is no core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
