@@ -8,7 +8,6 @@
 pub mod banner;
 pub mod crash;
 pub mod daemonize;
-pub mod huge_pages;
 pub mod listeners;
 mod log_line;
 pub mod logging;
@@ -117,8 +116,10 @@ pub unsafe fn prepare(
     crash::install(&log, survives_bus_error).map_err(failed("Can't handle crashes"))?;
     supervisor.starting();
     let signals = ShutdownSignals::install().map_err(failed("Can't handle signals"))?;
-    if general.disable_thp {
-        huge_pages::turn_off();
+    if general.disable_thp
+        && let Err(error) = runtime::huge_pages::set_disabled(true)
+    {
+        tracing::debug!("Transparent huge pages stay on: {error}");
     }
     let pidfile =
         PidFile::of(general, background).and_then(|path| match PidFile::write(path.clone()) {

@@ -37,6 +37,7 @@ pub mod clock;
 pub mod code;
 pub mod cutoff;
 pub mod event_loop;
+pub mod huge_pages;
 pub mod latency;
 pub mod lending;
 pub mod load;

@@ -94,6 +94,9 @@ impl ServerCore {
             self.context.statistics.sample(self.context.steady);
             return_memory(&mut self.context);
             self.defrag.check_fragmentation(&mut self.context);
+            if self.context.me() == ShardId(0) {
+                super::huge_pages::check_huge_pages(self);
+            }
         }
         self.defrag.defrag_some(&mut self.context);
     }

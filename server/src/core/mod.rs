@@ -13,6 +13,7 @@ pub mod defrag;
 pub(crate) mod eviction;
 pub mod exclusive;
 pub mod hanging;
+mod huge_pages;
 pub(crate) mod limits;
 pub mod mail;
 pub(crate) mod modules;
@@ -92,6 +93,7 @@ pub struct ServerCore {
     pub(crate) cron: cron::Cron,
     pub(crate) evictor: eviction::Evictor,
     defrag: defrag::CoreDefrag,
+    huge_pages: huge_pages::HugePages,
     pub(crate) checks: hanging::Checks,
     pub(crate) reconfigured: reconfigure::Reconfigured,
 }
@@ -123,6 +125,7 @@ impl ServerCore {
             cron: Default::default(),
             evictor: Default::default(),
             defrag: Default::default(),
+            huge_pages: Default::default(),
             checks: Default::default(),
             reconfigured: Default::default(),
             context,

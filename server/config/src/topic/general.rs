@@ -136,8 +136,10 @@ topic! {
             Kind::Checked(title_template);
         /// Warnings that must not prevent the start.
         ignore_warnings: Text = Text::default(), "ignore-warnings", Kind::Text, ignored "no warning prevents the start";
-        /// Disables transparent huge pages for this process.
+        /// Keeps the kernel from choosing huge pages for this process by itself. See also `huge-pages`.
         disable_thp: bool = true, "disable-thp", Kind::Switch, [IMMUTABLE];
+        /// Asks for huge pages for memory that is in full use, from 32 MiB of data on.
+        huge_pages: bool = true, "huge-pages", Kind::Switch, [DARTER];
         /// Actions on SIGINT: save or nosave, now, force, failover.
         shutdown_on_sigint: SignalShutdown = SignalShutdown::default(), "shutdown-on-sigint",
             Kind::Choice(SignalShutdown::WORDS), [MULTI];

@@ -20,7 +20,7 @@ choice! {
 topic! {
     /// Cores and other threads.
     pub struct Threads in threads {
-        /// Number of cores: threads that each hold a shard of the keys. 0 uses one for each available processor, or fewer in a
+        /// Number of cores: threads that can serve clients and hold keys. 0 uses one for each available processor, or fewer in a
         /// container with little memory.
         cores: u16 = 0, "cores" / "shards", Kind::Integer(0, 1024), [IMMUTABLE | DARTER];
         /// Number of cores that serve clients; 0 uses as few as the load allows.
