@@ -282,8 +282,14 @@ impl<'a> ShardContext<'a> {
     }
 
     /// The entry of `key` for a command that reads it. Counts a hit or a miss, and updates the access bits.
-    #[inline]
+    #[inline(never)]
     pub fn read(&mut self, key: &[u8]) -> Option<Entry<'_>> {
+        self.read_inline(key)
+    }
+
+    /// As [`ShardContext::read`], for the one function of each type through which its commands read.
+    #[inline(always)]
+    pub(crate) fn read_inline(&mut self, key: &[u8]) -> Option<Entry<'_>> {
         let key = self.key(key);
         let Shard {
             databases,
@@ -450,9 +456,9 @@ impl<'a> ShardContext<'a> {
     }
 
     /// The collection at `key` for a command that reads it. Errors: WRONGTYPE.
-    #[inline]
+    #[inline(never)]
     pub fn read_as<T: Collection>(&mut self, key: &[u8]) -> Result<Option<&T>, CommandError> {
-        match self.read(key) {
+        match self.read_inline(key) {
             None => Ok(None),
             Some(entry) => T::of(entry.value())
                 .map(Some)

@@ -58,6 +58,9 @@ use undo_record::UndoRecord;
 use waiting::WaitTable;
 use watch::{Presence, WatchTable};
 
+/// Maximum number of keys that are prefetched together. More of them would evict each other from the processor's first cache.
+pub const MOST_PREFETCHED: usize = 32;
+
 /// Maximum number of warnings kept for the server's log. Further ones are dropped.
 const MOST_WARNINGS: usize = 64;
 
@@ -234,16 +237,16 @@ impl Shard {
         &mut self.databases[db.0 as usize]
     }
 
-    /// Prefetches the memory of up to 16 keys, so that the accesses overlap.
+    /// Prefetches the memory of up to [`MOST_PREFETCHED`] keys, so that the accesses overlap.
     #[inline(never)]
     pub fn prefetch(&self, keys: impl Iterator<Item = KnownKey>) {
-        let mut places = [None; 16];
+        let mut places = [None; MOST_PREFETCHED];
         let mut count = 0;
         for key in keys {
             places[count] = self.locate(&key).inspect(Located::prefetch_bucket);
             count += 1;
         }
-        let mut entries = [None; 16];
+        let mut entries = [None; MOST_PREFETCHED];
         for (entry, place) in entries.iter_mut().zip(&places[..count]) {
             if let Some(place) = place {
                 *entry = place.prefetch_entry();

@@ -58,6 +58,7 @@ impl<'s> StringGuard<'s> {
     }
 
     /// The string.
+    #[inline]
     pub fn get(&self) -> StringRef<'_> {
         match self.entry().value() {
             ValueRef::String(string) => string,

@@ -21,6 +21,9 @@ const LONGEST_LIFETIME: i64 = 30 * 86_400;
 /// Latest expiry in seconds, millions of years ahead. Its milliseconds don't overflow.
 const LATEST_EXPIRY: i64 = 1 << 48;
 
+/// Fewest bytes that the two names, the flags and the data's lengths take in a listpack.
+const LEAST_PACKED_FIELDS: usize = 10;
+
 #[derive(Clone, Copy)]
 pub(super) struct Item<'a> {
     pub(super) data: Element<'a>,
@@ -83,7 +86,7 @@ pub(super) fn put(
             .instead(&words[..if expiry.is_some() { 5 } else { 3 }]);
     }
     // Packed at any length of the data, as a table would take more memory than most items. Unlike HSET, RESTORE keeps that.
-    let mut pack = Listpack::new();
+    let mut pack = Listpack::with_capacity(LEAST_PACKED_FIELDS + data.len());
     [
         &b"f"[..],
         itoa::Buffer::new().format(flags).as_bytes(),

@@ -12,8 +12,8 @@ use engine::shard::DbIndex;
 use engine::value::string::shared::SharedBytes;
 use std::ops::Range;
 
-/// Maximum number of requests parsed in advance. With more of them, prefetched keys would evict each other from the CPU cache.
-pub(super) const MOST: usize = 16;
+/// Maximum number of requests parsed in advance.
+pub(super) const MOST: usize = engine::shard::MOST_PREFETCHED;
 
 /// A complete request.
 pub(super) struct BatchedRequest {

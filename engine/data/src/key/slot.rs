@@ -44,27 +44,22 @@ pub fn hash_tag(key: &[u8]) -> &[u8] {
     }
 }
 
-/// True if the key has a `{`. Checks many bytes at a time, because nearly all keys have none.
+/// True if the key has a `{`. Checks eight bytes at a time, because nearly all keys have none.
 #[inline(always)]
 fn has_brace(key: &[u8]) -> bool {
-    // Without an early exit the compiler makes one vector comparison of this.
-    fn among<const N: usize>(bytes: &[u8; N]) -> bool {
-        bytes
-            .iter()
-            .fold(false, |found, byte| found | (*byte == b'{'))
+    const ONES: u64 = u64::MAX / 255;
+    // A byte that equals `{` becomes zero, and the subtraction borrows into its top bit.
+    let braces = |word: &[u8; 8]| {
+        let differing = u64::from_le_bytes(*word) ^ (ONES * u64::from(b'{'));
+        differing.wrapping_sub(ONES) & !differing & ONES << 7
+    };
+    if key.len() < 8 {
+        return key.contains(&b'{');
     }
-    match key.len() {
-        0..8 => key.contains(&b'{'),
-        len @ 8..=16 => {
-            among::<8>(&key.as_chunks().0[0]) | among::<8>(&key[len - 8..].as_chunks().0[0])
-        }
-        _ => key
-            .as_chunks::<16>()
-            .0
-            .iter()
-            .chain(key.last_chunk())
-            .any(among),
-    }
+    let words = key.as_chunks().0;
+    let last = &key[key.len() - 8..].as_chunks().0[0];
+    braces(&words[0]) | braces(last) != 0
+        || key.len() > 16 && words[1..].iter().any(|word| braces(word) != 0)
 }
 
 const SLICES: usize = 8;
@@ -166,8 +161,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_first_brace_is_found(key in proptest::collection::vec(prop_oneof![Just(b'{'), Just(b'z'), Just(b'|'), any::<u8>()], 0..40)) {
-            prop_assert_eq!(first_brace(&key), key.iter().position(|&byte| byte == b'{'));
+        fn any_brace_is_found(key in proptest::collection::vec(prop_oneof![Just(b'{'), Just(b'z'), Just(b'|'), any::<u8>()], 0..40)) {
+            prop_assert_eq!(has_brace(&key), key.contains(&b'{'));
         }
     }
 

@@ -216,7 +216,7 @@ impl Database {
         now: UnixMillis,
         touch: impl FnOnce(u32) -> u32,
     ) -> Look<'_> {
-        let Some(mut entry) = self.get_to_touch(key) else {
+        let Some(mut entry) = find_inline(&mut self.chunks, key) else {
             return Look::Missing;
         };
         if entry.expiry().is_some_and(|at| at <= now) {
@@ -772,6 +772,17 @@ impl Database {
 fn find<'a>(chunks: &'a mut [Chunk], key: Key<'_>) -> Option<EntryMut<'a>> {
     let (chunk, slot) = split(key.slot().index());
     chunks.get_mut(chunk)?.table_mut(slot)?.get_mut(key.probe())
+}
+
+/// As [`find`], for the few lookups that most commands share.
+#[inline(always)]
+fn find_inline<'a>(chunks: &'a mut [Chunk], key: Key<'_>) -> Option<EntryMut<'a>> {
+    let (chunk, slot) = split(key.slot().index());
+    chunks
+        .get_mut(chunk)?
+        .table_mut(slot)?
+        .segment_mut(key.hash())
+        .get_mut(key.probe())
 }
 
 #[inline]

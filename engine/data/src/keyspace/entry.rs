@@ -249,8 +249,12 @@ impl<'a> Entry<'a> {
     /// Returns the access clock: 24 bits of LRU time or LFU counter.
     #[inline]
     pub fn access(&self) -> u32 {
-        let bytes = self.bytes_at(ACCESS_AT, 3);
-        u32::from_le_bytes([bytes[0], bytes[1], bytes[2], 0])
+        // One load takes the clock with the byte before it.
+        u32::from_le_bytes(
+            self.bytes_at(ACCESS_AT - 1, 4)
+                .try_into()
+                .expect("four bytes"),
+        ) >> 8
     }
 
     /// Returns the snapshot epoch. While a snapshot runs, entries whose epoch differs from the database's are still to
@@ -334,6 +338,7 @@ impl<'a> Entry<'a> {
         self.header().embedded_len()
     }
 
+    #[inline]
     fn boxed_bytes(&self) -> usize {
         match self.long_string() {
             Some(string) => size_of::<LongString>() + string.allocated(),

@@ -45,26 +45,26 @@ impl SizeClass {
         }
     }
 
-    fn of_any(entry: Entry<'_>) -> Self {
-        let of_hash = |expires| {
-            if expires {
-                SizedType::ExpiringHash
-            } else {
-                SizedType::Hash
+    #[cold]
+    #[inline(never)]
+    fn of_cold(entry: Entry<'_>) -> Self {
+        let cold = entry.cold().expect("the caller has checked");
+        let kind = match cold.outline().value_type {
+            Type::String => SizedType::String,
+            Type::List => SizedType::List,
+            Type::Set => SizedType::Set,
+            Type::SortedSet => SizedType::SortedSet,
+            Type::Hash => of_hash(cold.alarm.is_some()),
+            Type::Stream | Type::Json | Type::Bloom | Type::VectorSet | Type::Suggestions => {
+                return SizeClass::new(SizedType::Other, 0);
             }
         };
-        if let Some(cold) = entry.cold() {
-            let kind = match cold.outline().value_type {
-                Type::String => SizedType::String,
-                Type::List => SizedType::List,
-                Type::Set => SizedType::Set,
-                Type::SortedSet => SizedType::SortedSet,
-                Type::Hash => of_hash(cold.alarm.is_some()),
-                Type::Stream | Type::Json | Type::Bloom | Type::VectorSet | Type::Suggestions => {
-                    return SizeClass::new(SizedType::Other, 0);
-                }
-            };
-            return SizeClass::new(kind, cold.outline().len);
+        SizeClass::new(kind, cold.outline().len)
+    }
+
+    fn of_any(entry: Entry<'_>) -> Self {
+        if entry.is_cold() {
+            return SizeClass::of_cold(entry);
         }
         match entry.value() {
             ValueRef::String(string) => SizeClass::new(SizedType::String, string.len()),
@@ -74,6 +74,13 @@ impl SizeClass {
             ValueRef::Hash(hash) => SizeClass::new(of_hash(hash.has_expiries()), hash.len()),
             _ => SizeClass::new(SizedType::Other, 0),
         }
+    }
+}
+
+fn of_hash(has_expiries: bool) -> SizedType {
+    match has_expiries {
+        true => SizedType::ExpiringHash,
+        false => SizedType::Hash,
     }
 }
 

@@ -164,6 +164,7 @@ impl<'a> Args<'a> {
     }
 
     /// The arguments from index `first` on.
+    #[inline]
     pub fn skip(&self, first: usize) -> Args<'a> {
         Args {
             spans: &self.spans[first.min(self.spans.len())..],

@@ -287,11 +287,27 @@ impl<'a> ReplyWriter<'a> {
     }
 
     fn header(&mut self, kind: u8, value: i64) {
-        if !self.is_full() {
-            append(self.out, MAX_HEADER_BYTES, |out| {
-                write_header(out, kind, value)
-            });
+        if self.is_full() {
+            return;
         }
+        // As in `bulk`, the usual case takes no call.
+        match (0..1000).contains(&value) && self.out.capacity() - self.out.len() >= MAX_HEADER_BYTES
+        {
+            true => append(
+                self.out,
+                MAX_HEADER_BYTES,
+                #[inline(always)]
+                |out| write_header(out, kind, value),
+            ),
+            false => self.any_header(kind, value),
+        }
+    }
+
+    #[inline(never)]
+    fn any_header(&mut self, kind: u8, value: i64) {
+        append(self.out, MAX_HEADER_BYTES, |out| {
+            write_header(out, kind, value)
+        });
     }
 }
 

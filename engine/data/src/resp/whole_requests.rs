@@ -61,7 +61,7 @@ impl<'a> WholeRequests<'a> {
 
     #[inline(always)]
     fn header(self, at: usize, kind: u8) -> Option<Header> {
-        let bytes = *self.input.get(at..)?.first_chunk()?;
+        let bytes = *self.input.get(at..at + 4)?.first_chunk()?;
         // In the difference to an expected line, digits become their values, and all other bytes must become zero.
         let difference =
             |line| (u32::from_le_bytes(bytes) ^ u32::from_le_bytes(line)).rotate_right(8) as usize;

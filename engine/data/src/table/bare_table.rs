@@ -50,7 +50,7 @@ impl<I: Item> BareTable<I> {
     }
 
     #[inline(always)]
-    fn segment_mut(&mut self, hash: u64) -> &mut Segment<I> {
+    pub(crate) fn segment_mut(&mut self, hash: u64) -> &mut Segment<I> {
         match self {
             BareTable::Small(segment) => segment,
             BareTable::Large(directory) => directory.segment_mut(hash),

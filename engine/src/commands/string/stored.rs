@@ -33,7 +33,7 @@ pub(super) fn reply_with_key(
     key: &[u8],
     reply: &mut ReplyWriter<'_>,
 ) -> Result<bool, CommandError> {
-    let Some(entry) = context.read(key) else {
+    let Some(entry) = context.read_inline(key) else {
         reply.null();
         return Ok(false);
     };

@@ -179,9 +179,9 @@ impl Allocated for Database {
 
 impl Database {
     /// Returns the entry of a key for changes of its size that keep its contents, and that a snapshot therefore ignores.
-    #[inline]
+    #[inline(never)]
     pub fn get_to_resize(&mut self, key: Key<'_>) -> Option<EntryMut<'_>> {
-        super::find(&mut self.chunks, key).map(|entry| self.bytes.lend(key.slot(), entry))
+        super::find_inline(&mut self.chunks, key).map(|entry| self.bytes.lend(key.slot(), entry))
     }
 
     /// Memory in bytes of tables and expiry wheels, without the entries.

@@ -12,7 +12,7 @@ pub fn parse_float(word: &[u8]) -> Option<f64> {
         // Rejects a second sign here, because the parser below would accept it.
         [b'-' | b'+', ..] => return None,
         [b'0', b'x' | b'X', digits @ ..] => parse_hexadecimal(digits)?,
-        digits => parse_decimal(digits)?,
+        digits => parse_short(digits).or_else(|| parse_decimal(digits))?,
     };
     Some(if negative { -size } else { size })
 }
@@ -34,6 +34,29 @@ pub fn parse_float_loosely(word: &[u8]) -> Option<f64> {
     })
 }
 
+/// Parses up to 15 digits with a point among them. Both they and the power of ten are exact doubles, so one division rounds correctly.
+#[inline]
+fn parse_short(text: &[u8]) -> Option<f64> {
+    if !(2..=16).contains(&text.len()) {
+        return None;
+    }
+    let mut digits = 0_i64;
+    // 0 before the point.
+    let mut divisor = 0_i64;
+    for byte in text {
+        match byte {
+            b'0'..=b'9' => {
+                digits = 10 * digits + i64::from(byte - b'0');
+                divisor *= 10;
+            }
+            b'.' if divisor == 0 => divisor = 1,
+            _ => return None,
+        }
+    }
+    Some(digits as f64 / divisor.max(1) as f64)
+}
+
+#[inline(never)]
 fn parse_decimal(digits: &[u8]) -> Option<f64> {
     let size: f64 = std::str::from_utf8(digits).ok()?.parse().ok()?;
     let is_word = digits.first().is_some_and(u8::is_ascii_alphabetic);
@@ -100,6 +123,13 @@ mod tests {
             "e1", ".", "1\0", "in",
         ] {
             assert_eq!(parse_float(text.as_bytes()), None, "{text}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn short_numbers_are_rounded_as_by_the_standard_library(text in "[0-9]{0,17}[.]?[0-9]{0,9}") {
+            proptest::prop_assert_eq!(parse_float(text.as_bytes()), text.parse().ok());
         }
     }
 }
