@@ -1,12 +1,58 @@
 //! Refuses to build an allocator that this machine can't run, and finds the commit that the server reports.
+//! Has the linker put the functions of `hot-functions.txt` side by side.
 
 use std::env;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 fn main() {
     check_page_size();
     report_commit();
+    if env::var("PROFILE").as_deref() == Ok("release") {
+        gather_hot_functions();
+    }
+}
+
+/// After each sleep the processor has to look up every page of code again. Scattered, a request's code takes about a hundred.
+fn gather_hot_functions() -> Option<()> {
+    let names = include_str!("hot-functions.txt")
+        .lines()
+        .filter(|line| !line.starts_with('#'));
+    let mut sections = String::new();
+    for (parent, name) in names.filter_map(|line| line.split_once("::")) {
+        // Each function has a section with its mangled path, in which a name follows its length.
+        sections += &format!("*(.text._*{parent}*{}{name}*)\n", name.len());
+    }
+    let script = Path::new(&env::var_os("OUT_DIR")?).join("hot.ld");
+    std::fs::write(
+        &script,
+        format!("SECTIONS {{ .text.tick : {{ {sections} }} }} INSERT BEFORE .text;"),
+    )
+    .ok()?;
+    let argument = format!("-T{}", script.display());
+    if links_with(&argument)? {
+        println!("cargo::rustc-link-arg-bins={argument}");
+    }
+    Some(())
+}
+
+/// Links an empty program as the server will be linked. GNU ld and lld accept the script; gold and mold do not.
+fn links_with(argument: &str) -> Option<bool> {
+    let source = Path::new(&env::var_os("OUT_DIR")?).join("empty.rs");
+    std::fs::write(&source, "fn main() {}").ok()?;
+    let flags = env::var("CARGO_ENCODED_RUSTFLAGS").ok()?;
+    let linker = env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}"));
+    let status = Command::new(env::var_os("RUSTC")?)
+        .arg(&source)
+        .arg("-o")
+        .arg(source.with_extension(""))
+        .args(["--target", &env::var("TARGET").ok()?])
+        .args(flags.split_terminator('\x1f'))
+        .args(linker)
+        .arg(format!("-Clink-arg={argument}"))
+        .stderr(Stdio::null())
+        .status();
+    Some(status.ok()?.success())
 }
 
 /// Fails if jemalloc is built for smaller pages than this machine has: the server would abort at its start.

@@ -32,6 +32,7 @@ use crate::sessions::users::log_in_by_certificate;
 use crate::tier::io::TierIo;
 use crate::tls::begin_handshake;
 use bursts::Bursts;
+use data::table::cell::prefetch_whole;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use listening::{Listening, pass_on_arrivals};
@@ -221,6 +222,8 @@ impl Driver {
             true => self.core.context.steady,
             false => {
                 self.times_read = counter;
+                // After a sleep the core's state has often left the caches, and a tick reads much of it.
+                prefetch_whole(self);
                 steady_now()
             }
         };

@@ -463,6 +463,7 @@ struct EventLoop<'a, T> {
 }
 
 impl<T: CoreTask> EventLoop<'_, T> {
+    #[inline(never)]
     fn drive(mut self) -> std::io::Result<()> {
         let mut wait = Wait::No;
         let mut next_release = self.now + RELEASE_PERIOD;

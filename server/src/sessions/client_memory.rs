@@ -35,6 +35,8 @@ pub struct ClientSize {
 /// Clients of one core, ordered by size class, and their total memory use.
 #[derive(Debug, Default)]
 pub struct ClientsBySize {
+    /// False until a limit is set for the first time. No client is measured meanwhile.
+    is_kept: bool,
     total: usize,
     by_class: OrderedSet<(Class, u64)>,
 }
@@ -136,8 +138,22 @@ impl CoreSessions {
             .publish(context.me(), &self.by_size);
     }
 
-    /// Measures the memory use of `connection` after activity on it.
+    /// Measures the memory use of `connection` after activity on it, if a limit depends on that.
+    #[inline]
     pub(crate) fn measure_memory(&mut self, context: &CoreContext, connection: &mut Connection) {
+        if self.by_size.is_kept {
+            self.update_size(context, connection);
+        }
+    }
+
+    fn measure_client(&mut self, context: &mut CoreContext, conn: ConnId) {
+        if let Some(mut connection) = context.connections.take(conn) {
+            self.update_size(context, &mut connection);
+            context.connections.put(connection);
+        }
+    }
+
+    fn update_size(&mut self, context: &CoreContext, connection: &mut Connection) {
         let bytes = connection.memory();
         let class = class(connection, bytes);
         let buffers = BufferSizes::of(connection);
@@ -155,13 +171,27 @@ impl CoreSessions {
 
 impl ServerCore {
     /// Closes clients, the largest first, while their total memory use exceeds `maxmemory-clients`.
+    #[inline]
     pub(crate) fn limit_clients(&mut self) {
+        let memory = &self.context.settings.memory;
+        if self.sessions.by_size.is_kept
+            || memory.maxmemory.bytes() > 0
+            || memory.maxmemory_clients.of(0) > 0
+        {
+            self.apply_client_limit();
+        }
+    }
+
+    fn apply_client_limit(&mut self) {
         let context = &mut self.context;
-        for conn in &context.outgoing.dirty {
-            if let Some(mut connection) = context.connections.take(*conn) {
-                self.sessions.measure_memory(context, &mut connection);
-                context.connections.put(connection);
+        if !std::mem::replace(&mut self.sessions.by_size.is_kept, true) {
+            for conn in Vec::from_iter(context.connections.iter().map(|client| client.conn)) {
+                self.sessions.measure_client(context, conn);
             }
+        }
+        for place in 0..context.outgoing.dirty.len() {
+            let conn = context.outgoing.dirty[place];
+            self.sessions.measure_client(context, conn);
         }
         let client_sizes = &context.process.client_sizes;
         client_sizes.publish(context.engine.me(), &self.sessions.by_size);
