@@ -6,6 +6,7 @@
 //!
 //! Invariant: no message with a later position than a change was looked up before the change was entered.
 
+use super::patterns::Patterns;
 use super::{Kind, Scope};
 use engine::effect::message::{Audience, MessagePosition};
 use engine::key::glob::{self, Case};
@@ -134,10 +135,16 @@ struct Names {
     listeners: HashMap<Name, Listeners, foldhash::fast::RandomState>,
     /// Number of names that have subscribers, and not only recent changes.
     subscribed: usize,
+    /// The names of `listeners`, if they are patterns.
+    patterns: Patterns,
 }
 
 impl Names {
-    fn edit(&mut self, name: &Name, edit: impl FnOnce(&mut Listeners)) {
+    fn edit(&mut self, change: &Change, edit: impl FnOnce(&mut Listeners)) {
+        let name = &change.name;
+        if change.kind == Kind::Pattern {
+            self.patterns.insert(name);
+        }
         let listeners = self.listeners.entry(name.clone()).or_default();
         if !listeners.cores.is_empty() {
             self.subscribed -= 1;
@@ -147,6 +154,7 @@ impl Names {
             self.subscribed += 1;
         } else if listeners.recent.is_empty() {
             self.listeners.remove(name);
+            self.patterns.remove(name);
         }
     }
 }
@@ -168,9 +176,8 @@ impl Directory {
     pub(super) fn change_at_once(&self, core: ShardId, changes: &[Change]) {
         self.by_kind.write(|by_kind| {
             for change in changes {
-                by_kind[change.kind as usize].edit(&change.name, |listeners| {
-                    listeners.change(core, change.added)
-                });
+                by_kind[change.kind as usize]
+                    .edit(change, |listeners| listeners.change(core, change.added));
             }
         });
     }
@@ -194,7 +201,7 @@ impl Directory {
         };
         self.by_kind.write(|by_kind| {
             for change in changes {
-                by_kind[change.kind as usize].edit(&change.name, |listeners| {
+                by_kind[change.kind as usize].edit(change, |listeners| {
                     enter(listeners, core, change.added);
                     if let Some(former) = former {
                         enter(listeners, former, -change.added);
@@ -213,7 +220,7 @@ impl Directory {
                         && recent.added == change.added
                         && recent.start.fixed() == Some(position)
                 };
-                by_kind[change.kind as usize].edit(&change.name, |Listeners { recent, .. }| {
+                by_kind[change.kind as usize].edit(change, |Listeners { recent, .. }| {
                     let index = recent.iter().position(is_settled);
                     recent.remove(index.expect("a change is settled once"));
                     if recent.is_empty() {
@@ -253,9 +260,10 @@ impl Directory {
                 listeners.add_to(&mut audience, position);
             }
             if scope == Scope::Global {
-                for (pattern, listeners) in &by_kind[Kind::Pattern as usize].listeners {
+                let names = &by_kind[Kind::Pattern as usize];
+                for pattern in names.patterns.candidates(channel) {
                     if glob::matches(pattern, channel, Case::Exact) {
-                        listeners.add_to(&mut audience, position);
+                        names.listeners[pattern].add_to(&mut audience, position);
                         // With a clone, all publishers would write to the pattern's count of references.
                         audience.patterns.push(Name::from(&pattern[..]));
                     }

@@ -20,6 +20,7 @@ pub mod directory;
 pub(crate) mod gates;
 pub(crate) mod listening;
 mod notices;
+mod patterns;
 pub(crate) mod progress;
 pub(crate) mod queue;
 pub(crate) mod remote;
