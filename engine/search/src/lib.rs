@@ -39,7 +39,7 @@ pub use budget::Budget;
 pub use error::Error;
 pub use expression::AttributeFilter;
 pub use filter::Scorer;
-pub use index::{Garbage, Store, Write};
+pub use index::{Counts, Garbage, Store, Write};
 pub use plan::{Plan, Request};
 pub use run::{Content, Cursors, Fetch, Next, Query, Readiness, Slots, Source, Task};
 pub use settings::Settings;

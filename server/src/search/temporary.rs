@@ -62,12 +62,11 @@ pub(super) fn check_lifetimes(core: &mut ServerCore) {
     state
         .last_uses
         .retain(|serial, _| catalog.get(*serial).is_some());
-    if catalog.all().any(|index| index.ended_at.is_some()) {
+    if catalog.temporary().any(|index| index.ended_at.is_some()) {
         state.wake();
     }
-    let is_living =
-        |index: &&Arc<Index>| index.definition.lifetime_ms.is_some() && index.ended_at.is_none();
-    let living: Arc<[_]> = catalog.all().filter(is_living).cloned().collect();
+    let is_living = |index: &&Arc<Index>| index.ended_at.is_none();
+    let living: Arc<[_]> = catalog.temporary().filter(is_living).cloned().collect();
     if living.is_empty() {
         return;
     }

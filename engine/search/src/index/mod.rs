@@ -80,16 +80,43 @@ struct Parts {
     /// The parts that may have vectors to link.
     linking: OrderedSet<Serial>,
     bytes: usize,
+    counts: Counts,
     scratch: Scratch,
     /// The storage of parts that have lost their last document.
     emptied: Garbage,
 }
 
+/// Figures of one index or of several.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
+    /// Indexed documents.
+    pub documents: u64,
+    /// Writes that could not be indexed.
+    pub failures: u64,
+    /// Vectors that wait for their links.
+    pub unlinked: u64,
+}
+
+impl Counts {
+    fn add(&mut self, part: &Part) {
+        self.documents += part.documents.len() as u64;
+        self.failures += part.failures.count;
+        self.unlinked += part.unlinked() as u64;
+    }
+
+    fn remove(&mut self, part: &Part) {
+        self.documents -= part.documents.len() as u64;
+        self.failures -= part.failures.count;
+        self.unlinked -= part.unlinked() as u64;
+    }
+}
+
 impl Parts {
-    /// The only way to change a part, so that `bytes` and `linking` stay true. It gets new fields first.
+    /// The only way to change a part, so that `bytes`, `counts` and `linking` stay true. It gets new fields first.
     fn change(&mut self, index: &Index, change: impl FnOnce(&mut Part, &mut Scratch)) {
         let part = self.all.entry(index.serial).or_default();
         self.bytes -= part.bytes();
+        self.counts.remove(part);
         part.add_fields(&index.definition);
         change(part, &mut self.scratch);
         if part.documents.len() == 0 && part.bytes() > 0 {
@@ -99,6 +126,7 @@ impl Parts {
                 .extend(Some(storage).filter(|it| it.bytes() > LARGE_VALUE));
         }
         self.bytes += part.bytes();
+        self.counts.add(part);
         match part.unlinked() {
             0 => self.linking.remove(&index.serial),
             _ => self.linking.insert(index.serial),
@@ -191,13 +219,11 @@ impl Store {
                     self.scans.remove(&serial);
                     self.uses.remove(&serial);
                     self.parts.linking.remove(&serial);
-                    garbage.0.extend(
-                        self.parts
-                            .all
-                            .remove(&serial)
-                            .map(|it| *it)
-                            .inspect(|it| self.parts.bytes -= it.bytes()),
-                    );
+                    if let Some(part) = self.parts.all.remove(&serial) {
+                        self.parts.bytes -= part.bytes();
+                        self.parts.counts.remove(&part);
+                        garbage.0.push(*part);
+                    }
                 }
             }
         }
@@ -284,14 +310,9 @@ impl Store {
             .max(self.part(serial).map_or(0, |it| it.documents.written))
     }
 
-    /// Numbers of documents, failed writes, and vectors that wait for their links, in all indexes.
-    pub fn counts(&self) -> [u64; 3] {
-        let sum = |count: fn(&Part) -> u64| self.parts.all.values().map(|it| count(it)).sum();
-        [
-            sum(|it| it.documents.len() as u64),
-            sum(|it| it.failures.count),
-            sum(|it| it.unlinked() as u64),
-        ]
+    /// The figures of all indexes.
+    pub fn counts(&self) -> Counts {
+        self.parts.counts
     }
 
     /// True if a scan is unfinished, or [`Store::link_some`] has work.

@@ -91,6 +91,8 @@ pub struct Catalog {
     prefixes: OrderedMap<Arc<[u8]>, Arc<Vec<Arc<Index>>>>,
     /// Lengths that a prefix may have.
     lengths: OrderedSet<usize>,
+    /// The indexes with a lifetime.
+    temporary: OrderedSet<Serial>,
     last: Serial,
     version: Version,
 }
@@ -99,6 +101,13 @@ impl Catalog {
     /// True if there is no index.
     pub fn is_empty(&self) -> bool {
         self.indexes.is_empty()
+    }
+
+    /// The indexes with a lifetime, also those that have ended.
+    pub fn temporary(&self) -> impl Iterator<Item = &Arc<Index>> {
+        self.temporary
+            .iter()
+            .filter_map(|serial| self.indexes.get(serial))
     }
 
     /// The version of the definitions.
@@ -221,6 +230,9 @@ impl Catalog {
             self.lengths.insert(prefix.len());
             Arc::make_mut(self.prefixes.entry(prefix[..].into()).or_default()).push(index.clone());
         }
+        if index.definition.lifetime_ms.is_some() {
+            self.temporary.insert(index.serial);
+        }
         self.indexes.insert(index.serial, index);
     }
 
@@ -228,6 +240,7 @@ impl Catalog {
         let Some(index) = self.indexes.remove(&serial) else {
             return;
         };
+        self.temporary.remove(&serial);
         self.names.retain(|_, named| *named != serial);
         for prefix in &index.definition.prefixes {
             if let Some(indexes) = self.prefixes.get_mut(&prefix[..]) {

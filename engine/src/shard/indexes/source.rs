@@ -269,7 +269,11 @@ impl Shard {
     pub fn index_figures(&self) -> Figures {
         let mut sum = Figures::default();
         for (store, partition) in self.indexes.stores().iter().zip((0..).map(Partition)) {
-            let [documents, failures, unlinked] = store.counts();
+            let search::Counts {
+                documents,
+                failures,
+                unlinked,
+            } = store.counts();
             let left: f64 = store
                 .scans
                 .values()
