@@ -8,9 +8,11 @@ const BARS: f64 = 480.0;
 const HEAD: usize = 72;
 const BAR: usize = 11;
 const GAP: usize = 9;
-const COLOURS: [&str; 4] = ["#8cc5e3", "#2f86b8", "#16405e", "#d9922e"];
+const COLOURS: [&str; 6] = [
+    "#8cc5e3", "#2f86b8", "#16405e", "#d9922e", "#6a9f58", "#c0392b",
+];
 
-/// Ratios of several servers to one reference.
+/// Figures of several servers, in units of one reference.
 pub struct Chart {
     /// The heading.
     pub title: String,

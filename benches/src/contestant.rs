@@ -14,6 +14,10 @@ enum Dialect {
     Redis,
     /// Those of Redis, and `--shards`.
     Darter,
+    /// Those of memcached, whose protocol it also speaks.
+    Memcached,
+    /// Only its given arguments, in which `{host}` and `{port}` stand for the address.
+    Own,
 }
 
 /// A server program to measure.
@@ -40,7 +44,11 @@ impl Contestant {
             path: path.canonicalize().unwrap_or_else(|_| path.to_owned()),
             more: more.iter().map(|word| (*word).to_owned()).collect(),
             launcher: Vec::new(),
-            dialect: if file.starts_with("darter") {
+            dialect: if file.starts_with("memcached") {
+                Dialect::Memcached
+            } else if more.iter().any(|word| word.contains("{port}")) {
+                Dialect::Own
+            } else if file.starts_with("darter") {
                 Dialect::Darter
             } else {
                 Dialect::Redis
@@ -68,6 +76,11 @@ impl Contestant {
         self.dialect == Dialect::Darter
     }
 
+    /// True if it speaks memcached's protocol instead of Redis's.
+    pub fn is_memcached(&self) -> bool {
+        self.dialect == Dialect::Memcached
+    }
+
     /// Command that serves at `address`, without persistence.
     pub fn command(&self, address: SocketAddrV4, shards: u16) -> Command {
         let mut command = Command::new(&self.path);
@@ -75,22 +88,27 @@ impl Contestant {
             command = Command::new(launcher);
             command.args(arguments).arg(&self.path);
         }
-        command.args([
-            "--bind",
-            &address.ip().to_string(),
-            "--port",
-            &address.port().to_string(),
-            "--save",
-            "",
-            "--appendonly",
-            "no",
-            "--enable-debug-command",
-            "local",
-        ]);
+        let host = address.ip().to_string();
+        let port = address.port().to_string();
+        match self.dialect {
+            Dialect::Redis | Dialect::Darter => {
+                command.args(["--bind", &host, "--port", &port, "--save", ""]);
+                command.args(["--appendonly", "no", "--enable-debug-command", "local"]);
+            }
+            Dialect::Memcached => {
+                command.args(["-l", &host, "-p", &port, "-t", &shards.to_string()]);
+                command.args(["-m", "8000", "-u", "nobody"]);
+            }
+            Dialect::Own => {}
+        }
         if self.has_shards() {
             command.args(["--shards", &shards.to_string()]);
         }
-        command.args(&self.more);
+        command.args(
+            self.more
+                .iter()
+                .map(|word| word.replace("{host}", &host).replace("{port}", &port)),
+        );
         command
     }
 }

@@ -78,7 +78,7 @@ impl Running {
             log,
             folder,
         };
-        running.await_answer()?;
+        running.await_answer(contestant)?;
         Ok(running)
     }
 
@@ -112,7 +112,7 @@ impl Running {
         Client::connect(self.address)
     }
 
-    fn await_answer(&mut self) -> Result<(), Failure> {
+    fn await_answer(&mut self, contestant: &Contestant) -> Result<(), Failure> {
         let patience = Instant::now() + TIME_TO_START;
         while Instant::now() < patience {
             if let Some(status) = self.child.try_wait()? {
@@ -123,10 +123,9 @@ impl Running {
                 )
                 .into());
             }
-            if self
-                .connect()
-                .and_then(|mut client| client.ask(&[b"PING"]))
-                .is_ok_and(|reply| reply == b"PONG")
+            if let Ok(mut client) = self.connect()
+                && (contestant.is_memcached()
+                    || client.ask(&[b"PING"]).is_ok_and(|reply| reply == b"PONG"))
             {
                 return Ok(());
             }

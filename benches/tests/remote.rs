@@ -85,6 +85,18 @@ fn the_common_path_has_a_limit_and_latencies() {
 }
 
 #[test]
+#[ignore = "starts servers"]
+fn rates_include_memcached_and_a_server_with_its_own_flags() {
+    let mut command = load("--scenario rates --seconds 0.02 --server memcached=memcached");
+    let text = output(command.args(["--server", "own=redis-server --bind {host} --port {port}"]));
+    let rates = figures(&text, "GET, 128 at a time");
+    assert!(
+        rates.len() == 3 && rates.iter().all(|rate| *rate > 0.0),
+        "{text}"
+    );
+}
+
+#[test]
 #[ignore = "creates network namespaces"]
 fn scenarios_without_their_tools_are_counted() {
     let text =

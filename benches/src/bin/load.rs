@@ -102,11 +102,12 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Options, Failure> {
     if plan.contestants.is_empty() {
         plan.contestants.push(our_own()?);
     }
-    // The reference comes last, unless a given server has its name.
-    if !plan
-        .contestants
-        .iter()
-        .any(|contestant| contestant.name == "redis")
+    // The reference comes last, unless a given server has its name. Rates need none.
+    if scenarios != [Scenario::Rates]
+        && !plan
+            .contestants
+            .iter()
+            .any(|contestant| contestant.name == "redis")
     {
         plan.contestants
             .push(Contestant::new("redis", Path::new("redis-server"), &[]));

@@ -21,6 +21,7 @@ mod moves;
 mod mset;
 mod plain;
 mod pubsub;
+mod rates;
 mod release;
 mod replication;
 mod scripts;
@@ -69,7 +70,7 @@ pub struct Plan {
     pub io_threads: Option<usize>,
     /// Number of processors that are reserved for a server with remote clients; None if both share all processors.
     pub processors: Option<usize>,
-    /// File into which the scenarios `applications`, `light`, `latency` and `sizing` draw their results.
+    /// File into which the scenarios `rates`, `applications`, `light`, `latency` and `sizing` draw their results.
     pub chart: Option<std::path::PathBuf>,
 }
 
@@ -111,6 +112,8 @@ pub enum Scenario {
     Latency,
     /// One shard on processor 0, with the client on processor 1.
     Throughput,
+    /// Highest rates of GET and SET on one processor, for any cache.
+    Rates,
     /// One client and one server that share two processors.
     Beside,
     /// The same with all tests and default options of redis-benchmark.
@@ -173,7 +176,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 43] = [
+    pub const ALL: [Scenario; 44] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
@@ -188,6 +191,7 @@ impl Scenario {
         Scenario::Limit,
         Scenario::Latency,
         Scenario::Throughput,
+        Scenario::Rates,
         Scenario::Beside,
         Scenario::Defaults,
         Scenario::Shards,
@@ -236,6 +240,7 @@ impl Scenario {
             Scenario::Limit => "limit",
             Scenario::Latency => "latency",
             Scenario::Throughput => "throughput",
+            Scenario::Rates => "rates",
             Scenario::Beside => "beside",
             Scenario::Defaults => "defaults",
             Scenario::Shards => "shards",
@@ -288,6 +293,7 @@ impl Scenario {
             Scenario::Limit => applications::run_limit(plan),
             Scenario::Latency => applications::run_latency(plan),
             Scenario::Throughput => throughput::run(plan),
+            Scenario::Rates => rates::run(plan),
             Scenario::Beside => beside::run(plan),
             Scenario::Defaults => defaults::run(plan),
             Scenario::Shards => shards::run(plan),
