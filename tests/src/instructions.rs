@@ -3,9 +3,10 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::real::Scene;
+use crate::real::{Scene, Server, binary};
 
 /// Variable with the path of the tool's log. It is set for a test that runs under the tool.
 const LOG: &str = "INSTRUCTIONS_LOG";
@@ -25,23 +26,65 @@ pub fn with_counter(test: &str, work: impl FnOnce(&dyn Fn() -> u64)) {
     let Some(log) = std::env::var_os(LOG) else {
         return run_under_tool(test);
     };
-    let log = fs::read_to_string(log).expect("the tool has a log");
-    let address = log
-        .lines()
-        .find_map(|it| it.strip_prefix("counter ")?.parse().ok());
-    let address = address.expect("the tool has logged its counter");
-    let memory = File::open("/proc/self/mem").expect("a process can read its memory");
-    work(&|| {
-        let mut bytes = [0; 8];
-        memory
-            .read_exact_at(&mut bytes, address)
-            .expect("the counter is mapped");
-        u64::from_le_bytes(bytes)
-    });
+    let counter = Counter::open(log.as_ref(), "/proc/self");
+    work(&|| counter.read());
 }
 
-fn run_under_tool(test: &str) {
-    let scene = Scene::new(test);
+/// The counter of a process that runs under the tool.
+pub struct Counter {
+    memory: File,
+    address: u64,
+}
+
+impl Counter {
+    fn open(log: &Path, proc_directory: &str) -> Self {
+        let log = fs::read_to_string(log).expect("the tool has a log");
+        let address = log
+            .lines()
+            .find_map(|line| line.strip_prefix("counter ")?.parse().ok());
+        Counter {
+            memory: File::open(format!("{proc_directory}/mem"))
+                .expect("a process can read its own memory and that of its child"),
+            address: address.expect("the tool has logged its counter"),
+        }
+    }
+
+    /// The instructions so far.
+    ///
+    /// # Panics
+    /// If the process has ended.
+    pub fn read(&self) -> u64 {
+        let mut bytes = [0; 8];
+        self.memory
+            .read_exact_at(&mut bytes, self.address)
+            .expect("the counter is mapped");
+        u64::from_le_bytes(bytes)
+    }
+}
+
+/// Starts a server with one core under the tool, whose files go into `scene`.
+///
+/// # Panics
+/// As [`with_counter`].
+pub fn counted_server(scene: &Scene, options: &[&str]) -> (Server, Counter) {
+    let mut command = tool(scene);
+    command.arg(binary());
+    // Valgrind emulates neither io_uring nor a changed title.
+    let server = Server::by(
+        command,
+        1,
+        &[
+            &["--io-backend", "epoll", "--set-proc-title", "no"],
+            options,
+        ]
+        .concat(),
+    );
+    let counter = Counter::open(scene.path("log").as_ref(), &server.proc_directory());
+    (server, counter)
+}
+
+/// Builds the tool. The program to run is the next argument.
+fn tool(scene: &Scene) -> Command {
     fs::write(scene.path("count.c"), include_str!("instructions.c")).expect("there is room");
     let built = Command::new("sh")
         .args(["-c", BUILD])
@@ -51,16 +94,22 @@ fn run_under_tool(test: &str) {
         built.is_ok_and(|it| it.success()),
         "this needs valgrind, pkg-config and cc"
     );
-    let run = Command::new(scene.path("count"))
-        .args([
-            "--tool=count",
-            "--vgdb=no",
-            &format!("--log-file={}", scene.path("log")),
-        ])
+    let mut command = Command::new(scene.path("count"));
+    command.args([
+        "--tool=count",
+        "--vgdb=no",
+        &format!("--log-file={}", scene.path("log")),
+    ]);
+    // The program `valgrind` would set this, but starts only the tools in its own folder.
+    command.env("VALGRIND_LAUNCHER", "valgrind");
+    command
+}
+
+fn run_under_tool(test: &str) {
+    let scene = Scene::new(test);
+    let run = tool(&scene)
         .arg(std::env::current_exe().expect("the test has a path"))
         .args(["--ignored", "--nocapture", test])
-        // The program `valgrind` would set this, but starts only the tools in its own folder.
-        .env("VALGRIND_LAUNCHER", "valgrind")
         .env(LOG, scene.path("log"))
         .stderr(Stdio::inherit())
         .output();

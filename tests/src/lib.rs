@@ -7,6 +7,7 @@ pub mod hand_driven;
 pub mod instructions;
 pub mod memory_tier;
 pub mod real;
+pub mod sample_calls;
 pub mod seeds;
 pub mod simulated_server;
 pub mod simulation;

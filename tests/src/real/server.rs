@@ -151,6 +151,11 @@ impl Server {
         self.address
     }
 
+    /// The server's directory in /proc.
+    pub fn proc_directory(&self) -> String {
+        format!("/proc/{}", self.process.id())
+    }
+
     /// Resident memory in bytes.
     ///
     /// # Panics

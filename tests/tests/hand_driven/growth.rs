@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
 use darter_tests::instructions::with_counter;
+use darter_tests::sample_calls::{repeatable_commands, sample_call};
 use engine::command::args::OwnedArgs;
-use engine::command::spec::{Argument, ArgumentKind, Run};
+use engine::command::spec::{Argument, ArgumentKind};
 use engine::command::table::{CommandId, table};
 use engine::effect::stream::encode;
 
@@ -56,17 +57,6 @@ const WITHOUT_CASE: &[&str] = &[
     "module|load", "module|loadex", "forward",
 ];
 
-/// Commands that can't be repeated in a pipeline.
-#[rustfmt::skip]
-const WITHOUT_PIPELINE: &[&str] = &[
-    // These end the connection, or change what it is.
-    "quit", "shutdown", "sync", "psync", "monitor",
-    // These need another server, or wait.
-    "replicaof", "slaveof", "migrate", "wait", "client|pause",
-    // The work of these is fixed and long, or done by a thread.
-    "save", "bgsave", "bgrewriteaof", "pfselftest", "memory|malloc-stats", "memory|purge",
-];
-
 struct Case {
     setup: String,
     measured: String,
@@ -101,34 +91,10 @@ fn written_cases() -> Vec<Case> {
     cases
 }
 
-/// The required arguments, with 1 for each value. Adds the names of the keys to `keys`.
-fn sample(arguments: &[Argument], keys: &mut Vec<String>) -> String {
-    let words = |argument: &Argument| {
-        let value = match argument.kind {
-            ArgumentKind::Key(_) => {
-                keys.push(format!("{}#", argument.name));
-                keys[keys.len() - 1].clone()
-            }
-            ArgumentKind::PureToken => String::new(),
-            ArgumentKind::OneOf(choices) => sample(&choices[..1], keys),
-            ArgumentKind::Block(parts) => sample(parts, keys),
-            _ if argument.name == "path" => "$".to_owned(),
-            _ => "1".to_owned(),
-        };
-        format!(" {} {value}", argument.token)
-    };
-    arguments
-        .iter()
-        .filter(|it| !it.optional)
-        .map(words)
-        .collect()
-}
-
 /// A pipeline of the command, on keys of its type.
 fn pipeline_of(id: CommandId) -> Case {
     let (docs, mut keys) = (&table().row(id).docs, Vec::new());
-    let command =
-        table().full_name(id).to_string().replace('|', " ") + &sample(docs.arguments, &mut keys);
+    let command = sample_call(id, &mut keys);
     let create = match docs.group {
         "string" | "bitmap" | "generic" => "<SET @ 1;>",
         "list" => "<RPUSH @ 1;>",
@@ -149,16 +115,7 @@ fn pipeline_of(id: CommandId) -> Case {
 }
 
 fn pipelines() -> Vec<Case> {
-    server::commands::register();
-    let has_pipeline = |id: &CommandId| {
-        !matches!(table().row(*id).run, Run::Container)
-            && !WITHOUT_PIPELINE.contains(&table().full_name(*id).to_string().as_str())
-    };
-    table()
-        .ids()
-        .filter(has_pipeline)
-        .map(pipeline_of)
-        .collect()
+    repeatable_commands().map(pipeline_of).collect()
 }
 
 fn commands(pattern: &str, size: usize) -> Vec<OwnedArgs> {

@@ -89,3 +89,40 @@ fn replies_of_other_cores_leave_no_deadline_behind() {
     assert_eq!(server.ask(client, "SET a 1"), "+OK\r\n");
     assert_eq!(server.next_wake(0), planned);
 }
+
+#[test]
+fn dormant_clients_are_counted_found_and_timed_out() {
+    let mut server = HandDriven::new(2, Settings::default());
+    let [operator, silent, waiter, subscriber] = [(); 4].map(|()| server.connect());
+    let id = server.ask(waiter, "CLIENT ID");
+    server.ask(waiter, "BLPOP jobs 0");
+    server.ask(subscriber, "SUBSCRIBE news");
+    let pass_seconds = |server: &mut HandDriven, seconds: usize| {
+        for _ in 0..10 * seconds {
+            server.pass(100);
+            server.ask(operator, "PING");
+        }
+    };
+    pass_seconds(&mut server, 5);
+    let info = server.ask(operator, "INFO clients");
+    assert!(
+        info.contains("\nblocked_clients:1\r") && info.contains("pubsub_clients:1\r"),
+        "{info}"
+    );
+    server.ask(operator, "CONFIG SET timeout 7");
+    pass_seconds(&mut server, 1);
+    assert!(server.is_open(silent));
+    pass_seconds(&mut server, 2);
+    assert!(!server.is_open(silent) && server.is_open(waiter) && server.is_open(subscriber));
+    assert_eq!(
+        server.ask(operator, &format!("CLIENT UNBLOCK {}", id[1..].trim())),
+        ":1\r\n"
+    );
+    assert!(
+        server
+            .ask(operator, "INFO clients")
+            .contains("\nblocked_clients:0\r")
+    );
+    pass_seconds(&mut server, 8);
+    assert!(!server.is_open(waiter) && server.is_open(subscriber));
+}

@@ -30,6 +30,8 @@ mod http;
 mod job_queues;
 mod json_and_bloom;
 mod json_sources;
+mod large_data;
+mod large_state;
 mod lua_library;
 mod memory;
 mod messages;
