@@ -1,8 +1,9 @@
 //! No command of the table, and no idle second, takes more instructions on a server with ten times the clients, channels,
 //! patterns, users, waiters, scripts, databases and indexes.
 
+use std::fs;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use darter_tests::instructions::{Counter, counted_server};
 use darter_tests::real::crowd::{ask, connect, flush};
@@ -92,11 +93,30 @@ impl Crowded {
         }
     }
 
+    /// The instructions so far, once all threads sleep. A reply leaves before its tick has ended, and the rest of the tick
+    /// would count for one run or the next by chance.
+    fn count_at_rest(&self) -> u64 {
+        let threads = format!("{}/task", self.server.proc_directory());
+        let deadline = Instant::now() + Duration::from_secs(30);
+        loop {
+            let count = self.counter.read();
+            let is_running = fs::read_dir(&threads).unwrap().flatten().any(|thread| {
+                fs::read_to_string(thread.path().join("stat"))
+                    .is_ok_and(|stat| stat.contains(") R "))
+            });
+            if !is_running && count == self.counter.read() {
+                return count;
+            }
+            assert!(Instant::now() < deadline, "the server does not sleep");
+            sleep(Duration::from_micros(100));
+        }
+    }
+
     fn instructions(&self, mut work: impl FnMut()) -> u64 {
         let run = |_| {
-            let before = self.counter.read();
+            let before = self.count_at_rest();
             work();
-            self.counter.read() - before
+            self.count_at_rest() - before
         };
         (0..RUNS).map(run).min().unwrap()
     }
