@@ -483,15 +483,9 @@ impl ServerCore {
             batch.clear();
             let mut behind = parse_ahead(&self.context, connection, &input[at..], &mut batch);
             let has_large = connection.input.large.is_some() && batch.len() > 0;
-            if has_large {
-                self.sessions.last_large_argument = Some(self.context.steady);
-                let end = batch.bytes_of(1);
-                let size = connection.input.of_large(LargeArguments::received);
-                connection.output.expectation.raise(size);
-                if let Err(error) = add_large(&mut connection.input, &mut batch, end) {
-                    batch.clear();
-                    behind = Behind::Broken(error);
-                }
+            if has_large && let Err(error) = self.complete_large(connection, &mut batch) {
+                batch.clear();
+                behind = Behind::Broken(error);
             }
             let (parsed, later) = input[at..].split_at(batch.bytes_of(batch.len()));
             let held = self.run_batch(connection, &mut batch, parsed, later.len());
@@ -500,12 +494,8 @@ impl ServerCore {
             let requests = batch.requests()[..ran]
                 .iter()
                 .map(|request| batch.args(request, parsed));
-            note_requests(
-                &self.context,
-                connection,
-                if has_large { usize::MAX } else { done - at },
-                requests,
-            );
+            let size = if has_large { usize::MAX } else { done - at };
+            note_requests(&self.context, connection, size, requests);
             batch.release_words();
             at = done;
             if let Some(ran) = held {
@@ -539,6 +529,19 @@ impl ServerCore {
         self.sessions.batch = batch;
         let (used, need) = (at, needed);
         Served { used, need }
+    }
+
+    /// Gives the first request of `batch` its large arguments, which were received into buffers of their own.
+    fn complete_large(
+        &mut self,
+        connection: &mut Connection,
+        batch: &mut Batch,
+    ) -> Result<(), ProtocolError> {
+        self.sessions.last_large_argument = Some(self.context.steady);
+        let end = batch.bytes_of(1);
+        let size = connection.input.of_large(LargeArguments::received);
+        connection.output.expectation.raise(size);
+        add_large(&mut connection.input, batch, end)
     }
 
     /// Runs the requests of a batch, which `later` bytes of input follow. If the next request has to wait, returns the number of
