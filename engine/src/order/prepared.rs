@@ -93,7 +93,9 @@ impl Core {
                 key: FirstKey::Elsewhere(slot),
             };
         }
-        let key = Key::in_slot(word, slot, self.shard_ref().seed());
+        let shard = self.shard_ref();
+        shard.database(db).prefetch_table(slot);
+        let key = Key::in_slot(word, slot, shard.seed());
         Prepared {
             command,
             key: FirstKey::Here(KnownKey::new(key, db, 0)),

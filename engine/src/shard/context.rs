@@ -577,7 +577,8 @@ impl<'a> ShardContext<'a> {
     }
 
     /// The string at `key` for changes in place. Errors: WRONGTYPE.
-    pub fn edit_string<'s>(
+    #[inline]
+pub fn edit_string<'s>(
         &'s mut self,
         key: &'s [u8],
     ) -> Result<Option<StringGuard<'s>>, CommandError> {

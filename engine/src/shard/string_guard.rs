@@ -30,7 +30,8 @@ impl<'s> StringGuard<'s> {
     ///
     /// # Safety
     /// `handle` is that of `key` in `db` of `shard`, and no key has come or gone since it was taken.
-    pub(super) unsafe fn new(
+    #[inline]
+pub(super) unsafe fn new(
         shard: &'s mut Shard,
         db: DbIndex,
         key: Key<'s>,
@@ -46,20 +47,22 @@ impl<'s> StringGuard<'s> {
         matches!(guard.entry().value(), ValueRef::String(_)).then_some(guard)
     }
 
-    fn entry(&self) -> Entry<'_> {
+    #[inline]
+fn entry(&self) -> Entry<'_> {
         // SAFETY: see the invariant of `handle`; `self` is borrowed, and the entry is only read.
         unsafe { self.handle.entry() }
     }
 
-    fn entry_mut(&mut self) -> EntryMut<'_> {
+    #[inline]
+fn entry_mut(&mut self) -> EntryMut<'_> {
         self.changed = true;
         // SAFETY: see the invariant of `handle`; `self` is borrowed exclusively.
         unsafe { self.handle.entry_mut() }
     }
 
     /// The string.
-    #[inline]
-    pub fn get(&self) -> StringRef<'_> {
+    #[inline(always)]
+pub fn get(&self) -> StringRef<'_> {
         match self.entry().value() {
             ValueRef::String(string) => string,
             _ => unreachable!("the value of a string guard is a string"),

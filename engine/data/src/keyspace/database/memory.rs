@@ -58,8 +58,8 @@ impl Sums {
         self.count(slot, SizeClass::of(entry), -1);
     }
 
-    #[inline]
-    fn count(&mut self, slot: Slot, class: SizeClass, by: isize) {
+    #[inline(always)]
+fn count(&mut self, slot: Slot, class: SizeClass, by: isize) {
         self.sizes.change(class, by);
         self.sizes_by_partition.at_slot(slot).change(class, by);
     }
@@ -144,8 +144,8 @@ impl ByteCount {
     }
 
     /// Lends an entry of this database for changes of its size.
-    #[inline]
-    pub(super) fn lend<'a>(&mut self, slot: Slot, mut entry: EntryMut<'a>) -> EntryMut<'a> {
+    #[inline(always)]
+pub(super) fn lend<'a>(&mut self, slot: Slot, mut entry: EntryMut<'a>) -> EntryMut<'a> {
         let handle = entry.reborrow().handle();
         if self
             .borrowed

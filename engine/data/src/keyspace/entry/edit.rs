@@ -108,7 +108,8 @@ impl<'a> EntryMut<'a> {
     }
 
     /// Returns the access clock (24 bits).
-    pub fn access(&self) -> u32 {
+    #[inline]
+pub fn access(&self) -> u32 {
         self.entry().access()
     }
 
