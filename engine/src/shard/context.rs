@@ -578,7 +578,7 @@ impl<'a> ShardContext<'a> {
 
     /// The string at `key` for changes in place. Errors: WRONGTYPE.
     #[inline]
-pub fn edit_string<'s>(
+    pub fn edit_string<'s>(
         &'s mut self,
         key: &'s [u8],
     ) -> Result<Option<StringGuard<'s>>, CommandError> {

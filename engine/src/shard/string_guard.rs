@@ -31,7 +31,7 @@ impl<'s> StringGuard<'s> {
     /// # Safety
     /// `handle` is that of `key` in `db` of `shard`, and no key has come or gone since it was taken.
     #[inline]
-pub(super) unsafe fn new(
+    pub(super) unsafe fn new(
         shard: &'s mut Shard,
         db: DbIndex,
         key: Key<'s>,
@@ -48,13 +48,13 @@ pub(super) unsafe fn new(
     }
 
     #[inline]
-fn entry(&self) -> Entry<'_> {
+    fn entry(&self) -> Entry<'_> {
         // SAFETY: see the invariant of `handle`; `self` is borrowed, and the entry is only read.
         unsafe { self.handle.entry() }
     }
 
     #[inline]
-fn entry_mut(&mut self) -> EntryMut<'_> {
+    fn entry_mut(&mut self) -> EntryMut<'_> {
         self.changed = true;
         // SAFETY: see the invariant of `handle`; `self` is borrowed exclusively.
         unsafe { self.handle.entry_mut() }
@@ -62,7 +62,7 @@ fn entry_mut(&mut self) -> EntryMut<'_> {
 
     /// The string.
     #[inline(always)]
-pub fn get(&self) -> StringRef<'_> {
+    pub fn get(&self) -> StringRef<'_> {
         match self.entry().value() {
             ValueRef::String(string) => string,
             _ => unreachable!("the value of a string guard is a string"),

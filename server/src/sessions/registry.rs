@@ -1,7 +1,7 @@
 //! The connections of one core, by [`ConnId`].
 //!
 //! Most of many thousand clients are idle, and must cost nothing. So each mutable access makes a connection **active**, until it has
-//! become [dormant](Connection::is_dormant) again. Periodic work visits only the active ones.
+//! become dormant again. Periodic work visits only the active ones.
 
 use super::census::{Census, ClientCounts};
 use crate::sessions::Connection;

@@ -59,7 +59,7 @@ impl Sums {
     }
 
     #[inline(always)]
-fn count(&mut self, slot: Slot, class: SizeClass, by: isize) {
+    fn count(&mut self, slot: Slot, class: SizeClass, by: isize) {
         self.sizes.change(class, by);
         self.sizes_by_partition.at_slot(slot).change(class, by);
     }
@@ -145,7 +145,7 @@ impl ByteCount {
 
     /// Lends an entry of this database for changes of its size.
     #[inline(always)]
-pub(super) fn lend<'a>(&mut self, slot: Slot, mut entry: EntryMut<'a>) -> EntryMut<'a> {
+    pub(super) fn lend<'a>(&mut self, slot: Slot, mut entry: EntryMut<'a>) -> EntryMut<'a> {
         let handle = entry.reborrow().handle();
         if self
             .borrowed

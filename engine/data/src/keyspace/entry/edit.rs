@@ -109,7 +109,7 @@ impl<'a> EntryMut<'a> {
 
     /// Returns the access clock (24 bits).
     #[inline]
-pub fn access(&self) -> u32 {
+    pub fn access(&self) -> u32 {
         self.entry().access()
     }
 

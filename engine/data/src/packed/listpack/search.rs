@@ -49,7 +49,7 @@ impl Listpack {
     /// True if a quick look at all bytes proves that no element is the wanted one. Vectors check a
     /// cache line in the time in which a search finds the start of the next element.
     #[inline(always)]
-pub fn is_known_to_lack(&self, wanted: &Wanted<'_>) -> bool {
+    pub fn is_known_to_lack(&self, wanted: &Wanted<'_>) -> bool {
         const CACHE_LINE_BYTES: usize = 64;
         let has_many_short = self.counted() > FEW_ELEMENTS
             && self.size() <= usize::from(self.counted()) * CACHE_LINE_BYTES;
