@@ -239,7 +239,9 @@ impl<'a> ShardContext<'a> {
     pub fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
         let mut next = [None; 16];
         for (item, key) in next.iter_mut().zip(keys) {
-            *item = Some(KnownKey::new(self.key(key), self.db, 0));
+            let key = self.key(key);
+            self.database().prefetch_table(key.slot());
+            *item = Some(KnownKey::new(key, self.db, 0));
         }
         self.shard.prefetch(next.iter().flatten().copied());
     }
@@ -420,6 +422,7 @@ impl<'a> ShardContext<'a> {
         }
         let known: SmallVec<[KnownKey; TOGETHER]> = words
             .map(|at| KnownKey::new(Key::new(args.at(at), self.shard.seed), self.db, 0))
+            .inspect(|key| self.database().prefetch_table(key.slot))
             .collect();
         known
             .chunks(TOGETHER)
