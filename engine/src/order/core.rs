@@ -239,7 +239,7 @@ impl Core {
         self.participant.is_unlocked()
     }
 
-    /// Takes a turn at [eviction](crate::shard::eviction). Returns false if none is owed, or if the whole shard is locked.
+    /// Takes a turn at [eviction](crate::shard::eviction). Returns false if none is owed, or if it has to wait.
     pub fn take_eviction_turn(&mut self, now: UnixMillis) -> bool {
         self.participant.take_eviction_turn(now)
     }

@@ -171,9 +171,12 @@ impl Participant {
     }
 
     /// Takes a turn at eviction. Keys that are locked or requested stay. Returns false if no turn is owed, or if it has to wait
-    /// for a lock of the whole shard.
+    /// for a lock of the whole shard, or for work that makes room without a loss.
     pub(super) fn take_eviction_turn(&mut self, now: UnixMillis) -> bool {
-        if !self.shard.owes_turn() || !self.locks.is_free(&Scope::of([])) {
+        if !self.shard.owes_turn()
+            || self.shard.awaits_expiry()
+            || !self.locks.is_free(&Scope::of([]))
+        {
             return false;
         }
         self.begin_own();

@@ -12,7 +12,41 @@ use crate::value::collection::Collection;
 /// left to active expiry.
 const FIELDS_OF_A_LOOK: usize = 1000;
 
+/// The state of active expiry after its last batch.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// Place among the databases in use at which it goes on.
+    next_db: usize,
+    /// Time of the batch.
+    time: UnixMillis,
+    /// True if the batch has left work that needs no lock: due keys, or positions of keys that are gone.
+    is_behind: bool,
+}
+
 impl Shard {
+    /// True if the next batch of expiry should follow at once.
+    pub fn is_expiry_behind(&self) -> bool {
+        self.expiry.is_behind
+    }
+
+    /// True if keys or fields may have expired between the last batch and `now`.
+    pub fn has_newly_expired(&self, now: UnixMillis) -> bool {
+        now > self.expiry.time
+            && self.active_expire
+            && !self.keeps_expired(now)
+            && self
+                .databases
+                .in_use()
+                .any(|database| database.has_due(now) || database.has_due_fields(now))
+    }
+
+    /// Lets eviction and writers go on while no batches run.
+    pub fn skip_expiry(&mut self, now: UnixMillis) {
+        self.expiry.time = now;
+        self.expiry.is_behind = false;
+        self.eviction.publish_dead_keys(false);
+    }
+
     /// As [`Shard::expire_free`], for all keys.
     #[cfg(test)]
     pub(crate) fn expire_some(&mut self, now: UnixMillis, most: usize) -> usize {
@@ -29,23 +63,42 @@ impl Shard {
         is_free: impl Fn(&[u8]) -> bool,
     ) -> usize {
         self.databases.forget_vacant(now);
-        if !self.active_expire {
-            return 0;
-        }
-        if self.keeps_expired(now) {
-            return self.expire_own(now, most, &is_free);
-        }
+        self.expiry.time = now;
+        self.expiry.is_behind = false;
+        let gone = if !self.active_expire {
+            0
+        } else if self.keeps_expired(now) {
+            self.expire_own(now, most, &is_free)
+        } else {
+            self.expire_in_databases(now, most, is_free)
+        };
+        self.expiry.is_behind |= gone >= most;
+        gone
+    }
+
+    /// Tells all shards whether this one has left expired keys for its next tick. No live key is evicted meanwhile.
+    pub fn report_dead_keys(&mut self, has_dead_keys: bool) {
+        self.eviction
+            .publish_dead_keys(has_dead_keys && self.has_memory_limit());
+    }
+
+    fn expire_in_databases(
+        &mut self,
+        now: UnixMillis,
+        most: usize,
+        is_free: impl Fn(&[u8]) -> bool,
+    ) -> usize {
         let mut gone = 0;
         let count = self.databases.numbers().len();
         for _ in 0..count {
-            let db = self.databases.numbers()[self.next_expiring_db % count];
+            let db = self.databases.numbers()[self.expiry.next_db % count];
             gone += self.expire_keys_some(db, now, most - gone, &is_free);
             gone += self.expire_fields_some(db, now, most - gone, &is_free);
             if gone >= most {
                 self.stats.expire_budget_reached += 1;
                 return gone;
             }
-            self.next_expiring_db = (self.next_expiring_db + 1) % count;
+            self.expiry.next_db = (self.expiry.next_db + 1) % count;
         }
         gone
     }
@@ -64,6 +117,7 @@ impl Shard {
             1
         };
         let (gone, kept) = self.expire_due(db, most, is_free, take, expire);
+        self.expiry.is_behind |= kept.is_empty() && self.database(db).has_due(now);
         for key in kept {
             let key = Key::new(&key, self.seed);
             self.database_mut(db).stays_due(key);
@@ -93,6 +147,7 @@ impl Shard {
             None => shard.expire_fields(db, key, now, most),
         };
         let (gone, kept) = self.expire_due(db, most, is_free, take, expire);
+        self.expiry.is_behind |= kept.is_empty() && self.database(db).has_due_fields(now);
         for key in kept {
             let key = Key::new(&key, self.seed);
             self.database_mut(db).fields_stay_due(key);
@@ -188,5 +243,39 @@ impl Shard {
             self.log.expired(db, key.bytes(), is_lazy);
             self.commit_unasked(db, key, Event::EXPIRED);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::commands::driver::{LATER, run, run_later, shard};
+    use crate::shard::eviction::Room;
+
+    #[test]
+    fn the_positions_of_renewed_keys_do_not_end_a_pass() {
+        let mut shard = shard();
+        for key in 0..3000 {
+            run(&mut shard, &format!("SET {key} renewed PX 10"));
+            run(&mut shard, &format!("EXPIRE {key} 100"));
+        }
+        assert_eq!(shard.expire_some(LATER, 32), 0);
+        let mut batches = 1;
+        while shard.is_expiry_behind() {
+            shard.expire_some(LATER, 32);
+            batches += 1;
+        }
+        assert_eq!(batches, 6);
+    }
+
+    #[test]
+    fn writers_wait_for_expiry_before_they_are_refused() {
+        let mut shard = shard();
+        run(&mut shard, "SET lasting value");
+        run(&mut shard, "SET brief value PX 10");
+        shard.limits.max_memory = 1;
+        run_later(&mut shard, "GET lasting");
+        assert_eq!(shard.room(), Room::Awaited);
+        shard.expire_some(LATER, 32);
+        assert_eq!(shard.room(), Room::Exhausted);
     }
 }

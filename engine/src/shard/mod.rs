@@ -8,6 +8,7 @@ mod databases;
 pub mod defrag;
 pub mod eviction;
 pub mod expiry;
+pub mod garbage;
 pub mod guard;
 pub mod hidden;
 pub mod indexes;
@@ -36,18 +37,18 @@ use crate::effect::message::Subscribers;
 use crate::effect::notice::Notice;
 pub use crate::keyspace::DbIndex;
 use crate::keyspace::database::Database;
-use crate::keyspace::database::{Discarded, Located};
+use crate::keyspace::database::Located;
 use crate::keyspace::key::{HashSeed, Key};
-use crate::keyspace::retired::Retired;
 use crate::keyspace::sizes::SizeCounts;
 use crate::limits::{AccessPolicy, Limits};
 use crate::order::ShardId;
 use crate::random::Random;
-use crate::shard::tiering::{Tier, tier_of};
+use crate::shard::tiering::Tier;
 use crate::time::UnixMillis;
 use crate::value::string::shared::SharedBytes;
 use databases::Databases;
 use eviction::{Eviction, Ledger};
+use garbage::{Garbage, free_retired};
 use known_key::KnownKey;
 use meter::Meter;
 use own_expiries::OwnExpiries;
@@ -113,8 +114,7 @@ pub struct Shard {
     /// Messages for the server's log, with details that clients don't get.
     warnings: Vec<String>,
     eviction: Eviction,
-    /// Data to be freed in slices by [`Shard::free_some`], e.g. after FLUSHALL.
-    retired: Vec<Retired>,
+    garbage: Garbage,
     /// Former contents of databases that a snapshot has not saved yet.
     set_aside: Vec<Database>,
     /// Databases into which a data set is loaded while the others are served; empty otherwise.
@@ -124,8 +124,7 @@ pub struct Shard {
     pub flushes: u64,
     /// Value of [`Shard::changed_elements`] when that last happened.
     pub changes_at_flush: u64,
-    /// Place among the databases in use at which expiry goes on.
-    next_expiring_db: usize,
+    expiry: expiry::Progress,
     owned_slots: OwnedSlots,
     /// The record of the script whose command is running, if that script may have to be undone.
     undo: Option<Box<UndoRecord>>,
@@ -170,13 +169,13 @@ impl Shard {
             subscribers: None,
             warnings: Vec::new(),
             eviction: Eviction::new(Ledger::new(1, 0).into(), ShardId(0)),
-            retired: Vec::new(),
+            garbage: Garbage::default(),
             set_aside: Vec::new(),
             stage: Databases::default(),
             is_walking: false,
             flushes: 0,
             changes_at_flush: 0,
-            next_expiring_db: 0,
+            expiry: Default::default(),
             owned_slots: OwnedSlots::whole(),
             undo: None,
             spare_undo: None,
@@ -204,6 +203,7 @@ impl Shard {
     /// Adjusts the expiry timers after the wall clock was set back to `now`. Otherwise they would be late by that
     /// amount.
     pub fn clock_was_set_back(&mut self, now: UnixMillis) {
+        self.command_time = now;
         self.databases.forget_vacant(now);
         let databases = self.databases.all_mut().chain(self.stage.all_mut());
         databases.for_each(|database| database.turn_back(now));
@@ -378,7 +378,7 @@ impl Shard {
         let mut retired = database.take_all();
         debug_assert!(database.is_empty() && database.expiring_len() == 0);
         if lazily {
-            self.retired.push(retired);
+            self.add_garbage(retired);
         } else {
             while !free_retired(&mut retired, 1 << 16, &mut self.tier) {}
         }
@@ -431,33 +431,6 @@ impl Shard {
         removed
     }
 
-    /// Queues the large values that a change of the database has left for freeing.
-    #[inline]
-    pub(crate) fn collect_discarded(&mut self, db: DbIndex) {
-        retire_discarded(
-            &mut self.databases[db.0 as usize],
-            &mut self.retired,
-            &mut self.tier,
-        );
-    }
-
-    /// Frees up to `entries` entries or elements. Returns true if there are more.
-    pub fn free_some(&mut self, entries: usize) -> bool {
-        if let Some(retired) = self.retired.last_mut() {
-            let is_gone = free_retired(retired, entries, &mut self.tier);
-            self.stats.lazy_freed += retired.take_freed();
-            if is_gone {
-                self.retired.pop();
-            }
-        }
-        !self.retired.is_empty() || self.indexes.free_some(entries)
-    }
-
-    /// Number of large values and former databases that wait to be freed.
-    pub fn retired(&self) -> usize {
-        self.retired.len()
-    }
-
     /// True if [`Shard::ends_turn`] will be.
     #[inline]
     pub fn has_done_heavy_step(&self) -> bool {
@@ -478,36 +451,6 @@ impl Shard {
     pub fn random(&mut self) -> &mut Random {
         &mut self.random
     }
-}
-
-/// Queues the large values that a database has left for freeing.
-#[inline]
-fn retire_discarded(
-    database: &mut Database,
-    retired: &mut Vec<Retired>,
-    tier: &mut Option<Box<Tier>>,
-) {
-    while let Some(discarded) = database.take_discarded() {
-        retire(discarded, retired, tier);
-    }
-}
-
-#[cold]
-fn retire(discarded: Discarded, retired: &mut Vec<Retired>, tier: &mut Option<Box<Tier>>) {
-    match discarded {
-        Discarded::Value(value) => retired.push(Retired::of_value(value)),
-        Discarded::Extent(extent) => tier_of(tier).release(extent),
-    }
-}
-
-/// Frees about `entries` entries, with their room on the disk. Returns true when nothing is left.
-fn free_retired(retired: &mut Retired, entries: usize, tier: &mut Option<Box<Tier>>) -> bool {
-    let is_gone = retired.drop_some(entries);
-    retired
-        .take_extents()
-        .into_iter()
-        .for_each(|extent| tier_of(tier).release(extent));
-    is_gone
 }
 
 fn presence(database: &Database, key: Key<'_>, now: UnixMillis) -> Presence {

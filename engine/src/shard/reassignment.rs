@@ -50,6 +50,8 @@ impl Shard {
         self.tracking.move_readers(partition, &mut other.tracking);
         self.own_expiries
             .move_to(partition, &mut other.own_expiries);
+        other.forgive_overdraft();
+        self.eviction.publish_dead_keys(false);
     }
 
     /// Takes over the state that is the same on all shards from that of core 0, and leaves it the
@@ -90,11 +92,11 @@ impl Shard {
             subscribers: _,
             warnings: _,
             eviction: _,
-            retired: _,
+            garbage: _,
             set_aside: _,
             is_walking: _,
             flushes: _,
-            next_expiring_db: _,
+            expiry: _,
             undo: _,
             spare_undo: _,
         } = self;

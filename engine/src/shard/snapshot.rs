@@ -3,8 +3,10 @@
 //!
 //! Invariant: a snapshot begins only after the previous one has ended on this shard, even if that was cancelled.
 
-use super::{DbIndex, Shard, retire_discarded};
-use crate::keyspace::database::Database;
+use super::tiering::tier_of;
+use super::{DbIndex, Shard};
+use crate::keyspace::Retired;
+use crate::keyspace::database::{Database, Discarded};
 use crate::keyspace::key::Key;
 use crate::keyspace::walk::Sink;
 
@@ -68,6 +70,7 @@ impl Shard {
             .filter(|db| db.is_walking());
         let next = walked.min_by_key(|db| (!db.is_within_entry(), db.awaits_cold()));
         self.is_walking = next.is_some();
+        let mut saved = Vec::new();
         match next {
             Some(database) if database.awaits_cold() => self.scan_some(),
             Some(database) => {
@@ -75,12 +78,21 @@ impl Shard {
                     Some(tier) => tier.walk_some(database),
                     None => _ = database.walk_some(),
                 }
-                retire_discarded(database, &mut self.retired, &mut self.tier);
+                while let Some(discarded) = database.take_discarded() {
+                    match discarded {
+                        Discarded::Value(value) => saved.push(Retired::of_value(value)),
+                        Discarded::Extent(extent) => tier_of(&mut self.tier).release(extent),
+                    }
+                }
             }
             None => self.tier.iter_mut().for_each(|tier| tier.end_scan()),
         }
         let seen = self.set_aside.extract_if(.., |aside| !aside.is_walking());
-        self.retired.extend(seen.map(|mut aside| aside.take_all()));
+        saved.extend(seen.map(|mut aside| aside.take_all()));
+        for retired in saved {
+            self.add_garbage(retired);
+            self.forgive_overdraft();
+        }
         debug_assert!(
             self.is_walking || self.set_aside.is_empty(),
             "nothing is set aside without a snapshot"

@@ -38,8 +38,9 @@ impl Shard {
     pub fn clear_stage(&mut self) {
         self.indexes.clear_stage();
         for mut database in std::mem::take(&mut self.stage).into_vec() {
-            self.retired.push(database.take_all());
+            self.add_garbage(database.take_all());
         }
+        self.forgive_overdraft();
     }
 
     /// Replaces all served data by the loaded data. If nothing was loaded, the databases are empty afterwards.
@@ -62,6 +63,7 @@ impl Shard {
             self.waiting.touch_all(db, self.log.position);
         }
         self.indexes.replace(true);
+        self.forgive_overdraft();
         self.tracking.flushed();
     }
 }

@@ -31,7 +31,6 @@ use super::tiering::tier_of;
 use super::{DbIndex, Shard};
 use crate::keyspace::database::Database;
 use crate::keyspace::key::Key;
-use crate::keyspace::retired::Retired;
 use crate::time::UnixMillis;
 use crate::value::ValueRef;
 use crate::value::hash::Hash;
@@ -255,7 +254,7 @@ impl Shard {
             } else if let Former::Entry(Some(parcel)) = step.former
                 && parcel.value.as_ref().is_large()
             {
-                self.retired.push(Retired::of_value(parcel.value));
+                self.retire_value(parcel.value);
             }
         }
         let steps = record.steps.capacity().max(record.uses.capacity());

@@ -123,8 +123,9 @@ impl CoreContext {
     pub(super) fn count_tick(&mut self) {
         self.process.threads.allocations.note(self.me());
         if let Some(began) = self.clock.tick_began.take() {
-            self.statistics.counts.tick_time +=
-                self.engine.shard_ref().meter.now().wrapping_sub(began);
+            let took = self.engine.shard_ref().meter.now().saturating_sub(began);
+            self.statistics.counts.tick_time += took;
+            self.clock.last_ticks = [took, self.clock.last_ticks[0]];
         }
     }
 

@@ -1,4 +1,7 @@
 //! Periodic work of a core: expires keys, frees memory in time slices, and calls the periodic work of the modules.
+//!
+//! Cleaning up keeps pace with any load. A core that is behind first makes up for its tick: it expires as many keys as commands have
+//! changed, and frees as much [garbage](engine::shard::garbage) as they have added. Only then does the time slice begin.
 
 use super::context::CoreContext;
 use super::{ServerCore, modules};
@@ -9,7 +12,14 @@ use runtime::allocator::{self, Retention};
 use runtime::clock::Instant;
 use std::time::Duration;
 
-/// Maximum time by which background work delays a tick.
+/// Making up for commands takes at most this many times as long as they did. A command may count far more changes than it has had
+/// work, as FLUSHDB does.
+const MOST_MAKING_UP: u32 = 3;
+
+/// Bytes of garbage whose pages would take too long to return at once.
+const MUCH_GARBAGE: u64 = 8 << 20;
+
+/// Time for which a tick works off what earlier ticks have left.
 const SLICE: Duration = Duration::from_micros(250);
 
 /// Number of expired keys or freed entries after which the clock is read.
@@ -30,6 +40,8 @@ pub struct Cron {
     next_expiry: SteadyMillis,
     next_period: SteadyMillis,
     more: bool,
+    /// The shard's count of changed elements at the end of the last slice.
+    changes: u64,
     /// True after DEBUG PAUSE-CRON, until it is undone.
     pub paused: bool,
 }
@@ -48,21 +60,40 @@ impl Cron {
             false => (SLICE, BATCH * 8),
         };
         let began = Instant::now();
-        let end = began + slice;
         let now = context.now;
+        let mut owed = match self.more {
+            true => context
+                .engine
+                .shard_ref()
+                .changed_elements()
+                .saturating_sub(self.changes),
+            false => 0,
+        };
+        let mut end = began + slice;
         self.more = loop {
-            let expired = match context.process.storage.append_only.replay.is_under_way() {
-                true => 0,
-                false => context.engine.expire_some(now, BATCH),
-            };
-            let more_to_free = context.engine.shard().free_some(batch);
-            if expired < BATCH && !more_to_free {
+            let mut expired = 0;
+            match context.process.storage.append_only.replay.is_under_way() {
+                true => context.engine.shard().skip_expiry(now),
+                false => expired = context.engine.expire_some(now, BATCH),
+            }
+            let shard = context.engine.shard();
+            if !shard.free_some(batch) && !shard.is_expiry_behind() {
+                shard.report_dead_keys(false);
                 break false;
             }
-            if Instant::now() >= end {
+            owed = owed.saturating_sub(BATCH as u64);
+            let is_making_up = owed > 0 && shard.is_expiry_behind() || shard.is_overdrawn();
+            let spent = began.elapsed();
+            if is_making_up && spent < context.recent_work().saturating_sub(spent) * MOST_MAKING_UP
+            {
+                end = began + spent + slice;
+            } else if began + spent >= end && spent >= context.share_of_tick() {
+                context.engine.shard().report_dead_keys(expired > 0);
+                context.engine.shard().forgive_overdraft();
                 break true;
             }
         };
+        self.changes = context.engine.shard_ref().changed_elements();
         context.engine.serve_touched(now);
         context.statistics.counts.expiry_nanos += began.elapsed().as_nanos() as u64;
         self.next_expiry = SteadyMillis(context.steady.0 + EXPIRY_PERIOD);
@@ -77,15 +108,15 @@ impl ServerCore {
         }
         self.watch_cores();
         if self.cron.paused {
-            return;
+            return self.context.engine.shard().skip_expiry(self.context.now);
         }
         modules::run(self, |module| module.background);
         self.finish_file_work();
-        if self.cron.more || self.context.steady >= self.cron.next_expiry {
-            let began = start_timing(&self.context);
-            self.choose_retention();
-            self.cron.run_slice(&mut self.context);
-            end_timing(&self.context, "expire-cycle", began);
+        if self.cron.more
+            || self.context.steady >= self.cron.next_expiry
+            || self.context.engine.shard_ref().retired() > 0
+        {
+            self.clean_up();
         }
         if self.context.steady >= self.cron.next_period {
             self.cron.next_period = SteadyMillis(self.context.steady.0 + PERIOD);
@@ -99,6 +130,15 @@ impl ServerCore {
             }
         }
         self.defrag.defrag_some(&mut self.context);
+    }
+
+    /// Runs a slice of expiry and freeing.
+    #[inline(never)]
+    pub(super) fn clean_up(&mut self) {
+        let began = start_timing(&self.context);
+        self.choose_retention();
+        self.cron.run_slice(&mut self.context);
+        end_timing(&self.context, "expire-cycle", began);
     }
 
     /// A parked core has no periodic work. But it takes the steps of background work: a module that reports work or a deadline
@@ -121,7 +161,7 @@ impl ServerCore {
             .sessions
             .last_large_argument
             .is_some_and(is_large_recent);
-        let retention = if self.cron.more && self.context.engine.shard_ref().retired() > 0 {
+        let retention = if self.context.engine.shard_ref().garbage_bytes() > MUCH_GARBAGE {
             Retention::None
         } else if self.context.is_parked() {
             Retention::Parked

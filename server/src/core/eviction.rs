@@ -114,6 +114,15 @@ impl ServerCore {
 
     #[inline(never)]
     fn evict(&mut self) {
+        if self
+            .context
+            .engine
+            .shard_ref()
+            .has_newly_expired(self.context.now)
+        {
+            self.clean_up();
+            self.context.engine.shard().publish_growth();
+        }
         let (may_evict, context, evictor) =
             (self.may_evict(), &mut self.context, &mut self.evictor);
         if may_evict {
@@ -143,6 +152,16 @@ impl ServerCore {
         let shard = self.context.engine.shard();
         shard.publish_growth();
         if shard.owes_turn() && !has_tier(&self.context) && self.may_evict() {
+            if self
+                .context
+                .engine
+                .shard_ref()
+                .has_newly_expired(self.context.now)
+            {
+                // Expiry comes first, and runs in the lender's own tick.
+                self.evictor.has_more = true;
+                return;
+            }
             take_turns(&mut self.context);
         }
     }

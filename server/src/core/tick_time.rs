@@ -1,8 +1,15 @@
 //! Times of a tick that only few modules read.
 
+use super::context::CoreContext;
 use engine::order::Stamp;
 use engine::time::UnixMillis;
 use runtime::clock::Instant;
+use std::time::Duration;
+
+/// A job in the background may take one of this many parts of a long tick.
+const TICK_PARTS: u32 = 8;
+/// Longest time that it gets in that way.
+const LONGEST_SHARE: Duration = Duration::from_millis(5);
 
 /// Times of a tick beside the wall-clock and monotonic time of [`super::ServerCore`].
 pub(crate) struct TickTime {
@@ -12,6 +19,8 @@ pub(crate) struct TickTime {
     pub(crate) logical: Stamp,
     /// The start of this tick, on the meter's clock.
     pub(super) tick_began: Option<u64>,
+    /// Durations of the last two ticks on that clock, the latest first.
+    pub(super) last_ticks: [u64; 2],
     /// Time at which the output of this tick starts.
     pub(crate) moment: Instant,
 }
@@ -22,7 +31,32 @@ impl Default for TickTime {
             latest: UnixMillis(0),
             logical: Stamp(0),
             tick_began: None,
+            last_ticks: [0; 2],
             moment: Instant::now(),
         }
+    }
+}
+
+impl CoreContext {
+    /// Time for a job in the background, if that is more than the job's usual slice. The ticks of a saturated core take many
+    /// milliseconds, so a fixed slice in each would starve the job. One slow command does not count.
+    pub(crate) fn share_of_tick(&self) -> Duration {
+        let [last, before] = self.clock.last_ticks;
+        (Duration::from_micros(self.process.instance.micros(last.min(before))) / TICK_PARTS)
+            .min(LONGEST_SHARE)
+    }
+
+    /// Duration of the last tick, and of this one so far.
+    pub(super) fn recent_work(&self) -> Duration {
+        let now = self.engine.shard_ref().meter.now();
+        let current = self
+            .clock
+            .tick_began
+            .map_or(0, |began| now.saturating_sub(began));
+        Duration::from_micros(
+            self.process
+                .instance
+                .micros(current + self.clock.last_ticks[0]),
+        )
     }
 }

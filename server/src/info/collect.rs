@@ -169,6 +169,7 @@ fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
         tier_bytes: shard.tier.as_ref().map_or(0, |tier| tier.queued_bytes()),
         changes: shard.changed_elements(),
         changes_at_flush: shard.changes_at_flush,
+        garbage_bytes: shard.garbage_bytes(),
         retired: shard.retired() as u64,
         clients: core.context.connections.len() as u64,
         // A blocking command counts only when it is registered for its keys, so that a later push is certain to serve it.

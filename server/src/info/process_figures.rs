@@ -114,6 +114,7 @@ impl Moment {
             budget("replies", gauges.reply_bytes, Buffer::Replies.budget(settings)),
             budget("transactions", gauges.transaction_bytes, Buffer::Transactions.budget(settings)),
             budget("subscribers", gauges.push_bytes, Buffer::Pushes.budget(settings)),
+            budget("garbage", gauges.garbage_bytes, cores * engine::shard::garbage::GARBAGE_BUDGET),
             budget("forwarding", gauges.link_bytes, gauges.links.max(1) * cluster::forwarding::MAX_LINK_BYTES as u64),
             budget("aof", pressure.waiting(), pressure.ceiling()),
             budget("replication", stream, stream_limit),

@@ -33,6 +33,7 @@ use super::walk::Walk;
 use super::wheels::Wheels;
 use crate::key::partition::{ByPartition, Partitioning};
 use crate::key::slot::Slot;
+use crate::memory::Allocated;
 use crate::table::bare_table::below;
 use crate::time::UnixMillis;
 use crate::value::collection::Collection;
@@ -463,6 +464,11 @@ impl Database {
         self.wheel.has_work(now)
     }
 
+    /// As [`Database::has_due`], for [`Database::take_due_fields`].
+    pub fn has_due_fields(&self, now: UnixMillis) -> bool {
+        self.field_wheel.has_work(now)
+    }
+
     /// Returns the due key that a position belongs to. Schedules keys again that are not due yet.
     fn look_up(&mut self, due: Due, now: UnixMillis) -> Option<Box<[u8]>> {
         let mut found = None;
@@ -740,13 +746,14 @@ impl Database {
             self.walk.is_none(),
             "a database with a running snapshot is emptied by set_aside"
         );
+        let bytes = self.allocated();
         self.take_count();
         self.len = 0;
         self.expiring = 0;
         self.field_wheel = FieldWheel::new(self.partitioning());
         self.shares.take();
         self.cold = Default::default();
-        Retired::new(std::mem::take(&mut self.chunks), self.wheel.take())
+        Retired::new(std::mem::take(&mut self.chunks), self.wheel.take(), bytes)
     }
 
     #[cfg(test)]

@@ -46,6 +46,10 @@ impl FieldWheel {
         self.wheel.step(now)
     }
 
+    pub(super) fn has_work(&self, now: UnixMillis) -> bool {
+        self.wheel.has_work(now)
+    }
+
     pub(super) fn turn_back(&mut self, now: UnixMillis) {
         self.wheel.turn_back(now);
     }

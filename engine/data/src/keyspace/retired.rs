@@ -17,16 +17,40 @@ pub struct Retired {
     slots: Vec<SlotTable>,
     wheel: Wheels,
     /// Large values, which are freed first.
-    values: Vec<Value>,
+    values: Vec<LargeValue>,
+    /// Estimate of the memory that is left, in bytes.
+    bytes: usize,
     /// Number of freed values that [`Retired::take_freed`] has not returned yet.
     freed: u64,
     /// Extents of the cold values among them.
     extents: Vec<Extent>,
 }
 
+/// A value that is freed in slices. It can't be measured after the first one.
+struct LargeValue {
+    value: Value,
+    /// Estimate of the memory that is left, in bytes.
+    bytes: usize,
+    /// Average memory of an element in bytes.
+    element_bytes: usize,
+}
+
+impl LargeValue {
+    fn new(value: Value) -> Self {
+        debug_assert!(value.as_ref().is_large(), "small values are freed at once");
+        let bytes = value.as_ref().collection_bytes();
+        LargeValue {
+            element_bytes: bytes / value.as_ref().elements(),
+            bytes,
+            value,
+        }
+    }
+}
+
 impl Retired {
-    pub(super) fn new(chunks: Vec<Chunk>, wheel: Wheels) -> Retired {
+    pub(super) fn new(chunks: Vec<Chunk>, wheel: Wheels, bytes: usize) -> Retired {
         Retired {
+            bytes,
             chunks,
             slots: Vec::new(),
             wheel,
@@ -38,10 +62,15 @@ impl Retired {
 
     /// Wraps a large value that was removed from its key.
     pub fn of_value(value: Value) -> Retired {
-        let mut retired = Retired::new(Vec::new(), Wheels::default());
-        debug_assert!(value.as_ref().is_large(), "small values are freed at once");
+        let value = LargeValue::new(value);
+        let mut retired = Retired::new(Vec::new(), Wheels::default(), value.bytes);
         retired.values.push(value);
         retired
+    }
+
+    /// Estimate of the memory that is left, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Number of values that were freed since the last call.
@@ -66,10 +95,15 @@ impl Retired {
         while freed < entries {
             if let Some(value) = self.values.last_mut() {
                 let slice = (entries - freed).min(ELEMENTS_OF_A_SLICE);
-                if value.release_some(slice) {
+                let mut bytes = value.bytes.min(slice * value.element_bytes);
+                if value.value.release_some(slice) {
+                    bytes = value.bytes;
                     self.values.pop();
                     self.freed += 1;
+                } else {
+                    value.bytes -= bytes;
                 }
+                self.bytes = self.bytes.saturating_sub(bytes);
                 freed += slice;
             } else if let Some(slot) = self.slots.last_mut() {
                 freed += 1;
@@ -81,8 +115,9 @@ impl Retired {
                         if let Some(cold) = entry.entry().cold() {
                             self.extents.push(cold.extent);
                         } else if entry.value().is_large() {
-                            values.push(entry.take_value());
+                            values.push(LargeValue::new(entry.take_value()));
                         }
+                        self.bytes = self.bytes.saturating_sub(entry.entry().allocated());
                     });
                     let large = self.values.len() - large;
                     self.freed += u64::from(segment.len()).saturating_sub(large as u64);
@@ -95,6 +130,7 @@ impl Retired {
                 self.wheel.take_for_sweep();
                 freed += 8;
             } else {
+                self.bytes = 0;
                 return true;
             }
         }

@@ -34,6 +34,10 @@ pub struct Ledger {
     /// Bytes of `maxmemory` that are set aside for the server itself.
     reserve: u64,
     sums: Figures<AtomicU64>,
+    /// Bytes of garbage in all shards, beyond their budgets.
+    pub(super) garbage: AtomicU64,
+    /// Number of shards that have left expired keys for their next tick.
+    pub(super) shards_with_dead_keys: AtomicU32,
     /// The candidates of each shard, side by side, as they are read together.
     candidates: Box<[[AtomicU64; 2]]>,
     /// For each shard: true while a long script keeps it from taking turns.
@@ -53,6 +57,8 @@ impl Ledger {
         Ledger {
             reserve,
             sums: Figures::default(),
+            garbage: AtomicU64::new(0),
+            shards_with_dead_keys: AtomicU32::new(0),
             candidates: (0..shards).map(|_| Default::default()).collect(),
             in_long_script: (0..shards).map(|_| Default::default()).collect(),
             turns: (0..shards).map(|_| Default::default()).collect(),

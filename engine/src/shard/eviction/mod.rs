@@ -9,6 +9,7 @@
 //! - Only the memory of databases counts, and a fixed reserve. No buffer can cause an eviction.
 //! - A shard that is late is not passed over, as others would lose better keys. Writers wait instead ([`Room::Awaited`]).
 //!   The exception is a shard in a long script, unless it has most of the keys.
+//! - No key is evicted, and no write refused, while a shard is behind with expiry. Writers wait instead.
 //! - A command reads no shared state while memory is below the limit: shards publish their growth in steps, and read the sum once a
 //!   tick.
 
@@ -20,6 +21,7 @@ mod tests;
 mod turn;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 pub use ledger::Ledger;
 
@@ -40,6 +42,8 @@ const MOST_OWED: u64 = 64;
 /// Writers wait when data has grown beyond the limit by this part of it, or by [`LEAST_OVERSHOOT`] bytes if that is more.
 const OVERSHOOT: u64 = 32;
 const LEAST_OVERSHOOT: u64 = 256 << 10;
+/// Writers wait when garbage takes this part of the limit beyond it. The shard that frees it need not be one that grows.
+const GARBAGE_OVERSHOOT: u64 = 8;
 /// Number of turns in a row without a sampled key after which a shard publishes that it has no candidates.
 const MOST_EMPTY_TURNS: u32 = 64;
 
@@ -51,7 +55,7 @@ const LEAST_SHARE_OF_OTHERS: u64 = 4;
 pub enum Room {
     /// Memory is below the limit, or eviction keeps up.
     Available,
-    /// Eviction has to catch up first.
+    /// Eviction, expiry or the return of memory has to catch up first.
     Awaited,
     /// Memory is over the limit, and no key may be evicted.
     Exhausted,
@@ -62,6 +66,12 @@ pub(super) struct Eviction {
     ledger: Arc<Ledger>,
     me: ShardId,
     published: Figures<u64>,
+    /// This shard's part of [`Ledger::garbage`].
+    garbage: u64,
+    /// True while this shard counts in [`Ledger::shards_with_dead_keys`].
+    has_dead_keys: bool,
+    /// True if writers had to wait for memory that is no data, when the ledger was last read.
+    is_congested: bool,
     /// Bytes that counted besides the published ones when the ledger was last read.
     others: u64,
     /// The use that eviction has got down to, but at least the limit. After the limit was lowered, writers only wait for growth
@@ -91,6 +101,9 @@ impl Eviction {
             ledger,
             me,
             published: Figures::default(),
+            garbage: 0,
+            has_dead_keys: false,
+            is_congested: false,
             reached: u64::MAX,
             created: 0,
             newest: None,
@@ -107,6 +120,26 @@ impl Eviction {
         let bytes = threshold.map_or(0, |_| self.published.bytes);
         self.ledger
             .share_threshold(self.me, threshold.unwrap_or(0), bytes)
+    }
+
+    pub(super) fn publish_garbage(&mut self, bytes: u64) {
+        let before = std::mem::replace(&mut self.garbage, bytes);
+        if bytes != before {
+            self.ledger
+                .garbage
+                .fetch_add(bytes.wrapping_sub(before), Relaxed);
+        }
+    }
+
+    pub(super) fn publish_dead_keys(&mut self, has_dead_keys: bool) {
+        match (
+            std::mem::replace(&mut self.has_dead_keys, has_dead_keys),
+            has_dead_keys,
+        ) {
+            (false, true) => _ = self.ledger.shards_with_dead_keys.fetch_add(1, Relaxed),
+            (true, false) => _ = self.ledger.shards_with_dead_keys.fetch_sub(1, Relaxed),
+            _ => {}
+        }
     }
 
     #[inline]
@@ -188,6 +221,7 @@ impl Shard {
     pub fn room(&self) -> Room {
         match self.is_over_limit() {
             true => self.room_over_limit(),
+            false if self.eviction.is_congested => Room::Awaited,
             false => Room::Available,
         }
     }
@@ -210,12 +244,24 @@ impl Shard {
         };
         let overshoot = (self.limits.max_memory / OVERSHOOT).max(LEAST_OVERSHOOT);
         if policy == Policy::Never || !has_candidates() {
-            Room::Exhausted
-        } else if self.used_memory() > reached.saturating_add(overshoot) {
+            // Expiry that never pauses must not keep writers from learning that memory is far too full.
+            let is_near = self.used_memory() - self.limits.max_memory <= overshoot;
+            match self.awaits_expiry() || is_near && self.has_newly_expired(self.command_time) {
+                true => Room::Awaited,
+                false => Room::Exhausted,
+            }
+        } else if self.eviction.is_congested
+            || self.used_memory() > reached.saturating_add(overshoot)
+        {
             Room::Awaited
         } else {
             Room::Available
         }
+    }
+
+    /// True while any shard is behind with expiry.
+    pub(crate) fn awaits_expiry(&self) -> bool {
+        self.eviction.ledger.shards_with_dead_keys.load(Relaxed) > 0
     }
 
     /// Reads the memory of the other shards. Called at the start of each tick.
@@ -223,6 +269,11 @@ impl Shard {
     pub fn read_ledger(&mut self) {
         let eviction = &mut self.eviction;
         eviction.others = eviction.ledger.used() - eviction.published.bytes;
+        let limit = self.limits.max_memory;
+        let free = limit.saturating_sub(eviction.ledger.used());
+        eviction.is_congested = limit > 0
+            && eviction.ledger.garbage.load(Relaxed).saturating_sub(free)
+                > limit / GARBAGE_OVERSHOOT;
         self.limits.turnover_clock = eviction.ledger.clock();
     }
 

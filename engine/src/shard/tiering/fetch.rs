@@ -7,7 +7,7 @@ use crate::command::error::CommandError;
 use crate::key::slot::Slot;
 use crate::keyspace::cold::Extent;
 use crate::keyspace::database::Discarded;
-use crate::keyspace::{DbIndex, Entry, Key, Retired};
+use crate::keyspace::{DbIndex, Entry, Key};
 use crate::shard::Shard;
 use crate::tier::LARGE;
 use crate::tier::reads::{Arrival, Fetched, Purpose};
@@ -152,7 +152,7 @@ impl Shard {
                 }
             }
             None if value.as_ref().is_large() && value.as_ref().collection_bytes() >= LARGE => {
-                self.retired.push(Retired::of_value(value))
+                self.retire_value(value)
             }
             None => {}
         }

@@ -3,7 +3,6 @@
 use std::mem::take;
 
 use crate::key::partition::Partition;
-use crate::keyspace::Retired;
 use crate::shard::Shard;
 
 impl Shard {
@@ -11,7 +10,7 @@ impl Shard {
     pub fn is_tier_occupied(&self) -> bool {
         self.tier.as_ref().is_some_and(|tier| {
             // The cold entries of an emptied database return their room to this shard's store.
-            let frees_extents = self.retired.iter().any(Retired::has_entries);
+            let frees_extents = self.garbage.has_entries();
             frees_extents
                 || tier.is_failing() && (tier.running_jobs > 0 || tier.store.has_incoming())
         })

@@ -68,6 +68,8 @@ counters! {
         changes_at_flush,
         /// Emptied databases whose memory is still to be freed.
         retired,
+        /// Their memory.
+        garbage_bytes,
         /// Search indexes. Only core 0 counts them.
         indexes,
         /// Their memory in bytes.
