@@ -10,7 +10,7 @@ use engine::effect::notice::Notified;
 use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 
-/// Number of keys that each core deletes at once, and at most once in a millisecond.
+/// Number of keys that each core deletes at once in a short tick, and at most once in a millisecond.
 const BATCH: usize = 64;
 
 /// Some keys of a core, in the order of their slots.
@@ -33,11 +33,13 @@ pub(super) fn delete_lost_keys(core: &mut ServerCore) {
             core.context.engine.shard_ref().database(DbIndex(0)),
             Vec::new(),
         );
+        // A key takes about a microsecond.
+        let batch = BATCH.max(core.context.share_of_tick().as_micros() as usize);
         let mut slots = slots.iter();
-        while keys.len() < BATCH
+        while keys.len() < batch
             && let Some(slot) = slots.next()
         {
-            keys.extend(keys_in(database, slot, BATCH - keys.len()));
+            keys.extend(keys_in(database, slot, batch - keys.len()));
         }
         keys
     };

@@ -37,6 +37,17 @@ pub(crate) struct CoreSearch {
     next_warning: SteadyMillis,
 }
 
+/// Takes one step of indexing, or more in a long tick. Returns true if the last one has used up its work.
+fn index_for_share(context: &mut CoreContext) -> bool {
+    let end = Instant::now() + context.share_of_tick();
+    while context.engine.shard().index_some(context.now) {
+        if Instant::now() >= end {
+            return true;
+        }
+    }
+    false
+}
+
 impl CoreSearch {
     /// Takes a step of indexing.
     #[inline(never)]
@@ -50,8 +61,7 @@ impl CoreSearch {
         }
         self.reads_at_step = Some(reads);
         // Graphs can wait until the data is loaded.
-        let is_busy = !context.process.storage.loading.is_under_way()
-            && context.engine.shard().index_some(context.now);
+        let is_busy = !context.process.storage.loading.is_under_way() && index_for_share(context);
         let shard = context.engine.shard_ref();
         if is_busy || !shard.indexes.has_work() {
             return;

@@ -77,6 +77,17 @@ struct Slice {
     chunks: u64,
 }
 
+impl Slice {
+    /// As many slices in one as fit into `time`, and at least one.
+    fn stretched_to(self, time: Duration) -> Slice {
+        let factor = (time.div_duration_f32(self.time) as u32).max(1);
+        Slice {
+            time: self.time * factor,
+            chunks: self.chunks * u64::from(factor),
+        }
+    }
+}
+
 impl CoreSnapshots {
     /// Saves entries for one slice. Returns true if there is more to do now.
     pub(super) fn walk_for_snapshot(&mut self, context: &mut CoreContext) -> bool {
@@ -107,7 +118,7 @@ impl CoreSnapshots {
         let (slice, has_time) = match running.purpose {
             Purpose::Foreground | Purpose::Final | Purpose::Reload => (LONG_SLICE, false),
             Purpose::Background | Purpose::Rewrite | Purpose::Replicas | Purpose::Slots => {
-                (SLICE, true)
+                (SLICE.stretched_to(context.share_of_tick()), true)
             }
         };
         if has_time && clients_come_first(context, &mut walk) {
@@ -186,10 +197,15 @@ fn walk_for(context: &mut CoreContext, walk: &mut Walk, slice: Slice) -> bool {
     let (end, chunks) = (Instant::now() + slice.time, transfer.chunks_of(me));
     let is_over = || transfer.chunks_of(me) - chunks >= slice.chunks || Instant::now() >= end;
     let delay = i64::from(context.settings.testing.rdb_key_save_delay);
+    let is_writer_behind = |context: &CoreContext| {
+        transfer.chunks_of(me) > chunks
+            && !transfer.has_room(me, context.engine.shard_ref().is_within_entry())
+    };
     let had_jobs = tier::has_jobs(context);
     while context.engine.walk_some(context.now) {
         if delay != 0 && apply_save_delay(context, walk, delay)
             || is_over()
+            || is_writer_behind(context)
             || tier::holds_snapshot(context)
             || !had_jobs && tier::has_jobs(context)
         {

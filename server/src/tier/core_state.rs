@@ -13,7 +13,7 @@ use runtime::clock::Instant;
 use std::time::Duration;
 use storage::tier::shared::{Figures, Trouble};
 
-/// Longest time by which offloading delays a tick.
+/// Time by which offloading delays a short tick.
 const SLICE: Duration = Duration::from_micros(250);
 /// Milliseconds for which the search rests after a slice in vain, unless writers wait.
 const REST: i64 = 10;
@@ -198,7 +198,11 @@ impl CoreTier {
     }
 
     fn offload(&mut self, context: &mut CoreContext) {
-        let (end, is_urgent, mut moved) = (Instant::now() + SLICE, holds_data(context), 0);
+        let (end, is_urgent, mut moved) = (
+            Instant::now() + SLICE.max(context.share_of_tick()),
+            holds_data(context),
+            0,
+        );
         let goes_on = loop {
             match context.engine.offload_some(context.now) {
                 // The end of a job wakes the core.

@@ -3,7 +3,7 @@
 use super::core_state::CoreTracking;
 use crate::core::context::CoreContext;
 
-/// Maximum number of keys that a shard drops from its table in one tick.
+/// Maximum number of keys that a shard drops from its table in one tick, besides as many as the tick has added.
 const MOST: usize = 1000;
 
 /// The total may be wrong by the limit divided by this, while it is at least that far below the limit.
@@ -14,7 +14,7 @@ const MARGIN_PARTS: usize = 16;
 pub struct Share {
     /// Number of this shard's keys that are included in the total.
     published: usize,
-    /// True if the limit is still exceeded after dropping `MOST` keys.
+    /// True if the limit is still exceeded after this tick.
     is_over: bool,
 }
 
@@ -55,14 +55,15 @@ impl CoreTracking {
         {
             return;
         }
+        let most = MOST + keys.saturating_sub(share.published);
         share.publish(context);
         if limit == 0 {
             return;
         }
-        let excess = shared.claim_excess(limit, keys.min(MOST));
+        let excess = shared.claim_excess(limit, keys.min(most));
         if excess > 0 {
             share.published -= excess;
-            share.is_over = excess == MOST;
+            share.is_over = excess == most;
             context.engine.shard().tracking.forget_some(excess);
         }
     }
@@ -98,5 +99,18 @@ mod tests {
         totals.truncate(1000);
         totals.dedup();
         assert_eq!(totals.len(), 11);
+        for key in 2000..9000_u32 {
+            context
+                .engine
+                .shard()
+                .tracking
+                .remember(&key.to_le_bytes(), reader);
+        }
+        tracking.limit_tracking(context);
+        assert_eq!(
+            context.engine.shard_ref().tracking.keys(),
+            1600,
+            "one long tick"
+        );
     }
 }
