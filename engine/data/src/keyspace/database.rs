@@ -108,7 +108,7 @@ impl Database {
             chunks: Vec::new(),
             shares: ByPartition::new(partitioning),
             len: 0,
-            bytes: memory::ByteCount::new(partitioning),
+            bytes: memory::ByteCount::new(seed, partitioning),
             expiring: 0,
             epoch: false,
             walk: None,
@@ -307,7 +307,11 @@ impl Database {
                 bytes.add(key.slot(), entry.entry());
             }
             let class = SizeClass::of(entry.entry());
-            bytes.change(key.slot(), entry.replace(value, expiry, mark, &share.slabs));
+            let growth = entry.replace(value, expiry, mark, &share.slabs);
+            if growth != 0 {
+                let before = entry.entry().own_bytes().wrapping_add_signed(-growth);
+                bytes.resize(key.slot(), entry.entry(), before, growth);
+            }
             bytes.reclassify(key.slot(), class, entry.entry());
             self.sweep_now_and_then(expiry);
             return true;
@@ -747,13 +751,18 @@ impl Database {
             "a database with a running snapshot is emptied by set_aside"
         );
         let bytes = self.allocated();
-        self.take_count();
+        let large_keys = self.take_count().settled().large.take_records();
         self.len = 0;
         self.expiring = 0;
         self.field_wheel = FieldWheel::new(self.partitioning());
         self.shares.take();
         self.cold = Default::default();
-        Retired::new(std::mem::take(&mut self.chunks), self.wheel.take(), bytes)
+        Retired::new(
+            std::mem::take(&mut self.chunks),
+            self.wheel.take(),
+            large_keys,
+            bytes,
+        )
     }
 
     #[cfg(test)]

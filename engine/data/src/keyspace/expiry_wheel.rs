@@ -28,7 +28,7 @@ const LATEST: u64 = (1 << (8 * LEVELS)) - 1;
 const CHUNK: usize = 128;
 
 /// Identifies a key by its slot and 26 bits of its hash. Several keys can have the same id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct KeyId {
     slot: Slot,
     bits: u32,

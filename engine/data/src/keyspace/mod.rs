@@ -12,6 +12,7 @@ pub mod entry;
 mod expiry_wheel;
 mod field_wheel;
 pub mod key;
+mod large_keys;
 #[cfg(test)]
 mod model;
 pub mod retired;

@@ -3,6 +3,7 @@
 
 use super::chunk::{Chunk, SlotTable};
 use super::cold::Extent;
+use super::large_keys::Records;
 use super::wheels::Wheels;
 use crate::value::Value;
 
@@ -16,6 +17,7 @@ pub struct Retired {
     /// Tables of the chunk that is being freed.
     slots: Vec<SlotTable>,
     wheel: Wheels,
+    large_keys: Vec<Records>,
     /// Large values, which are freed first.
     values: Vec<LargeValue>,
     /// Estimate of the memory that is left, in bytes.
@@ -48,12 +50,18 @@ impl LargeValue {
 }
 
 impl Retired {
-    pub(super) fn new(chunks: Vec<Chunk>, wheel: Wheels, bytes: usize) -> Retired {
+    pub(super) fn new(
+        chunks: Vec<Chunk>,
+        wheel: Wheels,
+        large_keys: Vec<Records>,
+        bytes: usize,
+    ) -> Retired {
         Retired {
             bytes,
             chunks,
             slots: Vec::new(),
             wheel,
+            large_keys,
             values: Vec::new(),
             freed: 0,
             extents: Vec::new(),
@@ -63,7 +71,7 @@ impl Retired {
     /// Wraps a large value that was removed from its key.
     pub fn of_value(value: Value) -> Retired {
         let value = LargeValue::new(value);
-        let mut retired = Retired::new(Vec::new(), Wheels::default(), value.bytes);
+        let mut retired = Retired::new(Vec::new(), Wheels::default(), Vec::new(), value.bytes);
         retired.values.push(value);
         retired
     }
@@ -129,6 +137,11 @@ impl Retired {
             } else if self.wheel.len() > 0 {
                 self.wheel.take_for_sweep();
                 freed += 8;
+            } else if let Some(records) = self.large_keys.last_mut() {
+                match records.pop_last() {
+                    Some(_) => freed += 1,
+                    None => _ = self.large_keys.pop(),
+                }
             } else {
                 self.bytes = 0;
                 return true;

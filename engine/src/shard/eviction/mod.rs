@@ -2,7 +2,7 @@
 //!
 //! As in Redis, keys are sampled at random, and the worst of them are evicted. A shard can only sample its own keys, so shards
 //! take **turns**. A core that finds memory over the limit requests turns of shards in proportion to their keys, which makes all
-//! keys equally likely. In its turn a shard evicts the sampled keys that are below the cutoff of the whole server (`ranking.rs`).
+//! keys equally likely. In its turn a shard evicts the sampled keys that are below the cutoff of the whole server (`ranking.rs`, `offers.rs`).
 //! So a shard with only good keys loses none, whichever shard grows.
 //!
 //! Invariants:
@@ -15,7 +15,9 @@
 
 pub(super) mod adaptive;
 mod ledger;
+mod offers;
 mod ranking;
+pub(super) mod sample;
 #[cfg(test)]
 mod tests;
 mod turn;

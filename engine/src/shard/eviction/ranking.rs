@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use super::adaptive::{Learner, Worth};
+use super::offers::Offers;
 use crate::keyspace::entry::Entry;
 use crate::limits::{Limits, Policy};
 use crate::order::ShardId;
@@ -42,6 +43,11 @@ pub(super) fn score(
     rank << TIE_BITS | random >> (u64::BITS - TIE_BITS)
 }
 
+/// The highest score among those that differ from this one only by chance.
+pub(super) fn last_of_ties(score: u64) -> u64 {
+    score | ((1 << TIE_BITS) - 1)
+}
+
 /// Number of keys that are sampled for each one that is evicted.
 pub(super) fn samples_per_victim(limits: &Limits) -> u64 {
     match limits.eviction {
@@ -60,6 +66,7 @@ pub(super) struct Ranking {
     /// The shard that has added the latest scores, and their number.
     streak: Option<(ShardId, usize)>,
     pub learner: Learner,
+    pub offers: Offers,
 }
 
 impl Ranking {
@@ -76,6 +83,7 @@ impl Ranking {
         if policy != limits.eviction || latest.0.abs_diff(now.0) > FRESH_FOR {
             self.scores.clear();
             self.streak = None;
+            self.offers = Offers::default();
         }
         // A shard may take all its turns before others take theirs. It must not rank its keys only
         // against each other, unless it has nearly all.

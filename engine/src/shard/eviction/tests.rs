@@ -23,6 +23,9 @@ struct Cache {
     shards: Vec<Shard>,
     placement: Placement,
     now: UnixMillis,
+    /// The database and the size of the next values.
+    db: DbIndex,
+    value_bytes: usize,
 }
 
 impl Cache {
@@ -36,7 +39,7 @@ impl Cache {
         let limits = Limits {
             eviction,
             access,
-            databases: 1,
+            databases: 2,
             lfu_decay_minutes: 0,
             ..Limits::default()
         };
@@ -52,6 +55,8 @@ impl Cache {
             shards: ShardId::first(shards).map(shard).collect(),
             placement,
             now: NOW,
+            db: DbIndex(0),
+            value_bytes: 900,
         };
         (0..KEYS).for_each(|key| cache.set(&format!("old:{key}"), ttl(key)));
         cache.shards.iter_mut().for_each(Shard::publish_memory);
@@ -76,16 +81,17 @@ impl Cache {
         self.shards[owner].read_ledger();
         ShardContext::new(
             &mut self.shards[owner],
-            DbIndex(0),
+            self.db,
             self.now,
             Caller::default(),
         )
     }
 
     fn store(&mut self, key: &str, ttl: Ttl) {
+        let value = vec![b'x'; self.value_bytes];
         self.context(key).put(
             key.as_bytes(),
-            NewValue::from_bytes(&[b'x'; 900]),
+            NewValue::from_bytes(&value),
             ttl,
             Event::SET,
         );
@@ -256,4 +262,53 @@ fn memory_is_exhausted_if_only_hidden_keys_are_left() {
         (0, 1)
     );
     assert_eq!(cache.shards[0].room(), Room::Exhausted);
+}
+
+/// Returns the number of 20,000 small keys that are lost to pages which expire sooner, and of which about `fitting` have room.
+fn sessions_lost_to_pages(shards: u16, db: u32, page_bytes: usize, fitting: u64) -> u64 {
+    let after = |millis| Ttl::At(UnixMillis(NOW.0 + millis));
+    let mut cache = Cache::new(shards, Policy::SoonestExpiry, |_| Ttl::Clear);
+    cache.value_bytes = 100;
+    (0..20_000).for_each(|key| cache.store(&format!("session:{key}"), after(9_000_000)));
+    cache.shards[0].read_ledger();
+    cache.set_limit(cache.shards[0].used_memory() + fitting * page_bytes as u64);
+    cache.db = DbIndex(db);
+    cache.value_bytes = page_bytes;
+    (0..4 * fitting as i64).for_each(|key| cache.set(&format!("page:{key}"), after(60_000 + key)));
+    cache.db = DbIndex(0);
+    20_000 - cache.count("session", 0..20_000)
+}
+
+#[test]
+fn few_bad_keys_are_found_if_they_are_large_or_have_their_own_database() {
+    for shards in [1, 16] {
+        for (db, page_bytes, fitting) in [
+            (0, 500_000, 10),
+            (1, 40_000, 300),
+            (0, 4000, 800),
+            (1, 100, 2500),
+        ] {
+            let lost = sessions_lost_to_pages(shards, db, page_bytes, fitting);
+            assert!(
+                lost <= 100,
+                "{shards} shards, pages of {page_bytes}: {lost}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_locked_large_key_does_not_stop_eviction() {
+    let after = |millis| Ttl::At(UnixMillis(NOW.0 + millis));
+    let mut cache = Cache::new(1, Policy::SoonestExpiry, |_| after(9_000_000));
+    cache.value_bytes = 500_000;
+    cache.store("locked", after(60_000));
+    let shard = &mut cache.shards[0];
+    for _ in 0..KEYS {
+        shard.request_turns(&mut Vec::new());
+        if shard.owes_turn() {
+            shard.take_turn(cache.now, |key| key.bytes() != b"locked");
+        }
+    }
+    assert!(!shard.is_over_limit());
 }

@@ -5,7 +5,8 @@ use crate::key::partition::{ByPartition, Partition, Partitioning};
 use crate::key::slot::Slot;
 use crate::keyspace::chunk::Chunk;
 use crate::keyspace::entry::{Entry, EntryHandle, EntryMut};
-use crate::keyspace::key::Key;
+use crate::keyspace::key::{HashSeed, Key};
+use crate::keyspace::large_keys::{LARGE_ENTRY, LargeKeys};
 use crate::keyspace::sizes::{SizeClass, SizeCounts};
 use crate::memory::Allocated;
 
@@ -33,28 +34,41 @@ pub(super) struct Sums {
     sizes: SizeCounts,
     /// The parts of `sizes`.
     sizes_by_partition: ByPartition<SizeCounts>,
+    pub(super) large: LargeKeys,
 }
 
 impl Sums {
-    /// Counts the growth of an entry in `slot`.
-    #[inline]
-    pub(super) fn change(&mut self, slot: Slot, growth: isize) {
-        if growth != 0 {
-            for sum in [&mut self.entries, self.by_partition.at_slot(slot)] {
-                *sum = sum.wrapping_add_signed(growth);
-            }
+    /// Counts the growth of an entry in `slot` that had `before` bytes.
+    #[inline(always)]
+    pub(super) fn resize(&mut self, slot: Slot, entry: Entry<'_>, before: usize, growth: isize) {
+        if growth == 0 {
+            return;
+        }
+        for sum in [&mut self.entries, self.by_partition.at_slot(slot)] {
+            *sum = sum.wrapping_add_signed(growth);
+        }
+        match (
+            before >= LARGE_ENTRY,
+            before.wrapping_add_signed(growth) >= LARGE_ENTRY,
+        ) {
+            (false, true) => self.large.insert(entry),
+            (true, false) => self.large.remove(entry),
+            _ => {}
         }
     }
 
     #[inline]
     pub(super) fn add(&mut self, slot: Slot, entry: Entry<'_>) {
-        self.change(slot, entry.own_bytes() as isize);
+        let bytes = entry.own_bytes();
+        self.large.added_bytes = self.large.added_bytes.wrapping_add(bytes);
+        self.resize(slot, entry, 0, bytes as isize);
         self.count(slot, SizeClass::of(entry), 1);
     }
 
     #[inline]
     pub(super) fn remove(&mut self, slot: Slot, entry: Entry<'_>) {
-        self.change(slot, -(entry.own_bytes() as isize));
+        let bytes = entry.own_bytes();
+        self.resize(slot, entry, bytes, -(bytes as isize));
         self.count(slot, SizeClass::of(entry), -1);
     }
 
@@ -76,6 +90,7 @@ impl Sums {
 
     /// Moves the bytes of a partition's entries.
     pub(super) fn move_to(&mut self, partition: Partition, other: &mut Sums) {
+        self.large.move_to(partition, &mut other.large);
         if let Some(bytes) = self
             .by_partition
             .move_to(partition, &mut other.by_partition)
@@ -97,8 +112,9 @@ impl Sums {
 unsafe impl Send for ByteCount {}
 
 impl ByteCount {
-    pub(super) fn new(partitioning: Partitioning) -> Self {
+    pub(super) fn new(seed: HashSeed, partitioning: Partitioning) -> Self {
         let sums = Sums {
+            large: LargeKeys::new(seed, partitioning),
             tables: 0,
             entries: 0,
             by_partition: ByPartition::new(partitioning),
@@ -135,10 +151,11 @@ impl ByteCount {
     }
 
     fn settle(&mut self) {
-        if let Some((handle, slot, _, class)) = self.borrowed {
-            self.sums.change(slot, self.growth());
+        if let Some((handle, slot, counted, class)) = self.borrowed {
             // SAFETY: as in `growth`.
-            self.sums.reclassify(slot, class, unsafe { handle.entry() });
+            let entry = unsafe { handle.entry() };
+            self.sums.resize(slot, entry, counted, self.growth());
+            self.sums.reclassify(slot, class, entry);
             self.borrowed = None;
         }
     }
@@ -206,7 +223,10 @@ impl Database {
             self.for_each(&mut |entry| sizes.change(SizeClass::of(entry), -1));
             assert!(sizes.is_zero(), "every key is counted in its class");
         }
-        std::mem::replace(&mut self.bytes, ByteCount::new(self.shares.partitioning()))
+        std::mem::replace(
+            &mut self.bytes,
+            ByteCount::new(self.seed, self.shares.partitioning()),
+        )
     }
 }
 

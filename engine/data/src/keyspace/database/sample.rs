@@ -4,7 +4,7 @@
 //! even distances instead: one pass finds all of them, and their misses overlap. Neighbours in hash order are unrelated, unless
 //! they have one hash tag, and the distances give each slot its share.
 
-use super::Database;
+use super::{Database, for_each_match};
 use crate::keyspace::entry::Entry;
 use crate::random::Random;
 
@@ -12,6 +12,24 @@ use crate::random::Random;
 const RUN: usize = 8;
 
 impl Database {
+    /// Visits the next few large entries, if a sample of this `share` has fewer of them. Skips those after which less than
+    /// `least_age` bytes were added.
+    pub fn sample_large(&mut self, share: f64, least_age: usize, visit: &mut dyn FnMut(Entry<'_>)) {
+        let large = &mut self.bytes.settled().large;
+        let count = large.len().min(RUN);
+        if large.len() as f64 * share >= count as f64 {
+            return;
+        }
+        for key in (0..count)
+            .filter_map(|_| large.next_in_turn())
+            .filter(|key| key.age >= least_age)
+        {
+            for_each_match(&mut self.chunks, self.seed, key.id, &mut |entry| {
+                visit(entry.entry())
+            });
+        }
+    }
+
     /// Appends each key to `sample` with the probability `share`.
     pub fn sample<'a>(&'a self, share: f64, random: &mut Random, sample: &mut Vec<Entry<'a>>) {
         let distance = ((RUN as f64 / share).round() as usize).max(RUN);
