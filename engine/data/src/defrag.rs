@@ -4,7 +4,7 @@
 //! returns the next one, 0 at the start and at the end. It may change between two steps; then some allocations are missed or
 //! seen twice.
 //!
-//! Invariant: no contents change, and no point-in-time read is active meanwhile.
+//! Invariant: no contents change, and a value that a snapshot saves in pieces stays in place.
 
 use std::collections::VecDeque;
 use std::mem::ManuallyDrop;

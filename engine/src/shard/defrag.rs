@@ -7,19 +7,25 @@ use crate::keyspace::database::Pass;
 /// Position of a pass in a shard.
 #[derive(Debug, Default)]
 pub struct ShardPass {
-    db: usize,
+    db: u32,
     within: Pass,
 }
 
 impl Shard {
     /// Takes one step of a pass, in which about `most` allocations of a value are examined. Returns false at the end.
-    /// Invariant: no snapshot is running.
     pub fn defrag(&mut self, pass: &mut ShardPass, most: u64, mover: &mut Mover<'_>) -> bool {
-        let Some(database) = self.databases.all_mut().nth(pass.db) else {
+        let Some((database, db)) = self
+            .databases
+            .numbered_mut(0)
+            .find(|(_, db)| *db >= pass.db)
+        else {
             return false;
         };
         if database.is_empty() || !database.defrag(&mut pass.within, most, mover) {
-            (pass.db, pass.within) = (pass.db + 1, Pass::default());
+            *pass = ShardPass {
+                db: db + 1,
+                within: Pass::default(),
+            };
         }
         true
     }

@@ -16,6 +16,9 @@ pub use compaction::Compaction;
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use engine::keyspace::slabs;
@@ -174,6 +177,15 @@ pub fn thread_allocated() -> i64 {
     own - unused_in_slabs() + ADOPTED.get()
 }
 
+/// Bytes that this thread has allocated plus those that it has freed.
+#[inline]
+pub fn thread_turnover() -> u64 {
+    let own = COUNTERS
+        .with(|counters| counters.map_or(0, |(allocated, freed)| allocated.get() + freed.get()));
+    // Deleted entries leave their slabs allocated.
+    own.wrapping_add_signed(slabs::thread_unused())
+}
+
 /// Makes [`thread_allocated`] continue from `bytes`, for a thread that does the work of another. Returns the former value.
 pub(super) fn replace_thread_allocated(bytes: i64) -> i64 {
     let former = thread_allocated();
@@ -239,14 +251,45 @@ pub fn figures() -> Figures {
     }
 }
 
-/// Resident memory of the process in bytes, from /proc; 0 without /proc.
+/// Resident memory of the process in bytes; 0 without /proc.
 pub fn rss() -> usize {
-    let text = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages = text
-        .split(' ')
-        .nth(1)
-        .and_then(|pages| pages.parse::<usize>().ok());
-    pages.unwrap_or(0) * rustix::param::page_size()
+    resident().all
+}
+
+/// The part of [`rss`] that no file backs, so that the kernel can't drop it. It is 0 on a simulated machine.
+pub fn anonymous_rss() -> usize {
+    simulated!(|_| 0);
+    let resident = resident();
+    resident.all.saturating_sub(resident.of_files)
+}
+
+/// Bytes of resident memory.
+struct Resident {
+    all: usize,
+    of_files: usize,
+}
+
+fn resident() -> Resident {
+    // The file stays open, as clients may take all descriptors.
+    static STATM: LazyLock<Option<File>> = LazyLock::new(|| File::open("/proc/self/statm").ok());
+    let mut text = [0; 128];
+    let len = STATM
+        .as_ref()
+        .and_then(|file| file.read_at(&mut text, 0).ok())
+        .unwrap_or(0);
+    let field = |index| {
+        let pages: usize = str::from_utf8(&text[..len])
+            .ok()?
+            .split(' ')
+            .nth(index)?
+            .parse()
+            .ok()?;
+        Some(pages * rustix::param::page_size())
+    };
+    Resident {
+        all: field(1).unwrap_or(0),
+        of_files: field(2).unwrap_or(0),
+    }
 }
 
 /// jemalloc's own statistics as text, for MEMORY MALLOC-STATS.

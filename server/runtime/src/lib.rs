@@ -48,6 +48,7 @@ pub mod probe;
 pub mod processors;
 pub mod random;
 pub mod read_mostly;
+pub mod residency;
 pub mod run_delay;
 #[cfg(feature = "simulation")]
 pub mod simulation;

@@ -125,11 +125,20 @@ impl ServerCore {
             self.context.statistics.sample(self.context.steady);
             return_memory(&mut self.context);
             self.defrag.check_fragmentation(&mut self.context);
+            self.watch_resident_memory();
             if self.context.me() == ShardId(0) {
                 super::huge_pages::check_huge_pages(self);
+                let ledger = &self.context.process.ledger;
+                if ledger.holds_writers() || ledger.withheld() > 0 {
+                    self.measure_resident_memory();
+                }
             }
+        } else if self.context.settings.memory.maxmemory.bytes() > 0 {
+            self.watch_resident_memory();
         }
-        self.defrag.defrag_some(&mut self.context);
+        if self.defrag.defrag_some(&mut self.context) {
+            self.measure_resident_memory();
+        }
     }
 
     /// Runs a slice of expiry and freeing.
@@ -188,7 +197,10 @@ impl ServerCore {
     /// Like [`Self::next_wake`], for deadlines that are more exact than a millisecond.
     pub(crate) fn next_short_wake(&self) -> Option<Instant> {
         let of_modules = modules::earliest(self, |module| module.short_deadline);
-        modules::earlier(of_modules, self.defrag.next_defrag(&self.context))
+        modules::earlier(
+            of_modules,
+            self.defrag.next_defrag().filter(|_| !self.cron.paused),
+        )
     }
 }
 

@@ -1,5 +1,5 @@
-//! Active defragmentation (`activedefrag`). Core 0 measures the waste of the allocator and begins a round. In a round each core
-//! makes one pass through its shard, in slices between its clients.
+//! Compaction, which Redis calls active defragmentation. In a round each core makes one pass through its shard, in slices between
+//! its clients. Rounds begin when [resident memory](runtime::residency) needs one, and with `activedefrag` also by Redis's thresholds.
 //!
 //! Invariant: a round begins only after all cores have ended the last one.
 
@@ -20,6 +20,12 @@ const SHORTEST: Duration = Duration::from_micros(25);
 
 /// Longest slice. A sleeping core wakes up when it has earned that much.
 const LONGEST: Duration = Duration::from_micros(500);
+
+/// Longest slice of a pass that is late.
+const LONGEST_IN_HURRY: Duration = Duration::from_millis(4);
+
+/// Highest share of time in percent for a pass that is late. It gets 2 % more for each percent of the keys that it lags behind.
+const EFFORT_IN_HURRY: u64 = 95;
 
 /// Highest share of time in percent while clients send commands, unless `active-defrag-cycle-min` is higher.
 const EFFORT_BESIDE_CLIENTS: u8 = 4;
@@ -42,6 +48,8 @@ pub struct Rounds {
     cores: AtomicU16,
     /// Share of each core's time that it may take, in percent.
     effort: AtomicU8,
+    /// Percentage of the keys that it should have passed.
+    due_percent: AtomicU64,
     /// Its start, in monotonic milliseconds.
     began: AtomicU64,
     /// Duration of all earlier rounds in milliseconds.
@@ -49,7 +57,23 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    fn is_running(&self) -> bool {
+    /// Begins a round. Invariant: none is running, and the caller holds the lock of `Process::residency`.
+    pub(super) fn begin(&self, context: &CoreContext, effort: u8) {
+        self.effort.store(effort, Ordering::Relaxed);
+        self.began.store(context.steady.0 as u64, Ordering::Relaxed);
+        self.cores
+            .store(context.engine.active().len() as u16, Ordering::Release);
+        self.number.fetch_add(1, Ordering::AcqRel);
+        context
+            .active_cores()
+            .for_each(|core| context.process.threads.wake(core));
+    }
+
+    pub(super) fn set_due_percent(&self, percent: u64) {
+        self.due_percent.store(percent, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_running(&self) -> bool {
         self.cores.load(Ordering::Acquire) > 0
     }
 
@@ -97,6 +121,12 @@ struct Pass {
     since: Instant,
     /// Current effort in percent.
     effort: u32,
+    /// Number of keys that it has passed.
+    keys: u64,
+    /// True if that is fewer than it should have.
+    is_late: bool,
+    /// The shard's number of changes at the start.
+    changes: u64,
     /// True if a slice is due, and has let the replies of a tick go first.
     is_deferred: bool,
 }
@@ -145,7 +175,7 @@ impl CoreDefrag {
         self.round = context.process.defrag.number.load(Ordering::Acquire);
     }
 
-    /// Begins a round if one is needed, and joins a round that has begun. Called ten times a second.
+    /// Begins a round if `activedefrag` needs one. Called ten times a second.
     pub(super) fn check_fragmentation(&mut self, context: &mut CoreContext) {
         let is_due = context.me() == ShardId(0) && context.steady >= self.next_look;
         if !context.settings.defrag.activedefrag {
@@ -154,12 +184,19 @@ impl CoreDefrag {
             self.next_look = SteadyMillis(context.steady.0 + LOOK_PERIOD);
             self.measure_waste(context);
         }
+    }
+
+    /// Begins this core's pass if a round has begun.
+    pub(super) fn join_round(&mut self, context: &CoreContext) {
         let round = context.process.defrag.number.load(Ordering::Acquire);
         if std::mem::replace(&mut self.round, round) != round {
             self.pass = Some(Pass {
                 shard: ShardPass::default(),
                 since: Instant::now(),
-                effort: 1,
+                effort: context.process.defrag.effort().max(1).into(),
+                keys: 0,
+                is_late: false,
+                changes: context.engine.shard_ref().changes,
                 is_deferred: false,
             });
         }
@@ -183,103 +220,136 @@ impl CoreDefrag {
             return;
         };
         tracing::debug!("Defragmenting: {wasted} bytes are wasted, {effort} % of the time is used");
-        self.last = LastRound::Begun;
-        rounds.effort.store(effort, Ordering::Relaxed);
-        rounds
-            .began
-            .store(context.steady.0 as u64, Ordering::Relaxed);
-        rounds
-            .cores
-            .store(context.engine.active().len() as u16, Ordering::Release);
-        rounds.number.fetch_add(1, Ordering::AcqRel);
-    }
-
-    /// The pass of this core, if it may go on. Snapshots and loads go first.
-    #[inline]
-    fn running_pass(&self, context: &CoreContext) -> Option<&Pass> {
-        let pass = self.pass.as_ref()?;
-        let is_busy = context.engine.shard_ref().is_walking()
-            || context.process.storage.loading.is_under_way();
-        (!is_busy).then_some(pass)
+        if let Some(_lock) = context.process.residency.try_lock()
+            && !rounds.is_running()
+        {
+            self.last = LastRound::Begun;
+            rounds.begin(context, effort);
+        }
     }
 
     /// Time at which this core wakes up for a slice, if it takes part in a round.
-    pub(super) fn next_defrag(&self, context: &CoreContext) -> Option<Instant> {
-        let pass = self.running_pass(context)?;
-        Some(pass.earns(if pass.is_deferred { SHORTEST } else { LONGEST }))
+    pub(super) fn next_defrag(&self) -> Option<Instant> {
+        let pass = self.pass.as_ref()?;
+        Some(pass.earns(if pass.is_deferred || pass.is_late {
+            SHORTEST
+        } else {
+            LONGEST
+        }))
     }
 
-    /// Runs a slice if one is due. Replies that are ready go first, but only once.
+    /// Runs a slice if one is due. Replies that are ready go first, but only once. Returns true if that has ended the round.
     #[inline]
-    pub(super) fn defrag_some(&mut self, context: &mut CoreContext) {
-        let is_due = |pass: &Pass| pass.earns(SHORTEST) <= Instant::now();
-        if !self.running_pass(context).is_some_and(is_due) {
-            return;
+    pub(super) fn defrag_some(&mut self, context: &mut CoreContext) -> bool {
+        let Some(pass) = self
+            .pass
+            .as_mut()
+            .filter(|pass| pass.earns(SHORTEST) <= Instant::now())
+        else {
+            return false;
+        };
+        if !pass.is_deferred && !pass.is_late && !context.outgoing.dirty.is_empty() {
+            pass.is_deferred = true;
+            return false;
         }
-        match &mut self.pass {
-            Some(pass) if !pass.is_deferred && !context.outgoing.dirty.is_empty() => {
-                pass.is_deferred = true
-            }
-            _ => {
-                let began = start_timing(context);
-                self.defrag_slice(context);
-                end_timing(context, "active-defrag-cycle", began);
-            }
-        }
+        let began = start_timing(context);
+        self.pass = self
+            .pass
+            .take()
+            .and_then(|pass| self.defrag_slice(context, pass));
+        end_timing(context, "active-defrag-cycle", began);
+        self.pass.is_none() && end_pass(context)
     }
 
-    fn defrag_slice(&mut self, context: &mut CoreContext) {
+    /// Returns the pass unless it has ended.
+    #[inline(never)]
+    fn defrag_slice(&mut self, context: &mut CoreContext, mut pass: Pass) -> Option<Pass> {
         let began = Instant::now();
-        let Some(mut pass) = self.pass.take() else {
-            return;
+        let longest = if pass.is_late {
+            LONGEST_IN_HURRY
+        } else {
+            LONGEST.max(context.share_of_tick())
         };
-        let earned = ((began - pass.since) * pass.effort / 100).min(LONGEST);
-        if context.settings.defrag.activedefrag
-            && move_until(context, &mut pass.shard, began + earned)
-        {
-            let requests = context.statistics.served();
-            let most = match std::mem::replace(&mut self.requests, requests) == requests {
-                true => u8::MAX,
-                false => EFFORT_BESIDE_CLIENTS.max(context.settings.defrag.cycle_min),
-            };
-            let late = began
-                .saturating_duration_since(pass.earns(LONGEST))
-                .min(LATE);
-            pass.effort = context.process.defrag.effort().clamp(1, most).into();
-            // If the slice has exceeded its time budget, the next one is postponed to make up for it.
-            let overdrawn = began.elapsed().saturating_sub(earned);
-            pass.since = began - late + overdrawn * 100 / pass.effort;
-            pass.is_deferred = false;
-            self.pass = Some(pass);
-            return;
+        let earned = ((began - pass.since) * pass.effort / 100).min(longest);
+        let is_on = context.settings.defrag.activedefrag || context.settings.defrag.compaction;
+        if !is_on || !move_until(context, &mut pass, began + earned) {
+            return None;
         }
-        context.process.records.memory.forget_sample();
+        let requests = context.statistics.served();
+        let most = match std::mem::replace(&mut self.requests, requests) == requests {
+            true => u8::MAX,
+            false => EFFORT_BESIDE_CLIENTS.max(context.settings.defrag.cycle_min),
+        };
+        let overslept = began
+            .saturating_duration_since(pass.earns(longest))
+            .min(LATE);
         let rounds = &context.process.defrag;
-        let time = rounds.current_time(context.steady);
-        if rounds.cores.fetch_sub(1, Ordering::AcqRel) == 1 {
-            rounds.earlier.fetch_add(time, Ordering::Relaxed);
-        }
+        let keys: usize = context
+            .engine
+            .shard_ref()
+            .databases()
+            .map(|(_, database)| database.len())
+            .sum();
+        let passed_percent = (100 * pass.keys / keys.max(1) as u64).min(100);
+        let lag = rounds
+            .due_percent
+            .load(Ordering::Relaxed)
+            .saturating_sub(passed_percent);
+        pass.is_late = lag > 0;
+        pass.effort =
+            u32::from(rounds.effort().clamp(1, most)).max((2 * lag).min(EFFORT_IN_HURRY) as u32);
+        // If the slice has exceeded its time budget, the next one is postponed to make up for it. A core that has lost its processor
+        // must not pause for long.
+        let overdrawn = began.elapsed().saturating_sub(earned).min(LONGEST);
+        pass.since = began - overslept + overdrawn * 100 / pass.effort;
+        pass.is_deferred = false;
+        Some(pass)
     }
 }
 
+/// Returns true if this was the last pass of the round.
+fn end_pass(context: &CoreContext) -> bool {
+    // Each block in the thread's cache keeps a page in use.
+    allocator::flush_cache();
+    context.process.records.memory.forget_sample();
+    let rounds = &context.process.defrag;
+    let time = rounds.current_time(context.steady);
+    let is_last = rounds.cores.fetch_sub(1, Ordering::AcqRel) == 1;
+    if is_last {
+        rounds.earlier.fetch_add(time, Ordering::Relaxed);
+    }
+    is_last
+}
+
 /// Continues the pass until the time `end`. Returns true if there is more.
-fn move_until(context: &mut CoreContext, pass: &mut ShardPass, end: Instant) -> bool {
+fn move_until(context: &mut CoreContext, pass: &mut Pass, end: Instant) -> bool {
     let Some(mut pages) = Compaction::begin() else {
         return false;
     };
-    // Returning pages takes longer than moving their blocks, so it has to count for the slice.
-    allocator::set_retention(allocator::Retention::None);
-    let (mut mover, most) = (
-        Mover::new(&mut pages),
-        context.settings.defrag.max_scan_fields,
-    );
+    // Returning pages takes longer than moving their blocks, so it has to count for the slice. But a full cache that gets writes
+    // needs them again at once.
+    let shard = context.engine.shard_ref();
+    let limit = context.settings.memory.maxmemory.bytes();
+    let reuses_pages =
+        limit > 0 && shard.used_memory() > limit / 2 && shard.changes != pass.changes;
+    if !reuses_pages {
+        allocator::set_retention(allocator::Retention::None);
+    }
+    let mut mover = Mover::new(&mut pages);
+    let most = context.settings.defrag.max_scan_fields;
     let has_more = loop {
-        let has_more = context.engine.shard().defrag(pass, most, &mut mover);
+        let has_more = context
+            .engine
+            .shard()
+            .defrag(&mut pass.shard, most, &mut mover);
         if !has_more || Instant::now() >= end {
             break has_more;
         }
     };
-    allocator::set_retention(context.retention);
+    if !reuses_pages {
+        allocator::set_retention(context.retention);
+    }
+    pass.keys += mover.keys.total();
     let counts = &mut context.statistics.counts;
     counts.defrag_hits += mover.blocks.hits;
     counts.defrag_misses += mover.blocks.misses;

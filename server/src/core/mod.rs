@@ -25,6 +25,7 @@ mod parking;
 pub mod process;
 pub mod reconfigure;
 mod reply_buffers;
+mod residency;
 pub mod shutdown;
 pub(crate) mod tasks;
 #[cfg(test)]
@@ -93,6 +94,7 @@ pub struct ServerCore {
     pub(crate) cron: cron::Cron,
     pub(crate) evictor: eviction::Evictor,
     defrag: defrag::CoreDefrag,
+    residency: residency::CoreResidency,
     huge_pages: huge_pages::HugePages,
     pub(crate) checks: hanging::Checks,
     pub(crate) reconfigured: reconfigure::Reconfigured,
@@ -125,6 +127,7 @@ impl ServerCore {
             cron: Default::default(),
             evictor: Default::default(),
             defrag: Default::default(),
+            residency: Default::default(),
             huge_pages: Default::default(),
             checks: Default::default(),
             reconfigured: Default::default(),

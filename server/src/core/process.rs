@@ -54,6 +54,8 @@ pub struct Process {
     pub ledger: Arc<Ledger>,
     /// Rounds of active defragmentation.
     pub defrag: Rounds,
+    /// Measurements of resident memory. Whoever begins a round holds this lock.
+    pub(super) residency: parking_lot::Mutex<super::residency::SharedResidency>,
     /// Links of MIGRATE and `plain-port`.
     pub(crate) links: SharedLinks,
     /// Certificates and handshakes.
@@ -102,6 +104,7 @@ impl Process {
             tracking: SharedTracking::new(cores),
             ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
             defrag: Rounds::default(),
+            residency: Default::default(),
             links: SharedLinks::default(),
             tls: Arc::new(SharedTls::new(cores, Certificates::default())),
             client_sizes: SharedClientSizes::new(cores),

@@ -86,6 +86,7 @@ impl Moment {
         MemoryFigures {
             data: process.ledger.data_bytes(),
             uncounted: process.not_counted_for_eviction(),
+            withheld: process.ledger.withheld(),
             stream,
             defrag_effort: process.defrag.effort(),
             scripts,

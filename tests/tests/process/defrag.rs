@@ -8,6 +8,7 @@ use darter_tests::real::{Client, Reply, Server};
 fn start() -> (Server, Client) {
     let options = [
         ["--enable-debug-command", "yes"],
+        ["--memory-compaction", "no"],
         ["--active-defrag-ignore-bytes", "1mb"],
         ["--active-defrag-cycle-min", "50"],
         ["--active-defrag-max-scan-fields", "100"],

@@ -219,6 +219,19 @@ pub(super) unsafe fn is_sparse(block: NonNull<u8>) -> bool {
     slab.capacity - slab.used.get() > slab.capacity / DENSE && !is_being_filled
 }
 
+/// True if `block` is in the only slab with room, of which little is in use. The last few entries of a size that has gone out of use
+/// would keep that slab for good, so they move to the global allocator.
+///
+/// # Safety
+/// As for [`is_sparse`].
+pub(super) unsafe fn is_left_over(block: NonNull<u8>) -> bool {
+    // SAFETY: the block keeps its slab alive.
+    let slab = unsafe { slab_of(block).as_ref() };
+    slab.used.get() < slab.capacity / 2
+        && slab.previous.get().is_none()
+        && slab.next.get().is_none()
+}
+
 impl Class {
     /// # Safety
     /// `at` is a live slab of this class that is not in the list.

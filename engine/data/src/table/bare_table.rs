@@ -291,6 +291,18 @@ impl<I: Item> BareTable<I> {
         }
     }
 
+    /// Like [`BareTable::scan_step_mut`], without hashing any key. If the table changes between two steps, items may be missed.
+    pub(crate) fn rough_step_mut(
+        &mut self,
+        from: u64,
+        visit: &mut dyn FnMut(I::Mut<'_>),
+    ) -> Option<u64> {
+        let segment = self.segment_mut(from);
+        let bucket = segment.home(from);
+        segment.of_bucket_mut(bucket, visit);
+        segment.end_of_home(from, bucket)
+    }
+
     /// Moves the segment of the position `from`, once in a scan; see [`crate::defrag`].
     pub(crate) fn defrag_segment(&mut self, from: u64, seed: HashSeed, mover: &mut Mover<'_>) {
         self.segment_mut(from).defrag(from, seed, mover);

@@ -658,10 +658,14 @@ impl<I: Item> Segment<I> {
 
     /// Visits all items with mutable access, in no particular order.
     pub(crate) fn for_each_mut(&mut self, visit: &mut dyn FnMut(I::Mut<'_>)) {
-        for bucket in 0..self.shape.buckets() as usize {
-            for cell in 0..self.used(bucket).0.len() {
-                visit(self.item_mut(CellIndex { bucket, cell }));
-            }
+        (0..self.shape.buckets() as usize).for_each(|bucket| self.of_bucket_mut(bucket, visit));
+    }
+
+    /// Visits the items that are stored in a bucket, whatever their homes, and prefetches those of the next one.
+    pub(crate) fn of_bucket_mut(&mut self, bucket: usize, visit: &mut dyn FnMut(I::Mut<'_>)) {
+        self.prefetch_ahead(bucket);
+        for cell in 0..self.used(bucket).0.len() {
+            visit(self.item_mut(CellIndex { bucket, cell }));
         }
     }
 

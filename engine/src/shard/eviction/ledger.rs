@@ -38,6 +38,10 @@ pub struct Ledger {
     pub(super) garbage: AtomicU64,
     /// Number of shards that have left expired keys for their next tick.
     pub(super) shards_with_dead_keys: AtomicU32,
+    /// See [`Ledger::withhold`].
+    withheld: AtomicU64,
+    /// See [`Ledger::hold_writers`].
+    holds_writers: AtomicBool,
     /// The candidates of each shard, side by side, as they are read together.
     candidates: Box<[[AtomicU64; 2]]>,
     /// For each shard: true while a long script keeps it from taking turns.
@@ -57,6 +61,8 @@ impl Ledger {
         Ledger {
             reserve,
             sums: Figures::default(),
+            withheld: AtomicU64::new(0),
+            holds_writers: AtomicBool::new(false),
             garbage: AtomicU64::new(0),
             shards_with_dead_keys: AtomicU32::new(0),
             candidates: (0..shards).map(|_| Default::default()).collect(),
@@ -84,6 +90,28 @@ impl Ledger {
     #[inline]
     pub fn used(&self) -> u64 {
         self.reserve + self.data_bytes()
+    }
+
+    /// Makes eviction keep the data this many bytes below `maxmemory`.
+    pub fn withhold(&self, bytes: u64) {
+        self.withheld.store(bytes, Relaxed);
+    }
+
+    /// See [`Ledger::withhold`].
+    #[inline]
+    pub fn withheld(&self) -> u64 {
+        self.withheld.load(Relaxed)
+    }
+
+    /// Makes writers wait, or lets them go on, however large the data is.
+    pub fn hold_writers(&self, holds: bool) {
+        self.holds_writers.store(holds, Relaxed);
+    }
+
+    /// See [`Ledger::hold_writers`].
+    #[inline]
+    pub fn holds_writers(&self) -> bool {
+        self.holds_writers.load(Relaxed)
     }
 
     /// Number of turns that were requested of `shard`, and that it has not taken yet.

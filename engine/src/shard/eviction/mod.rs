@@ -6,7 +6,7 @@
 //! So a shard with only good keys loses none, whichever shard grows.
 //!
 //! Invariants:
-//! - Only the memory of databases counts, and a fixed reserve. No buffer can cause an eviction.
+//! - Only the memory of databases counts, a fixed reserve, and what is [withheld](Ledger::withhold). No buffer can cause an eviction.
 //! - A shard that is late is not passed over, as others would lose better keys. Writers wait instead ([`Room::Awaited`]).
 //!   The exception is a shard in a long script, unless it has most of the keys.
 //! - No key is evicted, and no write refused, while a shard is behind with expiry. Writers wait instead.
@@ -270,12 +270,16 @@ impl Shard {
     #[inline]
     pub fn read_ledger(&mut self) {
         let eviction = &mut self.eviction;
-        eviction.others = eviction.ledger.used() - eviction.published.bytes;
+        let used = eviction.ledger.used();
+        eviction.others = used + eviction.ledger.withheld() - eviction.published.bytes;
         let limit = self.limits.max_memory;
-        let free = limit.saturating_sub(eviction.ledger.used());
+        let excess_garbage = eviction
+            .ledger
+            .garbage
+            .load(Relaxed)
+            .saturating_sub(limit.saturating_sub(used));
         eviction.is_congested = limit > 0
-            && eviction.ledger.garbage.load(Relaxed).saturating_sub(free)
-                > limit / GARBAGE_OVERSHOOT;
+            && (excess_garbage > limit / GARBAGE_OVERSHOOT || eviction.ledger.holds_writers());
         self.limits.turnover_clock = eviction.ledger.clock();
     }
 

@@ -5,7 +5,9 @@ use crate::value::Kind;
 topic! {
     /// Active defragmentation.
     pub struct Defrag in defrag {
-        /// Moves keys and values out of sparsely used pages, so that these return to the system.
+        /// Moves keys and values out of sparsely used pages, so that resident memory follows the data.
+        compaction: bool = true, "memory-compaction", Kind::Switch, [DARTER];
+        /// Does the same whenever the thresholds below are reached, as in Redis.
         activedefrag: bool = false, "activedefrag", Kind::Switch;
         /// Smallest share of each core's time for defragmentation, in percent.
         cycle_min: u8 = 1, "active-defrag-cycle-min", Kind::Integer(1, 99);

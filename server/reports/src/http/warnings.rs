@@ -212,6 +212,13 @@ pub(super) const WARNINGS: &[Warning] = &[
         },
     },
     Warning {
+        name: "memory_withheld",
+        severity: Severity::Warning,
+        problem: "Keys are evicted early, as memory is fragmented",
+        remedy: "Set memory-compaction to yes. If it is, create the search indexes anew, or restart the server.",
+        applies: |facts| facts.report.memory.withheld > 0,
+    },
+    Warning {
         name: "clients_full",
         severity: Severity::Warning,
         problem: "Over 90 % of maxclients are connected",

@@ -13,6 +13,8 @@ pub struct MemoryFigures {
     pub data: u64,
     /// Memory that does not count towards `maxmemory`.
     pub uncounted: u64,
+    /// The part of `maxmemory` that stays unused because of fragmentation.
+    pub withheld: u64,
     /// The part of the replication stream that is kept.
     pub stream: u64,
     /// Percentage of processor time that defragmentation may take now.
@@ -115,6 +117,8 @@ fn budgets(report: &Report, text: &mut Text) {
         text.sample(USED, &[("budget", name)], used);
         text.sample(LIMIT, &[("budget", name)], limit);
     }
+    text.line("maxmemory_withheld", report.memory.withheld)
+        .gauge("darter_memory_withheld_bytes");
     let minimum = container_minimum(&report.settings, report.threads.cores);
     text.line("mem_container_minimum", minimum)
         .gauge("darter_memory_container_minimum_bytes");

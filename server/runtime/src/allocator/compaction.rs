@@ -23,12 +23,24 @@ struct Utilization {
     blocks_in_bin: usize,
 }
 
+/// Answer of `experimental.utilization.batch_query`, which takes no lock.
+#[repr(C)]
+#[derive(Default)]
+struct SlabUse {
+    free: usize,
+    blocks: usize,
+    bytes: usize,
+}
+
 /// A bin is left alone if at most one of this many blocks is free.
 const DENSE: usize = 32;
 
 /// While this exists, the thread's cache of blocks is bypassed: it would hand out the blocks that were just given up.
 pub struct Compaction {
     query: [usize; 3],
+    slab_query: [usize; 3],
+    /// Block sizes of the bins that have proved dense.
+    dense: Vec<usize>,
     /// The cache belongs to the thread.
     thread: PhantomData<*const ()>,
 }
@@ -38,9 +50,16 @@ impl Compaction {
     pub fn begin() -> Option<Compaction> {
         let mut query = [0; 3];
         raw::name_to_mib(b"experimental.utilization.query\0", &mut query).ok()?;
+        let mut slab_query = [0; 3];
+        raw::name_to_mib(b"experimental.utilization.batch_query\0", &mut slab_query).ok()?;
         CACHE.set(jemalloc::MALLOCX_TCACHE_NONE);
         let thread = PhantomData;
-        Some(Compaction { query, thread })
+        Some(Compaction {
+            query,
+            slab_query,
+            dense: Vec::new(),
+            thread,
+        })
     }
 }
 
@@ -50,22 +69,42 @@ impl Drop for Compaction {
     }
 }
 
+/// Asks jemalloc about a block. After a failure the answer is all zeros.
+///
+/// # Safety
+/// `block` is the start of a live allocation, and `T` has the layout of the query's answer.
+unsafe fn ask<T: Default>(query: &[usize; 3], mut block: *const u8) -> T {
+    let mut answer = T::default();
+    let mut len = size_of::<T>();
+    // SAFETY: the caller guarantees it.
+    unsafe {
+        jemalloc::mallctlbymib(
+            query.as_ptr(),
+            query.len(),
+            (&raw mut answer).cast::<c_void>(),
+            &raw mut len,
+            (&raw mut block).cast::<c_void>(),
+            size_of::<*const u8>(),
+        );
+    }
+    answer
+}
+
 impl Pages for Compaction {
-    unsafe fn is_sparse(&mut self, mut block: *const u8) -> bool {
-        let (mut slab, mut len) = (Utilization::default(), size_of::<Utilization>());
-        // SAFETY: the query takes the address of a live block, and writes a pointer and five sizes.
-        let status = unsafe {
-            jemalloc::mallctlbymib(
-                self.query.as_ptr(),
-                self.query.len(),
-                (&raw mut slab).cast::<c_void>(),
-                &raw mut len,
-                (&raw mut block).cast::<c_void>(),
-                size_of::<*const u8>(),
-            )
-        };
-        let is_being_filled = block.addr().wrapping_sub(slab.next_slab) < slab.slab_bytes;
-        let is_dense = slab.free_in_bin * DENSE <= slab.blocks_in_bin;
-        status == 0 && slab.blocks > 1 && slab.free > 0 && !is_being_filled && !is_dense
+    unsafe fn is_sparse(&mut self, block: *const u8) -> bool {
+        // SAFETY: the caller passes a live block.
+        let slab: SlabUse = unsafe { ask(&self.slab_query, block) };
+        // Most blocks end here. All cores share the lock that the next query takes.
+        if slab.free == 0 || self.dense.contains(&(slab.bytes / slab.blocks)) {
+            return false;
+        }
+        // SAFETY: as above.
+        let bin: Utilization = unsafe { ask(&self.query, block) };
+        if bin.free_in_bin * DENSE <= bin.blocks_in_bin {
+            self.dense.push(slab.bytes / slab.blocks);
+            return false;
+        }
+        let is_being_filled = block.addr().wrapping_sub(bin.next_slab) < bin.slab_bytes;
+        !is_being_filled
     }
 }

@@ -12,10 +12,16 @@ impl EntryMut<'_> {
     pub(in crate::keyspace) fn defrag(&mut self, slabs: &Slabs, mover: &mut Mover<'_>) {
         self.defrag_box(mover);
         let entry = self.entry();
+        let no_slabs = Slabs::default();
+        let mut destination = slabs;
         // SAFETY: an entry is the start of its block, and the header records where that is from.
         let is_sparse = unsafe {
             if entry.header().is_in_slab() {
-                let is_sparse = slabs::is_sparse(entry.0);
+                let is_left_over = slabs::is_left_over(entry.0);
+                if is_left_over {
+                    destination = &no_slabs;
+                }
+                let is_sparse = is_left_over || slabs::is_sparse(entry.0);
                 mover.blocks.count(is_sparse);
                 is_sparse
             } else {
@@ -23,7 +29,7 @@ impl EntryMut<'_> {
             }
         };
         if is_sparse {
-            let copy = entry.repack(entry.expiry(), entry.mark(), entry.body(), slabs);
+            let copy = entry.repack(entry.expiry(), entry.mark(), entry.body(), destination);
             // The copy owns the box of the value from now on.
             self.exchange(copy).free_shell();
         }
