@@ -89,8 +89,8 @@ pub enum Payload {
     Link(Arc<Registration>),
     /// A shard's turn to serve blocked clients, before or after it is taken.
     Turn(Box<ShardTurn>),
-    /// The key's value is cold, and the disk did not return it. No step of a command sees this.
-    Unreadable,
+    /// The key's value is cold, and stays so. No step of a command sees this.
+    Unavailable(crate::shard::tiering::Unavailable),
     /// The key holds a type that the command can't use.
     WrongType,
     /// The command fails with this error, which only the shard could detect.

@@ -46,6 +46,8 @@ pub struct KeyUse<'a> {
     pub at: usize,
     /// Limits of the key's shard.
     pub limits: &'a Limits,
+    /// True if its effects go to an AOF or to replicas.
+    pub is_logged: bool,
 }
 
 /// False if the command uses nothing but the outline of these keys, or replaces them.

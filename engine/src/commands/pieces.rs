@@ -1,9 +1,6 @@
 //! The [pieces](crate::value::piece) of a list or stream that a command touches.
 
-use data::limits::Limits;
-
 use super::{list, stream};
-use crate::command::args::Args;
 use crate::command::spec::Command;
 use crate::command::value_use::{KeyUse, Needs};
 use crate::value::ValueRef;
@@ -17,23 +14,16 @@ pub(crate) fn may_touch_pieces(row: &Command) -> bool {
     )
 }
 
-/// The pieces that a command lacks of `value`, whose key is its word `at`.
-pub(crate) fn wanted_pieces(
-    row: &Command,
-    args: &Args<'_>,
-    at: usize,
-    value: ValueRef<'_>,
-    limits: &Limits,
-) -> Wants {
+/// The pieces that a command lacks of the `value` of one of its keys.
+pub(crate) fn wanted_pieces(row: &Command, key: &KeyUse<'_>, value: ValueRef<'_>) -> Wants {
     let mut wants = Wants::default();
-    let key = KeyUse { args, at, limits };
     // A command with wrong arguments touches nothing, and reports them by itself.
     let _ = match (row.needs(), value) {
-        (Needs::List(want), ValueRef::List(list)) => want(list, &key, &mut wants),
-        (Needs::Stream(want), ValueRef::Stream(stream)) => want(stream, &key, &mut wants),
-        (Needs::Everything, ValueRef::List(list)) => list::pieces::all(list, &key, &mut wants),
+        (Needs::List(want), ValueRef::List(list)) => want(list, key, &mut wants),
+        (Needs::Stream(want), ValueRef::Stream(stream)) => want(stream, key, &mut wants),
+        (Needs::Everything, ValueRef::List(list)) => list::pieces::all(list, key, &mut wants),
         (Needs::Everything, ValueRef::Stream(stream)) => {
-            stream::pieces::all(stream, &key, &mut wants)
+            stream::pieces::all(stream, key, &mut wants)
         }
         _ => Ok(()),
     };

@@ -649,7 +649,7 @@ impl Core {
             unit.took += took;
             unit.ended = unit.ended.max(ended);
             match (&unit.plan, &mut unit.lookups, payload) {
-                (_, _, Payload::Unreadable) => unit.is_unreadable = true,
+                (_, _, Payload::Unavailable(why)) => unit.unavailable = Some(why),
                 (_, _, Payload::Task(task)) => {
                     if let Payload::Query(query) = &mut unit.payloads[0] {
                         query.put_task(task);

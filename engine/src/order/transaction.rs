@@ -29,7 +29,7 @@ use crate::resp::elements::{array_elements, integer, is_error};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
-use crate::shard::tiering::UNREADABLE;
+use crate::shard::tiering::Unavailable;
 use crate::shard::waiting::WaiterId;
 use crate::time::UnixMillis;
 use crate::value::string::shared::SharedBytes;
@@ -98,8 +98,8 @@ pub(super) struct Unit {
     pub waits: Option<OwnedArgs>,
     /// The client of this command, if that is not the transaction's client.
     pub caller: Option<Caller>,
-    /// True if the disk did not return one of its values.
-    pub is_unreadable: bool,
+    /// Set if it does not get one of its cold values.
+    pub unavailable: Option<Unavailable>,
 }
 
 impl Unit {
@@ -141,7 +141,7 @@ impl Unit {
             ended: 0,
             waits: None,
             caller: None,
-            is_unreadable: false,
+            unavailable: None,
         }
     }
 
@@ -162,7 +162,7 @@ impl Unit {
             ended: 0,
             waits: None,
             caller: None,
-            is_unreadable: false,
+            unavailable: None,
         }
     }
 
@@ -205,7 +205,7 @@ impl Unit {
     /// Ends the current round of lookups, if there is one, and prepares the next. Returns true if there is a next
     /// round.
     pub(super) fn look_further(&mut self, placement: &Placement) -> bool {
-        if self.is_unreadable {
+        if self.unavailable.is_some() {
             return false;
         }
         if let Some(lookups) = self.lookups.take() {
@@ -232,14 +232,14 @@ impl Unit {
         let Some(steps) = row.run.steps() else { return };
         debug_assert!(self.reply.is_empty(), "a command is decided once");
         let mut reply = ReplyWriter::bounded(&mut self.reply, caller.protocol, caller.bound);
-        if self.is_unreadable {
+        if let Some(why) = self.unavailable {
             // Only loans have to return. RENAME, which also moves its value out, reads no other.
             let others = self
                 .payloads
                 .iter_mut()
                 .filter(|payload| !matches!(payload, Payload::Lent(_)));
             others.for_each(|payload| *payload = Payload::Nothing);
-            return reply.error(UNREADABLE.line());
+            return reply.error(why.error().line());
         }
         if let Err(error) = (steps.decide)(&self.args.as_args(), &mut self.payloads, &mut reply) {
             reply.truncate(0);

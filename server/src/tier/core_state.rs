@@ -169,6 +169,7 @@ impl CoreTier {
         tier.policy = Policy {
             max_memory,
             min_value: settings.tier.min_value.try_into().unwrap_or(usize::MAX),
+            max_load: settings.tier_max_load(),
             timeout: settings.tier.read_timeout.into(),
             is_always: settings.tier.always,
             memory: Fill::of(used, max_memory),

@@ -32,8 +32,8 @@ use super::{ValueMut, ValueRef};
 use crate::packed::element::Wanted;
 use crate::packed::listpack::Listpack;
 
-/// Number of fruitless searches that a piece remembers. A script may search for several elements.
-const MOST_MISSES: usize = 4;
+/// Number of searches that a piece remembers. A script may search for several elements.
+const MOST_SEARCHES: usize = 4;
 /// Approximate memory of a piece that is not loaded in bytes, with the records of its store.
 const OVERHEAD: usize = 480;
 
@@ -84,8 +84,14 @@ pub struct Piece {
     contents: OnceLock<Box<[Contents]>>,
     /// The total that includes these contents.
     account: OnceLock<Account>,
-    /// Elements that it is known to lack, so that a search passes it without keeping it in memory.
-    misses: Mutex<VecDeque<Arc<[u8]>>>,
+    /// The latest searches that have passed it without keeping it in memory.
+    searches: Mutex<VecDeque<Search>>,
+}
+
+/// The result of a search in a piece.
+struct Search {
+    element: Arc<[u8]>,
+    is_found: bool,
 }
 
 impl Piece {
@@ -96,7 +102,7 @@ impl Piece {
             nodes,
             contents: OnceLock::new(),
             account: OnceLock::new(),
-            misses: Mutex::default(),
+            searches: Mutex::default(),
         })
     }
 
@@ -104,8 +110,8 @@ impl Piece {
         Piece::new(self.stored.clone(), self.size, self.nodes)
     }
 
-    fn misses(&self) -> MutexGuard<'_, VecDeque<Arc<[u8]>>> {
-        self.misses.lock().unwrap_or_else(PoisonError::into_inner)
+    fn searches(&self) -> MutexGuard<'_, VecDeque<Search>> {
+        self.searches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Its bytes on the disk.
@@ -123,26 +129,39 @@ impl Piece {
         self.contents.get().is_some()
     }
 
-    /// Takes the stored bytes. If they lack the element `sought`, only that fact is kept.
+    fn decode(&self, mut bytes: &[u8]) -> io::Result<Box<[Contents]>> {
+        let contents: Option<_> = (0..self.nodes)
+            .map(|_| Contents::decode(&mut bytes))
+            .collect();
+        contents.ok_or_else(|| io::Error::other("the piece can't be decoded"))
+    }
+
+    /// Takes the stored bytes.
     ///
     /// # Errors
     /// They can't be decoded.
-    pub fn load(&self, mut bytes: &[u8], sought: Option<Arc<[u8]>>) -> io::Result<()> {
-        let contents: Option<Box<[Contents]>> = (0..self.nodes)
-            .map(|_| Contents::decode(&mut bytes))
-            .collect();
-        let contents = contents.ok_or_else(|| io::Error::other("the piece can't be decoded"))?;
-        if let Some(sought) = sought
-            && let wanted = Wanted::new(&sought)
-            && contents
-                .iter()
-                .all(|node| node.as_ref().find(&wanted).is_none())
-        {
-            let mut misses = self.misses();
-            misses.truncate(MOST_MISSES - 1);
-            misses.push_front(sought);
-        } else {
+    pub fn load(&self, bytes: &[u8]) -> io::Result<()> {
+        let contents = self.decode(bytes)?;
+        self.contents.get_or_init(|| contents);
+        Ok(())
+    }
+
+    /// Takes the stored bytes if they have this element and fit into `room`. Otherwise only the result of the search is kept.
+    ///
+    /// # Errors
+    /// They can't be decoded.
+    pub fn search(&self, bytes: &[u8], element: Arc<[u8]>, room: usize) -> io::Result<()> {
+        let contents = self.decode(bytes)?;
+        let wanted = Wanted::new(&element);
+        let is_found = contents
+            .iter()
+            .any(|node| node.as_ref().find(&wanted).is_some());
+        if is_found && self.size <= room {
             self.contents.get_or_init(|| contents);
+        } else {
+            let mut searches = self.searches();
+            searches.truncate(MOST_SEARCHES - 1);
+            searches.push_front(Search { element, is_found });
         }
         Ok(())
     }
@@ -161,7 +180,7 @@ impl Piece {
     pub fn load_blocking(&self) -> io::Result<()> {
         match self.is_loaded() {
             true => Ok(()),
-            false => self.load(&self.stored.read()?, None),
+            false => self.load(&self.stored.read()?),
         }
     }
 }
@@ -213,9 +232,18 @@ impl ColdNode {
         self.piece.is_loaded()
     }
 
+    /// Tells whether the piece has this element, if a search has found that out.
+    pub(super) fn piece_contains(&self, element: &[u8]) -> Option<bool> {
+        self.piece
+            .searches()
+            .iter()
+            .find(|search| *search.element == *element)
+            .map(|search| search.is_found)
+    }
+
     /// True if a search has not found this element in the piece.
     pub(super) fn is_known_to_lack(&self, element: &[u8]) -> bool {
-        self.piece.misses().iter().any(|miss| **miss == *element)
+        self.piece_contains(element) == Some(false)
     }
 
     pub(super) fn allocated(&self) -> usize {

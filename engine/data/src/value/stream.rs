@@ -26,6 +26,7 @@ mod radix;
 pub mod range;
 pub mod rollback;
 pub mod stored;
+pub mod surplus;
 #[cfg(test)]
 mod tests;
 pub mod trim;

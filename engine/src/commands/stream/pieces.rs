@@ -29,12 +29,12 @@ pub(super) fn described(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) ->
 }
 
 pub(super) fn trimmed_by_add(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
-    Options::parse(key.args, Purpose::Add, true)?.want_pieces(stream, key.limits, wants);
+    Options::parse(key.args, Purpose::Add, true)?.want_pieces(stream, key, wants);
     Ok(())
 }
 
 pub(super) fn trimmed(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
-    Options::parse(key.args, Purpose::Trim, true)?.want_pieces(stream, key.limits, wants);
+    Options::parse(key.args, Purpose::Trim, true)?.want_pieces(stream, key, wants);
     Ok(())
 }
 

@@ -7,8 +7,10 @@ use crate::command::args::Args;
 use crate::command::spec::{Argument, ArgumentKind};
 use crate::shard::guard::Guard;
 use crate::value::collection::Collection;
+use crate::value::piece::Wants;
 use crate::value::stream::Stream;
 use crate::value::stream::id::StreamId;
+use crate::value::stream::surplus::{GroupTrim, Referenced, Surplus};
 use crate::value::stream::trim::{Keep, Precision};
 
 pub(super) const REFERENCES: Argument = Argument::new(
@@ -51,13 +53,25 @@ impl References {
         self == References::Spare && stream.is_referenced(id)
     }
 
-    /// The id after which all entries are spared, as a group has yet to read them.
-    pub(super) fn last_removable(self, stream: &Stream) -> StreamId {
-        let groups = stream.groups().filter(|_| self == References::Spare);
-        groups
-            .map(|group| group.last_delivered)
-            .min()
-            .unwrap_or(StreamId::MAX)
+    /// The trim with this option, unless it disregards groups.
+    pub(super) fn group_trim(
+        self,
+        keep: Keep,
+        precision: Precision,
+        is_logged: bool,
+    ) -> Option<GroupTrim> {
+        let referenced = match self {
+            References::Keep => return None,
+            References::Delete => Referenced::Removed,
+            References::Spare => Referenced::Spared,
+        };
+        Some(GroupTrim {
+            keep,
+            limit: precision.limit(),
+            referenced,
+            added: 0,
+            needs_ids: is_logged,
+        })
     }
 
     /// For `DELREF`, acknowledges entries in all groups. Returns the number of acknowledgements.
@@ -95,23 +109,22 @@ impl References {
         keep: Keep,
         precision: Precision,
     ) -> u64 {
-        let limit = match precision {
-            _ if self == References::Keep => return trim_front(stream, key, keep, precision),
-            Precision::Exact => None,
-            Precision::WholeNodes(limit) => limit,
+        let Some(trim) = self.group_trim(keep, precision, stream.log().is_read) else {
+            return trim_front(stream, key, keep, precision);
         };
-        let ids = stream.surplus(keep, limit, self.last_removable(stream), |id| {
-            self.spares(stream, id)
-        });
-        self.clear(stream, key, &ids);
-        let entries = stream.range(StreamId::MIN, StreamId::MAX).zip(&ids);
-        let front = entries.take_while(|(entry, id)| entry.id == **id).count();
-        let keep = Keep::Last((stream.len() - front) as u64);
+        let mut wants = Wants::default();
+        let surplus = stream.surplus(trim, &mut wants);
+        assert!(
+            wants.needed.is_empty(),
+            "the command has waited for the pieces of this plan"
+        );
+        self.clear(stream, key, &surplus.pending);
+        let keep = Keep::Last(stream.len() as u64 - surplus.front);
         trim_front(stream, key, keep, Precision::Exact);
-        if front < ids.len() {
-            trim_within(stream, key, &ids[front..]);
+        if surplus.front < surplus.count {
+            trim_within(stream, key, &surplus);
         }
-        ids.len() as u64
+        surplus.count
     }
 }
 
@@ -135,12 +148,16 @@ fn trim_front(stream: &mut Guard<'_, Stream>, key: &[u8], keep: Keep, precision:
 
 /// Deletes entries that come after a spared one. All groups have read them, so they don't raise the greatest deleted id, which
 /// would make the lag of those groups unknown.
-fn trim_within(stream: &mut Guard<'_, Stream>, key: &[u8], ids: &[StreamId]) {
+fn trim_within(stream: &mut Guard<'_, Stream>, key: &[u8], Surplus { nodes, ids, .. }: &Surplus) {
     // XSETID ignores 0-0, so a replica can't return to less than 0-1.
     let (last, max_deleted) = (
         stream.last_id(),
         stream.max_deleted().max(StreamId::new(0, 1)),
     );
+    for first in nodes {
+        stream.keep_node_of(*first);
+        stream.remove_inner_node(*first);
+    }
     for id in ids {
         stream.keep_node_of(*id);
         stream.delete(*id);

@@ -9,11 +9,13 @@ use crate::command::error::CommandError;
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind};
 use crate::command::traits::Release;
+use crate::command::value_use::KeyUse;
 use crate::effect::log_form::ShardLog;
 use crate::shard::guard::Guard;
 use crate::value::collection::Collection;
 use crate::value::piece::Wants;
 use crate::value::stream::id::{Sequence, StreamId};
+use crate::value::stream::surplus::GroupTrim;
 use crate::value::stream::trim::{Keep, Precision};
 use crate::value::stream::{NewId, Stream};
 use data::limits::Limits;
@@ -178,22 +180,17 @@ impl Options {
     }
 
     /// Names the pieces that the trim touches.
-    pub(super) fn want_pieces(&self, stream: &Stream, limits: &Limits, wants: &mut Wants) {
+    pub(super) fn want_pieces(&self, stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) {
         let Some(trim) = self.trim else { return };
-        let limit = match trim.precision(limits) {
-            Precision::Exact => None,
-            Precision::WholeNodes(limit) => limit,
-        };
+        let precision = trim.precision(key.limits);
         let added = u64::from(self.id.is_some());
-        match self.references.unwrap_or_default() {
-            References::Keep => stream.want_trim(trim.keep, limit, added, wants),
-            references => stream.want_surplus(
-                trim.keep,
-                limit,
-                added,
-                references.last_removable(stream),
-                wants,
-            ),
+        match self
+            .references
+            .unwrap_or_default()
+            .group_trim(trim.keep, precision, key.is_logged)
+        {
+            Some(trim) => _ = stream.surplus(GroupTrim { added, ..trim }, wants),
+            None => stream.want_trim(trim.keep, precision.limit(), added, wants),
         }
     }
 

@@ -40,7 +40,7 @@ use crate::keyspace::{DbIndex, Key};
 use crate::resp::args::Args;
 use crate::shard::Shard;
 use crate::shard::known_key::KnownKey;
-use crate::shard::tiering::{Offloading, UNREADABLE};
+use crate::shard::tiering::{Offloading, Unavailable};
 use crate::tier::piece_reads::PieceId;
 use crate::time::UnixMillis;
 use crate::value::piece::Want;
@@ -78,8 +78,17 @@ pub(super) struct Need {
     /// Index of its key among the words.
     at: usize,
     lack: Lack,
-    /// False if it is only fetched to delete expired fields.
-    is_essential: bool,
+    urgency: Urgency,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Urgency {
+    /// It is only fetched to delete expired fields.
+    Optional,
+    /// The operation can't run without it.
+    Essential,
+    /// It is essential, and one of more pieces than a client's command may load.
+    Excessive,
 }
 
 pub(super) type Needs = SmallVec<[Need; 1]>;
@@ -161,11 +170,16 @@ pub(super) fn needs_of(
                 return;
             };
             if entry.may_have_pieces() {
-                let pieces = shard.lacking_pieces(row, args, at, entry).into_iter();
-                needs.extend(pieces.map(|want| Need {
+                let lacking = shard.lacking_pieces(row, args, at, entry);
+                let urgency = if lacking.is_excessive {
+                    Urgency::Excessive
+                } else {
+                    Urgency::Essential
+                };
+                needs.extend(lacking.pieces.into_iter().map(|want| Need {
                     at,
                     lack: Lack::Piece(want),
-                    is_essential: true,
+                    urgency,
                 }));
             } else if let Some(cold) = entry.cold()
                 && let is_essential = needs_value(row, spec, args)
@@ -174,7 +188,11 @@ pub(super) fn needs_of(
                 needs.push(Need {
                     at,
                     lack: Lack::Value(cold.extent),
-                    is_essential,
+                    urgency: if is_essential {
+                        Urgency::Essential
+                    } else {
+                        Urgency::Optional
+                    },
                 });
             }
         };
@@ -226,12 +244,14 @@ fn keys_of(op: &Op, args: &Args<'_>) -> Positions {
     }
 }
 
-/// Answers an operation whose value the disk did not return.
-fn fail(block: &mut Block, index: usize) {
+/// Answers an operation that does not get its value.
+fn fail(block: &mut Block, index: usize, why: Unavailable) {
     let start = block.replies.len();
     match block.ops[index].kind {
-        OpKind::Gather { .. } | OpKind::LookUp(_) => block.set_payload(index, Payload::Unreadable),
-        _ => drop(super::core::answer_error(&UNREADABLE, &mut block.replies)),
+        OpKind::Gather { .. } | OpKind::LookUp(_) => {
+            block.set_payload(index, Payload::Unavailable(why))
+        }
+        _ => drop(super::core::answer_error(&why.error(), &mut block.replies)),
     }
     block.set_answer(index, start);
 }
@@ -265,7 +285,7 @@ impl Participant {
                     Some(Need {
                         at,
                         lack: Lack::Value(cold(at)?.extent),
-                        is_essential: true,
+                        urgency: Urgency::Essential,
                     })
                 };
                 keys_of(op, args).into_iter().filter_map(need).collect()
@@ -317,14 +337,21 @@ impl Participant {
             needs = self.needs(block, index, turn.now);
             let has_failed =
                 |need: &Need| stall.is_some_and(|stall| stall.failed.contains(&need.lack.id()));
-            if needs
-                .iter()
-                .any(|need| need.is_essential && has_failed(need))
-            {
+            let failure = needs.iter().find_map(|need| match need.urgency {
+                // A write of the primary or of the AOF can't be refused.
+                Urgency::Excessive if !block.ops[index].caller.applies() => {
+                    Some(Unavailable::TooLarge)
+                }
+                Urgency::Excessive | Urgency::Essential if has_failed(need) => {
+                    Some(Unavailable::Unreadable)
+                }
+                _ => None,
+            });
+            if let Some(why) = failure {
                 if let OpKind::TryBlocking { waiter, .. } = block.ops[index].kind {
                     self.locks.end_early_tie(waiter);
                 }
-                fail(block, index);
+                fail(block, index, why);
                 return Admission::Settled;
             }
             needs.retain(|need| !has_failed(need));

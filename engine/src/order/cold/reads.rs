@@ -324,7 +324,7 @@ impl Participant {
         let index = read.keys.partition_point(|key| key.extent < Some(extent));
         read.missing -= 1;
         match value {
-            None => fail(&mut read.block, 0),
+            None => fail(&mut read.block, 0, super::Unavailable::Unreadable),
             Some(value) if read.missing > 0 => {
                 read.keys[index].value = Some(value.clone());
                 self.cold.reads.waiting.insert(id, read);

@@ -3,7 +3,7 @@
 //!
 //! Invariant: the values that a script has met stay in memory until its last run. So each run gets further.
 
-use super::{Lack, Needs, Waiter, fail, keys_of};
+use super::{Lack, Needs, Unavailable, Urgency, Waiter, fail, keys_of};
 use crate::command::table::CommandId;
 use crate::key::slot::Slot;
 use crate::keyspace::Key;
@@ -32,12 +32,15 @@ pub(in crate::order) struct Missed {
     values: Vec<(Box<[u8]>, Lack)>,
     /// True if it may unblock a client that needs the locks of other shards.
     pub is_linked: bool,
+    /// True if a command has to be refused, which only a run under all locks can do.
+    is_excessive: bool,
 }
 
 impl Missed {
     pub(in crate::order) fn of(needs: &Needs, args: &Args<'_>) -> Missed {
         Missed {
             is_linked: false,
+            is_excessive: needs.iter().any(|need| need.urgency == Urgency::Excessive),
             values: needs
                 .iter()
                 .map(|need| (args.at(need.at).into(), need.lack.clone()))
@@ -79,11 +82,12 @@ impl Participant {
         Missed {
             mut values,
             is_linked,
+            is_excessive,
         }: Missed,
     ) {
         let (op, id) = (&block.ops[0], id_of(from, &block.ops[0]));
         let mut script = self.cold.scripts.remove(&id).unwrap_or_default();
-        if script.repeats == MOST_REPEATS || is_linked {
+        if script.repeats == MOST_REPEATS || is_linked || is_excessive {
             self.cold.unpin(script.pins);
             block.replies.extend_from_slice(MANY_VALUES);
             block.set_answer(0, 0);
@@ -124,7 +128,7 @@ impl Participant {
         let mut block = std::mem::take(&mut script.block);
         if script.has_failed {
             self.unpin_script(id.0, &block.ops[0]);
-            fail(&mut block, 0);
+            fail(&mut block, 0, Unavailable::Unreadable);
         } else {
             block.replies.push(READ_FIRST);
             block

@@ -33,6 +33,26 @@ use crate::value::piece::Account;
 pub const UNREADABLE: CommandError =
     CommandError::new("IOERR A value can't be read from tier-dir. The server's log has the reason");
 
+/// The reason for which a command does not get its cold data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unavailable {
+    /// The disk did not return it.
+    Unreadable,
+    /// It exceeds `tier-max-load`.
+    TooLarge,
+}
+
+impl Unavailable {
+    pub(crate) fn error(self) -> CommandError {
+        match self {
+            Unavailable::Unreadable => UNREADABLE,
+            Unavailable::TooLarge => CommandError::new(
+                "OOM the command needs more of a cold list or stream than 'tier-max-load' allows. Ask for fewer elements, or raise it",
+            ),
+        }
+    }
+}
+
 /// Limit of [`Tier::queued_bytes`]: the unwritten segments and three lanes of reads. One large value
 /// may exceed it.
 pub const QUEUE_BYTES: usize =
@@ -45,6 +65,8 @@ pub struct Policy {
     pub max_memory: u64,
     /// `tier-min-value` in bytes.
     pub min_value: usize,
+    /// `tier-max-load` in bytes.
+    pub max_load: Option<usize>,
     /// `tier-read-timeout` in milliseconds.
     pub timeout: i64,
     /// `tier-always`.

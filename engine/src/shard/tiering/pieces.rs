@@ -1,14 +1,23 @@
 //! Brings the [pieces](crate::value::piece) of lists and streams back, for commands and snapshots.
 
-use super::{Tier, tier_of};
+use super::{Tier, Unavailable, tier_of};
 use crate::command::error::CommandError;
 use crate::command::spec::Command;
+use crate::command::value_use::KeyUse;
 use crate::commands::wanted_pieces;
 use crate::keyspace::{Database, DbIndex, Entry, Key};
 use crate::resp::args::Args;
 use crate::shard::Shard;
 use crate::tier::piece_reads::{PieceId, Request};
 use crate::value::piece::Want;
+
+/// The pieces that a command lacks of a value.
+#[derive(Default)]
+pub(crate) struct Lacking {
+    pub pieces: Vec<Want>,
+    /// True if the command would exceed `tier-max-load`.
+    pub is_excessive: bool,
+}
 
 impl Tier {
     /// Takes a step of a database's snapshot if its next piece has arrived, and reads ahead.
@@ -45,11 +54,21 @@ impl Shard {
         args: &Args<'_>,
         at: usize,
         entry: Entry<'_>,
-    ) -> Vec<Want> {
+    ) -> Lacking {
         let Some(tier) = self.tier.as_ref().filter(|_| entry.may_have_pieces()) else {
-            return Vec::new();
+            return Lacking::default();
         };
-        let wants = wanted_pieces(row, args, at, entry.value(), &self.limits.values);
+        let key = KeyUse {
+            args,
+            at,
+            limits: &self.limits.values,
+            is_logged: self.log.is_read,
+        };
+        let wants = wanted_pieces(row, &key, entry.value());
+        let is_excessive = tier
+            .policy
+            .max_load
+            .is_some_and(|limit| wants.exceeds(limit));
         if !tier.is_crowded() {
             for piece in wants.ahead {
                 tier.piece_reads.borrow_mut().request(Want {
@@ -58,7 +77,10 @@ impl Shard {
                 });
             }
         }
-        wants.needed
+        Lacking {
+            pieces: wants.needed,
+            is_excessive,
+        }
     }
 
     /// Begins to read a piece of the value of `key`, unless that is under way.
@@ -87,7 +109,14 @@ impl Shard {
                 .longest_fetch
                 .max(self.meter.now().saturating_sub(began));
         }
-        let result = bytes.and_then(|bytes| want.piece.load(&bytes, want.sought));
+        // A search may match everywhere. It learns that before it has filled memory.
+        let room = tier.policy.max_load.map_or(usize::MAX, |limit| {
+            (limit / 2).saturating_sub(tier.loaded_bytes())
+        });
+        let result = bytes.and_then(|bytes| match want.sought {
+            Some(element) => want.piece.search(&bytes, element, room),
+            None => want.piece.load(&bytes),
+        });
         if is_data {
             want.piece.charge(&tier.loaded);
         }
@@ -115,9 +144,12 @@ impl Shard {
         while self.tier.is_some()
             && let Some(entry) = self.database(db).get(Key::new(args.at(at), self.seed))
             && let lacking = self.lacking_pieces(row, args, at, entry)
-            && !lacking.is_empty()
+            && !lacking.pieces.is_empty()
         {
-            for Want { piece, .. } in lacking {
+            if lacking.is_excessive {
+                return Err(Unavailable::TooLarge.error());
+            }
+            for Want { piece, .. } in lacking.pieces {
                 tier_of(&mut self.tier).counts.blocking_reads += 1;
                 piece
                     .load_blocking()

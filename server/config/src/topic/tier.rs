@@ -4,7 +4,7 @@ use super::memory::EvictionPolicy;
 use super::{POSITIVE, SIZE};
 use crate::memory_size;
 use crate::settings::Settings;
-use crate::value::{Kind, Reason, Text, Value, single};
+use crate::value::{Kind, MemoryShare, Reason, Text, Value, single};
 
 topic! {
     /// Values on a disk.
@@ -13,6 +13,9 @@ topic! {
         dir: Option<Text> = None, "tier-dir", Kind::Text, [IMMUTABLE | DARTER];
         /// Limit of the files in `tier-dir`, in bytes or as a percentage of `maxmemory`.
         max_size: TierSize = TierSize::Percent(1500), "tier-max-size", Kind::MemoryOrPercent, [DARTER];
+        /// Most that one command may read into memory of a cold list or stream: bytes, or a percentage of `maxmemory` but at least
+        /// 16 MiB; 0 disables the limit.
+        max_load: MemoryShare = MemoryShare::Percent(25), "tier-max-load", Kind::MemoryOrPercent, [DARTER];
         /// Values with fewer bytes stay in memory.
         min_value: u64 = 64, "tier-min-value", SIZE, [DARTER];
         /// Milliseconds after which a read or write in `tier-dir` counts as failed.
@@ -76,6 +79,19 @@ impl Settings {
     /// `tier-max-size` in bytes, for reports.
     pub fn tier_max_bytes(&self) -> u64 {
         self.tier.max_size.bytes(self.memory.maxmemory.bytes())
+    }
+
+    /// `tier-max-load` in bytes, if it sets a limit.
+    pub fn tier_max_load(&self) -> Option<usize> {
+        const LEAST_SHARE: u64 = 16 << 20;
+        match (
+            self.tier.max_load.of(self.memory.maxmemory.bytes()),
+            self.tier.max_load,
+        ) {
+            (0, _) => None,
+            (bytes, MemoryShare::Percent(_)) => bytes.max(LEAST_SHARE).try_into().ok(),
+            (bytes, MemoryShare::Bytes(_)) => bytes.try_into().ok(),
+        }
     }
 
     /// The policy in force. A tier needs the time of each key's last use, which `allkeys-adaptive` does not record.

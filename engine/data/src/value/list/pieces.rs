@@ -128,7 +128,11 @@ impl List {
             let node = &nodes[number];
             most = most.saturating_sub(node.len());
             if let Some(cold) = node.absent() {
-                if !cold.is_known_to_lack(bytes) {
+                if cold.piece_contains(bytes) == Some(true) {
+                    // The next round has the exact number.
+                    matches -= 1;
+                    wants.need(node);
+                } else if !cold.is_known_to_lack(bytes) {
                     let (sought, last_step) =
                         round.get_or_insert_with(|| (Arc::from(bytes), 2 * step));
                     if step > *last_step {

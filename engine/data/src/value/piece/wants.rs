@@ -2,11 +2,16 @@
 
 use std::sync::Arc;
 
+use hashbrown::HashSet;
+
 use super::{ColdNode, Piece, Sheddable};
 
 /// Distance that is read ahead of a consumer: the lesser of these nodes and bytes.
 const NODES_AHEAD: usize = 96;
 const BYTES_AHEAD: usize = 192 << 10;
+
+/// Number of pieces that any command may have in memory. One element and its neighbours need no more, however large they are.
+const FEW_PIECES: usize = 8;
 
 /// A piece to read.
 #[derive(Clone, Debug)]
@@ -24,10 +29,24 @@ pub struct Wants {
     pub needed: Vec<Want>,
     /// Those that the next commands of a consumer will touch.
     pub ahead: Vec<Arc<Piece>>,
+    /// Addresses of the pieces that it is certain to touch, loaded or not.
+    touched: HashSet<usize, foldhash::fast::RandomState>,
+    /// Their bytes.
+    touched_bytes: usize,
 }
 
 impl Wants {
+    /// True if the command lacks a piece, and would have more than `limit` bytes of them in memory.
+    pub fn exceeds(&self, limit: usize) -> bool {
+        !self.needed.is_empty() && self.touched.len() > FEW_PIECES && self.touched_bytes > limit
+    }
+
     pub(in crate::value) fn need(&mut self, node: &impl Sheddable) {
+        if let Some(cold) = node.cold()
+            && self.touched.insert(Arc::as_ptr(&cold.piece).addr())
+        {
+            self.touched_bytes += cold.piece.size;
+        }
         if let Some(cold) = node.absent() {
             self.add(cold, None);
         }

@@ -201,24 +201,4 @@ impl Stream {
             wants.expect(nodes);
         }
     }
-
-    /// As [`Stream::want_trim`], for [`Stream::surplus`] and the removal of its entries.
-    pub fn want_surplus(
-        &self,
-        keep: Keep,
-        limit: Option<u64>,
-        added: u64,
-        until: StreamId,
-        wants: &mut Wants,
-    ) {
-        let (most @ 1.., end) = self.reach_of_trim(keep, limit, added) else {
-            return;
-        };
-        let spared: usize = self.groups().map(|group| group.pending().len()).sum();
-        let count = (most as usize).saturating_add(spared);
-        let next = self.want_range(StreamId::MIN, end.min(until), count, wants);
-        self.nodes_from(next)
-            .take(1)
-            .for_each(|node| wants.need(node));
-    }
 }

@@ -22,6 +22,16 @@ pub enum Precision {
     WholeNodes(Option<u64>),
 }
 
+impl Precision {
+    /// The largest number of entries to remove.
+    pub fn limit(self) -> Option<u64> {
+        match self {
+            Precision::Exact => None,
+            Precision::WholeNodes(limit) => limit,
+        }
+    }
+}
+
 impl Stream {
     /// Removes entries from the front according to `keep`. Returns how many it removed.
     pub fn trim(&mut self, keep: Keep, precision: Precision) -> u64 {
@@ -68,40 +78,6 @@ impl Stream {
             self.renew_first_id();
         }
         removed
-    }
-
-    /// Returns the entries that a trim removes if it spares some. As in Redis, it ends with the first node that it would not
-    /// remove whole, and before a node that could take it past `limit` entries. All entries after `until` are spared.
-    pub fn surplus(
-        &self,
-        keep: Keep,
-        limit: Option<u64>,
-        until: StreamId,
-        is_spared: impl Fn(StreamId) -> bool,
-    ) -> Vec<StreamId> {
-        let mut ids = Vec::new();
-        let may_remove = |entries: usize, last: StreamId| match keep {
-            Keep::Last(count) => self.len - entries as u64 >= count,
-            Keep::From(start) => last < start,
-        };
-        for (first, node) in self.nodes.iter().take_while(|(first, _)| *first <= until) {
-            let with_node = ids.len() + node.living();
-            if limit.is_some_and(|limit| with_node as u64 > limit) {
-                break;
-            }
-            for entry in node.walk(first).filter(|entry| !entry.is_deleted()) {
-                if !may_remove(ids.len() + 1, entry.id) {
-                    return ids;
-                }
-                if !is_spared(entry.id) {
-                    ids.push(entry.id);
-                }
-            }
-            if !may_remove(with_node, node.last_id(first)) {
-                break;
-            }
-        }
-        ids
     }
 
     fn trim_first_node(&mut self, keep: Keep) -> u64 {

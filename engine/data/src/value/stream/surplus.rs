@@ -1,0 +1,183 @@
+//! Plans a trim that regards consumer groups. A cold node leaves unread if its bounds and the pending ids tell enough about it.
+//!
+//! The same plan names the pieces that the trim lacks. Invariant: a plan that lacks no piece is exact.
+
+use super::Stream;
+use super::id::StreamId;
+use super::node::Node;
+use super::trim::Keep;
+use crate::value::piece::{Sheddable, Wants};
+
+/// Treatment of the entries that a group has yet to read or to acknowledge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Referenced {
+    /// They are removed, and acknowledged (`DELREF`).
+    Removed,
+    /// They stay (`ACKED`).
+    Spared,
+}
+
+/// A trim that regards consumer groups.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupTrim {
+    /// The entries that stay in any case.
+    pub keep: Keep,
+    /// The trim ends before a node that could take it past this number of entries.
+    pub limit: Option<u64>,
+    /// Treatment of the entries that groups need.
+    pub referenced: Referenced,
+    /// Number of entries that will be added before it.
+    pub added: u64,
+    /// True if [`Surplus::nodes`] has to stay empty, as the caller needs each id.
+    pub needs_ids: bool,
+}
+
+/// The entries that a trim removes.
+#[derive(Debug, Default)]
+pub struct Surplus {
+    /// Number of all.
+    pub count: u64,
+    /// Number of those that precede all spared entries.
+    pub front: u64,
+    /// First ids of the cold nodes that leave unread, after a spared entry.
+    pub nodes: Vec<StreamId>,
+    /// The other entries after a spared one.
+    pub ids: Vec<StreamId>,
+    /// The removed entries that are pending in some group.
+    pub pending: Vec<StreamId>,
+    /// True once an entry was spared.
+    has_spared: bool,
+}
+
+impl Stream {
+    /// Plans a trim. As in Redis, it ends with the first node that it would not remove whole.
+    pub fn surplus(&self, trim: GroupTrim, wants: &mut Wants) -> Surplus {
+        let spares = trim.referenced == Referenced::Spared;
+        // All later entries are spared, as a group has yet to read them.
+        let until = self
+            .groups()
+            .filter(|_| spares)
+            .map(|group| group.last_delivered)
+            .min()
+            .unwrap_or(StreamId::MAX);
+        let may_remove = |count: u64, last: StreamId| match trim.keep {
+            Keep::Last(kept) => self.len + trim.added - count >= kept,
+            Keep::From(start) => last < start,
+        };
+        let mut surplus = Surplus::default();
+        let mut nodes = self.nodes.iter().peekable();
+        while let Some((first, node)) = nodes.next() {
+            let with_node = surplus.count + node.living() as u64;
+            if first > until || trim.limit.is_some_and(|limit| with_node > limit) {
+                wants.need(node);
+                break;
+            }
+            let next = nodes
+                .peek()
+                .map(|(next, _)| *next)
+                .filter(|next| *next <= until && may_remove(with_node, *next));
+            if node.cold().is_some()
+                && let Some(next) = next
+                && self.plan_unread(first..next, node, trim, &mut surplus)
+            {
+                continue;
+            }
+            wants.need(node);
+            let goes_on = match node.absent() {
+                Some(_) => {
+                    // An estimate. The plan is made again when the piece is there.
+                    surplus.count = with_node;
+                    surplus.has_spared = spares;
+                    next.is_some()
+                }
+                None => {
+                    self.plan_entries(first, node, trim, &may_remove, &mut surplus)
+                        && may_remove(with_node, node.last_id(first))
+                }
+            };
+            if !goes_on {
+                break;
+            }
+        }
+        // It may become the first node.
+        if let Some((_, node)) = nodes.next().filter(|_| surplus.count > 0) {
+            wants.need(node);
+        }
+        surplus
+    }
+
+    /// Adds a whole node, whose entries are within `bounds`. Returns false if it has to be read.
+    fn plan_unread(
+        &self,
+        bounds: std::ops::Range<StreamId>,
+        node: &Node,
+        trim: GroupTrim,
+        surplus: &mut Surplus,
+    ) -> bool {
+        let of_groups = self
+            .groups()
+            .map(|group| group.pending().iter_from(bounds.start).map(|(id, _)| id));
+        let mut pending = of_groups
+            .flat_map(|ids| ids.take_while(|id| *id < bounds.end))
+            .peekable();
+        // The id of an entry that was deleted earlier stays pending.
+        let is_complete = bounds.start > self.max_deleted && bounds.start >= self.first_id;
+        let takes_pending = trim.referenced == Referenced::Removed && is_complete;
+        if pending.peek().is_some() && !takes_pending || surplus.has_spared && trim.needs_ids {
+            return false;
+        }
+        surplus.pending.extend(pending);
+        surplus.count += node.living() as u64;
+        match surplus.has_spared {
+            true => surplus.nodes.push(bounds.start),
+            false => surplus.front = surplus.count,
+        }
+        true
+    }
+
+    /// Adds the entries of a node in memory. Returns false if the trim ends among them.
+    fn plan_entries(
+        &self,
+        first: StreamId,
+        node: &Node,
+        trim: GroupTrim,
+        may_remove: &dyn Fn(u64, StreamId) -> bool,
+        surplus: &mut Surplus,
+    ) -> bool {
+        for id in node
+            .walk(first)
+            .filter(|entry| !entry.is_deleted())
+            .map(|entry| entry.id)
+        {
+            if !may_remove(surplus.count + 1, id) {
+                return false;
+            }
+            match trim.referenced {
+                Referenced::Spared if self.is_referenced(id) => {
+                    surplus.has_spared = true;
+                    continue;
+                }
+                Referenced::Removed
+                    if self.groups().any(|group| group.pending().get(id).is_some()) =>
+                {
+                    surplus.pending.push(id)
+                }
+                Referenced::Spared | Referenced::Removed => {}
+            }
+            surplus.count += 1;
+            match surplus.has_spared {
+                true => surplus.ids.push(id),
+                false => surplus.front = surplus.count,
+            }
+        }
+        true
+    }
+
+    /// Removes one of [`Surplus::nodes`].
+    pub fn remove_inner_node(&mut self, first: StreamId) {
+        let place = self.nodes.at_or_before(first).expect("the node exists");
+        debug_assert!(Some(place) != self.nodes.first() && Some(place) != self.nodes.last());
+        self.len -= self.nodes.at(place).1.living() as u64;
+        self.remove_node(place);
+    }
+}
