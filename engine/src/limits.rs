@@ -60,6 +60,17 @@ impl Policy {
     }
 }
 
+/// The condition for compressing values in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Compress {
+    /// Compression is off.
+    Never,
+    /// The data of all shards exceeds this many bytes.
+    Above(u64),
+    /// For tests: as soon as possible, whatever it gains.
+    Always,
+}
+
 /// Values of the parameters; see the Redis parameters of the same names.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Limits {
@@ -99,6 +110,8 @@ pub struct Limits {
     pub eviction: Policy,
     /// `maxmemory-samples`: number of random keys that are compared for each eviction.
     pub max_memory_samples: u32,
+    /// Follows from `maxmemory-compression`.
+    pub compress: Compress,
     /// Size limits of the compact encodings of values.
     pub values: data::limits::Limits,
     /// `rdb-version`: version of the snapshot format that DUMP writes, unless a value needs a later one.
@@ -147,6 +160,7 @@ impl Default for Limits {
             max_memory: 0,
             eviction: Policy::Never,
             max_memory_samples: 5,
+            compress: Compress::Never,
             values: data::limits::Limits::default(),
             rdb_version: 10,
             rdb_compression: true,

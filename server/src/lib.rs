@@ -4,6 +4,7 @@ pub mod aof;
 pub mod balance;
 pub mod cluster;
 pub mod commands;
+mod compression;
 pub mod core;
 pub mod cores;
 pub mod driver;

@@ -175,6 +175,7 @@ impl Participant {
     pub(super) fn take_eviction_turn(&mut self, now: UnixMillis) -> bool {
         if !self.shard.owes_turn()
             || self.shard.awaits_expiry()
+            || self.shard.is_compression_due()
             || !self.locks.is_free(&Scope::of([]))
         {
             return false;

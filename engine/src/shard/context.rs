@@ -271,6 +271,16 @@ impl<'a> ShardContext<'a> {
     pub fn peek(&mut self, key: &[u8]) -> Option<Entry<'_>> {
         let key = self.key(key);
         if self.alive(key) {
+            self.shard.readable(self.db, key)
+        } else {
+            None
+        }
+    }
+
+    /// As [`ShardContext::peek`], for a command that does not look into the value, which may be compressed.
+    pub fn peek_outline(&mut self, key: &[u8]) -> Option<Entry<'_>> {
+        let key = self.key(key);
+        if self.alive(key) {
             self.shard.database(self.db).get(key)
         } else {
             None
@@ -327,6 +337,10 @@ impl<'a> ShardContext<'a> {
                 stats.misses += u64::from(!is_there);
                 self.shard.database(self.db).get(key)
             }
+            Look::Alive(entry) if entry.is_compressed() => {
+                stats.hits += 1;
+                self.shard.read_compressed(self.db, key)
+            }
             Look::Alive(entry) => {
                 stats.hits += 1;
                 Some(entry)
@@ -345,8 +359,8 @@ impl<'a> ShardContext<'a> {
         }
     }
 
-    /// The entry of `key` for a command that only inspects it. Counts a hit or a miss, and leaves the access bits
-    /// unchanged.
+    /// The entry of `key` for a command that needs only its outline, as the value may be compressed. Counts a hit or a miss,
+    /// and leaves the access bits unchanged.
     pub fn look(&mut self, key: &[u8]) -> Option<Entry<'_>> {
         if !self.exists(key) {
             let key = self.key(key);
@@ -629,7 +643,7 @@ impl<'a> ShardContext<'a> {
         event: Event,
     ) {
         let is_increment = event == Event::INCRBY || event == Event::INCRBYFLOAT;
-        let old = self.peek(key).filter(|_| !is_increment);
+        let old = self.peek_outline(key).filter(|_| !is_increment);
         let changes_type = old.map(|old| match &value {
             NewValue::Owned(new) => new.as_ref().value_type() != old.value_type(),
             _ => old.value_type() != Type::String,

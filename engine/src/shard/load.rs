@@ -22,6 +22,7 @@ impl Shard {
         self.collect_discarded(db);
         self.index_again(db, key);
         self.offload_loaded(db, key);
+        self.compress(db, key);
         was_there
     }
 

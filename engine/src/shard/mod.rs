@@ -3,6 +3,7 @@
 pub mod access;
 pub mod caller;
 pub mod cas;
+pub mod compression;
 pub mod context;
 mod databases;
 pub mod defrag;
@@ -114,6 +115,7 @@ pub struct Shard {
     /// Messages for the server's log, with details that clients don't get.
     warnings: Vec<String>,
     eviction: Eviction,
+    compression: compression::Compression,
     garbage: Garbage,
     /// Former contents of databases that a snapshot has not saved yet.
     set_aside: Vec<Database>,
@@ -169,6 +171,7 @@ impl Shard {
             subscribers: None,
             warnings: Vec::new(),
             eviction: Eviction::new(Ledger::new(1, 0).into(), ShardId(0)),
+            compression: Default::default(),
             garbage: Garbage::default(),
             set_aside: Vec::new(),
             stage: Databases::default(),

@@ -21,7 +21,7 @@ impl Parcel {
     pub(crate) fn copy(entry: Entry<'_>) -> Parcel {
         let value = match entry.shared_string() {
             Some(bytes) => Value::String(StringValue::Shared(bytes.clone())),
-            None => entry.value().to_owned(),
+            None => entry.copy_value(),
         };
         Parcel {
             value,

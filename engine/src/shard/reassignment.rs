@@ -92,6 +92,7 @@ impl Shard {
             subscribers: _,
             warnings: _,
             eviction: _,
+            compression: _,
             garbage: _,
             set_aside: _,
             is_walking: _,

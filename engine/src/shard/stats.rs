@@ -17,6 +17,12 @@ crate::counters! {
         expire_budget_reached,
         /// Values that were freed after the command that deleted them.
         lazy_freed,
+        /// Memory of values before they were compressed, in bytes.
+        compression_input,
+        /// Their memory afterwards.
+        compression_output,
+        /// Reads that had to expand their value.
+        compressed_reads,
         /// memcached: deletions that found their item.
         delete_hits,
         /// memcached: deletions of missing items.

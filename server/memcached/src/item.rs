@@ -123,7 +123,7 @@ pub(super) fn delete(context: &mut ShardContext<'_>, key: &[u8]) {
 /// Changes the expiry of an item. It keeps its token.
 pub(super) fn touch(context: &mut ShardContext<'_>, key: &[u8], expiry: Option<UnixMillis>) {
     if context
-        .peek(key)
+        .peek_outline(key)
         .is_none_or(|entry| entry.expiry() == expiry)
     {
         return;

@@ -170,7 +170,8 @@ impl Execution<'_, '_, '_> {
             }
         }
         let entry = if request.has(b'u') {
-            self.context.look(key)
+            self.context.look(key);
+            self.context.peek(key)
         } else {
             self.context.read(key)
         };

@@ -7,6 +7,7 @@ use crate::monitoring::latency::{end_timing, start_timing};
 use crate::sessions::Hold;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
+use engine::shard::compression::STEP_BYTES;
 use engine::shard::eviction::Room;
 use engine::time::SteadyMillis;
 use runtime::clock::Instant;
@@ -16,7 +17,8 @@ use std::time::Duration;
 pub(crate) const OUT_OF_MEMORY: CommandError =
     CommandError::new("OOM command not allowed when used memory > 'maxmemory'.");
 
-/// Time for which a tick evicts, and the longest if it needs more to make up for its writes.
+/// Time for which a tick evicts, and the longest if it needs more to make up for its writes. Victims that are compressed
+/// don't get that long.
 const SLICE: Duration = Duration::from_micros(250);
 const LONGEST_SLICE: Duration = Duration::from_millis(2);
 
@@ -55,6 +57,7 @@ impl Evictor {
     /// Evicts until memory is below the limit, the time slice is over, or the rest is up to other cores.
     fn run_slice(&mut self, context: &mut CoreContext) {
         let (began, is_tiered) = (Instant::now(), has_tier(context));
+        let compressed = context.engine.shard_ref().stats.compression_input;
         if self.has_waiting_writers {
             // A shard that was locked when it was woken may have gone to sleep with its turns.
             self.asked.extend(context.active_cores());
@@ -71,7 +74,8 @@ impl Evictor {
             let has_progressed = take_turns(context);
             let shard = context.engine.shard();
             shard.publish_growth();
-            let slice = if shard.is_eviction_behind() {
+            let slice = if shard.is_eviction_behind() && shard.stats.compression_input == compressed
+            {
                 LONGEST_SLICE
             } else {
                 SLICE
@@ -93,8 +97,12 @@ fn has_tier(context: &CoreContext) -> bool {
 /// Takes some of the turns that this shard owes. Returns true if it has taken any.
 fn take_turns(context: &mut CoreContext) -> bool {
     let began = start_timing(context);
+    let most_compressed = context.engine.shard_ref().stats.compression_input + STEP_BYTES;
     let taken = (0..if has_tier(context) { 1 } else { TURNS })
-        .take_while(|_| context.engine.take_eviction_turn(context.now))
+        .take_while(|_| {
+            context.engine.shard_ref().stats.compression_input < most_compressed
+                && context.engine.take_eviction_turn(context.now)
+        })
         .count();
     end_timing(context, "eviction-del", began);
     taken > 0

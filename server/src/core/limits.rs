@@ -2,7 +2,7 @@
 
 use config::Settings;
 use config::topic::memory::EvictionPolicy;
-use engine::limits::{AccessPolicy, BloomDefaults, Limits};
+use engine::limits::{AccessPolicy, BloomDefaults, Compress, Limits};
 use engine::shard::eviction::{Among, Policy};
 use engine::value::stream::producers::Retention;
 
@@ -44,6 +44,7 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         },
         eviction: eviction(policy),
         max_memory_samples: settings.memory.maxmemory_samples,
+        compress: compress(settings),
         notify: settings.events.notify_keyspace_events.mask(),
         values: data::limits::Limits {
             list_max_listpack_size: sizes.list_max_listpack_size,
@@ -68,6 +69,16 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         rdb_compression: settings.snapshot.rdbcompression,
         skips_checksums: false,
         turnover_clock: 0,
+    }
+}
+
+/// Compression begins below the limit, so that no write is refused while it catches up. A replica compresses, too, or it would need
+/// several times the memory of its primary.
+fn compress(settings: &Settings) -> Compress {
+    match settings.memory.maxmemory.bytes() {
+        _ if settings.testing.compress_always => Compress::Always,
+        limit @ 1.. if settings.memory.compression => Compress::Above(limit - limit / 16),
+        _ => Compress::Never,
     }
 }
 

@@ -91,6 +91,7 @@ pub struct ServerCore {
     pub(crate) forwarding: Option<Box<CoreForwarding>>,
     /// Set with `tier-dir`.
     pub(crate) tier: Option<Box<crate::tier::CoreTier>>,
+    pub(crate) compression: crate::compression::CoreCompression,
     pub(crate) cron: cron::Cron,
     pub(crate) evictor: eviction::Evictor,
     defrag: defrag::CoreDefrag,
@@ -124,6 +125,7 @@ impl ServerCore {
             cluster: None,
             forwarding: None,
             tier: None,
+            compression: Default::default(),
             cron: Default::default(),
             evictor: Default::default(),
             defrag: Default::default(),

@@ -38,6 +38,7 @@ fn each_module(mut visit: impl FnMut(&Module)) {
     visit(&crate::migration::MODULE);
     visit(&crate::search::MODULE);
     visit(&crate::forwarding::MODULE);
+    visit(&crate::compression::MODULE);
     visit(&crate::peers::MODULE);
     visit(&crate::tls::MODULE);
     visit(&crate::balance::MODULE);

@@ -56,6 +56,8 @@ pub struct Process {
     pub defrag: Rounds,
     /// Measurements of resident memory. Whoever begins a round holds this lock.
     pub(super) residency: parking_lot::Mutex<super::residency::SharedResidency>,
+    /// The dictionaries for compressed values.
+    pub(crate) dictionaries: Arc<compression::Dictionaries>,
     /// Links of MIGRATE and `plain-port`.
     pub(crate) links: SharedLinks,
     /// Certificates and handshakes.
@@ -105,6 +107,7 @@ impl Process {
             ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
             defrag: Rounds::default(),
             residency: Default::default(),
+            dictionaries: Arc::new(compression::Dictionaries::new(seed)),
             links: SharedLinks::default(),
             tls: Arc::new(SharedTls::new(cores, Certificates::default())),
             client_sizes: SharedClientSizes::new(cores),

@@ -83,7 +83,10 @@ impl Moment {
             .primary()
             .backlog()
             .map_or(0, |kept| kept.len());
+        let compression = process.dictionaries.figures();
         MemoryFigures {
+            compressed_keys: compression.values,
+            dictionaries: compression.dictionaries,
             data: process.ledger.data_bytes(),
             uncounted: process.not_counted_for_eviction(),
             withheld: process.ledger.withheld(),
@@ -116,6 +119,7 @@ impl Moment {
             budget("transactions", gauges.transaction_bytes, Buffer::Transactions.budget(settings)),
             budget("subscribers", gauges.push_bytes, Buffer::Pushes.budget(settings)),
             budget("garbage", gauges.garbage_bytes, cores * engine::shard::garbage::GARBAGE_BUDGET),
+            budget("compression", process.dictionaries.figures().bytes as u64, compression::MOST_BYTES as u64),
             budget("forwarding", gauges.link_bytes, gauges.links.max(1) * cluster::forwarding::MAX_LINK_BYTES as u64),
             budget("aof", pressure.waiting(), pressure.ceiling()),
             budget("replication", stream, stream_limit),

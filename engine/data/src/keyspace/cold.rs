@@ -9,8 +9,10 @@ use crate::key::partition::Partition;
 use crate::time::UnixMillis;
 use crate::value::{Encoding, Type, ValueRef};
 
+/// Bytes of type, encoding and length.
+pub(super) const OUTLINE_BYTES: usize = 5;
 /// Bytes without an alarm.
-pub(super) const FIXED: usize = 13;
+pub(super) const FIXED: usize = 8 + OUTLINE_BYTES;
 const ADDRESS_BITS: u32 = 40;
 const UNIT_BITS: u32 = 11;
 const PARTITION_BITS: u32 = 12;
@@ -43,6 +45,26 @@ pub struct Outline {
 }
 
 impl Outline {
+    /// Invariant: the length fits 32 bits.
+    pub(super) fn to_bytes(self) -> [u8; OUTLINE_BYTES] {
+        let len = u32::try_from(self.len).expect("longer values stay as they are");
+        let mut bytes = [(self.value_type as u8) << 4 | self.encoding as u8; OUTLINE_BYTES];
+        bytes[1..].copy_from_slice(&len.to_le_bytes());
+        bytes
+    }
+
+    /// Reads the outline with which `bytes` begin.
+    pub(super) fn from_bytes(bytes: &[u8]) -> Outline {
+        let [shape, len @ ..] = *bytes
+            .first_chunk::<OUTLINE_BYTES>()
+            .expect("an outline was written");
+        Outline {
+            value_type: Type::ALL[usize::from(shape >> 4)],
+            encoding: Encoding::ALL[usize::from(shape & 15)],
+            len: u32::from_le_bytes(len) as usize,
+        }
+    }
+
     /// The outline of a value.
     #[inline]
     pub fn of(value: ValueRef<'_>) -> Outline {
@@ -65,8 +87,7 @@ pub struct Cold {
     pub extent: Extent,
     /// For a hash with expiring fields, the time of its position in the wheel. No field expires earlier.
     pub(super) alarm: Option<UnixMillis>,
-    shape: u8,
-    len: u32,
+    outline: Outline,
 }
 
 impl Cold {
@@ -80,17 +101,12 @@ impl Cold {
         Cold {
             extent,
             alarm,
-            shape: (outline.value_type as u8) << 4 | outline.encoding as u8,
-            len: u32::try_from(outline.len).expect("longer values stay in memory"),
+            outline,
         }
     }
 
     pub(super) fn outline(&self) -> Outline {
-        Outline {
-            value_type: Type::ALL[usize::from(self.shape >> 4)],
-            encoding: Encoding::ALL[usize::from(self.shape & 15)],
-            len: self.len as usize,
-        }
+        self.outline
     }
 
     /// True for a hash of which fields may have expired at `now`.
@@ -123,8 +139,7 @@ impl Cold {
             | u64::from(partition.0) << (ADDRESS_BITS + UNIT_BITS)
             | self.alarm.map_or(0, |_| HAS_ALARM);
         bytes[..8].copy_from_slice(&place.to_le_bytes());
-        bytes[8] = self.shape;
-        bytes[9..FIXED].copy_from_slice(&self.len.to_le_bytes());
+        bytes[8..FIXED].copy_from_slice(&self.outline.to_bytes());
         bytes[FIXED..].copy_from_slice(&self.alarm.unwrap_or_default().0.to_le_bytes());
         &bytes[..Cold::stored_len(bytes)]
     }
@@ -143,8 +158,7 @@ impl Cold {
                 address: field(0, ADDRESS_BITS),
                 units: field(ADDRESS_BITS, UNIT_BITS) as u16,
             },
-            shape: bytes[8],
-            len: number(&bytes[9..FIXED]) as u32,
+            outline: Outline::from_bytes(&bytes[8..]),
             alarm: (bytes.len() > FIXED).then(|| UnixMillis(number(&bytes[FIXED..]) as i64)),
         }
     }
@@ -165,8 +179,11 @@ mod tests {
         for (alarm, len) in [(None, 13), (Some(UnixMillis(i64::MAX)), 21)] {
             let cold = Cold {
                 alarm,
-                len: u32::MAX,
-                ..Cold::new(ValueRef::String(StringRef::Int(1)), extent)
+                extent,
+                outline: Outline {
+                    len: u32::MAX as usize,
+                    ..Outline::of(ValueRef::String(StringRef::Int(1)))
+                },
             };
             let mut bytes = [0; 21];
             let stored = cold.write(&mut bytes);

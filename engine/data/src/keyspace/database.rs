@@ -157,7 +157,7 @@ impl Database {
     fn discard(&mut self, entry: EntryBox) {
         if entry.entry().is_cold() {
             self.cold.discard(entry.entry(), &mut self.discarded);
-        } else if entry.entry().value().is_large() {
+        } else if entry.entry().has_large_value() {
             self.discarded.push(Discarded::Value(entry.detach().value));
         }
     }
@@ -193,13 +193,17 @@ impl Database {
     }
 
     /// Returns the entry of a key for changes of its value in place. If a snapshot is running, first saves the entry or
-    /// starts a point-in-time read of its value.
+    /// starts a point-in-time read of its value. A compressed value becomes plain.
     #[inline]
     pub fn get_mut(&mut self, key: Key<'_>) -> Option<EntryMut<'_>> {
         if self.walk.is_some() {
             self.for_walk(key, Walk::before_change);
         }
-        self.get_to_resize(key)
+        let mut entry = self.get_to_resize(key)?;
+        if entry.entry().is_compressed() {
+            entry.expand();
+        }
+        Some(entry)
     }
 
     /// Returns the entry of a key for changes that keep its contents and its size, such as of its access clock.
@@ -299,7 +303,7 @@ impl Database {
             let mark = reschedule(&mut self.wheel, &key, entry.entry(), expiry);
             if entry.entry().is_cold() {
                 self.cold.discard(entry.entry(), &mut self.discarded);
-            } else if entry.value().is_large()
+            } else if entry.entry().has_large_value()
                 && entry.value().collection_bytes() > MAX_OVERWRITTEN_BYTES
             {
                 bytes.remove(key.slot(), entry.entry());

@@ -8,7 +8,7 @@
 //!
 //! lengths: one byte if below 255, else 255 and four bytes. All numbers little-endian.
 //! boxed: the address of a box; or a list, hash, set or sorted set itself, which is a thin pointer.
-//! cold.rs has the form of a value that is on a disk.
+//! cold.rs has the form of a value that is on a disk, and entry/compressed.rs that of a compressed one.
 //! ```
 //!
 //! Invariants:
@@ -17,11 +17,13 @@
 //! - An entry has exactly one owner: an `EntryBox` or a [`Cell`] of a table.
 
 mod body;
+mod compressed;
 mod defrag;
 mod edit;
 mod header;
 mod kind;
 
+pub use compressed::{Dictionary, Expander, PlainCopy};
 pub use edit::{EntryHandle, EntryMut};
 pub(super) use header::WheelMark;
 
@@ -136,7 +138,7 @@ impl EntryBox {
                 self.free_shell();
                 value
             }
-            _ => entry.value().to_owned(),
+            _ => entry.copy_value(),
         };
         Detached {
             value,
@@ -180,6 +182,9 @@ impl Drop for EntryBox {
         if entry.header().kind().is_boxed() {
             // SAFETY: the entry owns the box and is freed below without freeing the box again.
             drop(unsafe { entry.take_boxed() });
+        } else if entry.is_compressed() {
+            // SAFETY: the entry is freed below.
+            unsafe { entry.release_dictionary() };
         }
         EntryBox(self.0).free_shell();
     }
@@ -276,10 +281,22 @@ impl<'a> Entry<'a> {
         self.is_cold().then(|| Cold::read(self.cold_bytes()))
     }
 
-    /// Returns the value if it is in memory.
+    /// True if the value is in memory and not compressed.
+    #[inline]
+    pub fn is_hot(&self) -> bool {
+        !self.is_cold() && !self.is_compressed()
+    }
+
+    /// Returns the value if it is in memory and not compressed.
     #[inline]
     pub fn hot_value(&self) -> Option<ValueRef<'a>> {
-        (!self.is_cold()).then(|| self.value())
+        self.is_hot().then(|| self.value())
+    }
+
+    /// True if freeing the value takes noticeable time.
+    #[inline]
+    pub(super) fn has_large_value(&self) -> bool {
+        self.header().kind().is_boxed() && self.value().is_large()
     }
 
     /// True for a list or stream in memory that may have cold nodes.
@@ -291,6 +308,9 @@ impl<'a> Entry<'a> {
     /// Type, encoding and length of the value, wherever it is.
     #[inline]
     pub fn outline(&self) -> Outline {
+        if self.is_compressed() {
+            return self.compressed_outline();
+        }
         self.cold()
             .map_or_else(|| Outline::of(self.value()), |cold| cold.outline())
     }
@@ -425,7 +445,7 @@ impl<'a> Entry<'a> {
         let (header, at) = (self.header(), self.value_at());
         let (start, length) = match header.embedded_len() {
             Some(length) => (at, length),
-            None if header.kind() == Kind::InlineRaw => self.run_at(at),
+            None if matches!(header.kind(), Kind::InlineRaw | Kind::Compressed) => self.run_at(at),
             None if header.kind() == Kind::Cold => (at, self.cold_bytes().len()),
             None => (at, 8),
         };
@@ -438,6 +458,7 @@ impl<'a> Entry<'a> {
         match (header.embedded_len(), header.kind()) {
             (Some(length), _) => Body::Embedded(self.bytes_at(at, length)),
             (None, Kind::InlineRaw) => Body::Raw(self.inline_at(at)),
+            (None, Kind::Compressed) => Body::Compressed(self.inline_at(at)),
             (None, Kind::Cold) => Body::Cold(self.cold_bytes()),
             // SAFETY: the entry ends with a word.
             (None, kind) => Body::Word(kind, unsafe { self.0.add(at).cast().read() }),

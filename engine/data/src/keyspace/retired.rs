@@ -122,7 +122,7 @@ impl Retired {
                     segment.for_each_mut(&mut |mut entry| {
                         if let Some(cold) = entry.entry().cold() {
                             self.extents.push(cold.extent);
-                        } else if entry.value().is_large() {
+                        } else if entry.entry().has_large_value() {
                             values.push(LargeValue::new(entry.take_value()));
                         }
                         self.bytes = self.bytes.saturating_sub(entry.entry().allocated());

@@ -47,24 +47,24 @@ impl SizeClass {
 
     #[cold]
     #[inline(never)]
-    fn of_cold(entry: Entry<'_>) -> Self {
-        let cold = entry.cold().expect("the caller has checked");
-        let kind = match cold.outline().value_type {
+    fn of_outline(entry: Entry<'_>) -> Self {
+        let outline = entry.outline();
+        let kind = match outline.value_type {
             Type::String => SizedType::String,
             Type::List => SizedType::List,
             Type::Set => SizedType::Set,
             Type::SortedSet => SizedType::SortedSet,
-            Type::Hash => of_hash(cold.alarm.is_some()),
+            Type::Hash => of_hash(entry.cold().is_some_and(|cold| cold.alarm.is_some())),
             Type::Stream | Type::Json | Type::Bloom | Type::VectorSet | Type::Suggestions => {
                 return SizeClass::new(SizedType::Other, 0);
             }
         };
-        SizeClass::new(kind, cold.outline().len)
+        SizeClass::new(kind, outline.len)
     }
 
     fn of_any(entry: Entry<'_>) -> Self {
-        if entry.is_cold() {
-            return SizeClass::of_cold(entry);
+        if !entry.is_hot() {
+            return SizeClass::of_outline(entry);
         }
         match entry.value() {
             ValueRef::String(string) => SizeClass::new(SizedType::String, string.len()),

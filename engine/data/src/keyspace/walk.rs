@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::cold::Extent;
-use super::entry::{Entry, EntryBox, EntryMut};
+use super::entry::{Entry, EntryBox, EntryMut, PlainCopy};
 use super::slabs::Slabs;
 use crate::key::slot::Slot;
 use crate::time::UnixMillis;
@@ -237,6 +237,10 @@ impl Walk {
         let has_begun = self.has_begun(entry.key());
         match &mut self.sink {
             None => entry.end_past_read(),
+            Some(sink) if entry.entry().is_compressed() => {
+                let PlainCopy(mut copy) = entry.entry().plain_copy();
+                copy.edit(|copy| sink.entry(copy));
+            }
             Some(sink) if has_begun => while sink.piece(entry.reborrow()) {},
             Some(sink) => with_former_expiry(&mut self.expiries, entry, |entry| sink.entry(entry)),
         }
@@ -323,7 +327,7 @@ impl Walk {
         let sink = self
             .sink
             .as_ref()
-            .filter(|_| entry.epoch() != epoch && !entry.is_cold());
+            .filter(|_| entry.epoch() != epoch && entry.is_hot());
         sink.is_some_and(|sink| entry.past_read_left().is_some() || sink.is_long(entry))
     }
 

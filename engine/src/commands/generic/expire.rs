@@ -152,7 +152,7 @@ fn expire(
         form.moment(integer(args.at(2))?, context.now())?,
     );
     let allowed = context
-        .peek(key)
+        .peek_outline(key)
         .is_some_and(|entry| condition.allows(entry.expiry(), at));
     if allowed {
         if at <= context.due_by() {

@@ -75,7 +75,7 @@ const FREQ: Command = row(
     |context, args, reply| {
         let (limits, now) = (*context.limits(), context.now());
         // As Redis does, a missing key is answered before the memory policy is checked.
-        let tracked = limits.access.counts_uses() || context.peek(args.at(2)).is_none();
+        let tracked = limits.access.counts_uses() || context.peek_outline(args.at(2)).is_none();
         with_entry(context, args, reply, |entry, reply| {
             reply.integer(access::frequency(entry.access(), &limits, now).into());
         });
@@ -89,7 +89,7 @@ const IDLETIME: Command = row(
     "Returns the time since the last use of a key, in seconds",
     |context, args, reply| {
         let (limits, now) = (*context.limits(), context.now());
-        let tracked = !limits.access.counts_uses() || context.peek(args.at(2)).is_none();
+        let tracked = !limits.access.counts_uses() || context.peek_outline(args.at(2)).is_none();
         with_entry(context, args, reply, |entry, reply| {
             reply.integer((access::idle_millis(entry.access(), now) / 1000) as i64);
         });
@@ -104,7 +104,11 @@ const REFCOUNT: Command = row(
     |context, args, reply| {
         let shared_integers = context.limits().shared_integers;
         with_entry(context, args, reply, |entry, reply| {
-            reply.integer(refcount(entry.value(), shared_integers))
+            reply.integer(
+                entry
+                    .hot_value()
+                    .map_or(1, |value| refcount(value, shared_integers)),
+            )
         });
         Ok(())
     },

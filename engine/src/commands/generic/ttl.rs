@@ -114,7 +114,7 @@ fn persist(
 ) -> Result<(), CommandError> {
     let key = args.at(1);
     let expires = context
-        .peek(key)
+        .peek_outline(key)
         .is_some_and(|entry| entry.expiry().is_some());
     if expires {
         context.set_expiry(key, None, Event::PERSIST);

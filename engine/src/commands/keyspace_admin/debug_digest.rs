@@ -107,10 +107,11 @@ fn digest_values(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let database = context.database();
+    let db = context.db();
+    let shard = context.shard();
     reply.array(args.len() - 2);
     for name in args.iter().skip(2) {
-        let entry = database.get(Key::new(name, database.seed()));
+        let entry = shard.readable(db, Key::new(name, shard.seed()));
         let digest = entry.map(|entry| Digest::of_value(entry, entry.value()));
         reply.simple(&digest.transpose()?.unwrap_or_default().hex());
     }

@@ -51,7 +51,7 @@ fn describe(
             serialized_len(value),
             entry.access(),
             access::idle_millis(entry.access(), now) / 1000,
-            if entry.is_cold() { " cold:1" } else { "" },
+            if entry.is_cold() { " cold:1" } else if entry.is_compressed() { " compressed:1" } else { "" },
         ))
     })?;
     reply.simple(&line.ok_or(CommandError::NO_SUCH_KEY)??);

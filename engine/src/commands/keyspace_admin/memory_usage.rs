@@ -39,7 +39,7 @@ fn usage(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     check_options(args)?;
-    match context.peek(args.at(2)) {
+    match context.peek_outline(args.at(2)) {
         Some(entry) => reply.count(entry.allocated()),
         None => reply.null(),
     }

@@ -89,7 +89,7 @@ fn log_expiry(context: &mut ShardContext<'_>, key: &[u8], at: UnixMillis) {
 
 fn persist(context: &mut ShardContext<'_>, key: &[u8]) {
     if context
-        .peek(key)
+        .peek_outline(key)
         .is_some_and(|entry| entry.expiry().is_some())
     {
         context.set_expiry(key, None, Event::PERSIST);

@@ -28,12 +28,15 @@ use std::sync::atomic::Ordering::Relaxed;
 pub use ledger::Ledger;
 
 use super::Shard;
+use crate::keyspace::Entry;
 use crate::keyspace::database::Database;
 use crate::keyspace::key::Key;
+use crate::limits::Limits;
 pub use crate::limits::{Among, Policy};
 use crate::memory::Allocated;
 use crate::order::ShardId;
 use crate::random::GOLDEN_STEP;
+use crate::time::UnixMillis;
 use adaptive::{Evidence, Worth};
 use ledger::Figures;
 
@@ -124,6 +127,22 @@ impl Eviction {
             .share_threshold(self.me, threshold.unwrap_or(0), bytes)
     }
 
+    /// The score of a key by its use, also under a policy that disregards that.
+    pub(super) fn score_of_use(
+        &self,
+        entry: Entry<'_>,
+        limits: &Limits,
+        now: UnixMillis,
+        random: u64,
+    ) -> u64 {
+        let policy = if limits.access.counts_uses() {
+            limits.eviction
+        } else {
+            Policy::Recency(Among::All)
+        };
+        ranking::score(entry, policy, limits, &self.worth, now, random)
+    }
+
     pub(super) fn publish_garbage(&mut self, bytes: u64) {
         let before = std::mem::replace(&mut self.garbage, bytes);
         if bytes != before {
@@ -172,6 +191,16 @@ impl Shard {
     #[inline]
     pub(crate) fn evicts(&self) -> bool {
         self.has_memory_limit() && self.limits.eviction != Policy::Never
+    }
+
+    /// True if the policy finds keys to evict.
+    pub fn has_evictable_keys(&self) -> bool {
+        self.evicts()
+            && self
+                .eviction
+                .ledger
+                .candidates(self.limits.eviction.among())
+                > 0
     }
 
     /// Called after each time slice of a script that has paused. Until its end, the other shards take this shard's turns.
@@ -248,7 +277,10 @@ impl Shard {
         if policy == Policy::Never || !has_candidates() {
             // Expiry that never pauses must not keep writers from learning that memory is far too full.
             let is_near = self.used_memory() - self.limits.max_memory <= overshoot;
-            match self.awaits_expiry() || is_near && self.has_newly_expired(self.command_time) {
+            match self.awaits_expiry()
+                || self.is_compression_due()
+                || is_near && self.has_newly_expired(self.command_time)
+            {
                 true => Room::Awaited,
                 false => Room::Exhausted,
             }

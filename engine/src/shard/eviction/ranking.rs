@@ -22,13 +22,14 @@ const TIE_BITS: u32 = 16;
 #[inline]
 pub(super) fn score(
     entry: Entry<'_>,
+    policy: Policy,
     limits: &Limits,
     worth: &Worth,
     now: UnixMillis,
     random: u64,
 ) -> u64 {
     let bits = entry.access();
-    let rank = match limits.eviction {
+    let rank = match policy {
         Policy::Never | Policy::Random(_) => 0,
         // The offset keeps the time of the last use positive.
         Policy::Recency(_) => {

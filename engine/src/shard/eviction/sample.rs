@@ -138,6 +138,7 @@ impl<'a> Sampler<'a> {
         }
         let score = ranking::score(
             entry,
+            limits.eviction,
             limits,
             &eviction.worth,
             self.now,

@@ -7,6 +7,7 @@ use super::{Policy, sample_size};
 use crate::effect::event::Event;
 use crate::keyspace::key::Key;
 use crate::random::Random;
+use crate::shard::compression::STEP_BYTES;
 use crate::shard::{DbIndex, Shard};
 use crate::time::UnixMillis;
 
@@ -42,25 +43,40 @@ impl Shard {
             && self.limits.eviction != Policy::Never
             && self.used_memory() > target
         {
-            for (db, key) in self.choose_victims(now, &may_go).iter() {
-                let key = Key::new(key, self.seed);
-                // The client that has just written a key may be about to read it.
-                let is_newest = self
-                    .eviction
-                    .newest
-                    .take_if(|hash| *hash == key.hash())
-                    .is_some();
-                if !is_newest && may_go(key) {
-                    self.evict(db, key);
-
-                    if self.used_memory() <= target {
-                        break;
-                    }
-                }
-            }
+            let before = self.data_bytes();
+            let victims = self.choose_victims(now, &may_go);
+            self.evict_down_to(target, &victims, &may_go);
+            self.compression
+                .note_evicted(before.saturating_sub(self.data_bytes()));
         }
         self.publish();
         self.eviction.ledger.end_turn(self.eviction.me);
+    }
+
+    /// Evicts victims until memory is down to `target` bytes. A victim that can be compressed gets another chance.
+    fn evict_down_to(&mut self, target: u64, victims: &Names, may_go: &dyn Fn(Key<'_>) -> bool) {
+        let most_compressed = self.stats.compression_input + STEP_BYTES;
+        // A key may be both sampled and extra.
+        let mut spared = Vec::new();
+        for (db, key) in victims.iter() {
+            let key = Key::new(key, self.seed);
+            if spared.contains(&key.hash()) || !may_go(key) {
+                continue;
+            }
+            // The client that has just written a key may be about to read it.
+            let is_newest = self
+                .eviction
+                .newest
+                .take_if(|hash| *hash == key.hash())
+                .is_some();
+            match is_newest || self.compress(db, key) {
+                true => spared.push(key.hash()),
+                false => self.evict(db, key),
+            }
+            if self.used_memory() <= target || self.stats.compression_input >= most_compressed {
+                return;
+            }
+        }
     }
 
     /// Samples keys, and returns those that are among the worst of the server, the worst first.

@@ -358,7 +358,7 @@ impl Shard {
             stamp,
             now: self.command_time,
         };
-        let keeps_value = is_write && entry.is_some_and(|it| it.is_cold());
+        let keeps_value = is_write && entry.is_some_and(|entry| !entry.is_hot());
         self.indexes
             .served
             .awaited

@@ -182,6 +182,10 @@ impl Reads<'_> {
                 read => self.index(serial, name, read, budget),
             };
         }
+        let read = entry
+            .filter(|entry| entry.is_compressed())
+            .map(|entry| Ok(entry.copy_value()))
+            .or(read);
         let value = match &read {
             Some(Ok(value)) => Some(value.as_ref()),
             _ => entry.and_then(|it| it.hot_value()),

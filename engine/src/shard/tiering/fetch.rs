@@ -169,14 +169,17 @@ impl Shard {
         UNREADABLE
     }
 
-    /// Reads the value of a key if it is cold, while the whole shard waits.
+    /// Reads the value of a key if it is cold or compressed, while the whole shard waits.
     pub(in crate::shard) fn read_blocking(
         &mut self,
         db: DbIndex,
         key: Key<'_>,
     ) -> Result<Option<Value>, CommandError> {
-        let Some(cold) = self.database(db).get(key).and_then(|entry| entry.cold()) else {
-            return Ok(None);
+        let entry = self.database(db).get(key);
+        let Some(cold) = entry.and_then(|entry| entry.cold()) else {
+            return Ok(entry
+                .filter(Entry::is_compressed)
+                .map(|entry| entry.copy_value()));
         };
         let tier = tier_of(&mut self.tier);
         tier.counts.blocking_reads += 1;

@@ -75,6 +75,8 @@ topic! {
         /// Choice of the keys that are evicted when memory is full.
         maxmemory_policy: EvictionPolicy = EvictionPolicy::Noeviction, "maxmemory-policy",
             Kind::Choice(EvictionPolicy::WORDS);
+        /// Compresses the least used values in memory when `maxmemory` is nearly reached, before any key is evicted.
+        compression: bool = false, "maxmemory-compression", Kind::Switch, [DARTER];
         /// Number of keys sampled for each eviction.
         maxmemory_samples: u32 = 5, "maxmemory-samples", POSITIVE;
         /// Effort for eviction, from 0 to 100.

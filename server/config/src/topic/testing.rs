@@ -12,6 +12,8 @@ topic! {
         key_load_delay: i32 = 0, "key-load-delay", Kind::Integer(i32::MIN as i128, i32::MAX as i128), [HIDDEN];
         /// Time in microseconds after which partitions and clients move to random cores; 0 for never.
         shuffle_cores_us: u32 = 0, "shuffle-cores-us", NATURAL, [HIDDEN | DARTER];
+        /// Compresses values as soon as possible, however small they are.
+        compress_always: bool = false, "compress-always", Kind::Switch, [HIDDEN | DARTER];
         /// Number of bytes loaded before clients are served.
         loading_process_events_interval_bytes: u32 = 2 << 20, "loading-process-events-interval-bytes",
             Kind::Integer(1024, i32::MAX as i128), [HIDDEN],

@@ -108,6 +108,10 @@ impl Settings {
     pub fn conflict_with_tier(&self) -> Option<(&'static str, &'static str)> {
         match (&self.tier.dir, self.tier.always) {
             (None, true) => Some(("tier-always", "tier-always needs tier-dir")),
+            (Some(_), _) if self.memory.compression || self.testing.compress_always => Some((
+                "maxmemory-compression",
+                "maxmemory-compression can't be combined with tier-dir",
+            )),
             (Some(_), false) if self.memory.maxmemory.bytes() == 0 => {
                 Some(("maxmemory", "tier-dir needs maxmemory"))
             }

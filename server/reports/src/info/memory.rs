@@ -15,6 +15,10 @@ pub struct MemoryFigures {
     pub uncounted: u64,
     /// The part of `maxmemory` that stays unused because of fragmentation.
     pub withheld: u64,
+    /// Number of compressed values.
+    pub compressed_keys: usize,
+    /// Number of their dictionaries.
+    pub dictionaries: usize,
     /// The part of the replication stream that is kept.
     pub stream: u64,
     /// Percentage of processor time that defragmentation may take now.
@@ -97,7 +101,22 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         .gauge("redis_lazyfree_pending_objects");
     text.line("lazyfreed_objects", report.sum.shard.lazy_freed)
         .gauge("redis_lazyfreed_objects");
+    compression(report, text);
     budgets(report, text);
+}
+
+fn compression(report: &Report, text: &mut Text) {
+    let counts = &report.sum.shard;
+    text.line("compressed_keys", report.memory.compressed_keys)
+        .gauge("darter_compressed_keys");
+    text.line("compressed_reads", counts.compressed_reads)
+        .counter("darter_compressed_reads_total");
+    text.line("compression_input_bytes", counts.compression_input)
+        .counter("darter_compression_input_bytes_total");
+    text.line("compression_output_bytes", counts.compression_output)
+        .counter("darter_compression_output_bytes_total");
+    text.line("compression_dictionaries", report.memory.dictionaries)
+        .gauge("darter_compression_dictionaries");
 }
 
 fn budgets(report: &Report, text: &mut Text) {

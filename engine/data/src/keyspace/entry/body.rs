@@ -41,6 +41,7 @@ pub(super) enum Body<'a> {
     Embedded(&'a [u8]),
     Raw(&'a [u8]),
     Cold(&'a [u8]),
+    Compressed(&'a [u8]),
 }
 
 impl<'a> Body<'a> {
@@ -103,6 +104,7 @@ impl<'a> Body<'a> {
             Body::Word(kind, _) => header.with_form(kind, 0),
             Body::Embedded(bytes) => header.with_form(Kind::Embedded, bytes.len()),
             Body::Raw(_) => header.with_form(Kind::InlineRaw, 0),
+            Body::Compressed(_) => header.with_form(Kind::Compressed, 0),
             Body::Cold(_) => header.with_form(Kind::Cold, 0),
         }
     }
@@ -113,7 +115,7 @@ impl<'a> Body<'a> {
         match self {
             Body::Word(..) => 8,
             Body::Embedded(bytes) | Body::Cold(bytes) => bytes.len(),
-            Body::Raw(bytes) => length_len(bytes.len()) + bytes.len(),
+            Body::Raw(bytes) | Body::Compressed(bytes) => length_len(bytes.len()) + bytes.len(),
         }
     }
 }
@@ -169,7 +171,7 @@ impl Writer {
                 self.0 = self.0.add(size_of::<Word>());
             },
             Body::Embedded(bytes) | Body::Cold(bytes) => self.bytes(bytes),
-            Body::Raw(bytes) => {
+            Body::Raw(bytes) | Body::Compressed(bytes) => {
                 self.length(bytes.len());
                 self.bytes(bytes);
             }

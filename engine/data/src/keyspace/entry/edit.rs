@@ -281,6 +281,7 @@ impl<'a> EntryMut<'a> {
         let (old, new) = (entry.len(), at + body.len());
         let fits = header.has_expiry() == expiry.is_some()
             && !header.kind().is_boxed()
+            && !entry.is_compressed()
             && (new == old || block_size(header, new) == block_size(header, old));
         if !fits {
             if header.is_in_slab() {

@@ -21,6 +21,7 @@ macro_rules! kinds {
             HeapRaw = 2,
             $($variant = $form,)*
             Cold,
+            Compressed,
             /// Comes last: all remaining forms are its lengths.
             Embedded,
         }
@@ -29,6 +30,7 @@ macro_rules! kinds {
             #[inline]
             pub(super) const fn of_form(form: usize) -> Kind {
                 const COLD: usize = Kind::Cold as usize;
+                const COMPRESSED: usize = Kind::Compressed as usize;
                 const EMBEDDED: usize = Kind::Embedded as usize;
                 match form {
                     0 => Kind::Int,
@@ -36,6 +38,7 @@ macro_rules! kinds {
                     2 => Kind::HeapRaw,
                     $($form => Kind::$variant,)*
                     COLD => Kind::Cold,
+                    COMPRESSED => Kind::Compressed,
                     EMBEDDED.. => Kind::Embedded,
                 }
             }
@@ -44,7 +47,7 @@ macro_rules! kinds {
             #[inline]
             pub(super) fn is_boxed(self) -> bool {
                 match self {
-                    Kind::Int | Kind::InlineRaw | Kind::Cold | Kind::Embedded => false,
+                    Kind::Int | Kind::InlineRaw | Kind::Cold | Kind::Compressed | Kind::Embedded => false,
                     Kind::HeapRaw $(| Kind::$variant)* => true,
                 }
             }
@@ -60,7 +63,7 @@ macro_rules! kinds {
         }
 
         impl<'a> Entry<'a> {
-            /// Returns the value. Invariant: it is not cold.
+            /// Returns the value. Invariant: it is neither cold nor compressed.
             #[inline]
             pub fn value(&self) -> ValueRef<'a> {
                 let at = self.value_at();
@@ -72,7 +75,7 @@ macro_rules! kinds {
                     match self.header().kind() {
                         Kind::Int => ValueRef::String(StringRef::Int(self.read_u64(at) as i64)),
                         Kind::Embedded => unreachable!("it has a length"),
-                        Kind::Cold => unreachable!("a cold value is fetched before it is used"),
+                        Kind::Cold | Kind::Compressed => unreachable!("a value is fetched or expanded before it is used"),
                         Kind::InlineRaw => ValueRef::String(StringRef::Raw(self.inline_at(at))),
                         Kind::HeapRaw => {
                             let string: &LongString = self.boxed_at(at);
@@ -92,7 +95,7 @@ macro_rules! kinds {
                 }
                 let (start, len) = match self.header().kind() {
                     Kind::Int | Kind::Cold => return,
-                    Kind::Embedded | Kind::InlineRaw => (self.0.as_ptr().cast_const(), self.len()),
+                    Kind::Embedded | Kind::InlineRaw | Kind::Compressed => (self.0.as_ptr().cast_const(), self.len()),
                     Kind::HeapRaw => (self.boxed_pointer::<LongString>(at).cast_const().cast(), 1),
                     // SAFETY: the kind determines the type.
                     $(Kind::$variant => (unsafe { self.boxed_at::<$type>(at) }.first_address(), 64),)*
@@ -115,7 +118,7 @@ macro_rules! kinds {
                             Value::String(string.into_value())
                         }
                         $(Kind::$variant => Value::$variant(self.reboxed()),)*
-                        Kind::Int | Kind::InlineRaw | Kind::Cold | Kind::Embedded => unreachable!("the value has no box"),
+                        Kind::Int | Kind::InlineRaw | Kind::Cold | Kind::Compressed | Kind::Embedded => unreachable!("the value has no box"),
                     }
                 }
             }
@@ -123,13 +126,13 @@ macro_rules! kinds {
 
         impl<'a> EntryMut<'a> {
             /// Returns the value for changes in place, for as long as the table is borrowed. Returns None for a string that is
-            /// stored inside the entry, and for a cold value.
+            /// stored inside the entry, and for a cold or compressed value.
             #[inline]
             pub fn into_value_mut(self) -> Option<ValueMut<'a>> {
                 // SAFETY: the kind determines the type of the value.
                 unsafe {
                     Some(match self.entry().header().kind() {
-                        Kind::Int | Kind::Embedded | Kind::InlineRaw | Kind::Cold => return None,
+                        Kind::Int | Kind::Embedded | Kind::InlineRaw | Kind::Cold | Kind::Compressed => return None,
                         Kind::HeapRaw => ValueMut::String(self.into_boxed_mut()),
                         $(Kind::$variant => ValueMut::$variant(self.into_boxed_mut()),)*
                     })
@@ -141,7 +144,7 @@ macro_rules! kinds {
                 // SAFETY: the kind determines the type of the value.
                 unsafe {
                     match self.entry().header().kind() {
-                        Kind::Int | Kind::Embedded | Kind::InlineRaw | Kind::Cold => {}
+                        Kind::Int | Kind::Embedded | Kind::InlineRaw | Kind::Cold | Kind::Compressed => {}
                         Kind::HeapRaw => self.move_box::<LongString>(mover),
                         $(Kind::$variant => self.move_box::<$type>(mover),)*
                     }
