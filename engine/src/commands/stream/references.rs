@@ -7,7 +7,6 @@ use crate::command::args::Args;
 use crate::command::spec::{Argument, ArgumentKind};
 use crate::shard::guard::Guard;
 use crate::value::collection::Collection;
-use crate::value::piece::Wants;
 use crate::value::stream::Stream;
 use crate::value::stream::id::StreamId;
 use crate::value::stream::surplus::{GroupTrim, Referenced, Surplus};
@@ -112,12 +111,7 @@ impl References {
         let Some(trim) = self.group_trim(keep, precision, stream.log().is_read) else {
             return trim_front(stream, key, keep, precision);
         };
-        let mut wants = Wants::default();
-        let surplus = stream.surplus(trim, &mut wants);
-        assert!(
-            wants.needed.is_empty(),
-            "the command has waited for the pieces of this plan"
-        );
+        let surplus = stream.surplus(trim, None);
         self.clear(stream, key, &surplus.pending);
         let keep = Keep::Last(stream.len() as u64 - surplus.front);
         trim_front(stream, key, keep, Precision::Exact);

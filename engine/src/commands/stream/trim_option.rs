@@ -189,7 +189,7 @@ impl Options {
             .unwrap_or_default()
             .group_trim(trim.keep, precision, key.is_logged)
         {
-            Some(trim) => _ = stream.surplus(GroupTrim { added, ..trim }, wants),
+            Some(trim) => _ = stream.surplus(GroupTrim { added, ..trim }, Some(wants)),
             None => stream.want_trim(trim.keep, precision.limit(), added, wants),
         }
     }

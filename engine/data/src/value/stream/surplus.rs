@@ -2,7 +2,10 @@
 //!
 //! The same plan names the pieces that the trim lacks. Invariant: a plan that lacks no piece is exact.
 
+use std::ops::Range;
+
 use super::Stream;
+use super::group::Group;
 use super::id::StreamId;
 use super::node::Node;
 use super::trim::Keep;
@@ -49,9 +52,20 @@ pub struct Surplus {
     has_spared: bool,
 }
 
+fn pending_within(group: &Group, bounds: Range<StreamId>) -> impl Iterator<Item = StreamId> {
+    group
+        .pending()
+        .iter_from(bounds.start)
+        .map(|(id, _)| id)
+        .take_while(move |id| *id < bounds.end)
+}
+
 impl Stream {
     /// Plans a trim. As in Redis, it ends with the first node that it would not remove whole.
-    pub fn surplus(&self, trim: GroupTrim, wants: &mut Wants) -> Surplus {
+    /// With `wants` it reads no absent piece, but names it.
+    pub fn surplus(&self, trim: GroupTrim, mut wants: Option<&mut Wants>) -> Surplus {
+        let may_lack = wants.is_some();
+        let mut need = |node: &Node| wants.iter_mut().for_each(|wants| wants.need(node));
         let spares = trim.referenced == Referenced::Spared;
         // All later entries are spared, as a group has yet to read them.
         let until = self
@@ -65,11 +79,12 @@ impl Stream {
             Keep::From(start) => last < start,
         };
         let mut surplus = Surplus::default();
+        let mut last_unread = None;
         let mut nodes = self.nodes.iter().peekable();
         while let Some((first, node)) = nodes.next() {
             let with_node = surplus.count + node.living() as u64;
             if first > until || trim.limit.is_some_and(|limit| with_node > limit) {
-                wants.need(node);
+                need(node);
                 break;
             }
             let next = nodes
@@ -78,12 +93,17 @@ impl Stream {
                 .filter(|next| *next <= until && may_remove(with_node, *next));
             if node.cold().is_some()
                 && let Some(next) = next
-                && self.plan_unread(first..next, node, trim, &mut surplus)
             {
-                continue;
+                if self.plan_unread(first..next, node, trim, &mut surplus) {
+                    continue;
+                }
+                if surplus.has_spared && self.is_all_pending(first..next, node) {
+                    last_unread = Some(node);
+                    continue;
+                }
             }
-            wants.need(node);
-            let goes_on = match node.absent() {
+            need(node);
+            let goes_on = match node.absent().filter(|_| may_lack) {
                 Some(_) => {
                     // An estimate. The plan is made again when the piece is there.
                     surplus.count = with_node;
@@ -99,30 +119,45 @@ impl Stream {
                 break;
             }
         }
-        // It may become the first node.
-        if let Some((_, node)) = nodes.next().filter(|_| surplus.count > 0) {
-            wants.need(node);
+        // These may become the ends of the stream.
+        if surplus.count > 0 || trim.added > 0 {
+            nodes
+                .next()
+                .map(|(_, node)| node)
+                .or(last_unread)
+                .into_iter()
+                .for_each(need);
         }
         surplus
+    }
+
+    /// True if each pending id from this one on has an entry. The id of a deleted entry stays pending.
+    fn is_complete_from(&self, id: StreamId) -> bool {
+        id > self.max_deleted && id >= self.first_id
+    }
+
+    /// True if one group has yet to acknowledge all entries of a node, which are within `bounds`.
+    fn is_all_pending(&self, bounds: Range<StreamId>, node: &Node) -> bool {
+        self.is_complete_from(bounds.start)
+            && self
+                .groups()
+                .any(|group| pending_within(group, bounds.clone()).count() == node.living())
     }
 
     /// Adds a whole node, whose entries are within `bounds`. Returns false if it has to be read.
     fn plan_unread(
         &self,
-        bounds: std::ops::Range<StreamId>,
+        bounds: Range<StreamId>,
         node: &Node,
         trim: GroupTrim,
         surplus: &mut Surplus,
     ) -> bool {
-        let of_groups = self
+        let mut pending = self
             .groups()
-            .map(|group| group.pending().iter_from(bounds.start).map(|(id, _)| id));
-        let mut pending = of_groups
-            .flat_map(|ids| ids.take_while(|id| *id < bounds.end))
+            .flat_map(|group| pending_within(group, bounds.clone()))
             .peekable();
-        // The id of an entry that was deleted earlier stays pending.
-        let is_complete = bounds.start > self.max_deleted && bounds.start >= self.first_id;
-        let takes_pending = trim.referenced == Referenced::Removed && is_complete;
+        let takes_pending =
+            trim.referenced == Referenced::Removed && self.is_complete_from(bounds.start);
         if pending.peek().is_some() && !takes_pending || surplus.has_spared && trim.needs_ids {
             return false;
         }
