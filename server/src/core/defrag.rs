@@ -21,8 +21,8 @@ const SHORTEST: Duration = Duration::from_micros(25);
 /// Longest slice. A sleeping core wakes up when it has earned that much.
 const LONGEST: Duration = Duration::from_micros(500);
 
-/// Longest slice of a pass that is late.
-const LONGEST_IN_HURRY: Duration = Duration::from_millis(4);
+/// A pass that is late may take this many [shares](CoreContext::share_of_tick) of a long tick, so half of it.
+const SHARES_IN_HURRY: u32 = 4;
 
 /// Highest share of time in percent for a pass that is late. It gets 2 % more for each percent of the keys that it lags behind.
 const EFFORT_IN_HURRY: u64 = 95;
@@ -265,11 +265,8 @@ impl CoreDefrag {
     #[inline(never)]
     fn defrag_slice(&mut self, context: &mut CoreContext, mut pass: Pass) -> Option<Pass> {
         let began = Instant::now();
-        let longest = if pass.is_late {
-            LONGEST_IN_HURRY
-        } else {
-            LONGEST.max(context.share_of_tick())
-        };
+let shares = if pass.is_late { SHARES_IN_HURRY } else { 1 };
+let longest = LONGEST.max(context.share_of_tick() * shares);
         let earned = ((began - pass.since) * pass.effort / 100).min(longest);
         let is_on = context.settings.defrag.activedefrag || context.settings.defrag.compaction;
         if !is_on || !move_until(context, &mut pass, began + earned) {
@@ -297,7 +294,7 @@ impl CoreDefrag {
             .saturating_sub(passed_percent);
         pass.is_late = lag > 0;
         pass.effort =
-            u32::from(rounds.effort().clamp(1, most)).max((2 * lag).min(EFFORT_IN_HURRY) as u32);
+            u32::from(rounds.effort().clamp(1, most)).max(lag.saturating_mul(2).min(EFFORT_IN_HURRY) as u32);
         // If the slice has exceeded its time budget, the next one is postponed to make up for it. A core that has lost its processor
         // must not pause for long.
         let overdrawn = began.elapsed().saturating_sub(earned).min(LONGEST);

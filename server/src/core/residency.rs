@@ -3,6 +3,7 @@
 
 use super::ServerCore;
 use super::context::CoreContext;
+use super::modules::Module;
 use engine::shard::eviction::Policy;
 use engine::time::SteadyMillis;
 use runtime::allocator;
@@ -11,6 +12,9 @@ use runtime::residency::{Facts, OwnHeap, Residency, Rounds};
 /// Least time between two warnings in milliseconds.
 const WARNING_PERIOD: i64 = 60_000;
 
+/// A pass misses the partitions that arrive behind it.
+pub(super) const MODULE: Module = Module { reassigned: |core| core.context.process.residency.lock().residency.disturb_round(), ..Module::IDLE };
+
 /// The state that all cores share.
 #[derive(Default)]
 pub(super) struct SharedResidency {
@@ -18,7 +22,7 @@ pub(super) struct SharedResidency {
     next_warning: SteadyMillis,
 }
 
-/// The moment of a core's next measurement.
+/// The moment of a core's next measurement. By default it is due.
 #[derive(Default)]
 pub(super) struct CoreResidency {
     /// Value of [`allocator::thread_turnover`] at the last measurement.
