@@ -27,12 +27,17 @@ const SIZES: std::ops::RangeInclusive<usize> = 200..=64 << 10;
 pub const STEP_BYTES: u64 = 16 << 10;
 /// Number of keys that a step samples.
 const SAMPLE: usize = 192;
+/// Number of neighbours that it takes together.
+const SAMPLE_RUN: usize = 48;
 /// Share of memory that compressible values keep in their plain form.
 const PLAIN_SHARE: f32 = 0.1;
 /// Weight that earlier samples keep at each step.
 const DECAY: f32 = 0.9;
 /// After the plain share is reached, steps pause until this part of the data is new.
 const PAUSE_PARTS: u64 = 64;
+/// With a smaller share of plain and compressed values, the data counts as incompressible. Then victims are not examined, and the pause is longer.
+const NEGLIGIBLE_SHARE: f32 = 0.001;
+const LONG_PAUSE_PARTS: u64 = 16;
 /// Number of the latest scores of plain values, whose worse half is compressed.
 const SCORES: usize = 32;
 /// Number of reads after which a value becomes plain. Compressing it again costs about as much as four.
@@ -55,11 +60,17 @@ pub(super) struct Compression {
     /// The part of them that is plain and compressible.
     plain_bytes: f32,
     scores: VecDeque<u64>,
+/// The part that is compressed.
+compressed_bytes: f32,
     /// The compressed value that was read last.
     copy: Option<PlainCopy>,
 }
 
 impl Compression {
+/// True if the latest samples had next to no value that compresses.
+pub(super) fn is_futile(&self) -> bool { self.plain_bytes + self.compressed_bytes < self.sampled_bytes * NEGLIGIBLE_SHARE }
+
+
     /// Evicted keys make room for new ones, which count towards the end of the pause.
     pub(super) fn note_evicted(&mut self, bytes: u64) {
         self.resumes_at = self.resumes_at.saturating_sub(bytes);
@@ -130,8 +141,9 @@ impl Shard {
 
     /// Shortens the pause after the data has shrunk. To be called in each tick.
     pub fn follow_data_size(&mut self) {
-        let bytes = self.data_bytes();
-        self.compression.resumes_at = self.compression.resumes_at.min(bytes + bytes / PAUSE_PARTS);
+let bytes = self.data_bytes();
+let parts = if self.compression.is_futile() { LONG_PAUSE_PARTS } else { PAUSE_PARTS };
+        self.compression.resumes_at = self.compression.resumes_at.min(bytes + bytes / parts);
     }
 
     /// Takes a sample, and compresses the less used of its plain values. Begins a pause if these are few enough.
@@ -141,15 +153,16 @@ impl Shard {
         let state = &mut self.compression;
         state.sampled_bytes *= DECAY;
         state.plain_bytes *= DECAY;
+state.compressed_bytes *= DECAY;
         let mut entries = Vec::with_capacity(2 * SAMPLE);
         let mut plain = Vec::new();
         for (db, database) in self.databases.filled() {
-            database.sample(SAMPLE as f64 / keys as f64, &mut self.random, &mut entries);
+            database.sample_in_runs(SAMPLE as f64 / keys as f64, SAMPLE_RUN, &mut self.random, &mut entries);
             for entry in entries.drain(..) {
                 // A rare huge value would make all plain ones seem few.
                 let bytes = entry.allocated().min(*SIZES.end()) as f32;
                 state.sampled_bytes += bytes;
-                if is_compressible(database, entry, when) {
+if entry.is_compressed() { state.compressed_bytes += bytes; } else if is_compressible(database, entry, when) {
                     state.plain_bytes += bytes;
                     let score = self.eviction.score_of_use(
                         entry,

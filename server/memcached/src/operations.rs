@@ -103,7 +103,7 @@ impl Execution<'_, '_, '_> {
             }
             Operation::Get | Operation::Touch | Operation::Inspect => return,
         };
-        let is_hit = self.context.peek(self.key).is_some();
+        let is_hit = self.context.exists(self.key);
         *counters(&mut self.context.shard().stats)[usize::from(is_hit)] += 1;
     }
 

@@ -69,7 +69,7 @@ impl Shard {
                 .newest
                 .take_if(|hash| *hash == key.hash())
                 .is_some();
-            match is_newest || self.compress(db, key) {
+            match is_newest || !self.compression.is_futile() && self.compress(db, key) {
                 true => spared.push(key.hash()),
                 false => self.evict(db, key),
             }

@@ -32,10 +32,15 @@ impl Database {
 
     /// Appends each key to `sample` with the probability `share`.
     pub fn sample<'a>(&'a self, share: f64, random: &mut Random, sample: &mut Vec<Entry<'a>>) {
-        let distance = ((RUN as f64 / share).round() as usize).max(RUN);
+self.sample_in_runs(share, RUN, random, sample);
+}
+
+/// As [`Database::sample`], in runs of `run_len` keys. Longer runs are cheaper, but depend more on hash tags.
+pub fn sample_in_runs<'a>(&'a self, share: f64, run_len: usize, random: &mut Random, sample: &mut Vec<Entry<'a>>) {
+        let distance = ((run_len as f64 / share).round() as usize).max(run_len);
         // Keys are numbered through all slots, from a random number on. Runs begin at the multiples of the distance.
         let mut first = random.below(distance as u64) as usize;
-        let mut run = if first < RUN { 0 } else { distance };
+        let mut run = if first < run_len { 0 } else { distance };
         let mut parts = Vec::with_capacity(2 * (self.len / distance + 1));
         for chunk in &self.chunks {
             let chunk_end = first + chunk.keys();
@@ -46,13 +51,13 @@ impl Database {
                 let end = first + table.len();
                 while run < end {
                     table.cells_of(
-                        run.max(first) - first..end.min(run + RUN) - first,
+                        run.max(first) - first..end.min(run + run_len) - first,
                         |segment, cells| {
                             segment.prefetch_cells(&cells);
                             parts.push((segment, cells));
                         },
                     );
-                    if run + RUN > end {
+                    if run + run_len > end {
                         break;
                     }
                     run += distance;

@@ -16,6 +16,7 @@ use super::kind::Kind;
 use super::{Entry, EntryBox, EntryMut};
 use crate::keyspace::cold::{OUTLINE_BYTES, Outline};
 use crate::keyspace::slabs::Slabs;
+use crate::table::cell::prefetch;
 use crate::value::{NewValue, Value};
 
 const READS_AT: usize = 8;
@@ -70,6 +71,8 @@ impl<'a> Entry<'a> {
         if !self.is_compressed() {
             return self.value().to_owned();
         }
+// Such a value is seldom in a cache, and is not read in the order of its bytes.
+self.compressed_bytes().chunks(64).for_each(|line| prefetch(line.as_ptr()));
         // SAFETY: the entry owns a reference to the dictionary.
         let Dictionary(expander) = unsafe { &*self.dictionary() };
         expander.expand(
