@@ -68,10 +68,7 @@ fn defrag_value(entry: EntryMut<'_>, mut cursor: u64, most: u64, mover: &mut Mov
         return 0;
     };
     let end = mover.blocks.total().saturating_add(most);
-    loop {
-        cursor = value.defrag(cursor, mover);
-        if cursor == 0 || mover.blocks.total() >= end {
-            return cursor;
-        }
-    }
+// Steps through cold nodes examine nothing.
+for _ in 0..most { cursor = value.defrag(cursor, mover); if cursor == 0 || mover.blocks.total() >= end { break; } }
+cursor
 }

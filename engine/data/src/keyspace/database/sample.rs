@@ -32,11 +32,17 @@ impl Database {
 
     /// Appends each key to `sample` with the probability `share`.
     pub fn sample<'a>(&'a self, share: f64, random: &mut Random, sample: &mut Vec<Entry<'a>>) {
-self.sample_in_runs(share, RUN, random, sample);
-}
+        self.sample_in_runs(share, RUN, random, sample);
+    }
 
-/// As [`Database::sample`], in runs of `run_len` keys. Longer runs are cheaper, but depend more on hash tags.
-pub fn sample_in_runs<'a>(&'a self, share: f64, run_len: usize, random: &mut Random, sample: &mut Vec<Entry<'a>>) {
+    /// As [`Database::sample`], in runs of `run_len` keys. Longer runs are cheaper, but depend more on hash tags.
+    pub fn sample_in_runs<'a>(
+        &'a self,
+        share: f64,
+        run_len: usize,
+        random: &mut Random,
+        sample: &mut Vec<Entry<'a>>,
+    ) {
         let distance = ((run_len as f64 / share).round() as usize).max(run_len);
         // Keys are numbered through all slots, from a random number on. Runs begin at the multiples of the distance.
         let mut first = random.below(distance as u64) as usize;

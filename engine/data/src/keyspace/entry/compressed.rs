@@ -71,8 +71,10 @@ impl<'a> Entry<'a> {
         if !self.is_compressed() {
             return self.value().to_owned();
         }
-// Such a value is seldom in a cache, and is not read in the order of its bytes.
-self.compressed_bytes().chunks(64).for_each(|line| prefetch(line.as_ptr()));
+        // Such a value is seldom in a cache, and is not read in the order of its bytes.
+        self.compressed_bytes()
+            .chunks(64)
+            .for_each(|line| prefetch(line.as_ptr()));
         // SAFETY: the entry owns a reference to the dictionary.
         let Dictionary(expander) = unsafe { &*self.dictionary() };
         expander.expand(
