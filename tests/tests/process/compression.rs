@@ -1,0 +1,168 @@
+//! `maxmemory-compression`: a server holds several times its memory, and no client, file or replica can tell how.
+
+use std::ops::Range;
+
+use darter_tests::real::crowd::{ask, connect};
+use darter_tests::real::filling::{bytes, settle};
+use darter_tests::real::replicas::{assert_same, count, follow, until};
+use darter_tests::real::{Client, Reply, Server};
+use engine::random::Random;
+
+use crate::budgets::assert_within_formula;
+
+const LIMIT: u64 = 24 << 20;
+/// Number of documents whose texts have three times the limit.
+const KEYS: u64 = 3 * LIMIT / 2000;
+
+fn start(cores: u16, options: &str) -> (Server, Client) {
+    let options = format!(
+        "--maxmemory {LIMIT} --maxmemory-compression yes --enable-debug-command yes --repl-diskless-sync-delay 0 {options}"
+    );
+    let server = Server::with_options(cores, &Vec::from_iter(options.split_whitespace()));
+    let client = connect(server.address());
+    (server, client)
+}
+
+/// JSON of 2 KB without blanks.
+fn document(key: u64) -> String {
+    let mut random = Random::new(key);
+    let items: Vec<_> = (0..29)
+        .map(|_| {
+            format!(
+                r#"{{"article":{},"state":"delivered","currency":"EUR","gift":false}}"#,
+                100_000 + random.below(900_000)
+            )
+        })
+        .collect();
+    format!("[{}]", items.join(","))
+}
+
+/// Stores documents by a command that has `K` in the place of the key.
+fn fill(client: &mut Client, write: &str, keys: Range<u64>) {
+    for key in keys {
+        client.queue(&format!(
+            "{} {}",
+            write.replace('K', &key.to_string()),
+            document(key)
+        ));
+        if key % 50 == 0 {
+            settle(client);
+        }
+    }
+    settle(client);
+}
+
+fn is_compressed(client: &mut Client, key: u64) -> bool {
+    ask(client, &format!("DEBUG OBJECT {key}"))
+        .to_string()
+        .contains("compressed:1")
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn three_times_the_memory_is_held_under_each_kind_of_policy() {
+    for (cores, policy, write, read) in [
+        (2, "allkeys-lru", "SET K", "GET K"),
+        (16, "allkeys-adaptive", "JSON.SET K $", "JSON.GET K"),
+        (2, "noeviction", "HSET K field", "HGET K field"),
+        (1, "volatile-ttl", "SETEX K 9999", "GET K"),
+    ] {
+        let (server, mut client) = start(
+            cores,
+            &format!(
+                "--maxmemory-policy {policy} --serving-cores {cores} --hash-max-listpack-value 4000"
+            ),
+        );
+        fill(&mut client, write, 0..KEYS);
+        assert_eq!(
+            ask(&mut client, "DBSIZE"),
+            Reply::Integer(KEYS as i64),
+            "{policy}"
+        );
+        for key in (0..KEYS).step_by(37) {
+            assert_eq!(
+                bytes(ask(&mut client, &read.replace('K', &key.to_string()))),
+                document(key).as_bytes()
+            );
+        }
+        assert!(count(&mut client, "memory", "compressed_keys") > KEYS / 2);
+        until("a dictionary is trained", || {
+            count(&mut client, "memory", "compression_dictionaries") > 0
+        });
+        assert_within_formula(&server, &[]);
+        assert!(ask(&mut client, "FLUSHALL").is_ok());
+        assert_eq!(count(&mut client, "memory", "compressed_keys"), 0);
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn hot_and_changed_values_are_plain_and_the_rest_is_evicted_at_last() {
+    let (_server, mut client) = start(2, "--maxmemory-policy allkeys-lfu");
+    fill(&mut client, "SET K", 0..KEYS);
+    let keys: Vec<u64> = (0..KEYS)
+        .filter(|key| is_compressed(&mut client, *key))
+        .take(3)
+        .collect();
+    let [seldom, hot, changed] = keys[..] else {
+        panic!("nothing is compressed")
+    };
+    ask(&mut client, &format!("GET {seldom}"));
+    ask(&mut client, &format!("EXPIRE {seldom} 1000"));
+    (0..20).for_each(|_| _ = ask(&mut client, &format!("GET {hot}")));
+    ask(&mut client, &format!("APPEND {changed} end"));
+    assert_eq!(
+        [seldom, hot, changed].map(|key| is_compressed(&mut client, key)),
+        [true, false, false]
+    );
+    fill(&mut client, "SET K", KEYS..4 * KEYS);
+    assert!(count(&mut client, "stats", "evicted_keys") > 0);
+    assert_eq!(
+        bytes(ask(&mut client, &format!("GET {changed}"))),
+        (document(changed) + "end").as_bytes()
+    );
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn replicas_and_loads_need_no_more_memory_than_the_primary() {
+    let (mut primary, mut client) = start(
+        2,
+        "--maxmemory-policy allkeys-lru --appendonly yes --auto-aof-rewrite-percentage 0",
+    );
+    let (by_stream, mut first) = start(2, "");
+    follow(&mut first, primary.address());
+    fill(&mut client, "SET K", 0..KEYS);
+    assert_same(&mut client, &mut first);
+    assert_within_formula(&by_stream, &[]);
+    let (by_sync, mut second) = start(2, "");
+    follow(&mut second, primary.address());
+    assert_same(&mut client, &mut second);
+    assert_within_formula(&by_sync, &[]);
+    drop([by_stream, by_sync]);
+
+    let digest = ask(&mut client, "DEBUG DIGEST");
+    primary.kill();
+    primary.restart();
+    let mut client = connect(primary.address());
+    until("the load ends", || {
+        count(&mut client, "persistence", "loading") == 0
+    });
+    assert_eq!(ask(&mut client, "DEBUG DIGEST"), digest);
+    assert_within_formula(&primary, &[]);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn compressed_values_are_indexed_and_found() {
+    let (_server, mut client) = start(2, "--compress-always yes");
+    ask(&mut client, "HSET 1 title falcon");
+    until("it is compressed", || is_compressed(&mut client, 1));
+    assert!(ask(&mut client, "FT.CREATE birds SCHEMA title TEXT").is_ok());
+    ask(&mut client, "EXPIRE 1 1000");
+    assert!(
+        ask(&mut client, "FT.SEARCH birds falcon")
+            .to_string()
+            .contains("falcon")
+    );
+}
