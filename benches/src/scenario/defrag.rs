@@ -85,6 +85,10 @@ fn measure(contestant: &Contestant, keys: u64) -> Result<[f64; 7], Failure> {
 fn thinned(contestant: &Contestant, keys: u64) -> Result<Running, Failure> {
     let server = Running::start(contestant, 1, &Processors::one(0))?;
     let mut client = server.connect()?;
+    // Otherwise the twin would compact, too.
+    if contestant.has_shards() {
+        client.run(&["CONFIG", "SET", "memory-compaction", "no"])?;
+    }
     client.send_all(keys, &mut |number, batch| {
         append_set(
             batch,
