@@ -60,16 +60,17 @@ pub(super) struct Compression {
     /// The part of them that is plain and compressible.
     plain_bytes: f32,
     scores: VecDeque<u64>,
-/// The part that is compressed.
-compressed_bytes: f32,
+    /// The part that is compressed.
+    compressed_bytes: f32,
     /// The compressed value that was read last.
     copy: Option<PlainCopy>,
 }
 
 impl Compression {
-/// True if the latest samples had next to no value that compresses.
-pub(super) fn is_futile(&self) -> bool { self.plain_bytes + self.compressed_bytes < self.sampled_bytes * NEGLIGIBLE_SHARE }
-
+    /// True if the latest samples had next to no value that compresses.
+    pub(super) fn is_futile(&self) -> bool {
+        self.plain_bytes + self.compressed_bytes < self.sampled_bytes * NEGLIGIBLE_SHARE
+    }
 
     /// Evicted keys make room for new ones, which count towards the end of the pause.
     pub(super) fn note_evicted(&mut self, bytes: u64) {
@@ -141,8 +142,12 @@ impl Shard {
 
     /// Shortens the pause after the data has shrunk. To be called in each tick.
     pub fn follow_data_size(&mut self) {
-let bytes = self.data_bytes();
-let parts = if self.compression.is_futile() { LONG_PAUSE_PARTS } else { PAUSE_PARTS };
+        let bytes = self.data_bytes();
+        let parts = if self.compression.is_futile() {
+            LONG_PAUSE_PARTS
+        } else {
+            PAUSE_PARTS
+        };
         self.compression.resumes_at = self.compression.resumes_at.min(bytes + bytes / parts);
     }
 
@@ -153,16 +158,23 @@ let parts = if self.compression.is_futile() { LONG_PAUSE_PARTS } else { PAUSE_PA
         let state = &mut self.compression;
         state.sampled_bytes *= DECAY;
         state.plain_bytes *= DECAY;
-state.compressed_bytes *= DECAY;
+        state.compressed_bytes *= DECAY;
         let mut entries = Vec::with_capacity(2 * SAMPLE);
         let mut plain = Vec::new();
         for (db, database) in self.databases.filled() {
-            database.sample_in_runs(SAMPLE as f64 / keys as f64, SAMPLE_RUN, &mut self.random, &mut entries);
+            database.sample_in_runs(
+                SAMPLE as f64 / keys as f64,
+                SAMPLE_RUN,
+                &mut self.random,
+                &mut entries,
+            );
             for entry in entries.drain(..) {
                 // A rare huge value would make all plain ones seem few.
                 let bytes = entry.allocated().min(*SIZES.end()) as f32;
                 state.sampled_bytes += bytes;
-if entry.is_compressed() { state.compressed_bytes += bytes; } else if is_compressible(database, entry, when) {
+                if entry.is_compressed() {
+                    state.compressed_bytes += bytes;
+                } else if is_compressible(database, entry, when) {
                     state.plain_bytes += bytes;
                     let score = self.eviction.score_of_use(
                         entry,

@@ -95,14 +95,17 @@ pub struct Verdict {
 
 /// Bytes of data, and of the gaps in their pages.
 #[derive(Clone, Copy, Debug)]
-struct Pages { data: u64, gaps: u64 }
+struct Pages {
+    data: u64,
+    gaps: u64,
+}
 
 /// A round of compaction.
 #[derive(Clone, Copy, Debug)]
 struct Round {
-start: Pages,
-/// True if it may have missed many keys.
-is_disturbed: bool,
+    start: Pages,
+    /// True if it may have missed many keys.
+    is_disturbed: bool,
 }
 
 /// The memory of earlier measurements. Sizes are in bytes.
@@ -133,60 +136,90 @@ impl Residency {
             .max(needed);
         let slack = facts.slack(self.base);
         let has_limit = facts.limit > 0;
-if has_limit && resident > self.base + slack / 16 * 15 {
+        if has_limit && resident > self.base + slack / 16 * 15 {
             heap.purge();
             resident = heap.resident().saturating_sub(further_buffers);
         }
-let is_critical = has_limit && resident >= self.base + slack;
+        let is_critical = has_limit && resident >= self.base + slack;
         let too_much = resident.saturating_sub(facts.data + slack / 8 * 7);
         self.withheld = self.withheld.min(too_much).min(facts.limit / 2);
 
         let unallocated = (resident + further_buffers).saturating_sub(facts.data + facts.buffers);
         let has_news = unallocated > facts.tolerance()
             && unallocated.abs_diff(self.last_unallocated) > facts.tolerance() / 8;
-let mut verdict = Verdict::default();
-if has_news && facts.rounds == Rounds::Ready || is_critical || self.round.is_some() {
-self.last_unallocated = unallocated;
-let now = Pages { data: facts.data, gaps: heap.gaps() };
-verdict.begins_round = facts.rounds != Rounds::Running && self.begin_round(facts, now);
-match self.round {
-Some(_) if is_critical => { verdict.holds_writers = true; verdict.due_percent = u64::MAX; }
-Some(round) => verdict.due_percent = self.due_percent(round.start, now, slack),
-None if is_critical => self.withheld = too_much.min(now.gaps.saturating_sub(facts.tolerance())).min(facts.limit / 2),
-None => {}
-}
-}
-verdict.withheld = self.withheld;
-verdict
-}
+        let mut verdict = Verdict::default();
+        if has_news && facts.rounds == Rounds::Ready || is_critical || self.round.is_some() {
+            self.last_unallocated = unallocated;
+            let now = Pages {
+                data: facts.data,
+                gaps: heap.gaps(),
+            };
+            verdict.begins_round = facts.rounds != Rounds::Running && self.begin_round(facts, now);
+            match self.round {
+                Some(_) if is_critical => {
+                    verdict.holds_writers = true;
+                    verdict.due_percent = u64::MAX;
+                }
+                Some(round) => verdict.due_percent = self.due_percent(round.start, now, slack),
+                None if is_critical => {
+                    self.withheld = too_much
+                        .min(now.gaps.saturating_sub(facts.tolerance()))
+                        .min(facts.limit / 2)
+                }
+                None => {}
+            }
+        }
+        verdict.withheld = self.withheld;
+        verdict
+    }
 
-/// Notes that keys have changed their cores, so that the running round proves nothing about the gaps that it leaves.
-pub fn disturb_round(&mut self) { if let Some(round) = &mut self.round { round.is_disturbed = true; } }
+    /// Notes that keys have changed their cores, so that the running round proves nothing about the gaps that it leaves.
+    pub fn disturb_round(&mut self) {
+        if let Some(round) = &mut self.round {
+            round.is_disturbed = true;
+        }
+    }
 
-/// Judges the last round, and begins another one if that is likely to help. Returns true if it has.
-fn begin_round(&mut self, facts: Facts, now: Pages) -> bool {
-let tolerance = facts.tolerance();
-if let Some(Round { start, is_disturbed }) = self.round.take() {
-// Gaps that commands have left behind the round are not immovable.
-let change = start.gaps.abs_diff(now.gaps).max(start.data.abs_diff(now.data));
-self.immovable = if change < tolerance / 8 && !is_disturbed { now.gaps } else { 0 };
-}
-self.immovable = self.immovable.min(now.gaps);
-if facts.rounds == Rounds::Off {
-self.immovable = 0;
-self.last_unallocated = 0;
-} else if now.gaps > tolerance.max(self.immovable + tolerance / 4) {
-self.round = Some(Round { start: now, is_disturbed: false });
-}
-self.round.is_some()
-}
+    /// Judges the last round, and begins another one if that is likely to help. Returns true if it has.
+    fn begin_round(&mut self, facts: Facts, now: Pages) -> bool {
+        let tolerance = facts.tolerance();
+        if let Some(Round {
+            start,
+            is_disturbed,
+        }) = self.round.take()
+        {
+            // Gaps that commands have left behind the round are not immovable.
+            let change = start
+                .gaps
+                .abs_diff(now.gaps)
+                .max(start.data.abs_diff(now.data));
+            self.immovable = if change < tolerance / 8 && !is_disturbed {
+                now.gaps
+            } else {
+                0
+            };
+        }
+        self.immovable = self.immovable.min(now.gaps);
+        if facts.rounds == Rounds::Off {
+            self.immovable = 0;
+            self.last_unallocated = 0;
+        } else if now.gaps > tolerance.max(self.immovable + tolerance / 4) {
+            self.round = Some(Round {
+                start: now,
+                is_disturbed: false,
+            });
+        }
+        self.round.is_some()
+    }
 
-/// A round should end when gaps have five eighths of the slack. The rest is for buffers, the allocator's records, and a late round.
-fn due_percent(&self, start: Pages, now: Pages, slack: u64) -> u64 {
-let used_slack = |pages: Pages| (pages.data + pages.gaps).saturating_sub(self.base);
-let room = (slack / 8 * 5).saturating_sub(used_slack(start)).max(slack / 5);
-100 * used_slack(now).saturating_sub(used_slack(start)) / room
-}
+    /// A round should end when gaps have five eighths of the slack. The rest is for buffers, the allocator's records, and a late round.
+    fn due_percent(&self, start: Pages, now: Pages, slack: u64) -> u64 {
+        let used_slack = |pages: Pages| (pages.data + pages.gaps).saturating_sub(self.base);
+        let room = (slack / 8 * 5)
+            .saturating_sub(used_slack(start))
+            .max(slack / 5);
+        100 * used_slack(now).saturating_sub(used_slack(start)) / room
+    }
 }
 
 #[cfg(test)]
@@ -271,14 +304,14 @@ mod tests {
         assert_eq!(judge(residency, smaller, 200), Verdict::default());
     }
 
-#[test]
-fn a_round_that_has_missed_keys_is_repeated() {
-let residency = &mut Residency::default();
-assert!(judge(residency, FULL, 100).begins_round);
-residency.disturb_round();
-assert!(judge(residency, FULL, 100).begins_round);
-assert!(!judge(residency, FULL, 100).begins_round);
-}
+    #[test]
+    fn a_round_that_has_missed_keys_is_repeated() {
+        let residency = &mut Residency::default();
+        assert!(judge(residency, FULL, 100).begins_round);
+        residency.disturb_round();
+        assert!(judge(residency, FULL, 100).begins_round);
+        assert!(!judge(residency, FULL, 100).begins_round);
+    }
 
     #[test]
     fn buffers_and_unused_pages_cost_no_keys() {

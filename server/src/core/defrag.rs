@@ -265,8 +265,8 @@ impl CoreDefrag {
     #[inline(never)]
     fn defrag_slice(&mut self, context: &mut CoreContext, mut pass: Pass) -> Option<Pass> {
         let began = Instant::now();
-let shares = if pass.is_late { SHARES_IN_HURRY } else { 1 };
-let longest = LONGEST.max(context.share_of_tick() * shares);
+        let shares = if pass.is_late { SHARES_IN_HURRY } else { 1 };
+        let longest = LONGEST.max(context.share_of_tick() * shares);
         let earned = ((began - pass.since) * pass.effort / 100).min(longest);
         let is_on = context.settings.defrag.activedefrag || context.settings.defrag.compaction;
         if !is_on || !move_until(context, &mut pass, began + earned) {
@@ -293,8 +293,8 @@ let longest = LONGEST.max(context.share_of_tick() * shares);
             .load(Ordering::Relaxed)
             .saturating_sub(passed_percent);
         pass.is_late = lag > 0;
-        pass.effort =
-            u32::from(rounds.effort().clamp(1, most)).max(lag.saturating_mul(2).min(EFFORT_IN_HURRY) as u32);
+        pass.effort = u32::from(rounds.effort().clamp(1, most))
+            .max(lag.saturating_mul(2).min(EFFORT_IN_HURRY) as u32);
         // If the slice has exceeded its time budget, the next one is postponed to make up for it. A core that has lost its processor
         // must not pause for long.
         let overdrawn = began.elapsed().saturating_sub(earned).min(LONGEST);

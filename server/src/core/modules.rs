@@ -39,7 +39,7 @@ fn each_module(mut visit: impl FnMut(&Module)) {
     visit(&crate::search::MODULE);
     visit(&crate::forwarding::MODULE);
     visit(&crate::compression::MODULE);
-visit(&super::residency::MODULE);
+    visit(&super::residency::MODULE);
     visit(&crate::peers::MODULE);
     visit(&crate::tls::MODULE);
     visit(&crate::balance::MODULE);

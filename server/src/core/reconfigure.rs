@@ -165,8 +165,8 @@ impl ServerCore {
             skips_checksums: shard.limits.skips_checksums,
             ..limits
         };
-shard.accept_excess();
-self.residency = Default::default();
+        shard.accept_excess();
+        self.residency = Default::default();
         let was_on = context.settings.append_only.appendonly;
         let was_read_only = context.settings.replication.read_only;
         let was_member = waits_for_replicas(context);

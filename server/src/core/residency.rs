@@ -13,7 +13,17 @@ use runtime::residency::{Facts, OwnHeap, Residency, Rounds};
 const WARNING_PERIOD: i64 = 60_000;
 
 /// A pass misses the partitions that arrive behind it.
-pub(super) const MODULE: Module = Module { reassigned: |core| core.context.process.residency.lock().residency.disturb_round(), ..Module::IDLE };
+pub(super) const MODULE: Module = Module {
+    reassigned: |core| {
+        core.context
+            .process
+            .residency
+            .lock()
+            .residency
+            .disturb_round()
+    },
+    ..Module::IDLE
+};
 
 /// The state that all cores share.
 #[derive(Default)]

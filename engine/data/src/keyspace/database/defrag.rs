@@ -68,7 +68,12 @@ fn defrag_value(entry: EntryMut<'_>, mut cursor: u64, most: u64, mover: &mut Mov
         return 0;
     };
     let end = mover.blocks.total().saturating_add(most);
-// Steps through cold nodes examine nothing.
-for _ in 0..most { cursor = value.defrag(cursor, mover); if cursor == 0 || mover.blocks.total() >= end { break; } }
-cursor
+    // Steps through cold nodes examine nothing.
+    for _ in 0..most {
+        cursor = value.defrag(cursor, mover);
+        if cursor == 0 || mover.blocks.total() >= end {
+            break;
+        }
+    }
+    cursor
 }
