@@ -129,6 +129,11 @@ fn send_dumps(
     watching: Option<Watching>,
     replies: Vec<Vec<u8>>,
 ) {
+    // A value that the tier does not give must not pass for a missing key.
+    if let Some(line) = replies.iter().find_map(|reply| reply.strip_prefix(b"-")) {
+        let error = CommandError::with(String::from_utf8_lossy(line.trim_ascii_end()).into_owned());
+        return end_moving(core, &moving, watching, Err(error));
+    }
     let parcels = Parcel::all(&moving.options, &moving.is_there, replies);
     if parcels.is_empty() {
         let was_there = moving.is_there.contains(&true);

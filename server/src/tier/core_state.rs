@@ -6,6 +6,7 @@ use crate::core::context::CoreContext;
 use crate::monitoring::latency::note_latency;
 use crate::monitoring::to_micros;
 use crate::sessions::Hold;
+use config::value::MemoryShare;
 use engine::key::placement::Placement;
 use engine::shard::tiering::{Fill, Offloading, Policy};
 use engine::time::SteadyMillis;
@@ -169,7 +170,7 @@ impl CoreTier {
         tier.policy = Policy {
             max_memory,
             min_value: settings.tier.min_value.try_into().unwrap_or(usize::MAX),
-            max_load: settings.tier_max_load(),
+            max_load: max_load(settings),
             timeout: settings.tier.read_timeout.into(),
             is_always: settings.tier.always,
             memory: Fill::of(used, max_memory),
@@ -245,5 +246,16 @@ impl CoreTier {
         (holds_data(context) && !context.is_parked())
             .then_some(SteadyMillis(context.steady.0 + 1))
             .or(self.rests_until)
+    }
+}
+
+/// `tier-max-load` in bytes, if it sets a limit.
+fn max_load(settings: &config::Settings) -> Option<usize> {
+    const LEAST_SHARE: u64 = 16 << 20;
+    let share = settings.tier.max_load;
+    match (share.of(settings.memory.maxmemory.bytes()), share) {
+        (0, _) => None,
+        (bytes, MemoryShare::Percent(_)) => bytes.max(LEAST_SHARE).try_into().ok(),
+        (bytes, MemoryShare::Bytes(_)) => bytes.try_into().ok(),
     }
 }

@@ -162,3 +162,23 @@ fn trims_that_regard_groups_remove_the_same_entries_of_cold_nodes() {
         assert_eq!(run(hot, &commands), run(cold, &commands), "{trim}");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn migrate_does_not_take_a_refused_value_for_a_missing_key() {
+    let source = Server::with_options(
+        1,
+        &options(&["--tier-always", "yes", "--tier-max-load", "64kb"]),
+    );
+    let target = Server::with_options(1, &[]);
+    let client = &mut connect(&source);
+    for_each(client, 0..2000, |job| format!("RPUSH queue {}", value(job)));
+    until("nodes are cold", || {
+        tier(client, "written_bytes") > 512 << 10
+    });
+    let reply = ask(
+        client,
+        &format!("MIGRATE 127.0.0.1 {} queue 0 5000", target.address().port()),
+    );
+    assert!(reply.to_string().contains("tier-max-load"), "{reply}");
+}

@@ -43,7 +43,10 @@ impl Participant {
     pub(super) fn stall(&mut self, block: Block, mut first: Needs, holder: Holder, turn: Turn) {
         let mut stall = self.cold.stalls.remove(&holder).unwrap_or_default();
         first.retain(|need| matches!(need.lack, Lack::Piece(_)));
-        for (index, op) in block.ops.iter().enumerate() {
+        // Each operation of a long group may stall for a piece, and must not look at all later ones again.
+        let is_repeated = !first.is_empty() && !stall.pins.is_empty();
+        let examined = if is_repeated { 1 } else { block.ops.len() };
+        for (index, op) in block.ops.iter().enumerate().take(examined) {
             let args = block.args(op);
             for at in keys_of(op, &args) {
                 self.cold.pin(self.lock_key(args.at(at)), &mut stall.pins);

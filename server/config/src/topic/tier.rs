@@ -81,19 +81,6 @@ impl Settings {
         self.tier.max_size.bytes(self.memory.maxmemory.bytes())
     }
 
-    /// `tier-max-load` in bytes, if it sets a limit.
-    pub fn tier_max_load(&self) -> Option<usize> {
-        const LEAST_SHARE: u64 = 16 << 20;
-        match (
-            self.tier.max_load.of(self.memory.maxmemory.bytes()),
-            self.tier.max_load,
-        ) {
-            (0, _) => None,
-            (bytes, MemoryShare::Percent(_)) => bytes.max(LEAST_SHARE).try_into().ok(),
-            (bytes, MemoryShare::Bytes(_)) => bytes.try_into().ok(),
-        }
-    }
-
     /// The policy in force. A tier needs the time of each key's last use, which `allkeys-adaptive` does not record.
     pub fn eviction_policy(&self) -> EvictionPolicy {
         match self.memory.maxmemory_policy {
