@@ -84,6 +84,10 @@ pub struct Limits {
     pub lfu_log_factor: u32,
     /// `lfu-decay-time` in minutes; 0 disables the decay.
     pub lfu_decay_minutes: u32,
+    /// `import-mode`: keys expire only when a command meets them.
+    pub is_importing: bool,
+    /// `slowlog-entry-max-string-len`: the bytes that are kept of each word of a slow command.
+    pub slow_word_bytes: usize,
     /// `lazyfree-lazy-expire`: a deletion by expiry is logged as UNLINK instead of DEL.
     pub lazy_expire: bool,
     /// `lazyfree-lazy-eviction`: a deletion by eviction is logged as UNLINK instead of DEL.
@@ -144,6 +148,8 @@ impl Default for Limits {
             access: AccessPolicy::Recency,
             lfu_log_factor: 10,
             lfu_decay_minutes: 1,
+            is_importing: false,
+            slow_word_bytes: 128,
             lazy_expire: false,
             lazy_eviction: false,
             lazy_server_del: false,

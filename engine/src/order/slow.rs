@@ -12,9 +12,6 @@ use super::transaction::Transaction;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::table::CommandId;
 
-/// Number of bytes kept of a word. Slow commands often have large words.
-pub const WORD_KEPT: usize = 128;
-
 /// Measurements of a command.
 #[derive(Clone, Copy, Debug)]
 pub struct Measured {
@@ -35,7 +32,7 @@ pub struct Slow {
     pub command: CommandId,
     /// Its duration and size.
     pub measured: Measured,
-    /// Its words, cut to [`WORD_KEPT`] bytes.
+    /// Its words, cut to `slowlog-entry-max-string-len`. Slow commands often have large words.
     pub args: OwnedArgs,
     /// Index and number of missing bytes of each word that was cut.
     pub cut: Vec<(usize, usize)>,
@@ -76,11 +73,12 @@ impl Core {
         let Measured { took, replied, .. } = measured;
         self.profile.record(command, args, took, replied);
         if self.shard_ref().meter.is_logged(took, replied) {
-            let beyond = |word: &[u8]| word.len().saturating_sub(WORD_KEPT);
+            let most = self.shard_ref().limits.slow_word_bytes;
+            let beyond = |word: &[u8]| word.len().saturating_sub(most);
             let cut = args.iter().map(beyond).enumerate();
             let cut = cut.filter(|(_, beyond)| *beyond > 0).collect();
             let words = args.iter();
-            let args = words.map(|word| &word[..word.len().min(WORD_KEPT)]);
+            let args = words.map(|word| &word[..word.len().min(most)]);
             let args = args.collect();
             self.slow.push(Slow {
                 client,

@@ -27,7 +27,7 @@ pub struct Caller {
     /// The ACL user that provides the permissions for commands of its scripts; `None` means all permissions.
     pub user: Option<UserTicket>,
     /// The bits of [`CORE`] hold the core of the connection, or [`NO_CORE`] or [`THE_PRIMARY`] if there is no
-    /// connection. The other bits are [`PLAIN_PORT`], [`SCRIPT`], [`UNFILED`] and [`UNREPLICATED`]. All share one number to keep the type
+    /// connection. The other bits are [`SEES_EXPIRED`], [`PLAIN_PORT`], [`SCRIPT`], [`UNFILED`] and [`UNREPLICATED`]. All share one number to keep the type
     /// small, as each operation between cores contains it.
     pub(crate) core: u16,
     /// The number of the connection; with [`THE_PRIMARY`] that of a [`Source`], and with [`NO_CORE`] that of [`Notified`].
@@ -35,11 +35,13 @@ pub struct Caller {
 }
 
 /// The bits of a core's number.
-const CORE: u16 = (1 << 12) - 1;
+const CORE: u16 = (1 << 11) - 1;
 /// Marks a caller that is no connection. The number is higher than that of any core.
 const NO_CORE: u16 = CORE;
 /// Marks a caller that applies the stream of a primary.
 const THE_PRIMARY: u16 = CORE - 1;
+/// Marks a caller for which keys exist until they are deleted, whatever their expiry.
+const SEES_EXPIRED: u16 = 1 << 11;
 /// Marks a client of `plain-port`, on this server or another.
 const PLAIN_PORT: u16 = 1 << 12;
 /// Marks a command that a script calls.
@@ -50,7 +52,7 @@ const UNFILED: u16 = 1 << 14;
 const UNREPLICATED: u16 = 1 << 15;
 
 const _: () = assert!(size_of::<Caller>() <= 16);
-const _: () = assert!(CORE & (PLAIN_PORT | SCRIPT | UNFILED | UNREPLICATED) == 0);
+const _: () = assert!(CORE & (SEES_EXPIRED | PLAIN_PORT | SCRIPT | UNFILED | UNREPLICATED) == 0);
 
 impl Default for Caller {
     fn default() -> Caller {
@@ -78,7 +80,7 @@ impl Caller {
     /// The caller that applies the stream of a primary.
     pub fn applying() -> Caller {
         Caller {
-            core: THE_PRIMARY,
+            core: THE_PRIMARY | SEES_EXPIRED,
             ..Caller::default()
         }
     }
@@ -99,10 +101,25 @@ impl Caller {
         recorded.copied().unwrap_or_default()
     }
 
-    /// True if the caller applies the stream of a primary. For it, keys expire only when the primary deletes them.
+    /// True if the caller applies the stream of a primary.
     #[inline]
     pub fn applies(&self) -> bool {
         self.core & CORE == THE_PRIMARY
+    }
+
+    /// The same caller, as one with CLIENT IMPORT-SOURCE if `is_so`.
+    #[inline]
+    pub fn importing(self, is_so: bool) -> Caller {
+        Caller {
+            core: self.core | if is_so { SEES_EXPIRED } else { 0 },
+            ..self
+        }
+    }
+
+    /// True if the caller repeats the writes of another server, which decides when its keys expire.
+    #[inline]
+    pub(crate) fn sees_expired(&self) -> bool {
+        self.core & SEES_EXPIRED != 0
     }
 
     /// A caller without a connection, which deletes keys that have moved to another node.

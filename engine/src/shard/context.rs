@@ -75,7 +75,7 @@ impl<'a> ShardContext<'a> {
         );
         shard.tracking.begin(caller.origin());
         shard.command_time = now;
-        let due_by = match caller.applies() {
+        let due_by = match caller.sees_expired() {
             true => UnixMillis::default(),
             false => now,
         };

@@ -29,10 +29,14 @@ impl Shard {
         self.expiry.is_behind
     }
 
+    fn expires_actively(&self) -> bool {
+        self.active_expire && !self.limits.is_importing
+    }
+
     /// True if keys or fields may have expired between the last batch and `now`.
     pub fn has_newly_expired(&self, now: UnixMillis) -> bool {
         now > self.expiry.time
-            && self.active_expire
+            && self.expires_actively()
             && !self.keeps_expired(now)
             && self
                 .databases
@@ -65,7 +69,7 @@ impl Shard {
         self.databases.forget_vacant(now);
         self.expiry.time = now;
         self.expiry.is_behind = false;
-        let gone = if !self.active_expire {
+        let gone = if !self.expires_actively() {
             0
         } else if self.keeps_expired(now) {
             self.expire_own(now, most, &is_free)
@@ -264,7 +268,8 @@ mod tests {
             shard.expire_some(LATER, 32);
             batches += 1;
         }
-        assert_eq!(batches, 6);
+        // Each position moves down two levels of the wheel, and is then looked up.
+        assert_eq!(batches, (3 * 3000_u32).div_ceil(512));
     }
 
     #[test]

@@ -49,7 +49,7 @@ fn parse(text: &[u8], name: &str, channels: NewChannels) -> Result<Users, String
     let mut users = Users::new(None);
     let mut seen = HashSet::new();
     let mut errors = String::new();
-    for (number, line) in (1..).zip(text.split(|byte| *byte == b'\n')) {
+    for (number, line) in (1..).zip(config::redis_file::lines(text)) {
         let line = line.trim_ascii();
         if line.is_empty() {
             continue;

@@ -2,6 +2,7 @@
 //!
 //! Flags are directives of `redis.conf` with `--` in front. They are converted to such lines, so that both use one parser:
 //! `--bind 127.0.0.1 ::1` becomes `bind "127.0.0.1" "::1"`. Only the first value after a name may start with `--`.
+//! `--name=value` is the same as `--name value`.
 //!
 //! `--sentinel` selects the mode at any position. With an option and its values after it, it is a directive, too.
 
@@ -91,6 +92,16 @@ fn lines(arguments: &[Vec<u8>]) -> Vec<u8> {
             Some(name) if name_has_value => {
                 if !lines.is_empty() {
                     lines.push(b'\n');
+                }
+                if let Some(equals) = name
+                    .iter()
+                    .position(|byte| matches!(byte, b'=' | b' '))
+                    .filter(|at| name[*at] == b'=')
+                {
+                    lines.extend(
+                        [&name[..equals], b" ", &quote(&name[equals + 1..]), b" "].concat(),
+                    );
+                    continue;
                 }
                 lines.extend(name);
                 lines.push(b' ');

@@ -28,6 +28,7 @@ The environment variable DARTER_DEFAULTS may name a file that is read before all
 If the first argument names a tool, that runs instead of the server; `darter TOOL --help` describes it:
 
   darter cluster ACTION   moves the slots of a cluster: rebalance, or drain NODE
+  darter import SOURCE    copies a running server or cluster, or RDB files, into a running Darter
   darter backup DIR       writes a dated, verified copy of a running server or cluster
   darter restore BACKUP   writes a backup to a data directory, a running server or a cluster
   darter check FILE..     checks snapshots, append-only files and data folders for damage

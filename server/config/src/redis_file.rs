@@ -4,13 +4,22 @@
 use super::directive::{Directive, Fatal, Location, Origin};
 use data::resp::words;
 
+/// The lines of a file. They end in LF, or in CR if there is no LF before the last one.
+pub fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let inner = text.trim_ascii();
+    let end = if inner.contains(&b'\r') && !inner.contains(&b'\n') {
+        b'\r'
+    } else {
+        b'\n'
+    };
+    text.split(move |byte| *byte == end)
+}
+
 /// Directives of a text in order. A line with unbalanced quotes yields an error.
 pub fn directives(text: &[u8], origin: Origin) -> impl Iterator<Item = Result<Directive, Fatal>> {
-    text.split(|byte| *byte == b'\n')
-        .enumerate()
-        .filter_map(move |(index, line)| {
-            directive(line.trim_ascii(), index + 1, &origin).transpose()
-        })
+    lines(text).enumerate().filter_map(move |(index, line)| {
+        directive(line.trim_ascii(), index + 1, &origin).transpose()
+    })
 }
 
 fn directive(line: &[u8], number: usize, origin: &Origin) -> Result<Option<Directive>, Fatal> {

@@ -233,8 +233,7 @@ impl Page {
         };
         let old = old.strip_suffix(b"\n").unwrap_or(old);
         if !old.is_empty() {
-            old.split(|byte| *byte == b'\n')
-                .for_each(|line| page.read_line(line.trim_ascii()));
+            crate::redis_file::lines(old).for_each(|line| page.read_line(line.trim_ascii()));
         }
         page
     }

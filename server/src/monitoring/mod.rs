@@ -181,7 +181,7 @@ fn note_in_log(
         time: context.now.0 / 1000,
         amount,
         ended,
-        words: kept(words),
+        words: kept(words, &context.settings),
         who: who.clone(),
     };
     context

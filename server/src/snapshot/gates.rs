@@ -31,7 +31,8 @@ fn check_loading(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     if is_allowed {
         return Ok(());
     }
-    if is_long(loading) {
+    // Clients of `plain-port` never see this error. Those of their commands that get here run on this server, so they wait.
+    if is_long(loading) && !candidate.connection.forwarding.is_plain() {
         return Err(Stop::Error(CommandError::new(
             "LOADING Redis is loading the dataset in memory",
         )));

@@ -63,7 +63,7 @@ class Checks(NewerTest):
             self.assertIn(f"LACKING {line}", text)
         self.assertNotRegex(text, "LACKING (vectorset|VADD)")
         self.assertEqual(status, 1)
-        self.assertIn("LACKING import-mode", self.check(self.cluster.server(VALKEY, ["--import-mode", "yes"]))[1])
+        self.assertIn("LACKING cluster-databases", self.check(self.cluster.server(VALKEY, ["--cluster-databases", "2"]))[1])
 
     def test_a_forbidden_part_is_not_taken_for_good(self) -> None:
         server = self.cluster.server(VALKEY)

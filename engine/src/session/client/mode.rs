@@ -1,16 +1,17 @@
-//! CLIENT NO-EVICT, CLIENT NO-TOUCH and CLIENT IMPORT-SOURCE: modes of a connection.
+//! CLIENT NO-EVICT and CLIENT NO-TOUCH: modes of a connection.
 
 use super::options::ClientOptions;
-use super::{ADMIN, LOCAL, OWN, OnOptions, row};
+use super::{ADMIN, OWN, OnOptions, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
 use crate::command::head::{Head, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use crate::resp::reply::ReplyWriter;
-use crate::session::{Done, Stateless};
+use crate::session::Done;
 
-const ON_OR_OFF: &[Argument] = &[Argument::new(
+/// The argument of a command that switches a mode.
+pub const ON_OR_OFF: &[Argument] = &[Argument::new(
     "enabled",
     ArgumentKind::OneOf(&[Argument::word("on", "ON"), Argument::word("off", "OFF")]),
 )];
@@ -57,33 +58,14 @@ fn no_touch(options: &mut ClientOptions, args: &Args<'_>, reply: &mut ReplyWrite
     Ok(())
 }
 
-fn on_or_off(args: &Args<'_>) -> Result<bool, CommandError> {
+/// Parses [`ON_OR_OFF`].
+///
+/// # Errors
+/// It is another word.
+pub fn on_or_off(args: &Args<'_>) -> Result<bool, CommandError> {
     match (args.is(2, "on"), args.is(2, "off")) {
         (true, _) => Ok(true),
         (_, true) => Ok(false),
         _ => Err(CommandError::SYNTAX),
     }
-}
-
-/// CLIENT IMPORT-SOURCE ON | OFF
-pub const IMPORT_SOURCE: Command = row(
-    Head::server("import-source", Route::Local),
-    &Stateless(import_source),
-    Arity::Exactly(3),
-    LOCAL,
-    Docs::new(
-        "connection",
-        "8.1.0",
-        "O(1)",
-        "Accepts only OFF, as this server has no import mode",
-    )
-    .arguments(ON_OR_OFF),
-);
-
-fn import_source(args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    if !args.is(2, "off") {
-        return Err(CommandError::new("ERR Server is not in import mode"));
-    }
-    reply.ok();
-    Ok(())
 }

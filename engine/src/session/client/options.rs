@@ -27,6 +27,8 @@ pub struct ClientOptions {
     pub no_touch: bool,
     /// Set by CLIENT NO-EVICT: the client is exempt from `maxmemory-clients`.
     pub no_evict: bool,
+    /// Set by CLIENT IMPORT-SOURCE: the client sees keys that have expired.
+    pub is_import_source: bool,
     /// Set by CLIENT CAPA redirect: a replica refers the client to its primary.
     pub follows_redirects: bool,
     /// Size in bytes of the arguments of the last CLIENT INFO or CLIENT LIST, which report it as `argv-mem`.

@@ -77,6 +77,10 @@ topic! {
             Kind::Choice(EvictionPolicy::WORDS);
         /// Compresses the least used values in memory when `maxmemory` is nearly reached, before any key is evicted.
         compression: bool = false, "maxmemory-compression", Kind::Switch, [DARTER];
+        /// Suspends eviction and active expiry while a tool imports data.
+        import_mode: bool = false, "import-mode", Kind::Switch, [OWN];
+        /// The source of an unfinished `darter import`. The tool sets it, and continues only an import from that source.
+        import_from: Option<crate::value::Text> = None, "import-from", Kind::Text, [DARTER];
         /// Number of keys sampled for each eviction.
         maxmemory_samples: u32 = 5, "maxmemory-samples", POSITIVE;
         /// Effort for eviction, from 0 to 100.

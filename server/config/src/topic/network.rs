@@ -36,6 +36,8 @@ topic! {
         unixsocket: Option<Text> = None, "unixsocket", Kind::Text, [IMMUTABLE];
         /// Permissions of the unix socket in octal; 0 uses the umask.
         unixsocketperm: FileMode = FileMode(0), "unixsocketperm", Kind::FileMode, [IMMUTABLE];
+        /// Name or number of the group that owns the unix socket.
+        unixsocketgroup: Option<Text> = None, "unixsocketgroup", Kind::Text, [IMMUTABLE | OWN];
         /// Mark of the listening sockets for packet filters.
         socket_mark_id: u32 = 0, "socket-mark-id", Kind::Integer(0, u32::MAX as i128), [IMMUTABLE];
         /// Largest number of connected clients.

@@ -32,8 +32,6 @@ macro_rules! unread {
         topic! {
             /// Parameters of newer servers without effect.
             pub struct Newer in newer {
-                /// Suspends expiry and eviction while a tool imports data.
-                import_mode: Off = Off("no"), "import-mode", Kind::Text, [HIDDEN], ignored MISSING;
                 /// Port for RDMA.
                 rdma_port: Off = Off("0"), "rdma-port", Kind::Text, [HIDDEN], ignored MISSING;
                 /// Addresses for RDMA.
@@ -106,12 +104,9 @@ unread! {
         extended_redis_compatibility: "extended-redis-compatibility" = "yes",
         hash_seed: "hash-seed" = "",
         hide_user_data_from_log: "hide-user-data-from-log" = "no",
-        key_memory_histograms: "key-memory-histograms" = "no",
         rdb_version_check: "rdb-version-check" = "relaxed",
-        slowlog_entry_max_argc: "slowlog-entry-max-argc" = "32",
-        slowlog_entry_max_string_len: "slowlog-entry-max-string-len" = "128",
     }
-    "the Unix socket belongs to the group of the server's user" => {
-        unixsocketgroup: "unixsocketgroup" = "",
+    "INFO has no histograms of memory, which would cost every write; `INFO keysizes` and the analysis of keys show where it goes" => {
+        key_memory_histograms: "key-memory-histograms" = "no",
     }
 }

@@ -12,6 +12,10 @@ topic! {
         log_slower_than: i64 = 10_000, "slowlog-log-slower-than", THRESHOLD;
         /// Largest number of entries in the slow log.
         max_len: u64 = 128, "slowlog-max-len", WIDE_NATURAL;
+        /// Largest number of arguments in an entry of the slow log.
+        entry_max_argc: u32 = 32, "slowlog-entry-max-argc", Kind::Integer(2, i32::MAX as i128), [OWN];
+        /// Largest number of bytes that the slow log keeps of an argument.
+        entry_max_string_len: u64 = 128, "slowlog-entry-max-string-len", Kind::Integer(1, i64::MAX as i128), [OWN];
         /// Size in bytes from which COMMANDLOG records a request; -1 disables it.
         request_larger_than: i64 = 1 << 20, "commandlog-request-larger-than", THRESHOLD, [OWN];
         /// Largest number of large requests in COMMANDLOG.

@@ -110,7 +110,31 @@ fn open_path(path: &Arc<Path>, settings: &Settings) -> Result<Arc<OwnedFd>, Cann
             path.display()
         ))
     })?;
+    if let Some(group) = network
+        .unixsocketgroup
+        .as_ref()
+        .filter(|name| !name.is_empty())
+    {
+        group_id(&group.to_string())
+            .and_then(|id| std::os::unix::fs::chown(path, None, Some(id)))
+            .map_err(|error| {
+                CannotListen(format!(
+                    "Failed opening Unix socket: unixsocketgroup {group}: {error}"
+                ))
+            })?;
+    }
     Ok(Arc::new(socket))
+}
+
+/// Looks up a group. A number needs no entry, as in a container.
+fn group_id(name: &str) -> io::Result<u32> {
+    match nix::unistd::Group::from_name(name) {
+        Ok(Some(group)) => Ok(group.gid.as_raw()),
+        Ok(None) => name
+            .parse()
+            .map_err(|_| io::Error::other("there is no such group")),
+        Err(error) => name.parse().map_err(|_| error.into()),
+    }
 }
 
 /// Removes the file of the unix socket at shutdown.

@@ -219,6 +219,13 @@ pub(super) const WARNINGS: &[Warning] = &[
         applies: |facts| facts.report.memory.withheld > 0,
     },
     Warning {
+        name: "importing",
+        severity: Severity::Warning,
+        problem: "Expiry and eviction are held back for an import",
+        remedy: "Finish darter import, or set import-mode to no.",
+        applies: |facts| facts.report.settings.memory.import_mode,
+    },
+    Warning {
         name: "clients_full",
         severity: Severity::Warning,
         problem: "Over 90 % of maxclients are connected",

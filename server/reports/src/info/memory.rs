@@ -138,6 +138,13 @@ fn budgets(report: &Report, text: &mut Text) {
     }
     text.line("maxmemory_withheld", report.memory.withheld)
         .gauge("darter_memory_withheld_bytes");
+    let memory = &report.settings.memory;
+    if let Some(source) = memory.import_from.as_ref().filter(|_| memory.import_mode) {
+        text.line(
+            "import_from",
+            source.to_string().replace(char::is_control, "?").as_str(),
+        );
+    }
     let minimum = container_minimum(&report.settings, report.threads.cores);
     text.line("mem_container_minimum", minimum)
         .gauge("darter_memory_container_minimum_bytes");

@@ -5,17 +5,10 @@
 //! before it sends the reply, so a client that has its reply finds the entry. Entries are sorted by the end of their commands,
 //! even if cores log them in another order.
 
-use super::secrets::shown;
+use super::secrets::{REDACTED, shown};
 use config::Settings;
 use engine::command::args::Args;
-use engine::order::slow::WORD_KEPT;
 use std::collections::VecDeque;
-
-/// Maximum number of arguments kept. If there are more, the last one kept is replaced by their number.
-const MOST_WORDS: usize = 32;
-
-/// Maximum length of an argument, in bytes.
-const MOST_BYTES: usize = WORD_KEPT;
 
 /// Arguments of a command, and those that are already truncated to the limit: index and number of missing bytes.
 pub type Words<'a, 'b> = (&'b Args<'a>, &'b [(usize, usize)]);
@@ -75,7 +68,7 @@ pub struct Entry {
     pub amount: u64,
     /// Time at the end of the command, in units of the meter's clock.
     pub ended: u64,
-    /// Arguments, truncated to the limits above.
+    /// Arguments, truncated to the limits of `slowlog-entry-max-*`.
     pub words: Vec<Vec<u8>>,
     /// The client that sent the command.
     pub who: LoggedClient,
@@ -132,10 +125,12 @@ impl SlowLog {
 }
 
 /// The arguments as an entry has them: truncated, and without secrets.
-pub fn kept((args, cut_before): Words<'_, '_>) -> Vec<Vec<u8>> {
+pub fn kept((args, cut_before): Words<'_, '_>, settings: &Settings) -> Vec<Vec<u8>> {
+    let most_words = settings.slow_log.entry_max_argc as usize;
+    let most_bytes = settings.slow_log.entry_max_string_len as usize;
     let words = args.len();
-    let cut = if words > MOST_WORDS {
-        MOST_WORDS - 1
+    let cut = if words > most_words {
+        most_words - 1
     } else {
         words
     };
@@ -145,7 +140,7 @@ pub fn kept((args, cut_before): Words<'_, '_>) -> Vec<Vec<u8>> {
     };
     let shown = shown(*args).take(cut).enumerate();
     let mut kept: Vec<Vec<u8>> = shown
-        .map(|(index, word)| kept_of_word(word, beyond(index)))
+        .map(|(index, word)| kept_of_word(word, beyond(index), most_bytes))
         .collect();
     if cut < words {
         kept.push(format!("... ({} more arguments)", words - cut).into_bytes());
@@ -153,17 +148,14 @@ pub fn kept((args, cut_before): Words<'_, '_>) -> Vec<Vec<u8>> {
     kept
 }
 
-/// Truncates an argument. `beyond` is the number of bytes that were removed earlier; a redacted argument is short and stays as
-/// it is.
-fn kept_of_word(word: &[u8], beyond: usize) -> Vec<u8> {
-    if word.len() + beyond <= MOST_BYTES || word.len() < MOST_BYTES {
+/// Truncates an argument, unless it is redacted. `beyond` is the number of bytes that were removed earlier.
+fn kept_of_word(word: &[u8], beyond: usize, most: usize) -> Vec<u8> {
+    let kept = &word[..word.len().min(most)];
+    let missing = word.len() - kept.len() + beyond;
+    if missing == 0 || word == REDACTED {
         return word.to_vec();
     }
-    let mut kept = word[..MOST_BYTES].to_vec();
-    kept.extend_from_slice(
-        format!("... ({} more bytes)", word.len() + beyond - MOST_BYTES).as_bytes(),
-    );
-    kept
+    [kept, format!("... ({missing} more bytes)").as_bytes()].concat()
 }
 
 #[cfg(test)]
@@ -182,8 +174,8 @@ mod tests {
             .into_iter()
             .collect();
         assert_eq!(
-            kept((&cut.as_args(), &[(2, 872)])),
-            kept((&whole.as_args(), &[]))
+            kept((&cut.as_args(), &[(2, 872)]), &Settings::default()),
+            kept((&whole.as_args(), &[]), &Settings::default())
         );
     }
 
@@ -191,7 +183,7 @@ mod tests {
         engine::command::table::install(&[]);
         let word = "x".repeat(len);
         let args: OwnedArgs = (0..count).map(|_| word.as_bytes()).collect();
-        let kept = kept((&args.as_args(), &[]));
+        let kept = kept((&args.as_args(), &[]), &Settings::default());
         kept.into_iter()
             .map(|word| String::from_utf8(word).expect("text"))
             .collect()

@@ -37,7 +37,7 @@ pub(super) const CLIENT: Command = Command {
             &caching::GETREDIR,
             &help::HELP,
             &about::ID,
-            &mode::IMPORT_SOURCE,
+            &capabilities::IMPORT_SOURCE,
             &list::INFO,
             &kill::KILL,
             &list::LIST,

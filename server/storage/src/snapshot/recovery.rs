@@ -63,7 +63,13 @@ impl Recovery {
                     warn_of_newer_log(storage, settings);
                     Recovery::Snapshot
                 }
-                false => unread_log(storage, settings).map_or(Recovery::Nothing, Recovery::LogOnce),
+                false => match unread_log(storage, settings) {
+                    Some(manifest) => Recovery::LogOnce(manifest),
+                    None => {
+                        refuse_dragonfly_files(storage)?;
+                        Recovery::Nothing
+                    }
+                },
             });
         }
         let folder = aof::load::folder(settings);
@@ -76,6 +82,7 @@ impl Recovery {
         if has_snapshot {
             return Ok(Recovery::FirstBase);
         }
+        refuse_dragonfly_files(storage)?;
         aof::start::begin_empty(storage, settings)?;
         Ok(Recovery::Nothing)
     }
@@ -300,4 +307,20 @@ fn load_log_once(loader: &Loader<'_>, manifest: &Manifest) -> Result<(), String>
     aof::load::load_files(loader, manifest, &mut end).map_err(|why| {
         format!("{why}. The folder {path} is only read because there is no snapshot: move it away to start without data")
     })
+}
+
+/// Fails if a server without data of its own is started on that of Dragonfly, which it can't read.
+fn refuse_dragonfly_files(storage: &Storage) -> Result<(), String> {
+    let files = storage.disk.list(".".as_ref()).unwrap_or_default();
+    match files
+        .iter()
+        .find(|file| file.extension().is_some_and(|kind| kind == "dfs"))
+    {
+        None => Ok(()),
+        Some(file) => Err(format!(
+            "{} is a snapshot in Dragonfly's own format. Run `SAVE RDB dump.rdb` in Dragonfly, or use `darter import`. \
+             To start empty, move the .dfs files away.",
+            file.display()
+        )),
+    }
 }
