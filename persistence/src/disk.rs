@@ -93,6 +93,11 @@ pub trait DiskFile: Send {
     /// Makes all written data durable.
     fn sync(&mut self) -> io::Result<()>;
 
+    /// Ends the file, and makes it durable. An object store shows it only from then on.
+    fn close(&mut self) -> io::Result<()> {
+        self.sync()
+    }
+
     /// Opens a second handle of the same file, so that another thread can sync it during writes.
     fn second_handle(&self) -> io::Result<Box<dyn DiskFile>>;
 }

@@ -7,7 +7,9 @@
 //! An empty folder that exists already may be a mount point, and has its owner and mode. It stays: the draft is made in it, and
 //! its entries are moved up at the end.
 //!
-//! Invariant: a folder or file with its final name is complete. Dropping an unfinished draft deletes it.
+//! An object store can't rename. There a draft has its final name from the start, and its last file, the inventory, makes it a backup.
+//!
+//! Invariant: on a file system, a folder or file with its final name is complete. Dropping an unfinished draft deletes it.
 
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -89,16 +91,32 @@ impl<'d> Draft<'d> {
     pub fn begin(disk: &'d dyn Disk, target: &Path) -> io::Result<Draft<'d>> {
         let temp = temporary_folder(disk, target)?;
         disk.create_folder(&temp)?;
-        Ok(Draft {
+        let mut draft = Draft::in_place(disk, target);
+        draft.temp = temp;
+        Ok(draft)
+    }
+
+    /// A draft in an object store. The caller has made sure that no other tool writes to `target`.
+    pub fn in_place(disk: &'d dyn Disk, target: &Path) -> Draft<'d> {
+        Draft {
             disk,
-            temp,
+            temp: target.to_owned(),
             target: target.to_owned(),
             folders: Vec::new(),
             files: Vec::new(),
             reserve: None,
             claim: None,
             is_done: false,
-        })
+        }
+    }
+
+    fn is_in_place(&self) -> bool {
+        self.temp == self.target
+    }
+
+    /// The disk that has the folder.
+    pub fn disk(&self) -> &'d dyn Disk {
+        self.disk
     }
 
     /// Reserves disk space, so that a draft can still be finished after a long file has filled the disk. The space must be
@@ -147,7 +165,7 @@ impl<'d> Draft<'d> {
 
     /// Syncs a file and adds it to the completed ones.
     pub fn keep(&mut self, mut file: DraftFile) -> io::Result<()> {
-        file.file.sync()?;
+        file.file.close()?;
         self.files.push(Kept {
             name: file.name,
             bytes: file.summing.bytes(),
@@ -158,7 +176,10 @@ impl<'d> Draft<'d> {
 
     /// After a failed write: completes the file with the data of all successful writes.
     pub fn keep_whole_writes(&mut self, file: DraftFile) -> io::Result<()> {
-        self.disk.truncate(&file.path, file.bytes())?;
+        // A failed write adds nothing to an object.
+        if !self.is_in_place() {
+            self.disk.truncate(&file.path, file.bytes())?;
+        }
         self.keep(file)
     }
 
@@ -167,7 +188,10 @@ impl<'d> Draft<'d> {
         let kept = self.files.pop().ok_or(ErrorKind::NotFound)?;
         let path = self.temp.join(&kept.name);
         let reader = self.disk.open(&path)?;
-        self.disk.remove(&path)?;
+        // An object can't be read after its deletion. It stays until its successor is closed.
+        if !self.is_in_place() {
+            self.disk.remove(&path)?;
+        }
         Ok((kept, reader))
     }
 
@@ -202,6 +226,7 @@ impl<'d> Draft<'d> {
         }
         self.disk.sync_folder(&self.temp)?;
         match self.temp.parent() == Some(&self.target) {
+            _ if self.is_in_place() => {}
             true => self.move_up()?,
             false => self.disk.rename(&self.temp, &self.target)?,
         }
@@ -244,6 +269,10 @@ impl DraftFile {
 impl Drop for Draft<'_> {
     fn drop(&mut self) {
         if self.is_done {
+            return;
+        }
+        // The store may have taken an inventory without confirming it. Then its files must stay.
+        if self.is_in_place() && self.disk.remove(&self.temp.join(super::INVENTORY)).is_err() {
             return;
         }
         // The claim, or a later one, deletes what remains after an error.

@@ -3,7 +3,9 @@
 //! Invariant: decoding never panics on any input. It returns a value or a [`Fault`] with its position, and allocates at most a
 //! small multiple of the input's size.
 
+pub mod comparison;
 pub mod crc64;
+pub(crate) mod dragonfly;
 pub mod fault;
 pub mod format;
 pub mod functions_payload;

@@ -1,6 +1,7 @@
 //! Payload of DUMP and RESTORE: one value, followed by a version and a checksum. See [`super::format`].
 
 use super::crc64::crc64;
+use super::dragonfly::{self, Translated};
 use super::fault::{Fault, FaultKind};
 use super::format::{ValueType, Version};
 use super::reader::Reader;
@@ -30,7 +31,7 @@ pub fn dump_portably(value: ValueRef<'_>) -> Vec<u8> {
 }
 
 /// Appends the footer.
-pub(crate) fn seal(mut payload: Vec<u8>, version: Version) -> Vec<u8> {
+pub fn seal(mut payload: Vec<u8>, version: Version) -> Vec<u8> {
     payload.extend_from_slice(&version.0.to_le_bytes());
     payload.extend_from_slice(&crc64(0, &payload).to_le_bytes());
     payload
@@ -38,9 +39,50 @@ pub(crate) fn seal(mut payload: Vec<u8>, version: Version) -> Vec<u8> {
 
 /// Encodes the value of a payload for another version.
 pub fn convert(payload: &[u8], version: Version) -> Result<Vec<u8>, Fault> {
+    Ok(dump(decode(payload)?.as_ref(), version, true))
+}
+
+/// Decodes a payload for a caller that stores it in no shard.
+pub fn decode(payload: &[u8]) -> Result<Value, Fault> {
     let bytes = verify(payload, Check::Length)?;
-    let value = Maker::detached(|maker| read_version(bytes, version_of(payload), maker))?;
-    Ok(dump(value.as_ref(), version, true))
+    Maker::detached(|maker| read_version(bytes, version_of(payload), maker))
+}
+
+/// Turns the payload of any server into one of a type that RESTORE takes. Errors: a name for the kind of its value.
+pub fn adopt(payload: Vec<u8>) -> Result<Vec<u8>, String> {
+    let unreadable = |fault: Fault| format!("values that Darter can't read ({})", fault.kind);
+    let version = version_of(&payload);
+    let mut reader = Reader::new(verify(&payload, Check::Length).map_err(unreadable)?);
+    let code = reader.byte().map_err(unreadable)?;
+    if version.is_some_and(|version| dragonfly::is_type(code, version)) {
+        return match dragonfly::translate(code, &mut reader).map_err(unreadable)? {
+            Translated::Value { layout, bytes } => {
+                adopt(seal([&[layout.code()], &bytes[..]].concat(), Version::V12))
+            }
+            Translated::Lacking(what) => Err(what.to_owned()),
+        };
+    }
+    // Only their content shows whether Darter can hold the values of a module.
+    if matches!(layout_of(code, version), None | Some(ValueType::Module)) {
+        decode(&payload).map_err(unreadable)?;
+    }
+    Ok(payload)
+}
+
+/// The number of consumer groups in a payload. None if it is no stream.
+pub fn consumer_groups(payload: &[u8]) -> Option<u64> {
+    let mut reader = Reader::new(payload);
+    let layout =
+        layout_of(reader.byte().ok()?, version_of(payload)).filter(|layout| layout.is_stream())?;
+    for _ in 0..reader.number().ok()?.saturating_mul(2) {
+        reader.skip_string().ok()?;
+    }
+    let counters = if layout == ValueType::StreamListpacks {
+        3
+    } else {
+        8
+    };
+    (0..=counters).try_fold(0, |_, _| reader.number()).ok()
 }
 
 /// Extent to which the footer is verified. Any version is accepted: the type decides whether a value can be read.

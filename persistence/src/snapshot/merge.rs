@@ -1,4 +1,4 @@
-//! Joins parts of several snapshots of database 0 into one, as for the nodes of a cluster.
+//! Joins parts of several snapshots of database 0 into one, as for the nodes of a cluster. It also takes keys from DUMP.
 
 use engine::ordered::{ColdSort, OrderedMap};
 use std::io::{self, Read, Write};
@@ -8,11 +8,11 @@ use engine::time::UnixMillis;
 
 use super::LoadFault;
 use super::header::Header;
-use super::reader::{RawKey, Record, SnapshotReader};
+use super::reader::{Portion, RawKey, Record, SnapshotReader};
 use super::stream::SnapshotStream;
-use crate::rdb::format::{ValueType, Version, opcode};
-use crate::rdb::values;
+use crate::rdb::format::{Version, opcode};
 use crate::rdb::writer::Writer;
+use crate::rdb::{payload, values};
 
 /// Number of bytes to write at once.
 const BLOCK: usize = 1 << 20;
@@ -78,10 +78,58 @@ impl<W: Write> Merge<W> {
         }
     }
 
+    /// Adds function libraries and search indexes.
+    pub fn add_definitions(
+        &mut self,
+        libraries: Vec<Vec<u8>>,
+        indexes: Vec<Definition>,
+    ) -> io::Result<()> {
+        let mut bytes = Vec::new();
+        self.indexes(indexes, &mut bytes);
+        for source in libraries {
+            self.library(source, &mut bytes);
+        }
+        self.out.append(&bytes)
+    }
+
+    /// Selects the database of the following keys.
+    pub fn select(&mut self, db: u32) -> io::Result<()> {
+        let mut bytes = vec![opcode::SELECT_DB];
+        Writer::new(&mut bytes, self.version, true).number(db.into());
+        self.out.append(&bytes)
+    }
+
+    /// Adds a key with the payload of DUMP.
+    pub fn add_dumped(
+        &mut self,
+        key: &[u8],
+        expiry: Option<UnixMillis>,
+        dumped: &[u8],
+    ) -> Result<(), LoadFault> {
+        let typed = payload::verify(dumped, payload::Check::Whole)?;
+        let layout = typed
+            .first()
+            .and_then(|code| payload::layout_of(*code, payload::version_of(dumped)))
+            .ok_or(LoadFault::Signature)?;
+        let raw = RawKey {
+            db: 0,
+            expiry,
+            usage: None,
+            key: key.into(),
+            layout,
+            value: &typed[1..],
+            portion: Portion::Whole,
+            offset: 0,
+        };
+        let mut bytes = Vec::new();
+        self.key(&raw, &mut bytes)?;
+        Ok(self.out.append(&bytes)?)
+    }
+
     fn key(&self, raw: &RawKey<'_>, bytes: &mut Vec<u8>) -> Result<(), LoadFault> {
         let mut writer = Writer::new(bytes, self.version, true);
         let type_at = raw.write_head(&mut writer);
-        if raw.layout == ValueType::HashValkey && !self.version.is_valkey() {
+        if raw.layout.since() > self.version.max(Version::V12) {
             bytes[type_at] =
                 values::write_within_version(raw.decode()?.as_ref(), &mut writer).code();
         } else {

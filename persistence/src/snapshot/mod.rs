@@ -15,6 +15,7 @@ pub mod commands;
 pub mod conversion;
 pub mod file;
 pub mod header;
+mod input;
 mod load_fault;
 pub mod merge;
 pub mod reader;

@@ -14,8 +14,10 @@ use std::ops::Range;
 
 use engine::time::UnixMillis;
 
+use super::input::{COMPRESSED, Input};
 use super::load_fault::LoadFault;
 use crate::rdb::crc64::crc64;
+use crate::rdb::dragonfly::{self, Translated};
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::payload::seal;
 use crate::rdb::reader::Reader;
@@ -185,8 +187,8 @@ struct Attributes {
 
 /// Reader of a snapshot.
 pub struct SnapshotReader<R: Read> {
-    source: R,
-    /// Size of the file in bytes.
+    source: Input<R>,
+    /// Size of the snapshot in bytes. The largest number if it is compressed.
     size: u64,
     buffer: Vec<u8>,
     /// Position in the buffer up to which records were parsed.
@@ -213,10 +215,12 @@ impl<R: Read> SnapshotReader<R> {
     /// Opens a snapshot of `size` bytes for a server with this number of databases. Errors: not a snapshot, or no
     /// valid version. Later versions are read up to their first unknown type.
     pub fn new(source: R, size: u64, databases: u32, verifies: bool) -> Result<Self, LoadFault> {
+        let mut buffer = Vec::new();
+        let source = Input::open(source, &mut buffer)?;
         let mut reader = SnapshotReader {
+            size: source.compressed_offset().map_or(size, |_| u64::MAX),
             source,
-            size,
-            buffer: Vec::new(),
+            buffer,
             at: 0,
             before: 0,
             crc: 0,
@@ -246,8 +250,13 @@ impl<R: Read> SnapshotReader<R> {
         self.splits = true;
     }
 
-    /// Number of bytes parsed so far.
+    /// Position in the file.
     pub fn offset(&self) -> u64 {
+        self.source.compressed_offset().unwrap_or(self.parsed())
+    }
+
+    /// Number of bytes parsed so far.
+    fn parsed(&self) -> u64 {
         self.before + self.at as u64
     }
 
@@ -259,7 +268,7 @@ impl<R: Read> SnapshotReader<R> {
     /// Returns the data after the snapshot: bytes that are already in the buffer, and the source with the rest.
     pub fn into_rest(mut self) -> (Vec<u8>, R) {
         let rest = self.buffer.split_off(self.at);
-        (rest, self.source)
+        (rest, self.source.into_file())
     }
 
     fn magic(&mut self) -> Result<Version, LoadFault> {
@@ -295,7 +304,7 @@ impl<R: Read> SnapshotReader<R> {
     /// Returns the next record. Must not be called after [`Record::End`].
     pub fn next_record(&mut self) -> Result<Record<'_>, LoadFault> {
         loop {
-            let start = self.offset();
+            let start = self.parsed();
             match self.parse()? {
                 Parsed::Skipped => {}
                 Parsed::Dropped(what) => return Ok(Record::Dropped(what, None)),
@@ -308,6 +317,7 @@ impl<R: Read> SnapshotReader<R> {
                 Parsed::Indexes(all) => return Ok(Record::Indexes(all)),
                 Parsed::End => {
                     self.check_end()?;
+                    self.source.finish()?;
                     return Ok(Record::End);
                 }
                 Parsed::Key(name, layout, value, portion) => {
@@ -370,7 +380,7 @@ impl<R: Read> SnapshotReader<R> {
                     self.need(wanted)?;
                 }
                 Err(LoadFault::Broken(fault)) => {
-                    let offset = self.offset() as usize + fault.offset;
+                    let offset = self.parsed() as usize + fault.offset;
                     return Err(Fault { offset, ..fault }.into());
                 }
                 Err(fault) => return Err(fault),
@@ -380,7 +390,7 @@ impl<R: Read> SnapshotReader<R> {
 
     /// Reads until the buffer contains `count` unparsed bytes.
     fn need(&mut self, count: usize) -> Result<(), LoadFault> {
-        let left = self.size.saturating_sub(self.offset());
+        let left = self.size.saturating_sub(self.parsed());
         if count as u64 > left {
             let (kind, offset) = (FaultKind::Truncated, self.size as usize);
             return Err(Fault { kind, offset }.into());
@@ -390,7 +400,9 @@ impl<R: Read> SnapshotReader<R> {
         let growth = (BLOCK / 2).max(self.buffer.len() / 2);
         let target = count.max(BLOCK).max(self.buffer.len() + growth);
         let more = target.saturating_sub(self.buffer.len()) as u64;
-        let read = (&mut self.source)
+        let read = self
+            .source
+            .bytes()
             .take(more)
             .read_to_end(&mut self.buffer)?;
         if read == 0 || self.buffer.len() < count {
@@ -443,7 +455,7 @@ impl<R: Read> SnapshotReader<R> {
 
 /// True if a file with this beginning is a snapshot, or a log that begins with one.
 pub fn is_snapshot(start: &[u8]) -> bool {
-    NAMES.iter().any(|name| start.starts_with(*name))
+    start.starts_with(COMPRESSED) || NAMES.iter().any(|name| start.starts_with(*name))
 }
 
 /// State that a record needs and changes while it is parsed.
@@ -513,27 +525,55 @@ impl RecordContext<'_> {
                     "the protection of single keys against eviction".to_owned(),
                 ));
             }
-            code if REFERRING.contains(&code) && !self.version.is_valkey() => {
+            code => return self.vendor_record(code, reader),
+        }
+        Ok(Parsed::Skipped)
+    }
+
+    /// Parses a key, or a record whose number has different meanings for different servers.
+    fn vendor_record(&mut self, code: u8, reader: &mut Reader<'_>) -> Result<Parsed, LoadFault> {
+        match code {
+            dragonfly::KEY_MASK if self.version == dragonfly::VERSION => {
+                dragonfly::skip_mask(reader)?;
+                Ok(Parsed::Dropped(
+                    "Dragonfly's STICK marks and memcached flags".to_owned(),
+                ))
+            }
+            _ if dragonfly::is_type(code, self.version) => {
+                let name = reader.string()?.into_owned();
+                match dragonfly::translate(code, reader)? {
+                    Translated::Value { layout, bytes } => Ok(Parsed::Key(
+                        Bytes::Unpacked(name),
+                        layout,
+                        Bytes::Unpacked(bytes),
+                        Portion::Whole,
+                    )),
+                    Translated::Lacking(what) if self.drops_missing_types => {
+                        Ok(Parsed::DroppedKey(what.to_owned(), name))
+                    }
+                    Translated::Lacking(what) => Err(LoadFault::Module(what.to_owned())),
+                }
+            }
+            _ if REFERRING.contains(&code) && !self.version.is_valkey() => {
                 let name = Bytes::Unpacked(reader.string()?.into_owned());
                 let (layout, value) = self.templates.resolve(code, self.bytes, reader)?;
-                return Ok(Parsed::Key(
+                Ok(Parsed::Key(
                     name,
                     layout,
                     Bytes::Unpacked(value),
                     Portion::Whole,
-                ));
+                ))
             }
             ARRAY if self.drops_missing_types && !self.version.is_valkey() => {
                 let name = reader.string()?.into_owned();
                 skip_array(reader)?;
-                return Ok(Parsed::DroppedKey(
+                Ok(Parsed::DroppedKey(
                     "arrays, which Darter lacks".to_owned(),
                     name,
-                ));
+                ))
             }
-            code => return self.key(code, reader),
+            code => self.key(code, reader),
         }
-        Ok(Parsed::Skipped)
     }
 
     /// Parses the next part of a split value, if there is one. An error changes nothing.

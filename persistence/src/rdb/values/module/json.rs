@@ -19,8 +19,12 @@ fn write_head(writer: &mut Writer<'_>) {
 }
 
 pub(in crate::rdb::values) fn write(document: &Document, writer: &mut Writer<'_>) {
+    write_text(&document.root.view().to_text(), writer);
+}
+
+pub(crate) fn write_text(text: &[u8], writer: &mut Writer<'_>) {
     write_head(writer);
-    writer.string(&document.root.view().to_text());
+    writer.string(text);
     writer.number(END);
 }
 

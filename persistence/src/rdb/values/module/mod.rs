@@ -9,7 +9,7 @@
 pub(super) mod bloom;
 mod cbor;
 pub(crate) mod indexes;
-pub(super) mod json;
+pub(crate) mod json;
 pub(super) mod suggestions;
 #[cfg(test)]
 mod tests;

@@ -1,0 +1,112 @@
+//! Compares the values of two payloads, which different servers may have encoded in different ways.
+
+use super::format::Version;
+use super::payload::{Check, decode, dump, verify};
+use engine::ordered::ColdSort;
+use engine::value::ValueRef;
+use engine::value::stream::Stream;
+use engine::value::stream::group::Group;
+use std::ops::Bound;
+
+/// An element of a value, with all that belongs to it.
+type Row = Vec<Vec<u8>>;
+
+/// True if both have the same elements, with the expiries of fields and the state of consumer groups. The times at which
+/// consumers were seen don't count, as reads change them. A payload that can't be read equals only its own bytes.
+pub fn are_equal(one: &[u8], other: &[u8]) -> bool {
+    if verify(one, Check::Length).ok() == verify(other, Check::Length).ok() {
+        return true;
+    }
+    let (Ok(one), Ok(other)) = (decode(one), decode(other)) else {
+        return false;
+    };
+    let (one, other) = (one.as_ref(), other.as_ref());
+    std::mem::discriminant(&one) == std::mem::discriminant(&other)
+        && rows(one).is_some_and(|found| rows(other) == Some(found))
+}
+
+fn rows(value: ValueRef<'_>) -> Option<Vec<Row>> {
+    let mut rows = Vec::new();
+    match value {
+        ValueRef::List(list) => list
+            .inspect_nodes(|node| {
+                rows.extend(node.elements().map(|element| vec![element.to_vec()]))
+            })
+            .ok()?,
+        ValueRef::Set(set) => {
+            rows.extend(set.iter().map(|member| vec![member.to_vec()]));
+            rows.cold_sort();
+        }
+        // Adding 0 removes the sign of a zero, which some encodings don't keep.
+        ValueRef::SortedSet(set) => rows.extend(
+            set.iter()
+                .map(|(member, score)| vec![member.to_vec(), text(score + 0.0)]),
+        ),
+        ValueRef::Hash(hash) => {
+            hash.for_each_timed(&mut |field, value, expiry| {
+                rows.push(vec![field.to_vec(), value.to_vec(), text(expiry)])
+            });
+            rows.cold_sort();
+        }
+        ValueRef::Stream(stream) => return stream_rows(stream),
+        ValueRef::VectorSet(set) => rows.extend(set.from(Bound::Unbounded).map(|member| {
+            vec![
+                member.name.to_vec(),
+                member.element.vector.bytes.to_vec(),
+                member.element.attributes.to_vec(),
+            ]
+        })),
+        ValueRef::String(_) | ValueRef::Json(_) | ValueRef::Bloom(_) | ValueRef::Suggestions(_) => {
+            rows.push(vec![dump(value, Version::NEWEST, false)])
+        }
+    }
+    Some(rows)
+}
+
+fn stream_rows(stream: &Stream) -> Option<Vec<Row>> {
+    let counters = stream.summary().counters;
+    let mut rows = vec![vec![
+        text(counters.last_id),
+        text(counters.max_deleted),
+        text(counters.entries_added),
+        text(stream.summary().entries),
+    ]];
+    stream
+        .inspect_entries(|entry| {
+            let mut row = vec![text(entry.id)];
+            entry.each(|part| row.push(part.to_vec()));
+            rows.push(row);
+        })
+        .ok()?;
+    rows.extend(stream.groups().flat_map(group_rows));
+    Some(rows)
+}
+
+fn group_rows(group: &Group) -> [Row; 3] {
+    let mut consumers: Row = group
+        .consumers()
+        .iter()
+        .map(|consumer| consumer.name().to_vec())
+        .collect();
+    consumers.cold_sort();
+    let pending = group.pending().iter().flat_map(|(id, entry)| {
+        [
+            text(id),
+            group.owner(entry).to_vec(),
+            text(entry.deliveries),
+        ]
+    });
+    [
+        vec![
+            group.name().to_vec(),
+            text(group.last_delivered),
+            text(group.entries_read),
+        ],
+        consumers,
+        pending.collect(),
+    ]
+}
+
+fn text(value: impl std::fmt::Debug) -> Vec<u8> {
+    format!("{value:?}").into_bytes()
+}
