@@ -129,12 +129,12 @@ rust_tools() {
     { cargo fmt --version && cargo clippy --version; } || rustup component add rustfmt clippy
 }
 
-# from_conda PROGRAM VERSION: prints the path of this program of conda-forge, which it installs below the target folder.
+# from_conda PACKAGE VERSION [PROGRAM]: prints the path of this program of conda-forge, which it installs below the target folder.
 from_conda() {
     local folder=$tools/$1-$2
-    if [ ! -x "$folder/bin/$1" ]; then
+    if [ ! -x "$folder/bin/${3:-$1}" ]; then
         command -v micromamba >/dev/null || return 1
         timeout --foreground 300 micromamba create -q -y -p "$folder" -c conda-forge "$1=$2" >&2 || return 1
     fi
-    echo "$folder/bin/$1"
+    echo "$folder/bin/${3:-$1}"
 }

@@ -35,10 +35,17 @@ script_steps() {
         # Scripts side by side would take the same ports. Those that download something enter a namespace afterwards.
         [[ $script = tests/real/!(container) ]] && network=(tests/suite/own_network --if-possible) || network=()
         [ "$script" != tests/real/newer ] || has_newer_servers "$script" || continue
+        [ "$script" != tests/real/s3 ] || has_object_store "$script" || continue
         [[ $script != tests/real/@(tls|plain) ]] || find_newer_servers
         [[ $script != tests/clients/*_programs ]] || has_program npm "$script" || continue
         step "$script" timeout "$seconds" "${network[@]}" "$script"
     done
+}
+
+# has_object_store STEP: without one the step counts as skipped.
+has_object_store() {
+    WEED=${WEED:-$(from_conda seaweedfs 4.18 weed)} || { step "$1" skip "no SeaweedFS from micromamba"; return 1; }
+    export WEED
 }
 
 # has_program PROGRAM STEP: without it the step counts as skipped.

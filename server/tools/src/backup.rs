@@ -5,17 +5,15 @@ use super::cluster::primaries::own_id;
 use super::coverage::Coverage;
 use super::for_version::{TargetArguments, convert};
 use super::identity::{ATTEMPTS, Identity, Role, is_plain_port, others_at, reach};
-use super::leftovers::remove_leftovers;
 use super::login::LoginArguments;
+use super::place::{PART_SIZE, Place, is_dated};
 use super::progress::ProgressLine;
-use super::source::{BackupOptions, Brought, source};
-use super::{UNKNOWN_COMMAND, look_at, now, say};
+use super::source::{BackupOptions, Brought, Method, refuses_replication, source};
+use super::{UNKNOWN_COMMAND, complain, look_at, now, say};
 use persistence::backup::INVENTORY;
-use persistence::backup::claim::discard;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Inventory;
 use persistence::backup::restoration::backups;
-use persistence::disk::RealDisk;
 use std::io::{self, ErrorKind};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -26,8 +24,8 @@ const DETAILS: &str = "\
 Writes to DIR/DATE-TIME/ a snapshot, or a base file with the log after it, and backup.toml with sizes and checksums.
 Everything is synced and verified value by value before the folder gets its final name.
 
-Without --files, the data is received as by a replica, from any host. A server that does not support replication is always
-copied by its files.
+Without --files, the data is received as by a replica, from any host. A server that does not support replication is
+copied by its files if they are on this machine, and else key by key.
 
 Exit status: 0 the backup is complete, 1 it failed, 3 it lacks what is listed: the slots of a cluster's other nodes without --cluster, or data
 that --for-version leaves out. Only a complete backup lets --keep delete others.";
@@ -38,7 +36,7 @@ const MAX_NAME_WAIT_SECONDS: u32 = 30;
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
 pub(super) struct Arguments {
-    /// Folder for the backups
+    /// Folder for the backups, or s3://BUCKET/PREFIX
     dir: PathBuf,
     /// Address of the server: HOST, HOST:PORT, or the path of a socket
     #[arg(long, value_name = "ADDRESS", default_value_t)]
@@ -55,6 +53,9 @@ pub(super) struct Arguments {
     /// Also records writes for this time, for restore --to. Ctrl-C ends it early
     #[arg(long = "for", default_value_t)]
     seconds: u64,
+    /// Size of the parts of an upload to S3, of which a file has at most 10,000
+    #[arg(long, value_name = "MIB", default_value_t = PART_SIZE, value_parser = clap::value_parser!(u16).range(5..=5120))]
+    part_size: u16,
     #[command(flatten)]
     target: TargetArguments,
     #[command(flatten)]
@@ -67,32 +68,40 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     }
     let wanted = BackupOptions {
         address: arguments.from.clone(),
-        from_files: arguments.files,
+        method: if arguments.files {
+            Method::Files
+        } else {
+            Method::Replication
+        },
         whole_cluster: arguments.cluster,
         target: arguments.target.target(),
         follow: Duration::from_secs(arguments.seconds),
     };
     let (folder, credentials) = (&arguments.dir, arguments.login.credentials()?);
-    remove_leftovers(folder);
+    let place = Place::of(folder, arguments.part_size)?;
+    if let Err(error) = place.remove_leftovers(folder) {
+        complain(format_args!("can't delete unfinished backups: {error}"));
+    }
     let mut progress = ProgressLine::new();
-    let (path, losses) = match write(folder, &wanted, &credentials, &mut progress) {
-        Err(why)
-            if why == UNKNOWN_COMMAND && wanted.follow.is_zero() && wanted.target.is_none() =>
-        {
-            let from_files = true;
-            write(
-                folder,
-                &BackupOptions {
-                    from_files,
-                    ..wanted
-                },
-                &credentials,
-                &mut progress,
-            )
+    let mut copy = |method| {
+        write(
+            &place,
+            folder,
+            &BackupOptions {
+                method,
+                ..wanted.clone()
+            },
+            &credentials,
+            &mut progress,
+        )
+    };
+    let (path, losses) = match copy(wanted.method) {
+        Err(why) if arguments.files || !refuses_replication(&why) => Err(why),
+        Err(why) if !wanted.follow.is_zero() => Err(format!("{why}: leave out --for")),
+        Err(why) if why == UNKNOWN_COMMAND && wanted.target.is_none() && !wanted.whole_cluster => {
+            copy(Method::Files).or_else(|_| copy(Method::Scan))
         }
-        Err(why) if why == UNKNOWN_COMMAND => {
-            Err("the server does not replicate: leave out --for and --for-version".to_owned())
-        }
+        Err(why) => copy(Method::Scan).map_err(|later| format!("{why}. Key by key: {later}")),
         result => result,
     }?;
     progress.clear();
@@ -109,7 +118,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         path.display()
     ));
     if let Some(count) = arguments.keep {
-        remove_older(folder, &path, count.get() - 1)
+        remove_older(&place, folder, &path, count.get() - 1)
             .map_err(|error| format!("can't delete older backups: {error}"))?;
     }
     Ok(ExitCode::SUCCESS)
@@ -117,13 +126,19 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
 
 /// Writes a backup into `folder`. Returns its path, and what it lacks.
 fn write(
+    place: &Place,
     folder: &Path,
     wanted: &BackupOptions,
     credentials: &Credentials,
     progress: &mut ProgressLine,
 ) -> Result<(PathBuf, Vec<String>), String> {
     let mut client = Client::connect(&wanted.address, credentials)?;
-    if is_plain_port(&mut client)? {
+    // Dragonfly takes REPLCONF for the start of its own protocol, and writes its own files.
+    let is_dragonfly = matches!(client.info("server", "dragonfly_version"), Ok(Some(_)));
+    if is_dragonfly && wanted.method != Method::Scan {
+        return Err(UNKNOWN_COMMAND.to_owned());
+    }
+    if !is_dragonfly && is_plain_port(&mut client)? {
         return Err(format!(
             "{} is a plain-port, which hides the server's role: use its main port",
             wanted.address
@@ -147,7 +162,7 @@ fn write(
         Coverage::Standalone | Coverage::Hidden => None,
     };
     let cannot = |error| format!("can't write to {}: {error}", folder.display());
-    let mut draft = begin_draft(folder).map_err(cannot)?;
+    let mut draft = begin_draft(place, folder).map_err(cannot)?;
     let mut brought = source(wanted, credentials).pour(&mut client, &mut draft, progress)?;
     let fault = brought.fault.take();
     drop(client);
@@ -173,15 +188,10 @@ fn write(
         .unwrap_or_default();
     brought.origin.left_out.extend(left_out);
     let inventory = inventory(brought, &wanted.address, &draft);
-    let all = inventory.bytes();
-    let verified = inventory.verify(&RealDisk, draft.folder(), &mut |name, done| {
-        progress.show(format_args!("verifying {name}"), done, all);
-    });
-    verified.map_err(|fault| format!("it can't be read back: {fault}"))?;
-    look_at(draft.folder(), progress)?;
+    verify(&inventory, &draft, progress)?;
     let text = inventory.text().map_err(cannot)?;
     draft.write(INVENTORY, text.as_bytes()).map_err(cannot)?;
-    let path = draft.finish().map_err(cannot)?;
+    let path = place.finish(draft).map_err(cannot)?;
     match fault {
         None => Ok((path, inventory.origin.gaps())),
         Some(fault) => Err(format!(
@@ -189,6 +199,20 @@ fn write(
             path.display()
         )),
     }
+}
+
+/// Reads all files of a draft back.
+fn verify(
+    inventory: &Inventory,
+    draft: &Draft<'_>,
+    progress: &mut ProgressLine,
+) -> Result<(), String> {
+    let all = inventory.bytes();
+    let verified = inventory.verify(draft.disk(), draft.folder(), &mut |name, done| {
+        progress.show(format_args!("verifying {name}"), done, all);
+    });
+    verified.map_err(|fault| format!("it can't be read back: {fault}"))?;
+    look_at(draft, progress)
 }
 
 /// Fails if `address` also leads to servers with other data than `server`. Nothing would show which data the user means.
@@ -218,10 +242,10 @@ fn check_data_set(
 }
 
 /// Begins a backup that is named after the present second, or after a later one if other backups have taken that name.
-fn begin_draft(folder: &Path) -> io::Result<Draft<'static>> {
+fn begin_draft<'p>(place: &'p Place, folder: &Path) -> io::Result<Draft<'p>> {
     let mut seconds = 0;
     loop {
-        match Draft::claim(&folder.join(now().as_name())) {
+        match place.begin(&folder.join(now().as_name())) {
             Err(error)
                 if matches!(
                     error.kind(),
@@ -245,24 +269,18 @@ fn inventory(brought: Brought, address: &Address, draft: &Draft<'_>) -> Inventor
 }
 
 /// Deletes the dated backups besides `newest`, except for the last `kept` of them.
-fn remove_older(folder: &Path, newest: &Path, mut kept: usize) -> io::Result<()> {
-    let form = |path: &Path| {
-        path.file_name().map(|it| {
-            it.to_string_lossy()
-                .replace(|it: char| it.is_ascii_digit(), "0")
-        })
-    };
-    let dated = backups(&RealDisk, folder)?
+fn remove_older(place: &Place, folder: &Path, newest: &Path, mut kept: usize) -> io::Result<()> {
+    let dated = backups(place.disk(), folder)?
         .into_iter()
-        .filter(|it| it != newest && it != folder && form(it) == form(newest));
+        .filter(|it| it != newest && it != folder && is_dated(it));
     for backup in dated {
         if kept > 0 {
             let is_partial =
-                Inventory::read(&RealDisk, &backup).is_ok_and(|it| !it.origin.gaps().is_empty());
+                Inventory::read(place.disk(), &backup).is_ok_and(|it| !it.origin.gaps().is_empty());
             kept -= usize::from(!is_partial);
             continue;
         }
-        discard(&backup)?;
+        place.discard(&backup)?;
         say(format_args!("{}: deleted", backup.display()));
     }
     Ok(())

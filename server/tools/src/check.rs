@@ -2,6 +2,7 @@
 
 use super::client::Address;
 use super::login::LoginArguments;
+use super::place::{PART_SIZE, Place, is_unfinished};
 use super::progress::ProgressLine;
 use super::{complain, say};
 use engine::command::args::Args;
@@ -31,7 +32,7 @@ Exit status: 0 all files are intact, 1 an error was found, 2 a file can't be rea
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
 pub(super) struct Arguments {
-    /// A snapshot, an append-only file, a manifest with the files that it lists, a folder of these, or a backup
+    /// A snapshot, an append-only file, a manifest with the files that it lists, a folder of these, or a backup; also s3://BUCKET/PREFIX
     #[arg(value_name = "FILE", required_unless_present = "from")]
     paths: Vec<PathBuf>,
     /// Truncates an append-only file after its last complete command. Asks before, and refuses a file that a server uses
@@ -68,8 +69,18 @@ pub(super) fn run(
         return super::check_server::run(address, login);
     }
     let outcomes = paths.iter().map(|path| match truncate_to_timestamp {
+        _ if s3::is_url(path) && (*fix || truncate_to_timestamp.is_some()) => {
+            complain("files in a bucket can't be changed");
+            Outcome::Unreadable
+        }
         Some(until) => super::truncate::run(path, *until),
-        None => check(path, *fix),
+        None => match Place::of(path, PART_SIZE) {
+            Ok(place) => check(place.disk(), path, *fix),
+            Err(why) => {
+                complain(why);
+                Outcome::Unreadable
+            }
+        },
     });
     ExitCode::from(outcomes.max().unwrap_or(Outcome::Whole) as u8)
 }
@@ -83,10 +94,17 @@ fn admits(args: &Args<'_>) -> Result<(), String> {
 }
 
 /// Checks a path and reports the results. With `fixes`, truncates append-only files that are cut short.
-fn check(path: &Path, fixes: bool) -> Outcome {
+fn check(disk: &dyn Disk, path: &Path, fixes: bool) -> Outcome {
+    if s3::is_url(path) && is_unfinished(disk, path).unwrap_or(false) {
+        say(format_args!(
+            "{}: FAULT: this backup was not finished",
+            path.display()
+        ));
+        return Outcome::Broken;
+    }
     let (line, mut worst) = (RefCell::new(ProgressLine::new()), None);
     let mut progress = |path: &Path, done, all| line.borrow_mut().show(path.display(), done, all);
-    inspect(path, &mut progress, &mut |checked| {
+    inspect(disk, path, &mut progress, &mut |checked| {
         line.borrow_mut().clear();
         let outcome = match (tell(&checked), whole_part(&checked)) {
             (Outcome::Broken, Some(whole)) if fixes => cut_off(&checked.path, whole),
@@ -103,11 +121,13 @@ fn check(path: &Path, fixes: bool) -> Outcome {
         tell_journal(&checked.path);
     });
     let worst = worst.or_else(|| {
-        let found = backups(&RealDisk, path).ok()?;
+        let found = backups(disk, path)
+            .inspect_err(|error| complain(error))
+            .ok()?;
         found
             .iter()
             .filter(|it| *it != path)
-            .map(|it| check(it, fixes))
+            .map(|it| check(disk, it, fixes))
             .max()
     });
     worst.unwrap_or_else(|| {
@@ -120,7 +140,11 @@ fn check(path: &Path, fixes: bool) -> Outcome {
 }
 
 /// First error of the data in a folder, as one line.
-pub(super) fn first_fault(folder: &Path, line: &mut ProgressLine) -> Option<String> {
+pub(super) fn first_fault(
+    disk: &dyn Disk,
+    folder: &Path,
+    line: &mut ProgressLine,
+) -> Option<String> {
     let (mut first, mut is_empty) = (None, true);
     let name = |path: &Path| {
         path.strip_prefix(folder)
@@ -130,24 +154,34 @@ pub(super) fn first_fault(folder: &Path, line: &mut ProgressLine) -> Option<Stri
     };
     let mut progress =
         |path: &Path, done, all| line.show(format_args!("checking {}", name(path)), done, all);
-    inspect(folder, &mut progress, &mut |Checked { path, verdict }| {
-        is_empty = false;
-        let fault = match verdict {
-            Verdict::Whole { .. } => return,
-            Verdict::Broken(finding) => format!("at byte {}: {finding}", finding.offset),
-            Verdict::Unreadable(error) => error.to_string(),
-        };
-        first.get_or_insert_with(|| format!("{} can't be loaded {fault}", name(&path)));
-    });
+    inspect(
+        disk,
+        folder,
+        &mut progress,
+        &mut |Checked { path, verdict }| {
+            is_empty = false;
+            let fault = match verdict {
+                Verdict::Whole { .. } => return,
+                Verdict::Broken(finding) => format!("at byte {}: {finding}", finding.offset),
+                Verdict::Unreadable(error) => error.to_string(),
+            };
+            first.get_or_insert_with(|| format!("{} can't be loaded {fault}", name(&path)));
+        },
+    );
     match is_empty {
         true => Some("there is no data".to_owned()),
         false => first,
     }
 }
 
-fn inspect<'i>(path: &Path, progress: &'i mut Progress<'i>, found: &mut Found<'_>) {
+fn inspect<'i>(
+    disk: &'i dyn Disk,
+    path: &Path,
+    progress: &'i mut Progress<'i>,
+    found: &mut Found<'_>,
+) {
     let mut inspector = Inspector {
-        disk: &RealDisk,
+        disk,
         admits,
         progress,
     };

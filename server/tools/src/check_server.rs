@@ -4,9 +4,10 @@ use super::client::{Address, Client, Credentials, text_of};
 use super::coverage::Coverage;
 use super::identity::{Identity, Role, is_plain_port, others_at};
 use super::key_list::KeyList;
+use super::live::reply;
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
-use super::{check_indexes, check_json, complain, say};
+use super::{check_json, complain, index_info, say};
 use acl::users::{NewChannels, Users};
 use config::parameter::Effect;
 use config::{Settings, catalogue, change};
@@ -109,18 +110,11 @@ fn check_address(
     Ok(is_unique)
 }
 
-/// The lines of a section of INFO that begin with `prefix`: the rest of the name, and the first number, as in `db0:keys=7,..`.
+/// The [`reply::counts`] of a section of INFO.
 fn counts(client: &mut Client, section: &str, prefix: &str) -> Result<Vec<(String, u64)>, String> {
-    let read = |line: &str| {
-        let (name, fields) = line.strip_prefix(prefix)?.rsplit_once(':')?;
-        Some((
-            name.to_owned(),
-            fields.split(['=', ',']).nth(1)?.parse().ok()?,
-        ))
-    };
-    Ok(text_of(client.ask(&["INFO", section])?)?
-        .lines()
-        .filter_map(read)
+    let info = text_of(client.ask(&["INFO", section])?)?;
+    Ok(reply::counts(&info, prefix)
+        .map(|(name, count)| (name.to_owned(), count))
         .collect())
 }
 
@@ -218,7 +212,7 @@ fn indexes(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
     for name in names.iter().filter_map(Value::text) {
         let shown = name.escape_ascii();
         let obstacle = match client.ask(&[b"FT.INFO", name])? {
-            Value::Array(info) => check_indexes::obstacle(&info),
+            Value::Array(info) => index_info::obstacle(&info),
             other => text_of(other).and_then(|_| Err("unexpected reply to FT.INFO".to_owned())),
         };
         if let Some(why) = obstacle.map_err(|why| format!("{shown}: {why}"))? {

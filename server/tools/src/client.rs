@@ -20,7 +20,12 @@ const PORT: u16 = 6379;
 const PEER_OPTIONS: PeerOptions = PeerOptions {
     timeout: TIMEOUT,
     buffer: 256 << 10,
-    limits: ValueLimits::DEFAULT,
+    // The reply to DUMP is a whole value.
+    limits: ValueLimits {
+        bytes: 2 << 30,
+        elements: 16 << 20,
+        ..ValueLimits::DEFAULT
+    },
 };
 
 /// Address of a server.
@@ -73,9 +78,30 @@ impl fmt::Display for Address {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Credentials {
     pub(super) user: Option<String>,
-    pub(super) password: Option<Vec<u8>>,
+    pub(super) password: Option<Password>,
     /// None for a plain connection.
     pub(super) tls: Option<Connector>,
+    /// The name in the certificates of nodes that announce only their IP addresses.
+    pub(super) domain: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Password {
+    Fixed(Vec<u8>),
+    /// Read at each login, as the tokens of managed services expire.
+    File(PathBuf),
+}
+
+impl Password {
+    pub(super) fn read(&self) -> Result<Vec<u8>, String> {
+        match self {
+            Password::Fixed(bytes) => Ok(bytes.clone()),
+            Password::File(path) => match std::fs::read(path) {
+                Ok(bytes) => Ok(bytes.trim_ascii_end().to_vec()),
+                Err(error) => Err(format!("can't read {}: {error}", path.display())),
+            },
+        }
+    }
 }
 
 /// Text of a status or string.
@@ -129,7 +155,12 @@ impl Client {
             }
             Address::Unix(path) => BlockingPeer::connect_unix(path, options),
             Address::Tcp(host, port) => resolve(host, *port).and_then(|addresses| {
-                let session = credentials.tls.as_ref().map(|tls| tls.session(host));
+                let name = credentials
+                    .domain
+                    .as_ref()
+                    .filter(|_| host.parse::<std::net::IpAddr>().is_ok())
+                    .unwrap_or(host);
+                let session = credentials.tls.as_ref().map(|tls| tls.session(name));
                 BlockingPeer::connect(&addresses, session.transpose()?, options)
             }),
         };
@@ -138,6 +169,7 @@ impl Client {
         let Some(password) = &credentials.password else {
             return Ok(client);
         };
+        let password = password.read()?;
         let user = credentials.user.as_deref().map(str::as_bytes);
         let words = [b"AUTH"]
             .into_iter()
@@ -187,6 +219,16 @@ impl Client {
         let mut bytes = Vec::new();
         encode(words, &mut bytes);
         self.peer.write_all(&bytes).map_err(lost)
+    }
+
+    /// Sends commands that [`encode`] has made.
+    pub(super) fn send_encoded(&mut self, commands: &[u8]) -> io::Result<()> {
+        self.peer.write_all(commands)
+    }
+
+    /// Reads the next reply or message. After a timeout it goes on with the same one.
+    pub(super) fn reply(&mut self) -> io::Result<Value> {
+        self.peer.reply()
     }
 
     /// Value of a field of INFO.
@@ -239,7 +281,7 @@ pub(super) fn lost(error: io::Error) -> String {
     }
 }
 
-fn encode(words: &[impl AsRef<[u8]>], out: &mut Vec<u8>) {
+pub(super) fn encode(words: &[impl AsRef<[u8]>], out: &mut Vec<u8>) {
     let mut writer = ReplyWriter::new(out, Protocol::Resp2);
     writer.array(words.len());
     words.iter().for_each(|word| writer.bulk(word.as_ref()));

@@ -1,11 +1,10 @@
-//! Command-line tools: `darter check`, `backup`, `restore` and `cluster`. They run in the main thread, and the backup of a cluster
+//! Command-line tools: `darter check`, `backup`, `restore`, `import` and `cluster`. They run in the main thread, and the backup of a cluster
 //! starts a thread for each primary. They know no cores: they read files, and talk to running servers as clients or replicas.
 //!
 //! Results are printed to standard output, errors and progress to standard error.
 
 mod backup;
 mod check;
-mod check_indexes;
 mod check_json;
 mod check_server;
 mod client;
@@ -13,9 +12,13 @@ mod cluster;
 mod coverage;
 mod for_version;
 mod identity;
+mod import;
+mod index_info;
 mod key_list;
 mod leftovers;
+mod live;
 mod login;
+mod place;
 mod progress;
 mod replay;
 mod restore;
@@ -26,6 +29,7 @@ mod upload;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
+use persistence::backup::draft::Draft;
 use persistence::moment::Moment;
 use progress::ProgressLine;
 use runtime::clock::unix_now;
@@ -53,6 +57,8 @@ enum Tool {
     /// Moves slots between the primaries of a cluster, while clients continue
     #[command(subcommand)]
     Cluster(cluster::Arguments),
+    /// Copies a running server or cluster into Darter, and follows its changes until the switch. Also takes RDB files
+    Import(import::Arguments),
     /// Creates a data directory from a backup, or writes it to a running server or cluster
     Restore(restore::Arguments),
     /// Prints the completions of the tools for a shell
@@ -68,6 +74,9 @@ pub fn run(program: &OsStr, arguments: &[OsString], register: fn()) -> Option<Ex
     Some(match parse(name, arguments) {
         Ok(Tool::Backup(arguments)) => {
             backup::run(&arguments).unwrap_or_else(|why| ended(Err(why)))
+        }
+        Ok(Tool::Import(arguments)) => {
+            import::run(&arguments).unwrap_or_else(|why| ended(Err(why)))
         }
         Ok(Tool::Check(arguments)) => check::run(&arguments),
         Ok(Tool::Cluster(arguments)) => ended(cluster::run(&arguments)),
@@ -137,8 +146,8 @@ fn ended(result: Result<(), String>) -> ExitCode {
 ///
 /// # Errors
 /// The first error found.
-fn look_at(folder: &Path, progress: &mut ProgressLine) -> Result<(), String> {
-    check::first_fault(folder, progress).map_or(Ok(()), Err)
+fn look_at(draft: &Draft<'_>, progress: &mut ProgressLine) -> Result<(), String> {
+    check::first_fault(draft.disk(), draft.folder(), progress).map_or(Ok(()), Err)
 }
 
 fn now() -> Moment {

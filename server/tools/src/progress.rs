@@ -60,6 +60,13 @@ impl ProgressLine {
         self.draw(what.to_owned(), info.as_deref().and_then(parts_of));
     }
 
+    /// Shows a text behind the bar.
+    pub(super) fn annotate(&self, text: impl fmt::Display) {
+        if let Some(bar) = &self.bar {
+            bar.set_prefix(format!(", {text}"));
+        }
+    }
+
     /// Clears the line, so that other text can be printed.
     pub(super) fn clear(&mut self) {
         self.bar.take().inspect(|bar| bar.finish_and_clear());
@@ -101,9 +108,9 @@ fn new_bar(what: String, done: u64, all: Option<u64>) -> ProgressBar {
     let (bar, template) = match all {
         Some(all) => (
             ProgressBar::new(all),
-            "{msg} [{wide_bar}] {percent}%, {eta} left",
+            "{msg} [{wide_bar}] {percent}%, {eta} left{prefix}",
         ),
-        None => (ProgressBar::no_length(), "{msg}, for {elapsed}"),
+        None => (ProgressBar::no_length(), "{msg}, for {elapsed}{prefix}"),
     };
     let style = ProgressStyle::with_template(template).expect("the templates are valid");
     let bar = bar

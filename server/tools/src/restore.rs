@@ -4,6 +4,7 @@ use super::client::Address;
 use super::coverage::lacking_slots;
 use super::leftovers::{remove_leftovers, scratch};
 use super::login::LoginArguments;
+use super::place::{PART_SIZE, Place};
 use super::progress::ProgressLine;
 use super::replay::add_snapshot;
 use super::upload::Upload;
@@ -31,7 +32,7 @@ Exit status: 0 the data was restored, 1 it was not.";
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
 pub(super) struct Arguments {
-    /// A backup, or a folder of backups, of which the latest that covers TIME is used
+    /// A backup, or a folder of backups, of which the latest that covers TIME is used; also s3://BUCKET/PREFIX. With --server, also an RDB file
     backup: PathBuf,
     /// Restores the state at the end of this second: 2026-11-21T21:06:43Z, or seconds since 1970
     #[arg(long, value_name = "TIME")]
@@ -67,7 +68,25 @@ fn parse_slots(text: &str) -> Result<Box<SlotSet>, &'static str> {
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
     let folder = &arguments.backup;
-    let found = backups(&RealDisk, folder);
+    let place = Place::of(folder, PART_SIZE)?;
+    let disk = place.disk();
+    if let (Some(server), None) = (&arguments.server, arguments.to)
+        && disk
+            .list(folder)
+            .is_err_and(|error| error.kind() == ErrorKind::NotADirectory)
+    {
+        let credentials = arguments.login.credentials()?;
+        let upload = Upload::begin(
+            server,
+            &credentials,
+            arguments.replace,
+            arguments.slots.as_deref(),
+        )?;
+        let keys = upload.run(disk, folder, &mut ProgressLine::new())?;
+        tell_upload(folder, keys, server);
+        return Ok(());
+    }
+    let found = backups(disk, folder);
     let found = found.map_err(|error| format!("can't read {}: {error}", folder.display()))?;
     remove_leftovers(&std::env::temp_dir());
     let mut reasons = Vec::new();
@@ -75,7 +94,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
     for backup in found {
         let place = backup.display();
         let inventory =
-            Inventory::read(&RealDisk, &backup).map_err(|fault| format!("{place}: {fault}"))?;
+            Inventory::read(disk, &backup).map_err(|fault| format!("{place}: {fault}"))?;
         let lacking = arguments
             .slots
             .as_ref()
@@ -85,7 +104,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
         } else if arguments.to.is_some_and(|time| time > inventory.made) {
             newest_earlier = newest_earlier.max(Some(inventory.made));
         } else {
-            match restore(&backup, &inventory, arguments) {
+            match restore(disk, &backup, &inventory, arguments) {
                 Ok(()) => return Ok(()),
                 Err(Failed::Without(why)) => reasons.push(why),
                 Err(Failed::For(why)) => return Err(why),
@@ -104,9 +123,14 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
     })
 }
 
-fn restore(backup: &Path, inventory: &Inventory, arguments: &Arguments) -> Result<(), Failed> {
+fn restore(
+    disk: &dyn Disk,
+    backup: &Path,
+    inventory: &Inventory,
+    arguments: &Arguments,
+) -> Result<(), Failed> {
     if let Some(server) = &arguments.server {
-        return upload(backup, inventory, server, arguments);
+        return upload(disk, backup, inventory, server, arguments);
     }
     let target = arguments
         .into
@@ -114,7 +138,7 @@ fn restore(backup: &Path, inventory: &Inventory, arguments: &Arguments) -> Resul
         .unwrap_or_else(|| default_target(backup));
     let appendonly = arguments.appendonly.as_ref().map(|word| word == "yes");
     remove_leftovers(folder_of(&target));
-    let restored = rebuild(backup, inventory, &target, arguments.to, appendonly)?;
+    let restored = rebuild(disk, backup, inventory, &target, arguments.to, appendonly)?;
     tell_content(inventory, arguments.to);
     tell(&target, &restored);
     Ok(())
@@ -173,9 +197,14 @@ enum Failed {
 }
 
 /// Fails if a file of the backup has changed.
-fn verify(backup: &Path, inventory: &Inventory, progress: &mut ProgressLine) -> Result<(), Failed> {
+fn verify(
+    disk: &dyn Disk,
+    backup: &Path,
+    inventory: &Inventory,
+    progress: &mut ProgressLine,
+) -> Result<(), Failed> {
     let all = inventory.bytes();
-    let verified = inventory.verify(&RealDisk, backup, &mut |name, done| {
+    let verified = inventory.verify(disk, backup, &mut |name, done| {
         progress.show(format_args!("verifying {name}"), done, all);
     });
     verified.map_err(|fault| {
@@ -188,6 +217,7 @@ fn verify(backup: &Path, inventory: &Inventory, progress: &mut ProgressLine) -> 
 
 /// Writes the keys of a backup to a server. A log first becomes a snapshot in a temporary directory.
 fn upload(
+    disk: &dyn Disk,
     backup: &Path,
     inventory: &Inventory,
     server: &Address,
@@ -212,28 +242,36 @@ fn upload(
             )));
         }
         ([snapshot], _) => {
-            verify(backup, inventory, &mut progress)?;
-            upload.run(&backup.join(&snapshot.name), &mut progress)
+            verify(disk, backup, inventory, &mut progress)?;
+            upload.run(disk, &backup.join(&snapshot.name), &mut progress)
         }
         _ => {
             let scratch = scratch().map_err(|error| {
                 Failed::For(format!("can't make a temporary directory: {error}"))
             })?;
             let data = scratch.folder().join("data");
-            rebuild(backup, inventory, &data, arguments.to, Some(false))?;
-            upload.run(&data.join("dump.rdb"), &mut progress)
+            rebuild(disk, backup, inventory, &data, arguments.to, Some(false))?;
+            upload.run(&RealDisk, &data.join("dump.rdb"), &mut progress)
         }
     };
     let keys = keys.map_err(Failed::For)?;
     progress.clear();
     tell_content(inventory, arguments.to);
-    let noun = if keys == 1 { "key is" } else { "keys are" };
-    say(format_args!("{place}: {keys} {noun} restored to {server}"));
+    tell_upload(backup, keys, server);
     Ok(())
+}
+
+fn tell_upload(backup: &Path, keys: u64, server: &Address) {
+    let noun = if keys == 1 { "key is" } else { "keys are" };
+    say(format_args!(
+        "{}: {keys} {noun} restored to {server}",
+        backup.display()
+    ));
 }
 
 /// Creates the data folder.
 fn rebuild(
+    disk: &dyn Disk,
     backup: &Path,
     inventory: &Inventory,
     target: &Path,
@@ -241,8 +279,8 @@ fn rebuild(
     appendonly: Option<bool>,
 ) -> Result<Restored, Failed> {
     let place = backup.display();
-    let (mut progress, disk) = (ProgressLine::new(), &RealDisk);
-    verify(backup, inventory, &mut progress)?;
+    let mut progress = ProgressLine::new();
+    verify(disk, backup, inventory, &mut progress)?;
     let all = inventory.bytes();
     let mut draft =
         Draft::claim(target).map_err(|error| Failed::For(cannot_begin(target, &error)))?;
@@ -263,7 +301,7 @@ fn rebuild(
             Failed::Without(format!("{place}: {fault}"))
         }
     })?;
-    look_at(draft.folder(), &mut progress).map_err(Failed::For)?;
+    look_at(&draft, &mut progress).map_err(Failed::For)?;
     if let Some(manifest) = only_log.filter(|_| appendonly != Some(true)) {
         add_snapshot(&mut draft, &manifest, &mut progress).map_err(|why| {
             Failed::For(format!(

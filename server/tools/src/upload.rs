@@ -5,15 +5,17 @@ use super::client::{Address, Client, Credentials, text_of};
 use super::cluster::primaries::Finder;
 use super::coverage::Coverage;
 use super::identity::{Identity, Role, is_plain_port, others_at};
+use super::key_list::KeyList;
 use super::progress::ProgressLine;
 use cluster::nodes::NodeId;
 use cluster::slots::{Slot, SlotSet};
 use data::ordered::OrderedMap;
 use data::resp::value::Value;
+use persistence::disk::Disk;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::{Record, SnapshotReader};
 use runtime::clock::Instant;
-use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
@@ -37,6 +39,8 @@ pub(super) struct Upload<'a> {
     db: u32,
     batch: Vec<Key>,
     batch_bytes: usize,
+    /// The libraries so far. The files of a cluster's nodes all have the same.
+    libraries: Vec<Vec<u8>>,
 }
 
 struct Receiver {
@@ -53,10 +57,24 @@ struct Key {
     payload: Vec<u8>,
 }
 
-fn open(path: &Path) -> Result<(SnapshotReader<File>, u64), LoadFault> {
-    let file = File::open(path)?;
-    let size = file.metadata()?.len();
-    Ok((SnapshotReader::new(file, size, u32::MAX, true)?, size))
+/// An RDB file.
+#[derive(Clone, Copy)]
+pub(super) struct Snapshot<'s> {
+    pub(super) disk: &'s dyn Disk,
+    pub(super) path: &'s Path,
+    /// True to leave out the keys of types that Darter lacks, instead of refusing the file.
+    pub(super) drops_missing_types: bool,
+}
+
+impl Snapshot<'_> {
+    fn open(&self) -> Result<(SnapshotReader<Box<dyn Read + Send>>, u64), LoadFault> {
+        let size = self.disk.size(self.path)?;
+        let mut reader = SnapshotReader::new(self.disk.open(self.path)?, size, u32::MAX, true)?;
+        if self.drops_missing_types {
+            reader.drop_missing_types();
+        }
+        Ok((reader, size))
+    }
 }
 
 fn unreadable(fault: LoadFault) -> String {
@@ -152,6 +170,7 @@ impl<'a> Upload<'a> {
             db: 0,
             batch: Vec::new(),
             batch_bytes: 0,
+            libraries: Vec::new(),
         };
         if Coverage::of(&mut client)? == Coverage::Standalone {
             let client = primary_at(address, credentials, client)?;
@@ -208,24 +227,67 @@ impl<'a> Upload<'a> {
         Ok(())
     }
 
-    /// Sends a snapshot. Returns the number of its keys.
+    /// Sends the snapshot of a backup. Returns the number of its keys.
     pub(super) fn run(
         mut self,
-        snapshot: &Path,
+        disk: &dyn Disk,
+        path: &Path,
         progress: &mut ProgressLine,
     ) -> Result<u64, String> {
-        let (mut reader, mut last_db) = (open(snapshot).map_err(unreadable)?.0, 0);
+        let snapshot = Snapshot {
+            disk,
+            path,
+            drops_missing_types: false,
+        };
+        for what in self.examine(snapshot, progress)? {
+            progress.say(format_args!("Not restored: {what}"));
+        }
+        self.send(snapshot, progress)
+    }
+
+    /// Checks that a snapshot is whole, and that the server has its databases. Returns a line for each kind of data that is left out.
+    pub(super) fn examine(
+        &mut self,
+        snapshot: Snapshot<'_>,
+        progress: &mut ProgressLine,
+    ) -> Result<Vec<String>, String> {
+        let (mut reader, size) = snapshot.open().map_err(unreadable)?;
+        let mut last_db = 0;
+        let mut left_out = OrderedMap::<String, KeyList>::new();
         loop {
             match reader.next_record().map_err(unreadable)? {
                 Record::Key(key) => last_db = last_db.max(key.db),
-                Record::Dropped(what, _) => progress.say(format_args!("Not restored: {what}")),
+                Record::Dropped(what, key) => {
+                    let keys = left_out.entry(what).or_default();
+                    if let Some((name, db)) = key {
+                        keys.add(&name, db);
+                    }
+                }
                 Record::End => break,
                 Record::Aux(..) | Record::Function(_) | Record::Indexes(_) => {}
             }
+            progress.show("reading", reader.offset(), size);
+        }
+        if reader.offset() < size {
+            left_out
+                .entry("the bytes after the snapshot, such as the commands of an AOF".to_owned())
+                .or_default();
         }
         self.select(last_db)
             .map_err(|why| format!("the backup has keys in database {last_db}, but {why}"))?;
-        self.send(snapshot, progress).map_err(|why| {
+        Ok(left_out
+            .iter()
+            .map(|(what, keys)| format!("{what}{keys}"))
+            .collect())
+    }
+
+    /// Sends a snapshot that was examined. Returns the number of its keys.
+    pub(super) fn send(
+        &mut self,
+        snapshot: Snapshot<'_>,
+        progress: &mut ProgressLine,
+    ) -> Result<u64, String> {
+        self.send_records(snapshot, progress).map_err(|why| {
             format!(
                 "{}. Only a part is restored: mend that, and repeat with --replace",
                 why.trim_end_matches('.')
@@ -233,8 +295,12 @@ impl<'a> Upload<'a> {
         })
     }
 
-    fn send(&mut self, snapshot: &Path, progress: &mut ProgressLine) -> Result<u64, String> {
-        let ((mut reader, size), mut keys) = (open(snapshot).map_err(unreadable)?, 0);
+    fn send_records(
+        &mut self,
+        snapshot: Snapshot<'_>,
+        progress: &mut ProgressLine,
+    ) -> Result<u64, String> {
+        let ((mut reader, size), mut keys) = (snapshot.open().map_err(unreadable)?, 0);
         let version = reader.version();
         loop {
             match reader.next_record().map_err(unreadable)? {
@@ -259,7 +325,11 @@ impl<'a> Upload<'a> {
                 Record::Function(source) if self.replaces => {
                     self.on_all(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])?;
                 }
-                Record::Function(source) => self.on_all(&[b"FUNCTION", b"LOAD", &source])?,
+                Record::Function(source) if self.libraries.contains(&source) => {}
+                Record::Function(source) => {
+                    self.on_all(&[b"FUNCTION", b"LOAD", &source])?;
+                    self.libraries.push(source);
+                }
                 Record::End => break,
                 Record::Aux(..) | Record::Dropped(..) => {}
             }

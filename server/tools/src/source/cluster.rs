@@ -5,7 +5,7 @@
 //! not certain are fetched in another round.
 
 use super::stream::{Request, full_sync, receive_into, unwritten};
-use super::{Brought, Source, origin};
+use super::{Brought, Source, origin, refuses_replication};
 use crate::client::{Address, Client, Credentials, text_of};
 use crate::cluster::primaries::{self, Finder, Primary};
 use crate::coverage::unowned_gap;
@@ -15,13 +15,13 @@ use cluster::nodes::NodeInfo;
 use cluster::slots::{Slot, SlotSet};
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Origin;
+use persistence::disk::{Disk, DiskFile};
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::merge::Merge;
 use persistence::snapshot::reader::SnapshotReader;
 use runtime::clock::unix_now;
-use std::fs::File;
-use std::io::{self, Seek};
-use std::path::Path;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::sleep;
 use std::time::Duration;
@@ -36,9 +36,10 @@ pub(super) struct Cluster<'a> {
     pub(super) credentials: &'a Credentials,
 }
 
-/// The snapshot of one primary, in a file without a name, and the slots to take from it.
+/// The snapshot of one primary, in a temporary file of the draft, and the slots to take from it.
 struct Part {
-    file: File,
+    path: PathBuf,
+    size: u64,
     slots: SlotSet,
 }
 
@@ -62,10 +63,13 @@ impl Source for Cluster<'_> {
         }
         let mut empty_rounds = 0;
         while !copying.missing().is_empty() {
-            let Err(why) = copying.round(draft.folder(), progress) else {
+            let Err(why) = copying.round(draft, progress) else {
                 empty_rounds = 0;
                 continue;
             };
+            if refuses_replication(&why) {
+                return Err(why);
+            }
             empty_rounds += 1;
             let failure = format!(
                 "can't copy the slots {}: {why}",
@@ -118,7 +122,7 @@ impl Copying<'_> {
     ///
     /// # Errors
     /// No slot was copied.
-    fn round(&mut self, folder: &Path, progress: &mut ProgressLine) -> Result<(), String> {
+    fn round(&mut self, draft: &Draft<'_>, progress: &mut ProgressLine) -> Result<(), String> {
         let all = self.finder.primaries()?;
         let claims: Vec<NodeInfo> = all
             .iter()
@@ -129,7 +133,9 @@ impl Copying<'_> {
             finder: &self.finder,
             missing: self.missing(),
             claims,
-            folder,
+            disk: draft.disk(),
+            folder: draft.folder(),
+            earlier_parts: self.parts.len(),
             received: AtomicU64::new(0),
         };
         let results: Vec<_> = std::thread::scope(|scope| {
@@ -156,12 +162,12 @@ impl Copying<'_> {
             "they are moving. redis-cli --cluster fix ends an interrupted move".to_owned();
         for result in results {
             match result {
-                Ok(Part { file, slots }) if !slots.is_subset(&self.copied) => {
+                Ok(Part { path, size, slots }) if !slots.is_subset(&self.copied) => {
                     let slots = slots.difference(&self.copied);
                     self.copied = self.copied.union(&slots);
-                    self.parts.push(Part { file, slots });
+                    self.parts.push(Part { path, size, slots });
                 }
-                Ok(_) => {}
+                Ok(unused) => draft.disk().remove(&unused.path).map_err(unwritten)?,
                 Err(error) => why = error,
             }
         }
@@ -175,7 +181,10 @@ struct Round<'r> {
     missing: SlotSet,
     /// The nodes as each primary saw them at the start of the round.
     claims: Vec<NodeInfo>,
+    disk: &'r dyn Disk,
     folder: &'r Path,
+    /// Tells the files of this round from those of the others.
+    earlier_parts: usize,
     /// Number of bytes of all snapshots so far.
     received: AtomicU64,
 }
@@ -218,15 +227,20 @@ impl Round<'_> {
         if slots.is_empty() || keys_may_have_returned || later_epoch != epoch && moves.is_empty() {
             return Ok(None);
         }
-        let path = self.folder.join(primary.id.to_string());
-        let mut file = File::create_new(&path).map_err(unwritten)?;
-        std::fs::remove_file(path).map_err(unwritten)?;
-        let mut counted = 0;
-        receive_into(&mut link, &mut file, &mut |done, _| {
-            self.received.fetch_add(done - counted, Ordering::Relaxed);
-            counted = done;
-        })?;
-        Ok(Some(Part { file, slots }))
+        let path = self
+            .folder
+            .join(format!("{}-{}", self.earlier_parts, primary.id));
+        let mut file = PartFile(self.disk.create(&path).map_err(unwritten)?);
+        let mut size = 0;
+        let received = receive_into(&mut link, &mut file, &mut |done, _| {
+            self.received.fetch_add(done - size, Ordering::Relaxed);
+            size = done;
+        });
+        if let Err(why) = received.and_then(|()| file.0.close().map_err(unwritten)) {
+            self.disk.remove(&path).map_err(unwritten)?;
+            return Err(why);
+        }
+        Ok(Some(Part { path, size, slots }))
     }
 }
 
@@ -251,14 +265,21 @@ impl Migrations {
     }
 }
 
-impl Part {
-    fn size(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+struct PartFile(Box<dyn DiskFile>);
+
+impl io::Write for PartFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(bytes).map(|()| bytes.len())
     }
 
-    fn reader(&self) -> Result<SnapshotReader<&File>, LoadFault> {
-        (&self.file).rewind()?;
-        SnapshotReader::new(&self.file, self.size()?, 1, true)
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Part {
+    fn reader(&self, disk: &dyn Disk) -> Result<SnapshotReader<Box<dyn Read + Send>>, LoadFault> {
+        SnapshotReader::new(disk.open(&self.path)?, self.size, 1, true)
     }
 }
 
@@ -270,19 +291,19 @@ fn merge(
 ) -> Result<Vec<String>, LoadFault> {
     let versions = parts
         .iter()
-        .map(|it| Ok(it.reader()?.version()))
+        .map(|it| Ok(it.reader(draft.disk())?.version()))
         .collect::<Result<Vec<_>, LoadFault>>()?;
-    let (mut done, all) = (0, parts.iter().map(Part::size).sum::<io::Result<u64>>()?);
+    let (mut done, all) = (0, parts.iter().map(|part| part.size).sum());
     let mut file = draft.create("dump.rdb")?;
     let mut merge = Merge::begin(&mut file, &versions, unix_now())?;
     for part in parts {
         merge.add(
-            part.reader()?,
+            part.reader(draft.disk())?,
             |key| part.slots.contains(Slot::of(key)),
             |read| progress.show("joining", done + read, all),
         )?;
-        done += part.size()?;
-        part.file.set_len(0)?;
+        done += part.size;
+        draft.disk().remove(&part.path)?;
     }
     let left_out = merge.finish()?;
     draft.keep(file)?;

@@ -1,9 +1,11 @@
-//! Sources of a backup: the replication stream from any host, the files of a server on this machine, or a whole cluster.
+//! Sources of a backup: the replication stream from any host, the files of a server on this machine, a whole cluster, or
+//! SCAN and DUMP.
 
 mod cluster;
 mod files;
 mod recorder;
-mod stream;
+mod scan;
+pub(crate) mod stream;
 
 use super::client::{Address, Client, Credentials};
 use super::progress::ProgressLine;
@@ -37,12 +39,26 @@ pub(super) trait Source {
     ) -> Result<Brought, String>;
 }
 
+/// The way in which a server gives its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Method {
+    Replication,
+    Files,
+    Scan,
+}
+
+/// True for an error that shows that a server has no PSYNC for this user.
+pub(super) fn refuses_replication(why: &str) -> bool {
+    let lower = why.to_lowercase();
+    why.ends_with(crate::UNKNOWN_COMMAND)
+        || lower.contains("psync") && (why.contains("NOPERM") || why.contains("ERR "))
+}
+
 /// Options of a backup.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct BackupOptions {
     pub(super) address: Address,
-    /// True to copy the server's files instead of replicating.
-    pub(super) from_files: bool,
+    pub(super) method: Method,
     /// True to copy all primaries of the server's cluster.
     pub(super) whole_cluster: bool,
     /// Time for which the log is recorded, too.
@@ -56,13 +72,17 @@ pub(super) fn source<'a>(
     wanted: &'a BackupOptions,
     credentials: &'a Credentials,
 ) -> Box<dyn Source + 'a> {
-    match wanted.from_files {
+    match wanted.method {
+        Method::Scan => Box::new(scan::Scan {
+            wanted,
+            credentials,
+        }),
         _ if wanted.whole_cluster => Box::new(cluster::Cluster {
             node: &wanted.address,
             credentials,
         }),
-        true => Box::new(files::Files::of(&wanted.address)),
-        false => Box::new(stream::Stream {
+        Method::Files => Box::new(files::Files::of(&wanted.address)),
+        Method::Replication => Box::new(stream::Stream {
             address: &wanted.address,
             credentials,
             follow: wanted.follow,

@@ -18,7 +18,7 @@ use engine::effect::stream::encode;
 use persistence::aof::folder::Folder;
 use persistence::aof::manifest::Manifest;
 use persistence::backup::draft::Draft;
-use persistence::disk::{Disk, RealDisk};
+use persistence::disk::Disk;
 use persistence::snapshot::reader::{Record, SnapshotReader};
 use std::io::{self, BufRead, ErrorKind};
 use std::path::Path;
@@ -38,7 +38,7 @@ pub(super) struct Stream<'a> {
 
 /// The kind of full sync that a tool requests: with or without the replication stream after the snapshot.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Request {
+pub(crate) enum Request {
     /// The server then keeps no writes for the tool, so that its output limit for replicas does not apply.
     SnapshotOnly,
     SnapshotAndStream,
@@ -92,7 +92,7 @@ impl Source for Stream<'_> {
         })?;
         origin.recorded_from = Some(now().to_string());
         let mut file = draft.create(&inside(&increment)).map_err(unwritten)?;
-        let preface = preface(&draft.folder().join(inside(&base)));
+        let preface = preface(draft.disk(), &draft.folder().join(inside(&base)));
         file.write(&preface.unwrap_or_default())
             .map_err(unwritten)?;
         draft.reserve().map_err(unwritten)?;
@@ -126,8 +126,8 @@ impl Source for Stream<'_> {
 /// The start of the AOF that follows a snapshot: the database in which the stream continues, and
 /// the source of its JSON writes. A replica passes on the stream of its primary, which does not
 /// select the database again. None if the snapshot is unreadable, which its check then reports.
-fn preface(snapshot: &Path) -> Option<Vec<u8>> {
-    let (source, size) = (RealDisk.open(snapshot).ok()?, RealDisk.size(snapshot).ok()?);
+fn preface(disk: &dyn Disk, snapshot: &Path) -> Option<Vec<u8>> {
+    let (source, size) = (disk.open(snapshot).ok()?, disk.size(snapshot).ok()?);
     let mut reader = SnapshotReader::new(source, size, u32::MAX, false).ok()?;
     let (mut bytes, mut author) = (Vec::new(), Author::default());
     while let Ok(Record::Aux(name, text)) = reader.next_record() {
@@ -157,7 +157,7 @@ fn names(client: &mut Client) -> Names {
 }
 
 /// Requests a full resync. Returns the replication ID, and the offset of the snapshot.
-pub(super) fn full_sync(client: &mut Client, request: Request) -> Result<(String, u64), String> {
+pub(crate) fn full_sync(client: &mut Client, request: Request) -> Result<(String, u64), String> {
     client.ask(&[
         "REPLCONF", "capa", "eof", "capa", "psync2", "capa", "darter",
     ])?;
@@ -213,7 +213,7 @@ fn receive(
 type Progress<'a> = &'a mut dyn FnMut(u64, Option<u64>);
 
 /// Receives the snapshot that follows [`full_sync`].
-pub(super) fn receive_into(
+pub(crate) fn receive_into(
     client: &mut Client,
     file: &mut dyn io::Write,
     progress: Progress<'_>,

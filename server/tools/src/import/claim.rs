@@ -1,0 +1,151 @@
+//! The right to overwrite a target. An import deletes all keys that its source lacks, so it takes only an empty target, or one
+//! that it has marked with `import-from` before: with the source's address, and a checksum of its run IDs.
+
+use crate::client::{Address, Client, Credentials, text_of};
+use crate::complain;
+use crate::live::definitions::Definitions;
+use crate::live::losses::Losses;
+use crate::live::reply::{printable, strings};
+use crate::live::side::Side;
+use crate::live::{Result, Trouble};
+use persistence::rdb::crc64::crc64;
+
+pub(super) struct Claim {
+    source: String,
+    /// True until the user's `--replace` is used up.
+    replaces: bool,
+    is_held: bool,
+    /// The servers that it has put into import mode.
+    marked: Vec<Address>,
+}
+
+fn setting<'m>(mode: &'m [u8], mark: &'m [u8]) -> [&'m [u8]; 6] {
+    [
+        b"CONFIG",
+        b"SET",
+        b"import-mode",
+        mode,
+        b"import-from",
+        mark,
+    ]
+}
+
+/// The value of a parameter. Empty if the server does not show it.
+fn parameter(side: &mut Side, node: usize, name: &str) -> Result<String> {
+    let words =
+        strings(side.ask_node(node, &[b"CONFIG", b"GET", name.as_bytes()])?).unwrap_or_default();
+    Ok(words
+        .get(1)
+        .map(|value| printable(value))
+        .unwrap_or_default())
+}
+
+/// The mark of an unfinished import on any primary.
+fn stored_mark(target: &mut Side) -> Result<Option<String>> {
+    for node in target.nodes() {
+        if parameter(target, node, "import-mode")? == "yes" {
+            return parameter(target, node, "import-from").map(Some);
+        }
+    }
+    Ok(None)
+}
+
+/// Fails if the user or another tool has ended the import. Clients may use the target since.
+pub(super) fn check(target: &mut Side) -> Result<()> {
+    match stored_mark(target)? {
+        Some(_) => Ok(()),
+        None => Err(Trouble::Final(
+            "import-mode was turned off on the target, which now needs --replace".to_owned(),
+        )),
+    }
+}
+
+/// Fails if the target can't hold keys in database `db`.
+pub(super) fn check_database(target: &mut Side, db: u32) -> Result<()> {
+    match target.has_database(0, db)? {
+        true => Ok(()),
+        false => Err(Trouble::Final(format!(
+            "the source has keys in database {db}, which the target lacks. A cluster has only database 0"
+        ))),
+    }
+}
+
+impl Claim {
+    pub(super) fn new(source: &Address, replaces: bool) -> Claim {
+        Claim {
+            source: format!("{source} "),
+            replaces,
+            is_held: false,
+            marked: Vec::new(),
+        }
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.is_held
+    }
+
+    /// Checks that nothing of value is overwritten, and puts the target into import mode.
+    pub(super) fn take(&mut self, source: &mut Side, target: &mut Side) -> Result<()> {
+        for db in source.databases()?.keys() {
+            check_database(target, *db)?;
+        }
+        let mark = format!(
+            "{}{:x}",
+            self.source,
+            crc64(0, source.run_ids().concat().as_bytes())
+        );
+        let keys = target.count_keys()?;
+        let has_data = keys > 0
+            || Definitions::read(target, &mut Losses::default())? != Definitions::default();
+        let obstacle = match stored_mark(target)?.filter(|former| former.starts_with(&self.source))
+        {
+            _ if self.replaces || !has_data => None,
+            // After a cut the address may lead to another server, or clients may have moved in.
+            None => Some(
+                "the target has data, and no unfinished import from this source. --replace overwrites it, and deletes all that the source lacks",
+            ),
+            Some(former) if former != mark && source.count_keys()? < keys.div_ceil(2) => Some(
+                "the source has restarted or was replaced, and has lost most keys. The target keeps them, unless you add --replace",
+            ),
+            Some(_) => None,
+        };
+        if let Some(why) = obstacle {
+            self.is_held = false;
+            return Err(Trouble::Final(why.to_owned()));
+        }
+        for node in target.nodes() {
+            let reply = text_of(target.ask_node(node, &setting(b"yes", mark.as_bytes()))?);
+            let address = target.address(node);
+            reply.map_err(|why| {
+                Trouble::Final(format!(
+                    "{address} must be a Darter that allows CONFIG SET import-mode, but {why}"
+                ))
+            })?;
+            if !self.marked.contains(address) {
+                self.marked.push(address.clone());
+            }
+        }
+        self.replaces = false;
+        self.is_held = true;
+        Ok(())
+    }
+
+    /// Ends the import mode, also on servers that were primaries earlier.
+    pub(super) fn release(&mut self, target: &mut Side, credentials: &Credentials) -> Result<()> {
+        for node in target.nodes() {
+            text_of(target.ask_node(node, &setting(b"no", b""))?)?;
+            self.marked
+                .retain(|address| address != target.address(node));
+        }
+        for address in self.marked.drain(..) {
+            if let Err(why) = Client::connect(&address, credentials)
+                .and_then(|mut client| text_of(client.ask(&setting(b"no", b""))?))
+            {
+                complain(format_args!(
+                    "{why}. If {address} still runs, set import-mode to no there"
+                ));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,73 @@
+//! The import of RDB files, such as the exports of a cluster's nodes.
+
+use super::{Arguments, DIFFERENT};
+use crate::login::Endpoint;
+use crate::place::{PART_SIZE, Place};
+use crate::progress::ProgressLine;
+use crate::upload::{Snapshot, Upload};
+use std::path::Path;
+use std::process::ExitCode;
+
+/// True if a source names a file, which may be missing, and no server.
+pub(super) fn is_file(source: &str) -> bool {
+    let path = Path::new(source);
+    s3::is_url(path) || path.is_file() || source.ends_with(".rdb")
+}
+
+pub(super) fn run(arguments: &Arguments, target: &Endpoint) -> Result<ExitCode, String> {
+    if !arguments.sources.iter().all(|source| is_file(source)) {
+        return Err(
+            "several sources must all be files. Name one server, and the target with --to"
+                .to_owned(),
+        );
+    }
+    if arguments.verify || arguments.rate.is_some() {
+        return Err("--verify and --rate need a server as the source".to_owned());
+    }
+    if arguments
+        .sources
+        .iter()
+        .any(|source| source.ends_with(".dfs"))
+    {
+        return Err("Darter can't read Dragonfly's own format: run SAVE RDB there, or import from the server".to_owned());
+    }
+    let paths = arguments.sources.iter().map(Path::new);
+    let places = paths
+        .clone()
+        .map(|path| Place::of(path, PART_SIZE))
+        .collect::<Result<Vec<_>, _>>()?;
+    let snapshots = paths.zip(&places).map(|(path, place)| Snapshot {
+        disk: place.disk(),
+        path,
+        drops_missing_types: true,
+    });
+    let mut upload = Upload::begin(
+        &target.address,
+        &target.credentials,
+        arguments.replace,
+        None,
+    )?;
+    let mut progress = ProgressLine::new();
+    let mut status = ExitCode::SUCCESS;
+    for snapshot in snapshots.clone() {
+        let path = snapshot.path.display();
+        for what in upload
+            .examine(snapshot, &mut progress)
+            .map_err(|why| format!("{path}: {why}"))?
+        {
+            progress.say(format_args!("{path}: can't bring {what}"));
+            status = ExitCode::from(DIFFERENT);
+        }
+    }
+    for snapshot in snapshots {
+        let path = snapshot.path.display();
+        let keys = upload
+            .send(snapshot, &mut progress)
+            .map_err(|why| format!("{path}: {why}"))?;
+        progress.say(format_args!(
+            "{path}: imported to {}, keys: {keys}",
+            target.address
+        ));
+    }
+    Ok(status)
+}

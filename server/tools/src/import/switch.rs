@@ -1,0 +1,120 @@
+//! The user's request for the switch, and the watch over the source after it.
+
+use super::counters::Counters;
+use super::feed::{Feed, Way};
+use crate::key_list::KeyList;
+use crate::live::Result;
+use crate::live::side::Side;
+use crate::{complain, say};
+use nix::sys::signal::{SigSet, Signal};
+use runtime::clock::Instant;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+pub(super) struct Switch {
+    is_requested: Arc<AtomicBool>,
+}
+
+impl Switch {
+    /// Waits for SIGUSR1 or an empty line in the background. Must be called before any other thread starts.
+    pub(super) fn listen(is_requested: bool) -> Result<Switch, String> {
+        // A background job that reads from its terminal then gets an error, instead of being stopped.
+        (Signal::SIGUSR1 | Signal::SIGTTIN)
+            .thread_block()
+            .map_err(|error| format!("can't handle signals: {error}"))?;
+        let switch = Switch {
+            is_requested: Arc::new(is_requested.into()),
+        };
+        let requests: [fn() -> bool; 2] = [
+            || SigSet::from(Signal::SIGUSR1).wait().is_ok(),
+            || {
+                std::io::stdin()
+                    .lines()
+                    .map_while(Result::ok)
+                    .any(|line| line.trim().is_empty())
+            },
+        ];
+        for wait in requests.into_iter().filter(|_| !is_requested) {
+            let flag = switch.is_requested.clone();
+            std::thread::spawn(move || flag.fetch_or(wait(), Ordering::Relaxed));
+        }
+        Ok(switch)
+    }
+
+    pub(super) fn is_requested(&self) -> bool {
+        self.is_requested.load(Ordering::Relaxed)
+    }
+}
+
+/// Reports the writes that the source gets within `time`. Returns true if there were any. They are not copied, as the target
+/// may have newer ones.
+pub(super) fn report_late_writes(
+    source: &mut Side,
+    feed: &Feed,
+    mut counters: Counters,
+    time: Duration,
+) -> bool {
+    if !counters.are_known && feed.way == Way::Passes {
+        say(
+            "That holds only if the writers were stopped: the source shows nothing by which the tool could see writes",
+        );
+        return false;
+    }
+    if !time.is_zero() {
+        say(format_args!(
+            "Watching the source for later writes, for {} s",
+            time.as_secs()
+        ));
+    }
+    let began = Instant::now();
+    let mut has_writes = false;
+    while began.elapsed() < time {
+        std::thread::sleep(Duration::from_secs(1));
+        match report_new_writes(source, feed, &mut counters) {
+            Ok(has_new) => has_writes |= has_new,
+            Err(trouble) => {
+                complain(format_args!(
+                    "{}. The source is not watched any more",
+                    String::from(trouble)
+                ));
+                break;
+            }
+        }
+    }
+    has_writes
+}
+
+fn report_new_writes(source: &mut Side, feed: &Feed, counters: &mut Counters) -> Result<bool> {
+    let now = counters.read_again(source)?;
+    let commands = now.writes_since(counters);
+    *counters = now;
+    // Keys are also announced when they expire.
+    if counters.are_known && commands.is_empty() {
+        return Ok(false);
+    }
+    feed.catch_up()?;
+    let keys = feed.changes().take(usize::MAX);
+    let mut list = KeyList::default();
+    keys.iter().for_each(|key| {
+        list.add(
+            &key.name,
+            if key.db == super::changes::ANY_DB {
+                0
+            } else {
+                key.db
+            },
+        )
+    });
+    match counters.are_known {
+        true => say(format_args!(
+            "NOT COPIED: the source ran {} after the switch{list}",
+            commands.join(", ").to_uppercase()
+        )),
+        false if keys.is_empty() => return Ok(false),
+        false => say(format_args!(
+            "NOT COPIED: changed or expired on the source after the switch{list}"
+        )),
+    }
+    Ok(true)
+}

@@ -1,0 +1,96 @@
+//! Takes replies apart.
+
+use super::{Result, Trouble};
+use data::resp::value::Value;
+
+/// A server's text, fit for one line of a terminal.
+pub(crate) fn printable(text: &[u8]) -> String {
+    String::from_utf8_lossy(text).replace(char::is_control, " ")
+}
+
+/// The error for a reply of another form than its command has.
+pub(crate) fn unexpected(reply: &Value) -> Trouble {
+    match reply {
+        Value::Error(why)
+            if ["WRONGTYPE", "NOGROUP", "ERR no such key"]
+                .iter()
+                .any(|code| why.starts_with(code.as_bytes())) =>
+        {
+            Trouble::Replaced
+        }
+        Value::Error(why) => Trouble::Final(format!("the server refuses: {}", printable(why))),
+        other => Trouble::Final(format!(
+            "unexpected reply of the server: {:.200}",
+            format!("{other:?}")
+        )),
+    }
+}
+
+pub(crate) fn elements(reply: Value) -> Result<Vec<Value>> {
+    match reply {
+        Value::Array(elements) => Ok(elements),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// The elements of an array of known length.
+pub(crate) fn fixed<const LENGTH: usize>(reply: Value) -> Result<[Value; LENGTH]> {
+    elements(reply)?
+        .try_into()
+        .map_err(|other| unexpected(&Value::Array(other)))
+}
+
+/// The text of a string, a status or a number.
+pub(crate) fn bytes(reply: Value) -> Result<Vec<u8>> {
+    match reply {
+        Value::Bulk(text) | Value::Simple(text) | Value::Verbatim(text) => Ok(text),
+        Value::Integer(number) => Ok(number.to_string().into_bytes()),
+        other => Err(unexpected(&other)),
+    }
+}
+
+pub(crate) fn strings(reply: Value) -> Result<Vec<Vec<u8>>> {
+    elements(reply)?.into_iter().map(bytes).collect()
+}
+
+pub(crate) fn integer(reply: Value) -> Result<i64> {
+    match reply {
+        Value::Integer(number) => Ok(number),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// The value after `name` in a list of names and values.
+fn value<'v>(pairs: &'v [Value], name: &str) -> Option<&'v Value> {
+    let mut pairs = pairs.as_chunks().0.iter();
+    pairs.find_map(|[found, value]| (found.text() == Some(name.as_bytes())).then_some(value))
+}
+
+pub(crate) fn list<'v>(pairs: &'v [Value], name: &str) -> Option<&'v [Value]> {
+    match value(pairs, name)? {
+        Value::Array(elements) => Some(elements),
+        _ => None,
+    }
+}
+
+pub(crate) fn word(pairs: &[Value], name: &str) -> Option<Vec<u8>> {
+    bytes(value(pairs, name)?.clone()).ok()
+}
+
+pub(crate) fn number(pairs: &[Value], name: &str) -> Option<i64> {
+    str::from_utf8(&word(pairs, name)?).ok()?.parse().ok()
+}
+
+/// A field of INFO.
+pub(crate) fn field<'i>(info: &'i str, name: &str) -> Option<&'i str> {
+    info.lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}
+
+/// The lines of INFO that begin with `prefix`: the rest of the name, and the first number, as in `db0:keys=7,..`.
+pub(crate) fn counts<'i>(info: &'i str, prefix: &str) -> impl Iterator<Item = (&'i str, u64)> {
+    info.lines().filter_map(move |line| {
+        let (name, fields) = line.strip_prefix(prefix)?.rsplit_once(':')?;
+        Some((name, fields.split(['=', ',']).nth(1)?.parse().ok()?))
+    })
+}
