@@ -5,7 +5,7 @@ ARG BUILDER=docker.io/library/rust:1-slim-bookworm
 FROM $BUILDER AS build
 # The image takes its shell and libraries from this stage, so they need their security updates.
 RUN export DEBIAN_FRONTEND=noninteractive && apt-get update && apt-get upgrade -y \
-    && apt-get install -y --no-install-recommends binutils make python3 redis-tools tzdata
+    && apt-get install -y --no-install-recommends binutils ca-certificates make python3 redis-tools tzdata
 WORKDIR /source
 COPY . .
 ARG DARTER_COMMIT

@@ -73,15 +73,27 @@ backup:
   schedule: ""
   # The PersistentVolumeClaim for the backups. It is yours, so that it outlasts the release.
   existingClaim: ""
+  # s3://BUCKET/PREFIX, instead of a claim.
+  url: ""
   keep: 7
 
 # Fills a new installation from a backup of any architecture.
 restore:
   existingClaim: ""
-  # The directory of one backup on that volume. By default the newest is used.
+  url: ""
+  # The directory of one backup there. By default the newest is used.
   path: ""
   # Also restores if clients have written keys already.
   replace: false
+
+# The store of backup.url and restore.url.
+s3:
+  # For another store than that of AWS, such as https://minio.example:9000.
+  endpoint: ""
+  region: ""
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or a ServiceAccount of yours that has a role.
+  existingSecret: ""
+  serviceAccountName: ""
 
 # For the Prometheus operator. `labels` are those by which your Prometheus selects the objects.
 serviceMonitor: {enabled: false, interval: 30s, labels: {}}

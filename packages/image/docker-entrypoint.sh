@@ -189,7 +189,7 @@ case ${1:--} in
     -* | *.conf | *.toml) set -- redis-server "$@" ;;
 esac
 case "${1##*/} ${2:-}" in
-    "darter backup" | "darter restore" | "darter check" | "darter cluster" | "darter completions") exec "$@" ;;
+    "darter import" | "darter backup" | "darter restore" | "darter check" | "darter cluster" | "darter completions") exec "$@" ;;
     "darter "* | "redis-server "* | "redis-sentinel "* | "valkey-server "*) ;;
     *) exec "$@" ;;
 esac

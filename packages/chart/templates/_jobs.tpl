@@ -1,20 +1,33 @@
 {{/*
-The `spec` of a Job. Takes `root`, the name of a `script`, its `args`, and a `claim` for /backups. The script is a part of the Job, as the
+The `spec` of a Job. Takes `root`, the name of a `script`, its `args`, and a `claim` for /backups or the `url` of a bucket. The script is a part of the Job, as the
 ConfigMap is that of another revision before an upgrade or a rollback.
 */}}
 {{- define "darter.job" -}}
 {{- $job := . }}
+{{- $s3 := (and .url .root.Values.s3) | default dict }}
 {{- with .root -}}
 template:
   metadata:
     labels: {{- merge (include "darter.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 6 }}
   spec:
     {{- include "darter.pod" . | nindent 4 }}
+    {{- with $s3.serviceAccountName }}
+    serviceAccountName: {{ quote . }}
+    {{- end }}
     restartPolicy: Never
     containers:
       - name: {{ $job.script }}
         {{- include "darter.container" . | nindent 8 }}
           - {name: PODS, value: "{{ include "darter.pods" . }}"}
+          {{- with $s3.endpoint }}
+          - {name: AWS_ENDPOINT_URL_S3, value: {{ quote . }}}
+          {{- end }}
+          {{- with $s3.region }}
+          - {name: AWS_REGION, value: {{ quote . }}}
+          {{- end }}
+        {{- with $s3.existingSecret }}
+        envFrom: [{secretRef: {name: {{ quote . }}}}]
+        {{- end }}
         command:
           - bash
           - -c
@@ -25,7 +38,7 @@ template:
         {{- end }}
         resources:
           requests: {cpu: 100m, memory: 64Mi}
-          {{- if not $job.claim }}
+          {{- if not (or $job.claim $job.url) }}
           limits: {memory: 128Mi}
           {{- else if (.Values.resources.limits).memory }}
           limits: {memory: {{ .Values.resources.limits.memory }}}

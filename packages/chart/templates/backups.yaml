@@ -1,6 +1,7 @@
 {{- with .Values.backup }}
 {{- if .schedule }}
-{{- $args := list "backup" "/backups" "--keep" (.keep | default 7 | int | toString) (ternary "--cluster" "" (eq $.Values.architecture "cluster")) "--from" }}
+{{- $_ := required "backup.schedule needs backup.existingClaim or backup.url" (or .url .existingClaim) }}
+{{- $args := list "backup" (.url | default "/backups") "--keep" (.keep | default 7 | int | toString) (ternary "--cluster" "" (eq $.Values.architecture "cluster")) "--from" }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -12,13 +13,13 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
-      {{- include "darter.job" (dict "root" $ "script" "copy" "args" (compact $args) "claim" (required "backup.schedule needs backup.existingClaim" .existingClaim)) | nindent 6 }}
+      {{- include "darter.job" (dict "root" $ "script" "copy" "args" (compact $args) "claim" .existingClaim "url" .url) | nindent 6 }}
 {{- end }}
 {{- end }}
 {{- with .Values.restore }}
-{{- if .existingClaim }}
-{{- $args := list "restore" (print "/backups/" (.path | default "")) (ternary "--replace" "" (.replace | default false)) "--server" }}
+{{- if or .url .existingClaim }}
+{{- $args := list "restore" (print (.url | default "/backups") "/" (.path | default "")) (ternary "--replace" "" (.replace | default false)) "--server" }}
 ---
-{{ include "darter.hook" (dict "root" $ "name" "restore" "script" "copy" "args" (compact $args) "claim" .existingClaim "hooks" "post-install" "weight" 1 "retries" 0) }}
+{{ include "darter.hook" (dict "root" $ "name" "restore" "script" "copy" "args" (compact $args) "claim" .existingClaim "url" .url "hooks" "post-install" "weight" 1 "retries" 0) }}
 {{- end }}
 {{- end }}
