@@ -56,11 +56,21 @@ fn rows(value: ValueRef<'_>) -> Option<Vec<Row>> {
                 member.element.attributes.to_vec(),
             ]
         })),
-        ValueRef::String(_) | ValueRef::Json(_) | ValueRef::Bloom(_) | ValueRef::Suggestions(_) => {
+        ValueRef::String(string) => rows.push(vec![string.with_bytes(without_cached_count)]),
+        ValueRef::Json(_) | ValueRef::Bloom(_) | ValueRef::Suggestions(_) => {
             rows.push(vec![dump(value, Version::NEWEST, false)])
         }
     }
     Some(rows)
+}
+
+/// PFCOUNT stores its result in the header of a HyperLogLog, and sends no event for that.
+fn without_cached_count(string: &[u8]) -> Vec<u8> {
+    let mut bytes = string.to_vec();
+    if let Some(count) = bytes.get_mut(8..16).filter(|_| string.starts_with(b"HYLL")) {
+        count.fill(0);
+    }
+    bytes
 }
 
 fn stream_rows(stream: &Stream) -> Option<Vec<Row>> {

@@ -59,7 +59,14 @@ fn remove_all(bucket: &Bucket, path: &Path) -> io::Result<()> {
 impl Place {
     pub(super) fn of(path: &Path, part_size: u16) -> Result<Place, String> {
         if !s3::is_url(path) {
-            return Ok(Place::Local);
+            let text = path.to_string_lossy().to_lowercase();
+            return match text.starts_with("s3:") || text.contains("://") {
+                true => Err(format!(
+                    "{} is no folder, and a bucket has the form s3://BUCKET/PREFIX",
+                    path.display()
+                )),
+                false => Ok(Place::Local),
+            };
         }
         Bucket::open(path, usize::from(part_size) << 20)
             .map(Place::Bucket)

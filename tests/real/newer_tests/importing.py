@@ -107,6 +107,8 @@ class Import(subprocess.Popen):
 
     def __init__(self, log: pathlib.Path, source: str, target: Node, *options: object):
         self.log = log
+        # An earlier tool may still write to its file.
+        log.unlink(missing_ok=True)
         with log.open("w") as file:
             command = [DARTER, "import", source, "--to", target.address, "--watch", "0", *map(str, options)]
             super().__init__(command, stdin=subprocess.PIPE, stdout=file, stderr=file)

@@ -36,6 +36,7 @@ class Following(ImportTest):
                     second.send_signal(signal.SIGUSR1)
                     second.expect("The switch waits")
                 self.assertEqual(second.wait(PATIENCE), 0)
+                self.assertNotIn("Another client", second.log.read_text().partition("Ready")[2])
                 self.assert_same(sources, targets)
                 self.assertEqual({node.ask("CONFIG", "GET", "import-mode")[1] for node in targets}, {"no"})
 
@@ -112,6 +113,8 @@ class Following(ImportTest):
         source, target = self.pair([*without("psync", "client"), "--notify-keyspace-events", "EA"])
         running = self.start(source, target)
         running.expect("by keyspace events")
+        run(source, "CONFIG SET notify-keyspace-events E; SET a 0; CONFIG SET notify-keyspace-events EA")
+        until("a pass", lambda: target.ask("DBSIZE"))
         run(source, "SET a 1; CONFIG SET notify-keyspace-events Eg$; HSET unheard a 1")
         self.assertEqual(running.switch(), 0)
         running.expect("by further passes")
@@ -176,20 +179,20 @@ class Values(ImportTest):
     def test_unknown_types_are_named_first_and_stop_nothing(self) -> None:
         source, target = self.pair()
         run(source, "ARSET odd 0 x; SET a 1; VADD v VALUES 2 1 2 a")
-        self.assertRegex(self.assert_import(3, source, target, "--once"), '^Can\'t bring values of the type array: 1 key, "odd"\nCopying')
+        self.assertRegex(self.assert_import(3, source, target, "--once"), 'Can\'t bring values of the type array: 1 key, "odd"\nCopying')
         self.assertEqual(self.assert_import(3, source, target, "--verify"), 'only on the source: "odd"\nDifferences: 1\n')
 
     def test_verify_lists_each_difference(self) -> None:
         source, target = self.pair()
         fill_large(source)
         fill([source], 2)
-        run(source, f"{GROUP.format('stream0')}; PEXPIREAT list1 {LATE}; SADD set 1; HSET hash0 a 1 f1 2")
+        run(source, f"{GROUP.format('stream0')}; PEXPIREAT list1 {LATE}; SADD set 1; HSET hash0 a 1 f1 2; PFADD log a")
         self.assert_import(0, source, target, "--once")
         changes = (
             f"SETRANGE string 1999999 x;LSET list -1 x;SREM set 1;SADD set 2;ZADD zset 0.9991 {999:0400};HPERSIST hash FIELDS 1 7;"
             f"XACK stream g 0-1;HSET hash0 a 2 f1 1;HPEXPIREAT hash1 {LATE} FIELDS 1 a;PEXPIREAT list1 {LATE + 1};XACK stream0 g 1-1;SET set0 1"
         )
-        run(target, f"{changes}; RENAME string0 new")
+        run(target, f"{changes}; RENAME string0 new; PFCOUNT log")
         expected = {f'differs: "{change.split()[1]}"' for change in changes.split(";")} | {'only on the source: "string0"', 'only on the target: "new"'}
         self.assertEqual(set(self.assert_import(3, source, target, "--verify").splitlines()[:-1]), expected)
 
@@ -234,6 +237,22 @@ class Guards(ImportTest):
         nodes = self.nodes(DARTER, 2)
         self.assertIn("database 3", self.assert_tool(1, "import", f"redis://me:se%2Fcr@t@{source.address}", "--to", nodes[0].address))
         self.assertEqual([node.ask("KEYS", "*") for node in (source, target, *nodes)], [["a"], ["own"], [], []])
+
+    def test_a_user_who_cannot_see_the_databases_is_refused(self) -> None:
+        source, target = self.pair()
+        run(source, "SET a 1; ACL SETUSER blind on >p ~* +@read +ping; ACL SETUSER least on >p ~* +@read +@connection +info +function|list")
+        for status, user in ((1, "blind"), (0, "least")):
+            self.assert_tool(status, "import", f"redis://{user}:p@{source.address}", "--to", target.address, "--once")
+        self.assert_same([source], [target])
+
+    def test_a_second_tool_takes_over_and_writes_to_the_target_are_undone(self) -> None:
+        source, target = self.pair()
+        fill([source], 1)
+        first, second = self.start(source, target), self.start(source, target)
+        self.assertEqual(first.wait(PATIENCE), 1)
+        run(target, "SET string0 other; RENAME set0 extra")
+        self.assertEqual(second.switch(), 0)
+        self.assert_same([source], [target])
 
     def test_a_source_that_restarts_empty_does_not_empty_the_target(self) -> None:
         source, target = self.pair()

@@ -1,5 +1,5 @@
 //! The right to overwrite a target. An import deletes all keys that its source lacks, so it takes only an empty target, or one
-//! that it has marked with `import-from` before: with the source's address, and a checksum of its run IDs.
+//! that it has marked with `import-from` before: with the source's address, a checksum of its run IDs, and the time.
 
 use crate::client::{Address, Client, Credentials, text_of};
 use crate::complain;
@@ -9,12 +9,19 @@ use crate::live::reply::{printable, strings};
 use crate::live::side::Side;
 use crate::live::{Result, Trouble};
 use persistence::rdb::crc64::crc64;
+use runtime::clock::{Instant, unix_now};
+use std::time::Duration;
+
+/// Least time between two looks at the mark.
+const CHECKS: Duration = Duration::from_millis(100);
 
 pub(super) struct Claim {
     source: String,
     /// True until the user's `--replace` is used up.
     replaces: bool,
-    is_held: bool,
+    /// The value of `import-from`, while the target belongs to this tool.
+    mark: Option<String>,
+    checked: Instant,
     /// The servers that it has put into import mode.
     marked: Vec<Address>,
 }
@@ -50,16 +57,6 @@ fn stored_mark(target: &mut Side) -> Result<Option<String>> {
     Ok(None)
 }
 
-/// Fails if the user or another tool has ended the import. Clients may use the target since.
-pub(super) fn check(target: &mut Side) -> Result<()> {
-    match stored_mark(target)? {
-        Some(_) => Ok(()),
-        None => Err(Trouble::Final(
-            "import-mode was turned off on the target, which now needs --replace".to_owned(),
-        )),
-    }
-}
-
 /// Fails if the target can't hold keys in database `db`.
 pub(super) fn check_database(target: &mut Side, db: u32) -> Result<()> {
     match target.has_database(0, db)? {
@@ -75,13 +72,14 @@ impl Claim {
         Claim {
             source: format!("{source} "),
             replaces,
-            is_held: false,
+            mark: None,
+            checked: Instant::now(),
             marked: Vec::new(),
         }
     }
 
     pub(super) fn is_held(&self) -> bool {
-        self.is_held
+        self.mark.is_some()
     }
 
     /// Checks that nothing of value is overwritten, and puts the target into import mode.
@@ -89,11 +87,12 @@ impl Claim {
         for db in source.databases()?.keys() {
             check_database(target, *db)?;
         }
-        let mark = format!(
-            "{}{:x}",
+        let origin = format!(
+            "{}{:x} ",
             self.source,
             crc64(0, source.run_ids().concat().as_bytes())
         );
+        let mark = format!("{origin}{}", unix_now().0);
         let keys = target.count_keys()?;
         let has_data = keys > 0
             || Definitions::read(target, &mut Losses::default())? != Definitions::default();
@@ -104,13 +103,17 @@ impl Claim {
             None => Some(
                 "the target has data, and no unfinished import from this source. --replace overwrites it, and deletes all that the source lacks",
             ),
-            Some(former) if former != mark && source.count_keys()? < keys.div_ceil(2) => Some(
-                "the source has restarted or was replaced, and has lost most keys. The target keeps them, unless you add --replace",
-            ),
+            Some(former)
+                if !former.starts_with(&origin) && source.count_keys()? < keys.div_ceil(2) =>
+            {
+                Some(
+                    "the source has restarted or was replaced, and has lost most keys. The target keeps them, unless you add --replace",
+                )
+            }
             Some(_) => None,
         };
         if let Some(why) = obstacle {
-            self.is_held = false;
+            self.mark = None;
             return Err(Trouble::Final(why.to_owned()));
         }
         for node in target.nodes() {
@@ -126,8 +129,24 @@ impl Claim {
             }
         }
         self.replaces = false;
-        self.is_held = true;
+        self.mark = Some(mark);
         Ok(())
+    }
+
+    /// Fails if the user has ended the import, or another tool has taken it over. Clients may use the target since.
+    pub(super) fn check(&mut self, target: &mut Side) -> Result<()> {
+        if self.checked.elapsed() < CHECKS {
+            return Ok(());
+        }
+        self.checked = Instant::now();
+        if stored_mark(target)? == self.mark {
+            return Ok(());
+        }
+        self.mark = None;
+        Err(Trouble::Final(
+            "another import has taken over the target, or import-mode was turned off there"
+                .to_owned(),
+        ))
     }
 
     /// Ends the import mode, also on servers that were primaries earlier.

@@ -108,6 +108,25 @@ impl Counters {
             .collect()
     }
 
+    /// The number of all writes of keys.
+    pub(super) fn key_writes(&self) -> u64 {
+        let writes = self.commands.iter().filter(|(name, command)| {
+            command.writes && !name.starts_with("function") && !name.contains("ft.")
+        });
+        writes.fold(0, |sum, (_, command)| sum.wrapping_add(command.calls))
+    }
+
+    /// True if CONFIG SET has run since `earlier`. Events may have been off for a while.
+    pub(super) fn was_configured_since(&self, earlier: &Counters) -> bool {
+        let calls = |counters: &Counters| {
+            counters
+                .commands
+                .get("config|set")
+                .map(|command| command.calls)
+        };
+        calls(self) != calls(earlier)
+    }
+
     /// True if CONFIG RESETSTAT has run since `earlier`, which hides any write.
     pub(super) fn were_reset_since(&self, earlier: &Counters) -> bool {
         earlier.commands.iter().any(|(name, old)| {

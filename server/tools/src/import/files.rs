@@ -11,7 +11,10 @@ use std::process::ExitCode;
 /// True if a source names a file, which may be missing, and no server.
 pub(super) fn is_file(source: &str) -> bool {
     let path = Path::new(source);
-    s3::is_url(path) || path.is_file() || source.ends_with(".rdb")
+    s3::is_url(path)
+        || path.is_file()
+        || path.is_dir() && source.contains('/')
+        || source.ends_with(".rdb")
 }
 
 pub(super) fn run(arguments: &Arguments, target: &Endpoint) -> Result<ExitCode, String> {
@@ -51,6 +54,15 @@ pub(super) fn run(arguments: &Arguments, target: &Endpoint) -> Result<ExitCode, 
     let mut status = ExitCode::SUCCESS;
     for snapshot in snapshots.clone() {
         let path = snapshot.path.display();
+        if snapshot
+            .disk
+            .list(snapshot.path)
+            .is_ok_and(|entries| !entries.is_empty())
+        {
+            return Err(format!(
+                "{path} is a folder: name its RDB files, or use `darter restore --server`"
+            ));
+        }
         for what in upload
             .examine(snapshot, &mut progress)
             .map_err(|why| format!("{path}: {why}"))?

@@ -199,12 +199,24 @@ impl Import<'_> {
         let [mut source, mut target] = connect(&self.source, &self.target, self.arguments.rate)?;
         source.check_roles()?;
         target.check_roles()?;
+        let is_first = !self.claim.is_held();
         self.claim.take(&mut source, &mut target)?;
+        if is_first {
+            say(
+                "The target is in import mode until the switch, also if this tool is stopped. Writes of its other clients are undone",
+            );
+        }
         if self.needs_survey {
             copier::survey(&mut source, &mut self.losses)?;
             self.needs_survey = false;
         }
-        let mut session = Session::begin(source, target, &self.switch, &mut self.losses)?;
+        let mut session = Session::begin(
+            source,
+            target,
+            &self.switch,
+            &mut self.claim,
+            &mut self.losses,
+        )?;
         let counters = session.follow_until_switch()?;
         let (mut source, mut target, feed) = session.end();
         let keys = target.count_keys()?;

@@ -4,7 +4,7 @@
 //! was changed by a command that the counters show.
 
 use super::changes::ANY_DB;
-use super::claim;
+use super::claim::{self, Claim};
 use super::comparison::missing;
 use super::copier::{Copier, REST};
 use super::counters::{Counters, changes_any_key, has_no_event};
@@ -32,6 +32,7 @@ pub(super) struct Session<'s> {
     copier: Copier<'s>,
     feed: Feed,
     switch: &'s Switch,
+    claim: &'s mut Claim,
     /// True in a round that began after the user's request.
     is_switching: bool,
     progress: ProgressLine,
@@ -41,6 +42,8 @@ pub(super) struct Session<'s> {
     definitions: Option<Definitions>,
     /// The counters at the start of this round.
     counters: Counters,
+    /// The writes that the target had got from others at the last review.
+    foreign_writes: Option<u64>,
     last_pass: Option<Work>,
     /// The expected time of a pass that compares. That takes about twice as long as a copy, and four times as long as a snapshot.
     pass_time: Duration,
@@ -68,6 +71,7 @@ impl<'s> Session<'s> {
         mut source: Side,
         target: Side,
         switch: &'s Switch,
+        claim: &'s mut Claim,
         losses: &'s mut Losses,
     ) -> Result<Self> {
         let feed = Feed::open(&mut source)?;
@@ -76,6 +80,8 @@ impl<'s> Session<'s> {
             copier: Copier::new(source, target, losses),
             feed,
             switch,
+            claim,
+            foreign_writes: None,
             is_switching: false,
             progress: ProgressLine::new(),
             databases: OrderedSet::new(),
@@ -212,6 +218,7 @@ impl<'s> Session<'s> {
                 Way::Stream | Way::Tracking => false,
                 Way::Events => {
                     has_run(has_no_event)
+                        || self.counters.was_configured_since(&pass.counters)
                         || self.counters.evictions != pass.counters.evictions
                             && !changes.hears_evictions
                 }
@@ -297,6 +304,7 @@ impl<'s> Session<'s> {
 
     /// Copies a batch of the keys that the feed has named.
     fn copy_announced(&mut self) -> Result<()> {
+        self.claim.check(&mut self.copier.target)?;
         let heard = self.feed.heard_until()?;
         let oldest = match (self.feed.way, &self.last_pass) {
             (Way::Passes, pass) => pass
@@ -344,7 +352,20 @@ impl<'s> Session<'s> {
             side.check_roles()?;
             side.check_layout()?;
         }
-        claim::check(target)?;
+        self.claim.check(target)?;
+        let foreign = Counters::default()
+            .read_again(target)?
+            .key_writes()
+            .wrapping_sub(target.writes);
+        if self
+            .foreign_writes
+            .replace(foreign)
+            .is_some_and(|before| before != foreign)
+        {
+            self.progress
+                .say("Another client has written to the target, so all keys are compared again");
+            self.feed.changes().needs_pass = true;
+        }
         let definitions = Definitions::read(source, losses)?;
         if self.definitions.as_ref() != Some(&definitions) {
             definitions.replace(
@@ -395,6 +416,7 @@ impl<'s> Session<'s> {
         if !is_news || self.switch.is_requested() && writes.is_empty() {
             return;
         }
+        self.switch.offer();
         self.progress.say(match self.is_switching {
             true => format!("The switch waits, as the source still runs {}: stop those writers", writes.join(", ").to_uppercase()),
             false => format!(

@@ -8,12 +8,15 @@ use crate::live::side::Side;
 use crate::{complain, say};
 use nix::sys::signal::{SigSet, Signal};
 use runtime::clock::Instant;
+use std::io::{IsTerminal, stdin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 pub(super) struct Switch {
     is_requested: Arc<AtomicBool>,
+    /// True once the user was asked.
+    is_offered: Arc<AtomicBool>,
 }
 
 impl Switch {
@@ -25,21 +28,36 @@ impl Switch {
             .map_err(|error| format!("can't handle signals: {error}"))?;
         let switch = Switch {
             is_requested: Arc::new(is_requested.into()),
+            is_offered: Arc::default(),
         };
-        let requests: [fn() -> bool; 2] = [
-            || SigSet::from(Signal::SIGUSR1).wait().is_ok(),
-            || {
-                std::io::stdin()
+        if !is_requested {
+            let is_offered = switch.is_offered.clone();
+            // People also press Enter to see whether a program is alive.
+            let is_piped = !stdin().is_terminal();
+            let counts = move || is_piped || is_offered.load(Ordering::Relaxed);
+            switch.request_after(|| SigSet::from(Signal::SIGUSR1).wait().is_ok());
+            switch.request_after(move || {
+                stdin()
                     .lines()
                     .map_while(Result::ok)
-                    .any(|line| line.trim().is_empty())
-            },
-        ];
-        for wait in requests.into_iter().filter(|_| !is_requested) {
-            let flag = switch.is_requested.clone();
-            std::thread::spawn(move || flag.fetch_or(wait(), Ordering::Relaxed));
+                    .any(|line| line.trim().is_empty() && counts())
+            });
         }
         Ok(switch)
+    }
+
+    fn request_after(&self, wait: impl FnOnce() -> bool + Send + 'static) {
+        let is_requested = self.is_requested.clone();
+        std::thread::spawn(move || {
+            if wait() {
+                say("Switching");
+                is_requested.store(true, Ordering::Relaxed);
+            }
+        });
+    }
+
+    pub(super) fn offer(&self) {
+        self.is_offered.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn is_requested(&self) -> bool {

@@ -18,6 +18,10 @@ pub(crate) fn unexpected(reply: &Value) -> Trouble {
         {
             Trouble::Replaced
         }
+        Value::Error(why) if why.starts_with(b"NOPERM") => Trouble::Final(format!(
+            "the users on both sides need `~* +@read`: {}",
+            printable(why)
+        )),
         Value::Error(why) => Trouble::Final(format!("the server refuses: {}", printable(why))),
         other => Trouble::Final(format!(
             "unexpected reply of the server: {:.200}",

@@ -47,6 +47,8 @@ pub(crate) struct Side {
     /// The limit of keys a second, and the time until which it is used up.
     rate: Option<NonZeroU32>,
     busy_until: Instant,
+    /// Number of calls of [`Side::write`].
+    pub(crate) writes: u64,
     pub(crate) is_dragonfly: bool,
     /// True if it has PEXPIRETIME. Otherwise expiries are only known to within the delay of a reply.
     pub(crate) has_exact_expiries: bool,
@@ -111,6 +113,7 @@ impl Side {
             layout,
             awaited: VecDeque::new(),
             unsent: 0,
+            writes: 0,
             rate: None,
             busy_until: Instant::now(),
             is_dragonfly: field(&info, "dragonfly_version").is_some(),
@@ -234,14 +237,19 @@ impl Side {
     }
 
     pub(crate) fn has_database(&mut self, node: usize, db: u32) -> Result<bool> {
-        let is_selected = self
-            .ask_node(node, &[b"SELECT", db.to_string().as_bytes()])?
-            .text()
-            .is_some();
-        if is_selected {
-            self.nodes[node].db = db;
+        match self.ask_node(node, &[b"SELECT", db.to_string().as_bytes()])? {
+            Value::Error(why) if why.starts_with(b"NOPERM") && !self.layout.is_cluster() => {
+                Err(Trouble::Final(format!(
+                    "{} may have further databases: allow this user INFO and SELECT",
+                    self.address(node)
+                )))
+            }
+            Value::Error(_) => Ok(false),
+            _ => {
+                self.nodes[node].db = db;
+                Ok(true)
+            }
         }
-        Ok(is_selected)
     }
 
     pub(crate) fn limit_rate(&mut self, rate: Option<NonZeroU32>) {
@@ -292,6 +300,7 @@ impl Side {
     pub(crate) fn write(&mut self, key: &Key, words: &[&[u8]]) -> Result<()> {
         let node = self.owner(&key.name);
         self.queue(node, key.db, words, Purpose::Write(key.clone()));
+        self.writes += 1;
         if self.nodes[node].output.len() >= FLUSH_BYTES {
             self.flush()?;
         }
