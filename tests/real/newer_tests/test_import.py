@@ -262,6 +262,10 @@ class Guards(ImportTest):
         source.start()
         running.expect("has lost most keys")
         self.assertEqual((running.wait(PATIENCE), target.ask("DBSIZE")), (1, 6))
+        run(source, "SET a 1; ACL SETUSER default -info")
+        self.start(source, target, "--replace").kill()
+        source.ask("FLUSHALL")
+        self.assertIn("has lost most keys", self.assert_import(1, source, target))
 
     def test_a_full_target_evicts_nothing_and_the_import_can_go_on(self) -> None:
         source, target = self.pair([])

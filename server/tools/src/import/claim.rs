@@ -93,6 +93,8 @@ impl Claim {
             crc64(0, source.run_ids().concat().as_bytes())
         );
         let mark = format!("{origin}{}", unix_now().0);
+        // Dragonfly has none, so it may always have restarted.
+        let has_run_ids = !source.run_ids().is_empty();
         let keys = target.count_keys()?;
         let has_data = keys > 0
             || Definitions::read(target, &mut Losses::default())? != Definitions::default();
@@ -104,10 +106,11 @@ impl Claim {
                 "the target has data, and no unfinished import from this source. --replace overwrites it, and deletes all that the source lacks",
             ),
             Some(former)
-                if !former.starts_with(&origin) && source.count_keys()? < keys.div_ceil(2) =>
+                if !(has_run_ids && former.starts_with(&origin))
+                    && source.count_keys()? < keys.div_ceil(2) =>
             {
                 Some(
-                    "the source has restarted or was replaced, and has lost most keys. The target keeps them, unless you add --replace",
+                    "the source has lost most keys, perhaps in a restart. The target keeps them, unless you add --replace",
                 )
             }
             Some(_) => None,

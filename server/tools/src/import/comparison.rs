@@ -11,6 +11,7 @@ use crate::live::scan::Scanner;
 use crate::live::side::Side;
 use crate::live::{Key, Result, Trouble};
 use crate::progress::ProgressLine;
+use engine::search::schema::Definition;
 use engine::time::UnixMillis;
 use persistence::rdb::comparison::are_equal;
 use std::process::ExitCode;
@@ -198,11 +199,12 @@ fn differing_definitions(
         .keys()
         .chain(other.libraries.keys())
         .filter(|name| one.libraries.get(*name) != other.libraries.get(*name));
-    let indexes = one
-        .indexes
-        .iter()
-        .chain(&other.indexes)
-        .filter(|index| !one.indexes.contains(index) || !other.indexes.contains(index));
+    let [ones, others] =
+        [&one, &other].map(|side| Vec::from_iter(side.indexes.iter().map(shown_words)));
+    let indexes = one.indexes.iter().chain(&other.indexes).filter(|index| {
+        let words = shown_words(index);
+        !ones.contains(&words) || !others.contains(&words)
+    });
     Ok(libraries
         .map(|name| format!("differs: the library {}", printable(name)))
         .chain(indexes.map(|index| format!("differs: the index {}", printable(&index.name))))
@@ -213,4 +215,15 @@ fn differing_definitions(
                 .map(|line| format!("not compared: {line}")),
         )
         .collect())
+}
+
+/// The words that create an index, without the value of EF_RUNTIME, which only some servers show.
+fn shown_words(index: &Definition) -> Vec<Vec<u8>> {
+    let mut words = Vec::new();
+    for command in index.commands() {
+        words.extend(command.as_args().iter().map(<[u8]>::to_vec));
+    }
+    let mut is_value = false;
+    words.retain(|word| !std::mem::replace(&mut is_value, word == b"EF_RUNTIME"));
+    words
 }
