@@ -527,7 +527,7 @@ mod tests {
                 "'prot \"1\"'",
                 "Bad directive or wrong number of arguments: 'prot', did you mean 'port'?",
             ),
-            (&["--port=1"], "'port=1'", "did you mean 'port'?"),
+            (&["--prot=1"], "'prot \"1\"'", "did you mean 'port'?"),
             (
                 &["--rename-command", "a"],
                 "'rename-command \"a\"'",

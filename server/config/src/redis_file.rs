@@ -7,7 +7,14 @@ use data::resp::words;
 /// The lines of a file. They end in LF, or in CR if there is no LF before the last one.
 pub fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     let inner = text.trim_ascii();
-    let end = if inner.contains(&b'\r') && !inner.contains(&b'\n') {
+    // A single line may have a CR within quotes.
+    let is_line = |end: usize| inner.starts_with(b"#") || words::split(&inner[..end]).is_ok();
+    let end = if inner
+        .iter()
+        .position(|byte| *byte == b'\r')
+        .is_some_and(is_line)
+        && !inner.contains(&b'\n')
+    {
         b'\r'
     } else {
         b'\n'
@@ -48,6 +55,20 @@ fn directive(line: &[u8], number: usize, origin: &Origin) -> Result<Option<Direc
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cr_ends_lines_unless_it_is_quoted() {
+        for (text, count) in [
+            ("# it's\ra 1\rb 2\r", 2),
+            ("a 1\rb 2\n", 2),
+            ("a \"1\r2\"\n", 1),
+        ] {
+            let read: Vec<bool> = directives(text.as_bytes(), Origin::Stdin)
+                .map(|line| line.is_ok())
+                .collect();
+            assert_eq!(read, vec![true; count], "{text:?}");
+        }
+    }
 
     #[test]
     fn comments_and_blank_lines_only_count_as_lines() {
