@@ -345,7 +345,7 @@ impl Connection {
         let bound = self.next_bound(limits);
         let mut caller = Caller::speaking(self.protocol)
             .from_connection(self.origin())
-            .importing(self.options.is_import_source)
+            .importing(self.options.is_import_source())
             .of_plain_port(self.forwarding.takes_part());
         caller.no_touch = self.options.no_touch();
         caller.tracks = self.tracked.as_ref().is_some_and(|own| own.remembers());

@@ -12,6 +12,17 @@ pub enum ReplyMode {
     Off,
 }
 
+bitflags::bitflags! {
+    /// Declarations of Valkey's clients.
+    #[derive(Clone, Copy, Debug, Default)]
+    pub struct Capabilities: u8 {
+        /// CLIENT CAPA redirect: a replica refers the client to its primary.
+        const REDIRECT = 1;
+        /// CLIENT IMPORT-SOURCE: the client sees keys that have expired.
+        const IMPORT_SOURCE = 1 << 1;
+    }
+}
+
 /// Names and modes of a client.
 #[derive(Clone, Debug, Default)]
 pub struct ClientOptions {
@@ -27,10 +38,8 @@ pub struct ClientOptions {
     pub no_touch: bool,
     /// Set by CLIENT NO-EVICT: the client is exempt from `maxmemory-clients`.
     pub no_evict: bool,
-    /// Set by CLIENT IMPORT-SOURCE: the client sees keys that have expired.
-    pub is_import_source: bool,
-    /// Set by CLIENT CAPA redirect: a replica refers the client to its primary.
-    pub follows_redirects: bool,
+    /// What the client has declared about itself.
+    pub capabilities: Capabilities,
     /// Size in bytes of the arguments of the last CLIENT INFO or CLIENT LIST, which report it as `argv-mem`.
     pub argument_bytes: u32,
 }
@@ -40,6 +49,18 @@ impl ClientOptions {
     #[inline]
     pub fn name(&self) -> &[u8] {
         &self.name
+    }
+
+    /// True after CLIENT CAPA redirect.
+    #[inline]
+    pub fn follows_redirects(&self) -> bool {
+        self.capabilities.contains(Capabilities::REDIRECT)
+    }
+
+    /// True after CLIENT IMPORT-SOURCE ON.
+    #[inline]
+    pub fn is_import_source(&self) -> bool {
+        self.capabilities.contains(Capabilities::IMPORT_SOURCE)
     }
 
     /// Sets the name.
@@ -106,7 +127,7 @@ impl ClientOptions {
             lib_name: std::mem::take(&mut self.lib_name),
             lib_version: std::mem::take(&mut self.lib_version),
             argument_bytes: self.argument_bytes,
-            follows_redirects: self.follows_redirects,
+            capabilities: self.capabilities & Capabilities::REDIRECT,
             ..ClientOptions::default()
         };
     }

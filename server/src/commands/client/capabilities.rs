@@ -8,6 +8,7 @@ use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::mode::{ON_OR_OFF, on_or_off};
+use engine::session::client::options::Capabilities;
 use engine::session::client::{LOCAL, row};
 
 pub(super) const CAPA: Command = row(
@@ -26,7 +27,9 @@ pub(super) const CAPA: Command = row(
 
 /// Unknown capabilities are accepted: they announce what a client could handle, and demand nothing.
 fn capa(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    call.connection.options.follows_redirects |= (2..args.len()).any(|at| args.is(at, "redirect"));
+    if (2..args.len()).any(|at| args.is(at, "redirect")) {
+        call.connection.options.capabilities |= Capabilities::REDIRECT;
+    }
     call.connection.update_gates();
     reply.ok();
     Ok(Answered::Now)
@@ -50,7 +53,10 @@ fn import_source(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'
     if !call.core.context.settings.memory.import_mode && !args.is(2, "off") {
         return Err(CommandError::new("ERR Server is not in import mode"));
     }
-    call.connection.options.is_import_source = on_or_off(args)?;
+    call.connection
+        .options
+        .capabilities
+        .set(Capabilities::IMPORT_SOURCE, on_or_off(args)?);
     reply.ok();
     Ok(Answered::Now)
 }

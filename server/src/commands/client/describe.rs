@@ -139,7 +139,7 @@ fn add_newer_fields(client: &Connection, line: &mut Line) {
         sent,
         commands,
     } = client.socket.traffic;
-    let capa = if client.options.follows_redirects {
+    let capa = if client.options.follows_redirects() {
         "r"
     } else {
         ""

@@ -31,7 +31,7 @@ fn holds(condition: &Condition, client: &Connection, now: SteadyMillis) -> bool 
             wanted.chars().all(|flag| flags.contains(flag))
         }
         Condition::Database(db) => *db == i64::from(client.db.0),
-        Condition::FollowsRedirects => options.follows_redirects,
+        Condition::FollowsRedirects => options.follows_redirects(),
         Condition::Age(seconds) => now.since(socket.since).as_secs() >= *seconds,
         Condition::Idle(seconds) => client.idle(now).as_secs() >= *seconds,
     }

@@ -96,7 +96,7 @@ fn set_mode(
     reply: &mut ReplyWriter<'_>,
     change: fn(&mut ClientCluster),
 ) -> Done {
-    if !call.connection.options.follows_redirects {
+    if !call.connection.options.follows_redirects() {
         require_cluster(call)?;
     }
     change(&mut call.connection.cluster);

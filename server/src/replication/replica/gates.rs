@@ -25,7 +25,7 @@ pub(crate) const STALE_DATA: Gate = Gate {
 
 /// Refers a client with CLIENT CAPA redirect to the primary, except for reads after READONLY.
 pub(crate) const REDIRECT: Gate = Gate {
-    when: When::Client(|client| client.options.follows_redirects),
+    when: When::Client(|client| client.options.follows_redirects()),
     check: |candidate| {
         let following = &candidate.core.context.process.replication.following;
         let needs_primary = candidate.has_any(Flags::WRITE)
