@@ -80,7 +80,7 @@ impl Facts {
     }
 }
 
-/// What has to be done until the next measurement.
+/// Instructions for compaction, writers and eviction. They apply until resident memory is measured again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
     /// True if a round begins.
@@ -108,7 +108,7 @@ struct Round {
     is_disturbed: bool,
 }
 
-/// The memory of earlier measurements. Sizes are in bytes.
+/// State kept between measurements of resident memory. Sizes are in bytes.
 #[derive(Debug, Default)]
 pub struct Residency {
     /// Size on top of which the slack lies: the limit, or the data if that is larger. It falls no faster than resident memory, so

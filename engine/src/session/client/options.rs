@@ -38,7 +38,7 @@ pub struct ClientOptions {
     pub no_touch: bool,
     /// Set by CLIENT NO-EVICT: the client is exempt from `maxmemory-clients`.
     pub no_evict: bool,
-    /// What the client has declared about itself.
+    /// Flags set by CLIENT CAPA and CLIENT IMPORT-SOURCE.
     pub capabilities: Capabilities,
     /// Size in bytes of the arguments of the last CLIENT INFO or CLIENT LIST, which report it as `argv-mem`.
     pub argument_bytes: u32,

@@ -12,7 +12,7 @@ use persistence::rdb::crc64::crc64;
 use runtime::clock::{Instant, unix_now};
 use std::time::Duration;
 
-/// Least time between two looks at the mark.
+/// Least time between two reads of the target's `import-from`.
 const CHECKS: Duration = Duration::from_millis(100);
 
 pub(super) struct Claim {

@@ -26,7 +26,7 @@ pub(super) struct Comparison<'c> {
 }
 
 impl Comparison<'_> {
-    /// Those of the keys that differ.
+    /// Returns the keys whose value or expiry differs between the source and the target.
     pub(super) fn differing(&mut self, keys: Vec<Key>) -> Result<Vec<Key>> {
         let sorted = dump::sort_by_size(self.source, keys)?;
         let mut differing = Vec::new();
@@ -103,7 +103,7 @@ impl Comparison<'_> {
     }
 }
 
-/// Those of the keys, which are all of one database, that a side lacks.
+/// Returns the keys that do not exist on `side`. All `keys` must be of one database.
 pub(super) fn missing(side: &mut Side, keys: Vec<Key>) -> Result<Vec<Key>> {
     if lacks_database(side, &keys)? {
         return Ok(keys);

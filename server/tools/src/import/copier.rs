@@ -49,7 +49,7 @@ pub(super) fn survey(source: &mut Side, losses: &mut Losses) -> Result<()> {
     let mut scanner = Scanner::begin(source)?;
     while let Some(keys) = scanner.next(source)? {
         source.pace(keys.len());
-        // These types have formats that Darter reads, and others.
+        // For these keys only DUMP shows whether Darter can read their format.
         let mut doubtful = Vec::new();
         for (name, key) in dump::types(source, &keys)?.into_iter().zip(keys) {
             match Kind::named(&name) {
@@ -62,12 +62,7 @@ pub(super) fn survey(source: &mut Side, losses: &mut Losses) -> Result<()> {
             }
         }
         let sorted = dump::sort_by_size(source, doubtful)?;
-        for batch in sorted
-            .batches
-            .iter()
-            .map(Vec::as_slice)
-            .chain(sorted.large.chunks(1))
-        {
+        for batch in sorted.all_batches() {
             dump::request(source, batch)?;
             for key in batch {
                 if let Dump::Unreadable(what) = dump::receive(source)? {
@@ -91,7 +86,7 @@ impl<'c> Copier<'c> {
         }
     }
 
-    /// Those of the keys that differ.
+    /// Returns the keys whose value or expiry differs between the source and the target.
     pub(super) fn differing(&mut self, keys: Vec<Key>) -> Result<Vec<Key>> {
         Comparison {
             source: &mut self.source,

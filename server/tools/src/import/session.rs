@@ -59,7 +59,7 @@ struct Work {
     took: Duration,
 }
 
-/// The last line about the state.
+/// The last message about the switch, kept so that it is not repeated.
 struct Told {
     at: Instant,
     was_switching: bool,

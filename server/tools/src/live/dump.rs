@@ -21,6 +21,16 @@ pub(crate) struct Sorted {
     pub(crate) large: Vec<Key>,
 }
 
+impl Sorted {
+    /// The batches, and then each large key as a batch of its own.
+    pub(crate) fn all_batches(&self) -> impl Iterator<Item = &[Key]> {
+        self.batches
+            .iter()
+            .map(Vec::as_slice)
+            .chain(self.large.chunks(1))
+    }
+}
+
 pub(crate) enum Dump {
     Missing,
     /// The server refuses it, or Darter does not know its format. Names the kind of such values.

@@ -7,7 +7,7 @@ use cluster::slots::Slot;
 use data::ordered::ColdSort;
 use data::resp::value::Value;
 
-const SLOTS: usize = 16384;
+const SLOTS: usize = Slot::COUNT as usize;
 
 #[derive(PartialEq, Eq)]
 pub(super) struct Layout {

@@ -21,12 +21,13 @@ struct Cursor {
 
 impl Scanner {
     pub(crate) fn begin(side: &mut Side) -> Result<Scanner> {
+        let sizes = side.databases()?;
         Ok(Scanner {
             db: 0,
-            later_databases: Vec::from_iter(side.databases()?.keys().copied()).into_iter(),
+            later_databases: Vec::from_iter(sizes.keys().copied()).into_iter(),
             cursors: Vec::new(),
             listed: 0,
-            expected: side.count_keys()?,
+            expected: sizes.values().copied().fold(0, u64::saturating_add),
         })
     }
 

@@ -89,12 +89,7 @@ fn copy_keys(
     while let Some(mut keys) = scanner.next(side)? {
         keys.retain(|key| seen.insert(hashers.each_ref().map(|hasher| hasher.hash_one(key))));
         let sorted = dump::sort_by_size(side, keys)?;
-        for batch in sorted
-            .batches
-            .iter()
-            .map(Vec::as_slice)
-            .chain(sorted.large.chunks(1))
-        {
+        for batch in sorted.all_batches() {
             dump::request(side, batch)?;
             for key @ Key { name, .. } in batch {
                 if std::mem::replace(&mut db, key.db) != key.db {
