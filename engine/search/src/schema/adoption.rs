@@ -118,10 +118,10 @@ impl Adoption {
 /// True if the commands for aliases and synonyms turn one definition into the other. No command
 /// removes a synonym.
 fn can_become(old: &Definition, new: &Definition) -> bool {
-    let keeps_synonyms = old.synonyms.iter().all(|(word, groups)| {
-        let later = new.synonyms.get(word);
-        later.is_some_and(|later| later.starts_with(groups))
-    });
+    let keeps_synonyms = old
+        .synonyms
+        .iter()
+        .all(|(word, groups)| new.synonyms.groups_of(word).starts_with(&groups));
     let schema = |definition: &Definition| Definition {
         aliases: Default::default(),
         synonyms: Default::default(),

@@ -209,10 +209,7 @@ impl<'a> Change<'a> {
                 .ok_or("Alias does not exist")?,
             (Action::Synonyms { group, words }, Some(mut index)) => {
                 for word in words.iter() {
-                    let groups = index.definition.synonyms.entry(folded(word)).or_default();
-                    if groups.iter().all(|it| it != group) {
-                        groups.push(group.to_vec());
-                    }
+                    index.definition.synonyms.add(group, &folded(word));
                 }
                 catalog.put(index);
             }

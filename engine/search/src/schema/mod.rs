@@ -5,17 +5,21 @@ mod catalog;
 mod change;
 mod field;
 pub mod stored;
+mod synonyms;
 mod syntax;
 mod version;
+mod word_lists;
 
-use data::ordered::{OrderedMap, OrderedSet};
+use data::ordered::OrderedSet;
 use data::value::Type;
 
 pub use adoption::Adoption;
 pub use catalog::{Catalog, Index, Serial};
 pub use change::{Change, Origin, Verb};
 pub(crate) use field::*;
+pub use synonyms::Synonyms;
 pub use version::Version;
+pub use word_lists::{WordList, WordLists};
 
 use crate::text::{Language, is_default_stop_word};
 
@@ -57,8 +61,8 @@ pub struct Definition {
     pub(crate) payload_field: Option<Vec<u8>>,
     /// None for the default list.
     pub(crate) stop_words: Option<OrderedSet<Vec<u8>>>,
-    /// The groups of each word.
-    pub synonyms: OrderedMap<Vec<u8>, Vec<Vec<u8>>>,
+    /// The groups of FT.SYNUPDATE.
+    pub synonyms: Synonyms,
     pub(crate) hints: OrderedSet<Hint>,
     /// Fields are only ever appended, so their numbers stay valid for a running query.
     pub(crate) fields: Vec<Field>,

@@ -128,9 +128,9 @@ impl Writer {
     }
 
     /// Writes a count and names. An optional name has the same form.
-    fn names<'a>(&mut self, names: impl ExactSizeIterator<Item = &'a Vec<u8>>) {
+    fn names(&mut self, names: impl ExactSizeIterator<Item = impl AsRef<[u8]>>) {
         self.numbers([names.len()]);
-        names.for_each(|name| self.name(name));
+        names.for_each(|name| self.name(name.as_ref()));
     }
 
     fn index(&mut self, index: &Definition) {
@@ -151,8 +151,8 @@ impl Writer {
             self.numbers([words.len()]);
             self.items.extend(words.iter().cloned().map(Item::Text));
         }
-        self.numbers(Some(index.synonyms.len()).filter(|it| *it > 0));
-        for (word, groups) in &index.synonyms {
+        self.numbers(Some(index.synonyms.iter().len()).filter(|it| *it > 0));
+        for (word, groups) in index.synonyms.iter() {
             self.name(word);
             self.names(groups.iter());
         }
@@ -326,7 +326,12 @@ impl Reader<'_> {
             index.stop_words = Some(self.list(Self::text)?);
         }
         if flags & HAS_SYNONYMS != 0 {
-            index.synonyms = self.list(|it| Some((it.name()?, it.list(Self::name)?)))?;
+            for _ in 0..self.number()? {
+                let word = self.name()?;
+                for _ in 0..self.number()? {
+                    index.synonyms.add(&self.name()?, &word);
+                }
+            }
         }
         index.lifetime_ms = Some(self.number()?).filter(|_| flags & IS_TEMPORARY != 0);
         index.aliases = self.list(Self::name)?;

@@ -241,7 +241,7 @@ impl Definition {
                 .iter()
                 .map(|alias| OwnedArgs::from_iter([b"FT.ALIASUPDATE", &alias[..], &self.name])),
         );
-        for (word, groups) in &self.synonyms {
+        for (word, groups) in self.synonyms.iter() {
             commands.extend(
                 groups.iter().map(|group| {
                     OwnedArgs::from_iter([b"FT.SYNUPDATE", &self.name[..], group, word])

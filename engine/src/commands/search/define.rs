@@ -162,7 +162,7 @@ pub(super) const SYNUPDATE: Command = defining!(
     Arity::AtLeast(4),
     GROWS,
     docs(
-        "O(1)",
+        "O(log N) for each word",
         "Adds words to a group of synonyms",
         &[INDEX, text("group"), text("word").multiple()]
     )

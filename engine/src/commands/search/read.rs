@@ -302,8 +302,8 @@ fn explain_lines(
 
 fn synonyms(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let index = plan(Request::Info, context, args)?.index;
-    reply.map(index.definition.synonyms.len());
-    for (word, groups) in &index.definition.synonyms {
+    reply.map(index.definition.synonyms.iter().len());
+    for (word, groups) in index.definition.synonyms.iter() {
         reply.bulk(word);
         reply.array(groups.len());
         groups.iter().for_each(|group| reply.bulk(group));

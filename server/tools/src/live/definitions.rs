@@ -61,7 +61,10 @@ impl Definitions {
                         losses,
                     );
                     for [term, groups] in synonyms.as_chunks().0.iter().cloned() {
-                        index.synonyms.insert(bytes(term)?, strings(groups)?);
+                        let term = bytes(term)?;
+                        for group in strings(groups)? {
+                            index.synonyms.add(&group, &term);
+                        }
                     }
                     all.indexes.push(index);
                 }

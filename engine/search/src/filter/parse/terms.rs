@@ -169,14 +169,7 @@ impl<'a> Parser<'a> {
                 let stem = self.reading.language.stem(&word);
                 others.extend([[&[STEM_MARK], &*stem].concat(), stem.to_vec()]);
             }
-            if let Some(groups) = synonyms.get(&word) {
-                others.extend(
-                    synonyms
-                        .iter()
-                        .filter(|it| it.1.iter().any(|group| groups.contains(group)))
-                        .map(|it| it.0.clone()),
-                );
-            }
+            others.extend(synonyms.of_word(&word).into_iter().map(Vec::from));
         }
         others.retain(|it| *it != word);
         self.terms(self.text_scope(), [word].into_iter().chain(others))

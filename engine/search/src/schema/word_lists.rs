@@ -1,0 +1,81 @@
+//! Named sets of words: the dictionaries of FT.DICTADD, and the groups of synonyms.
+//!
+//! Each change of a catalog begins with a clone, and ends with a comparison. So clones share their
+//! nodes, and a change without an effect copies none: equal roots then end the comparison at once.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
+
+/// A set of words in byte order. A clone takes constant time.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct WordList(RedBlackTreeSetSync<Box<[u8]>>);
+
+impl WordList {
+    /// True if it has exactly this word.
+    pub fn contains(&self, word: &[u8]) -> bool {
+        self.0.contains(word)
+    }
+
+    /// The first word that is not below `start`.
+    pub fn first_from(&self, start: &[u8]) -> Option<&[u8]> {
+        let range = (Bound::Included(start), Bound::Unbounded);
+        self.0.range::<[u8], _>(range).next().map(|word| &**word)
+    }
+
+    /// All words.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        self.0.iter().map(|word| &**word)
+    }
+}
+
+/// Lists of words by their names. No list is empty.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct WordLists {
+    /// Comes first, so that the comparison after a change need not walk the lists.
+    word_count: usize,
+    lists: RedBlackTreeMapSync<Arc<[u8]>, WordList>,
+}
+
+impl WordLists {
+    /// True if there is no list.
+    pub fn is_empty(&self) -> bool {
+        self.lists.is_empty()
+    }
+
+    /// The sum of the lengths of all lists.
+    pub fn word_count(&self) -> usize {
+        self.word_count
+    }
+
+    /// The list with this name.
+    pub fn get(&self, name: &[u8]) -> Option<&WordList> {
+        self.lists.get(name)
+    }
+
+    /// All lists with their names.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&[u8], &WordList)> {
+        self.lists.iter().map(|(name, list)| (&**name, list))
+    }
+
+    pub(super) fn contains(&self, name: &[u8], word: &[u8]) -> bool {
+        self.get(name).is_some_and(|list| list.contains(word))
+    }
+
+    /// Adds a word to a list, which it creates if necessary. Returns true if the word is new there.
+    pub fn insert(&mut self, name: &[u8], word: &[u8]) -> bool {
+        if self.contains(name, word) {
+            return false;
+        }
+        match self.lists.get_mut(name) {
+            Some(list) => list.0.insert_mut(word.into()),
+            None => {
+                let list = WordList(RedBlackTreeSetSync::from_iter([word.into()]));
+                self.lists.insert_mut(name.into(), list);
+            }
+        }
+        self.word_count += 1;
+        true
+    }
+}
