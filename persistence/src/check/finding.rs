@@ -168,7 +168,11 @@ fn of_snapshot(fault: &LoadFault) -> &'static str {
              server with rdbchecksum no loads it as it is."
         }
         LoadFault::Databases(_) => "Load it with a higher `databases` setting.",
-        LoadFault::Library(_) | LoadFault::Indexes(_) => {
+        LoadFault::Indexes(_) => {
+            "Copy its keys with `darter import`, and create the indexes again. Or drop them on the server that wrote it, and \
+             save a new snapshot."
+        }
+        LoadFault::Library(_) => {
             "Delete the library on the server that wrote it, and save a new snapshot."
         }
         LoadFault::Module(_) => "Only a server with that module can load it.",
@@ -225,6 +229,7 @@ fn snapshot_line(fault: &LoadFault, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             "the checksum is {expected:016x}, but that of the content is {found:016x}"
         ),
         LoadFault::Module(name) => write!(f, "a value of the module {name}, which Darter lacks"),
+        LoadFault::Indexes(why) => write!(f, "search indexes that can't be read ({why})"),
         fault => write!(f, "{fault}"),
     }
 }

@@ -24,7 +24,7 @@ pub enum LoadFault {
     Module(String),
     /// A function library can't be created, for this reason.
     Library(String),
-    /// The search indexes can't be added, for this reason.
+    /// The search indexes can't be read or added, for this reason.
     Indexes(String),
     /// A key occurs twice in this database.
     DuplicateKey(String, u32),
@@ -60,7 +60,10 @@ impl fmt::Display for LoadFault {
                 f,
                 "The RDB file contains module data I can't load: no matching module type '{name}'"
             ),
-            LoadFault::Indexes(why) => write!(f, "Failed creating the search indexes: {why}"),
+            LoadFault::Indexes(why) => write!(
+                f,
+                "Failed creating the search indexes: {why}. `darter import` copies the keys without them"
+            ),
             LoadFault::Library(why) => write!(f, "Failed creating the functions library: {why}"),
             LoadFault::DuplicateKey(key, db) => {
                 write!(f, "RDB has duplicated key '{key}' in DB {db}")

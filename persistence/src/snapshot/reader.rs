@@ -22,6 +22,7 @@ use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::payload::seal;
 use crate::rdb::reader::Reader;
 use crate::rdb::skip::{skip, skip_array, skip_module};
+use crate::rdb::values::module::indexes::{self, Content};
 use crate::rdb::values::{module, parts, stream_tail};
 use crate::rdb::writer::Writer;
 use crate::rdb::{Fault, FaultKind};
@@ -240,7 +241,7 @@ impl<R: Read> SnapshotReader<R> {
         Ok(reader)
     }
 
-    /// Reports arrays and the values of unknown modules as dropped, instead of refusing the file.
+    /// Reports arrays, the values of unknown modules and unreadable search indexes as dropped, instead of refusing the file.
     pub fn drop_missing_types(&mut self) {
         self.drops_missing_types = true;
     }
@@ -502,13 +503,7 @@ impl RecordContext<'_> {
             }
             opcode::IDLE => self.attributes.usage = Some(RawUsage::Idle(reader.number()?)),
             opcode::FREQ => self.attributes.usage = Some(RawUsage::Frequency(reader.byte()?)),
-            opcode::MODULE_AUX => {
-                let (id, fields) = (reader.number()?, reader.clone());
-                skip_module(reader)?;
-                return Ok(
-                    module::indexes::read(id, fields).map_or_else(Parsed::Dropped, Parsed::Indexes)
-                );
-            }
+            opcode::MODULE_AUX => return self.module_record(reader),
             opcode::SLOT_IMPORT if self.version.is_valkey() => {
                 reader.skip_string()?;
                 (0..reader.number()?.saturating_mul(2))
@@ -528,6 +523,23 @@ impl RecordContext<'_> {
             code => return self.vendor_record(code, reader),
         }
         Ok(Parsed::Skipped)
+    }
+
+    /// Parses the data of a module that belongs to no key.
+    fn module_record(&self, reader: &mut Reader<'_>) -> Result<Parsed, LoadFault> {
+        let id = reader.number()?;
+        let fields = reader.clone();
+        skip_module(reader)?;
+        Ok(match indexes::read(id, fields) {
+            Ok(Content::Indexes(all)) => Parsed::Indexes(all),
+            Ok(Content::Foreign(name)) => {
+                Parsed::Dropped(format!("settings or indexes of the module type '{name}'"))
+            }
+            Err(why) if self.drops_missing_types => {
+                Parsed::Dropped(format!("search indexes that can't be read ({})", why.0))
+            }
+            Err(why) => return Err(LoadFault::Indexes(why.0)),
+        })
     }
 
     /// Parses a key, or a record whose number has different meanings for different servers.

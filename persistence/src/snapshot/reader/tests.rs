@@ -348,3 +348,29 @@ proptest! {
         let _ = load(&file, &mut shard());
     }
 }
+
+/// A file with only a record of search indexes.
+fn index_file(encoding: u8, fields: &[u8]) -> Vec<u8> {
+    let start = &b"REDIS0012\xf7\x81\x7e\xdf\xe2\x9d\xd7\xb1\xd0"[..];
+    [start, &[encoding, 2, 1], fields, b"\0\xff", &[0; 8]].concat()
+}
+
+#[test]
+fn unreadable_indexes_are_dropped_only_on_request() {
+    for (encoding, count) in [(23, 1), (99, 1), (99, 0)] {
+        let file = index_file(encoding, &[2, count, 5, 2, b'i', 0]);
+        let fault = reader(&file).unwrap().next_record().unwrap_err();
+        assert!(fault.to_string().contains("darter import"), "{fault}");
+        let mut lenient = reader(&file).unwrap();
+        lenient.drop_missing_types();
+        assert!(matches!(lenient.next_record(), Ok(Record::Dropped(..))));
+        assert!(matches!(lenient.next_record(), Ok(Record::End)));
+    }
+}
+
+#[test]
+fn a_record_without_indexes_may_have_any_encoding() {
+    let file = index_file(99, &[2, 0]);
+    let mut reader = reader(&file).unwrap();
+    assert!(matches!(reader.next_record(), Ok(Record::Indexes(all)) if all.is_empty()));
+}

@@ -4,6 +4,7 @@
 //! record  247 | id of `ft_index0` | field: 1, for "before the keys" | field .. | 0
 //! ```
 
+use engine::search::Error;
 use engine::search::schema::Definition;
 use engine::search::schema::stored::{self, Item};
 
@@ -14,6 +15,9 @@ const TYPE: u64 = 0x7edf_e29d_d7b1_d000;
 /// The dictionaries of FT.SPELLCHECK. Redis writes this record even if it has none.
 const DICTIONARIES: u64 = 0xb1c7_6dca_97b4_d000;
 const BEFORE_KEYS: u64 = 1;
+/// Kinds of fields that we read, but never write.
+const SIGNED: u64 = 1;
+const FLOAT: u64 = 3;
 
 /// Writes nothing without an index, as a Redis without the module would refuse the file.
 pub(crate) fn write(definitions: &[Definition], writer: &mut Writer<'_>) {
@@ -34,26 +38,39 @@ pub(crate) fn write(definitions: &[Definition], writer: &mut Writer<'_>) {
     writer.number(END);
 }
 
-/// Reads what follows the `id` of a module's record, which is known to be complete. Errors: a
-/// description of what is lost with the record.
-pub(crate) fn read(id: u64, mut reader: Reader<'_>) -> Result<Vec<Definition>, String> {
-    let items = std::iter::from_fn(|| {
-        Some(match reader.number().ok()? {
-            // Early versions mark signed numbers with 1.
-            1 | NUMBER => Item::Number(reader.number().ok()?),
-            DOUBLE => Item::Double(f64::from_le_bytes(reader.array().ok()?)),
-            STRING => Item::Text(reader.string().ok()?.into_owned()),
-            _ => return None,
-        })
-    });
-    let mut items = items.skip(1).peekable();
-    match (id & !ENCODING, items.peek()) {
-        (TYPE | DICTIONARIES, None | Some(Item::Number(0))) => Ok(Vec::new()),
-        (TYPE, _) => stored::read(id & ENCODING, &Vec::from_iter(items))
-            .map_err(|why| format!("search indexes that can't be read ({})", why.0)),
-        _ => Err(format!(
-            "settings or indexes of the module type '{}'",
-            name(id)
-        )),
+/// The content of a module's record.
+pub(crate) enum Content {
+    Indexes(Vec<Definition>),
+    /// The record is of another module, whose type has this name.
+    Foreign(String),
+}
+
+/// Reads what follows the `id` of a module's record, which is known to be complete. Errors: the
+/// reason why a record of search can't be read.
+pub(crate) fn read(id: u64, mut reader: Reader<'_>) -> Result<Content, Error> {
+    let record_type = id & !ENCODING;
+    if ![TYPE, DICTIONARIES].contains(&record_type) {
+        return Ok(Content::Foreign(name(id)));
     }
+    let items = Vec::from_iter(std::iter::from_fn(|| read_item(&mut reader)).skip(1));
+    // An unknown encoding need not begin with the count, but any index has a name.
+    let has_names = items.iter().any(|item| matches!(item, Item::Text(_)));
+    if !has_names && matches!(items.first(), None | Some(Item::Number(0))) {
+        Ok(Content::Indexes(Vec::new()))
+    } else if record_type == TYPE {
+        stored::read(id & ENCODING, &items).map(Content::Indexes)
+    } else {
+        Ok(Content::Foreign(name(id)))
+    }
+}
+
+/// None at the end of the record.
+fn read_item(reader: &mut Reader<'_>) -> Option<Item> {
+    Some(match reader.number().ok()? {
+        SIGNED | NUMBER => Item::Number(reader.number().ok()?),
+        FLOAT => Item::Double(f32::from_le_bytes(reader.array().ok()?).into()),
+        DOUBLE => Item::Double(f64::from_le_bytes(reader.array().ok()?)),
+        STRING => Item::Text(reader.string().ok()?.into_owned()),
+        _ => return None,
+    })
 }
