@@ -50,6 +50,11 @@ pub fn answer_of(request: Request, reply: &[u8], owners: u64) -> Answer {
     answer.unwrap_or_else(|| Answer::Error("ERR A primary has sent a malformed reply".to_owned()))
 }
 
+/// The number of words that a change of a dictionary adds or deletes, from the reply to its [`Request::Check`].
+pub fn changed_words(reply: &[u8]) -> Option<i64> {
+    array_elements(reply).into_iter().find_map(integer)
+}
+
 fn surveyed(words: &[&[u8]], owners: u64) -> Option<Answer> {
     let owners = owners.to_string();
     let mut versions = Vec::new();

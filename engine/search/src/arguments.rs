@@ -29,6 +29,12 @@ impl<'a> Arguments<'a> {
         self.rest
     }
 
+    pub(crate) fn take_rest(&mut self) -> Args<'a> {
+        let rest = self.rest;
+        self.rest = rest.skip(rest.len());
+        rest
+    }
+
     pub(crate) fn word(&mut self) -> Result<&'a [u8]> {
         let word = self
             .peek()

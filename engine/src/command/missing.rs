@@ -7,10 +7,7 @@ const FEATURES: [(&str, &str); 10] = [
         "@array arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop \
          arring arscan arseek arset",
     ),
-    (
-        "spelling corrections",
-        "ft.spellcheck ft.dictadd ft.dictdel ft.dictdump",
-    ),
+    ("spelling corrections", "ft.spellcheck"),
     (
         "the documents of RediSearch 1",
         "ft.add ft.safeadd ft.del ft.get ft.mget ft.synadd",

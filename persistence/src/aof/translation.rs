@@ -138,6 +138,11 @@ impl Script {
                         .flat_map(|it| it.commands())
                         .for_each(|it| encode(&it.as_args(), &mut self.bytes));
                 }
+                Record::Dictionaries(all) => {
+                    for command in all.commands() {
+                        encode(&command.as_args(), &mut self.bytes);
+                    }
+                }
                 Record::Key(key) => self.key(&key, &mut ahead)?,
                 Record::End => {
                     if let Some(version) = definitions {

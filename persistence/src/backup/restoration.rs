@@ -218,6 +218,7 @@ impl Restoration<'_> {
                     Record::Aux(..)
                     | Record::Function(_)
                     | Record::Indexes(_)
+                    | Record::Dictionaries(_)
                     | Record::Dropped(..),
                 ) => {}
                 _ => return Ok(None),

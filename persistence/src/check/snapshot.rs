@@ -83,6 +83,7 @@ impl Inspector<'_> {
                     };
                     facts.dropped.extend(all.iter().filter_map(lacks));
                 }
+                Record::Dictionaries(_) => {}
                 Record::Function(_) => facts.functions += 1,
                 Record::Dropped(what, _) => _ = facts.dropped.insert(what),
                 Record::End => break,

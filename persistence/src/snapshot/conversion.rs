@@ -139,6 +139,15 @@ impl Conversion<'_> {
                         key: None,
                     })
                 }),
+                Record::Dictionaries(all) if self.target.has_search => {
+                    values::module::indexes::write_dictionaries(&all, &mut writer)
+                }
+                Record::Dictionaries(all) => all.iter().for_each(|(name, _)| {
+                    (self.lose)(Loss {
+                        what: &format!("the dictionary `{}`", name.escape_ascii()),
+                        key: None,
+                    })
+                }),
                 Record::Function(source) => self.library(&source, &mut writer),
                 Record::Key(key) => {
                     if db.replace(key.db) != Some(key.db) {

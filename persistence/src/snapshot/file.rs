@@ -125,6 +125,7 @@ mod tests {
             aux: vec![("redis-bits", "64".to_owned())],
             functions: Vec::new(),
             indexes: Vec::new(),
+            dictionaries: Default::default(),
             databases: Vec::new(),
         };
         let mut file = SnapshotFile::create(disk, target, &header)?;

@@ -3,7 +3,7 @@
 use crate::rdb::format::{Version, opcode};
 use crate::rdb::values::module;
 use crate::rdb::writer::Writer;
-use engine::search::schema::Definition;
+use engine::search::schema::{Definition, WordLists};
 
 /// Number of keys in a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub struct Header {
     pub functions: Vec<Vec<u8>>,
     /// Definitions of the search indexes.
     pub indexes: Vec<Definition>,
+    /// The dictionaries of FT.DICTADD.
+    pub dictionaries: WordLists,
     /// Sizes of the databases that are not empty.
     pub databases: Vec<DatabaseSize>,
 }
@@ -39,6 +41,7 @@ impl Header {
             aux: Vec::new(),
             functions: Vec::new(),
             indexes: Vec::new(),
+            dictionaries: WordLists::default(),
             databases: Vec::new(),
         }
     }
@@ -53,6 +56,7 @@ impl Header {
             writer.string(text.as_bytes());
         }
         module::indexes::write(&self.indexes, &mut writer);
+        module::indexes::write_dictionaries(&self.dictionaries, &mut writer);
         for library in &self.functions {
             writer.raw(&[opcode::FUNCTION]);
             writer.string(library);

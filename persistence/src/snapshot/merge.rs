@@ -3,7 +3,7 @@
 use engine::ordered::{ColdSort, OrderedMap};
 use std::io::{self, Read, Write};
 
-use engine::search::schema::Definition;
+use engine::search::schema::{Definition, WordLists};
 use engine::time::UnixMillis;
 
 use super::LoadFault;
@@ -24,6 +24,8 @@ pub struct Merge<W> {
     /// The sources of the function libraries, by their first lines, which have their names.
     libraries: OrderedMap<Vec<u8>, Vec<u8>>,
     indexes: OrderedMap<Vec<u8>, Definition>,
+    /// The words of all snapshots, which are written as one record at the end.
+    dictionaries: WordLists,
     left_out: Vec<String>,
 }
 
@@ -46,6 +48,7 @@ impl<W: Write> Merge<W> {
             version,
             libraries: OrderedMap::new(),
             indexes: OrderedMap::new(),
+            dictionaries: WordLists::default(),
             left_out: Vec::new(),
         })
     }
@@ -67,6 +70,7 @@ impl<W: Write> Merge<W> {
                 Record::Key(_) | Record::Aux(..) => {}
                 Record::Dropped(what, _) => self.left_out.push(what),
                 Record::Indexes(all) => self.indexes(all, &mut bytes),
+                Record::Dictionaries(all) => self.dictionaries.merge(&all),
                 Record::Function(source) => self.library(source, &mut bytes),
                 Record::End => return Ok(self.out.append(&bytes)?),
             }
@@ -177,6 +181,10 @@ impl<W: Write> Merge<W> {
 
     /// Ends the snapshot. Returns a description of each thing that it could not take.
     pub fn finish(mut self) -> io::Result<Vec<String>> {
+        let mut bytes = Vec::new();
+        let mut writer = Writer::new(&mut bytes, self.version, true);
+        values::module::indexes::write_dictionaries(&self.dictionaries, &mut writer);
+        self.out.append(&bytes)?;
         self.out.finish()?;
         self.left_out.cold_sort();
         self.left_out.dedup();

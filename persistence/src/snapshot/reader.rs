@@ -6,7 +6,7 @@
 use crate::rdb::payload::layout_of;
 use crate::rdb::values::hash_template::{REFERRING, Templates};
 use crate::rdb::values::{self, Maker};
-use engine::search::schema::Definition;
+use engine::search::schema::{Definition, WordLists};
 use engine::value::Value;
 use std::borrow::Cow;
 use std::io::Read;
@@ -152,6 +152,8 @@ pub enum Record<'a> {
     Function(Vec<u8>),
     /// Definitions of search indexes.
     Indexes(Vec<Definition>),
+    /// The dictionaries of FT.DICTADD.
+    Dictionaries(WordLists),
     /// A key with its value.
     Key(RawKey<'a>),
     /// Description of a record that has no effect here. Its loss must be reported. After [`SnapshotReader::drop_missing_types`] it
@@ -166,6 +168,7 @@ enum Parsed {
     Aux(Vec<u8>, Vec<u8>),
     Function(Vec<u8>),
     Indexes(Vec<Definition>),
+    Dictionaries(WordLists),
     /// A record without a result for the caller: an attribute of the following keys, or a hint.
     Skipped,
     Dropped(String),
@@ -316,6 +319,7 @@ impl<R: Read> SnapshotReader<R> {
                 Parsed::Aux(name, text) => return Ok(Record::Aux(name, text)),
                 Parsed::Function(source) => return Ok(Record::Function(source)),
                 Parsed::Indexes(all) => return Ok(Record::Indexes(all)),
+                Parsed::Dictionaries(all) => return Ok(Record::Dictionaries(all)),
                 Parsed::End => {
                     self.check_end()?;
                     self.source.finish()?;
@@ -532,6 +536,7 @@ impl RecordContext<'_> {
         skip_module(reader)?;
         Ok(match indexes::read(id, fields) {
             Ok(Content::Indexes(all)) => Parsed::Indexes(all),
+            Ok(Content::Dictionaries(all)) => Parsed::Dictionaries(all),
             Ok(Content::Foreign(name)) => {
                 Parsed::Dropped(format!("settings or indexes of the module type '{name}'"))
             }

@@ -215,6 +215,10 @@ fn snapshot_header(
         Content::Nothing => Vec::new(),
         Content::Everything | Content::Functions => context.process.scripting.libraries.sources(),
     };
+    let dictionaries = match job.form.content {
+        Content::Everything => transfer.cut().catalog.dictionaries().clone(),
+        Content::Nothing | Content::Functions => schema::WordLists::default(),
+    };
     Header {
         version: transfer.cut().version(job.version(&context.settings)),
         aux,
@@ -226,6 +230,7 @@ fn snapshot_header(
             .filter(|_| job.form.content == Content::Everything)
             .map(|it| it.definition.clone())
             .collect(),
+        dictionaries,
         databases: transfer.cut().databases(),
     }
 }

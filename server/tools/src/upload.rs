@@ -264,7 +264,10 @@ impl<'a> Upload<'a> {
                     }
                 }
                 Record::End => break,
-                Record::Aux(..) | Record::Function(_) | Record::Indexes(_) => {}
+                Record::Aux(..)
+                | Record::Function(_)
+                | Record::Indexes(_)
+                | Record::Dictionaries(_) => {}
             }
             progress.show("reading", reader.offset(), size);
         }
@@ -309,7 +312,8 @@ impl<'a> Upload<'a> {
                         .only_slots
                         .is_some_and(|slots| !slots.contains(Slot::of(&key.key))) => {}
                 // All slots share these, so the older ones of a backup would set the other slots back.
-                Record::Indexes(_) | Record::Function(_) if self.only_slots.is_some() => {}
+                Record::Indexes(_) | Record::Dictionaries(_) | Record::Function(_)
+                    if self.only_slots.is_some() => {}
                 Record::Key(key) => {
                     self.select(key.db)?;
                     let expiry = key.expiry.map_or(0, |it| it.0.max(1)).to_string();
@@ -322,6 +326,7 @@ impl<'a> Upload<'a> {
                     keys += 1;
                 }
                 Record::Indexes(all) => all.iter().try_for_each(|it| self.define(it))?,
+                Record::Dictionaries(all) => self.add_words(&all)?,
                 Record::Function(source) if self.replaces => {
                     self.on_all(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])?;
                 }
@@ -364,6 +369,19 @@ impl<'a> Upload<'a> {
             .commands()
             .iter()
             .try_for_each(|it| text_of(client.ask(&Vec::from_iter(it.as_args().iter()))?).map(drop))
+    }
+
+    /// Adds the words of dictionaries. In a cluster any node passes them on to the others.
+    fn add_words(&mut self, all: &engine::search::schema::WordLists) -> Result<(), String> {
+        let Some(Receiver { client, .. }) = self.receivers.values_mut().next() else {
+            return Ok(());
+        };
+        for command in all.commands() {
+            if let Value::Error(why) = client.ask(&Vec::from_iter(command.as_args().iter()))? {
+                return Err(format!("FT.DICTADD is refused: {}", why.escape_ascii()));
+            }
+        }
+        Ok(())
     }
 
     fn on_all(&mut self, words: &[&[u8]]) -> Result<(), String> {

@@ -19,6 +19,7 @@ const WHOLE_STATE: &[&str] = &[
     "keys", "client|list", "client|kill", "acl|list", "acl|users", "pubsub|channels", "ft._list", "config|rewrite",
     // A change of an index copies the catalog, which has at most 10,000.
     "ft.dropindex", "ft.drop", "ft.aliasadd", "ft.aliasupdate", "ft.aliasdel", "ft.synupdate",
+    "ft.dictadd", "ft.dictdel",
     // These remove it.
     "flushall", "flushdb", "script|flush",
 ];

@@ -1,7 +1,8 @@
 //! A node that has missed changes takes all definitions of another node at once.
 //!
 //! ```text
-//!   dump  version | encoding | item ..        the items of `stored`: n and a number, d and the bits of a double, s and a string
+//!   dump  version | encoding | item .. | if there is a dictionary: "dictionaries" | item ..
+//!   item  as in `stored`: n and a number, d and the bits of a double, or s and a string
 //! ```
 //!
 //! Invariant: adoption deletes no document, and rebuilds only indexes whose schema differs.
@@ -10,10 +11,12 @@ use data::ordered::OrderedMap;
 use data::resp::args::{Args, OwnedArgs};
 
 use super::stored::{self, Item};
-use super::{Catalog, Definition, Index, Version};
+use super::{Catalog, Definition, Index, Version, WordLists};
 use crate::error::Result;
 
 const MALFORMED: &str = "ERR A node has sent malformed definitions";
+/// Precedes the dictionaries in a dump. It is no item, so a release without dictionaries refuses that dump.
+const DICTIONARIES: &[u8] = b"dictionaries";
 
 /// The result of [`Catalog::adopt`].
 pub struct Adoption {
@@ -33,12 +36,10 @@ impl Catalog {
         let mut words = OwnedArgs::new();
         words.push(self.version().to_string().as_bytes());
         words.push(encoding.to_string().as_bytes());
-        for item in items {
-            words.push(&match item {
-                Item::Number(number) => format!("n{number}").into_bytes(),
-                Item::Double(number) => format!("d{}", number.to_bits()).into_bytes(),
-                Item::Text(text) => [b"s", &text[..]].concat(),
-            });
+        push_items(items, &mut words);
+        if !self.dictionaries.is_empty() {
+            words.push(DICTIONARIES);
+            push_items(stored::write_dictionaries(&self.dictionaries), &mut words);
         }
         words
     }
@@ -50,12 +51,17 @@ impl Catalog {
     pub fn adopt(&self, dump: &Args<'_>) -> Result<Adoption> {
         let version = dump.get(0).and_then(Version::parse).ok_or(MALFORMED)?;
         let encoding = dump.get(1).and_then(number).ok_or(MALFORMED)?;
-        let items: Option<Vec<Item>> = dump.skip(2).iter().map(item).collect();
-        let wanted = stored::read(encoding, &items.ok_or(MALFORMED)?)?;
+        let mut words = dump.skip(2).iter();
+        let index_items = parse_items(words.by_ref().take_while(|word| *word != DICTIONARIES))?;
+        let wanted = stored::read(encoding, &index_items)?;
+        let dictionaries = match &parse_items(words)?[..] {
+            [] => WordLists::default(),
+            items => stored::read_dictionaries(stored::DICTIONARY_ENCODING, items)?,
+        };
 
         let mut adoption = Adoption {
             catalog: self.clone(),
-            commands: Vec::new(),
+            commands: dictionaries.commands_from(&self.dictionaries),
             dropped: Vec::new(),
         };
         // Names and aliases are freed first, as another index may get them.
@@ -66,6 +72,7 @@ impl Catalog {
         for definition in &wanted {
             adoption.add_missing(definition)?;
         }
+        adoption.catalog.dictionaries = dictionaries;
         adoption.catalog.set_version(version);
         Ok(adoption)
     }
@@ -128,6 +135,21 @@ fn can_become(old: &Definition, new: &Definition) -> bool {
         ..definition.clone()
     };
     keeps_synonyms && schema(old) == schema(new)
+}
+
+fn push_items(items: Vec<Item>, words: &mut OwnedArgs) {
+    for item in items {
+        words.push(&match item {
+            Item::Number(number) => format!("n{number}").into_bytes(),
+            Item::Double(number) => format!("d{}", number.to_bits()).into_bytes(),
+            Item::Text(text) => [b"s", &text[..]].concat(),
+        });
+    }
+}
+
+fn parse_items<'a>(words: impl Iterator<Item = &'a [u8]>) -> Result<Vec<Item>> {
+    let items: Option<_> = words.map(item).collect();
+    Ok(items.ok_or(MALFORMED)?)
 }
 
 fn number(word: &[u8]) -> Option<u64> {

@@ -8,7 +8,7 @@ use data::value::json::path::Path;
 
 use super::change::drop_digest;
 use super::version::digest;
-use super::{Definition, Version};
+use super::{Definition, Version, WordList, WordLists};
 use crate::error::{Result, error, shown};
 use crate::expression::{Expression, Syntax};
 
@@ -82,7 +82,7 @@ impl Index {
     }
 }
 
-/// All indexes. Catalogs that have seen the same changes give them the same serials.
+/// All indexes and dictionaries. Catalogs that have seen the same changes have the same serials.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
     indexes: OrderedMap<Serial, Arc<Index>>,
@@ -93,12 +93,13 @@ pub struct Catalog {
     lengths: OrderedSet<usize>,
     /// The indexes with a lifetime.
     temporary: OrderedSet<Serial>,
+    pub(super) dictionaries: WordLists,
     last: Serial,
     version: Version,
 }
 
 impl Catalog {
-    /// True if there is no index.
+    /// True if there is no index. There may be dictionaries.
     pub fn is_empty(&self) -> bool {
         self.indexes.is_empty()
     }
@@ -108,6 +109,16 @@ impl Catalog {
         self.temporary
             .iter()
             .filter_map(|serial| self.indexes.get(serial))
+    }
+
+    /// The dictionary of FT.DICTADD with this name. It ends with its last word.
+    pub fn dictionary(&self, name: &[u8]) -> Option<WordList> {
+        self.dictionaries.get(name).cloned()
+    }
+
+    /// All dictionaries.
+    pub fn dictionaries(&self) -> &WordLists {
+        &self.dictionaries
     }
 
     /// The version of the definitions.
@@ -128,6 +139,40 @@ impl Catalog {
             version: self.version.flushed(),
             ..Catalog::default()
         }
+    }
+
+    /// The same definitions under new serials, for a database that has other keys now.
+    #[must_use]
+    pub fn rebuilt(&self) -> Catalog {
+        let mut catalog = self.flushed();
+        for index in self.all() {
+            catalog
+                .create(index.definition.clone(), true)
+                .expect("it was in a catalog before");
+        }
+        catalog.dictionaries = self.dictionaries.clone();
+        catalog.version = self.version;
+        catalog
+    }
+
+    /// The catalog that also has the indexes and dictionaries of a snapshot. If it has no others, it
+    /// gets the snapshot's version.
+    ///
+    /// # Errors
+    /// There would be too many indexes.
+    pub fn with_loaded(&self, loaded: &Arc<Catalog>) -> Result<Arc<Catalog>> {
+        if self.is_empty() && self.dictionaries.is_empty() {
+            return Ok(loaded.clone());
+        }
+        let mut catalog = self.clone();
+        for index in loaded.all() {
+            catalog.restore(&index.definition)?;
+        }
+        catalog.restore_dictionaries(&loaded.dictionaries);
+        if catalog.is_like(loaded) {
+            catalog.version = loaded.version;
+        }
+        Ok(Arc::new(catalog))
     }
 
     /// The catalog after FT.DROPINDEX of this index.
@@ -157,7 +202,9 @@ impl Catalog {
         let is_same = |(own, others): (&Arc<Index>, &Arc<Index>)| {
             Arc::ptr_eq(own, others) || own.definition == others.definition
         };
-        self.indexes.len() == other.indexes.len() && self.all().zip(other.all()).all(is_same)
+        self.dictionaries == other.dictionaries
+            && self.indexes.len() == other.indexes.len()
+            && self.all().zip(other.all()).all(is_same)
     }
 
     /// All indexes, the oldest first. That includes those that have ended.
@@ -202,6 +249,17 @@ impl Catalog {
         let words = commands.iter().flat_map(|command| command.as_args().iter());
         self.version = self.version.next(digest(0, words));
         self.create(definition.clone(), true)
+    }
+
+    /// Adds the words of stored dictionaries.
+    pub fn restore_dictionaries(&mut self, stored: &WordLists) {
+        let count_before = self.dictionaries.word_count();
+        self.dictionaries.merge(stored);
+        if self.dictionaries.word_count() > count_before {
+            for (name, list) in stored.iter() {
+                self.version = self.version.next(digest(digest(0, [name]), list.iter()));
+            }
+        }
     }
 
     pub(super) fn create(&mut self, definition: Definition, scans: bool) -> Result {

@@ -27,6 +27,17 @@ pub enum Verb {
     DeleteAlias,
     /// FT.SYNUPDATE.
     AddSynonyms,
+    /// FT.DICTADD.
+    AddWords,
+    /// FT.DICTDEL.
+    DeleteWords,
+}
+
+impl Verb {
+    /// True if the command names a dictionary instead of an index.
+    pub fn is_for_dictionary(self) -> bool {
+        matches!(self, Verb::AddWords | Verb::DeleteWords)
+    }
 }
 
 /// The sender of a change.
@@ -40,7 +51,7 @@ pub enum Origin {
 
 /// A parsed command.
 pub struct Change<'a> {
-    /// Name or alias of the index.
+    /// Name or alias of the index, or name of the dictionary.
     name: &'a [u8],
     action: Action<'a>,
     /// The same for a client's command and for its form in the log.
@@ -69,6 +80,8 @@ enum Action<'a> {
         group: &'a [u8],
         words: Args<'a>,
     },
+    AddWords(Args<'a>),
+    DeleteWords(Args<'a>),
 }
 
 impl<'a> Change<'a> {
@@ -115,15 +128,13 @@ impl<'a> Change<'a> {
             Verb::AddSynonyms => {
                 let group = words.word()?;
                 words.take("SKIPINITIALSCAN");
-                return Ok(Change {
-                    name,
-                    digest,
-                    action: Action::Synonyms {
-                        group,
-                        words: words.rest(),
-                    },
-                });
+                Action::Synonyms {
+                    group,
+                    words: words.take_rest(),
+                }
             }
+            Verb::AddWords => Action::AddWords(words.take_rest()),
+            Verb::DeleteWords => Action::DeleteWords(words.take_rest()),
         };
         words.end()?;
         Ok(Change {
@@ -153,6 +164,7 @@ impl<'a> Change<'a> {
         let subjects = match &self.action {
             Action::Create { definition, .. } => [Some(&**definition), None],
             Action::Alias { alias, .. } => [find(self.name), find(alias)],
+            Action::AddWords(_) | Action::DeleteWords(_) => [None, None],
             _ => [find(self.name), None],
         };
         subjects.into_iter().flatten()
@@ -212,6 +224,16 @@ impl<'a> Change<'a> {
                     index.definition.synonyms.add(group, &folded(word));
                 }
                 catalog.put(index);
+            }
+            (Action::AddWords(words), _) => {
+                for word in words.iter().filter(|word| !word.is_empty()) {
+                    catalog.dictionaries.insert(self.name, word);
+                }
+            }
+            (Action::DeleteWords(words), _) => {
+                for word in words.iter() {
+                    catalog.dictionaries.remove(self.name, word);
+                }
             }
             (Action::Alter { .. } | Action::Synonyms { .. }, None) => {
                 return Err("Unknown index name".into());

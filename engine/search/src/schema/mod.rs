@@ -3,6 +3,7 @@
 mod adoption;
 mod catalog;
 mod change;
+mod dictionaries;
 mod field;
 pub mod stored;
 mod synonyms;

@@ -16,6 +16,8 @@
 //!                | reduced dimensions | search window | d epsilon
 //! form    type | dimensions | metric | from 21: 1 if the path may have several matches
 //! ```
+//!
+//! The record `scdtype00` has the dictionaries: `count | (z name | count | (z word | d 1) ..) ..`.
 
 use data::value::json::path::Path;
 
@@ -81,6 +83,45 @@ pub fn read(encoding: u64, items: &[Item]) -> Result<Vec<Definition>> {
     let mut catalog = Catalog::default();
     definitions.iter().try_for_each(|it| catalog.restore(it))?;
     Ok(definitions)
+}
+
+/// The only encoding of dictionaries.
+pub const DICTIONARY_ENCODING: u64 = 1;
+
+/// The items of these dictionaries.
+pub fn write_dictionaries(dictionaries: &WordLists) -> Vec<Item> {
+    let mut writer = Writer {
+        encoding: DICTIONARY_ENCODING,
+        items: Vec::new(),
+    };
+    writer.numbers([dictionaries.iter().len()]);
+    for (name, list) in dictionaries.iter() {
+        writer.name(name);
+        writer.numbers([list.iter().len()]);
+        for word in list.iter() {
+            writer.name(word);
+            writer.items.push(Item::Double(1.0));
+        }
+    }
+    writer.items
+}
+
+/// Reads the dictionaries of a record.
+///
+/// # Errors
+/// The encoding is unknown, or the items don't fit it.
+pub fn read_dictionaries(encoding: u64, items: &[Item]) -> Result<WordLists> {
+    if encoding != DICTIONARY_ENCODING {
+        return Err(error!(
+            "the encoding {encoding} of their dictionaries is unknown"
+        ));
+    }
+    let mut reader = Reader {
+        encoding,
+        items: items.iter(),
+    };
+    let dictionaries = reader.dictionaries().filter(|_| reader.items.len() == 0);
+    dictionaries.ok_or_else(|| error!("their dictionaries don't fit the encoding {encoding}"))
 }
 
 struct Writer {
@@ -290,6 +331,22 @@ impl Reader<'_> {
 
     fn list<T, C: FromIterator<T>>(&mut self, read: fn(&mut Self) -> Option<T>) -> Option<C> {
         (0..self.number()?).map(|_| read(self)).collect()
+    }
+
+    fn dictionaries(&mut self) -> Option<WordLists> {
+        let mut dictionaries = WordLists::default();
+        for _ in 0..self.number()? {
+            let name = self.name()?;
+            for _ in 0..self.number()? {
+                let word = self.name()?;
+                self.double()?;
+                // FT.DICTADD could not pass an empty word on to a replica.
+                if !word.is_empty() {
+                    dictionaries.insert(&name, &word);
+                }
+            }
+        }
+        Some(dictionaries)
     }
 
     fn index(&mut self) -> Option<Definition> {

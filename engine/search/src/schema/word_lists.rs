@@ -78,4 +78,31 @@ impl WordLists {
         self.word_count += 1;
         true
     }
+
+    /// Removes a word, and its list if no other word is left.
+    pub(super) fn remove(&mut self, name: &[u8], word: &[u8]) {
+        if self.contains(name, word)
+            && let Some(list) = self.lists.get_mut(name)
+        {
+            list.0.remove_mut(word);
+            self.word_count -= 1;
+            if list.0.is_empty() {
+                self.lists.remove_mut(name);
+            }
+        }
+    }
+
+    /// Adds all words of `other`. Lists with a new name share their memory with it.
+    pub fn merge(&mut self, other: &WordLists) {
+        for (name, list) in other.iter() {
+            match self.get(name) {
+                Some(own) if own == list => {}
+                Some(_) => list.iter().for_each(|word| _ = self.insert(name, word)),
+                None => {
+                    self.word_count += list.0.size();
+                    self.lists.insert_mut(name.into(), list.clone());
+                }
+            }
+        }
+    }
 }

@@ -32,6 +32,7 @@ pub(super) const DEFINITIONS: Command = row(
 
 /// `_FT.CHECK version|* command ..`: an array with the version. If that is the expected one, the
 /// version after the change follows, and the scope of the documents that it deletes, if any.
+/// For a dictionary, the third element is the integer that the client is to get.
 pub(super) const CHECK: Command = row(
     Head::read("_ft.check", Needs::Nothing, Route::ByKey),
     Arity::AtLeast(4),
@@ -119,6 +120,12 @@ fn try_change(
         let (_, verb) = verb_of(args.at(2))?;
         let checked = check(verb, Origin::Client, context, &args.skip(2))?;
         words.push(checked.catalog.version().to_string());
+        if let Some(count) = checked.changed_words {
+            reply.array(words.len() + 1);
+            words.iter().for_each(|word| reply.bulk(word.as_bytes()));
+            reply.count(count);
+            return Ok(());
+        }
         if let Some(index) = checked.purged {
             words.push(index.definition.scope().to_string());
         }

@@ -12,6 +12,7 @@ use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::spec::{Argument, Arity, Command, Handler, Join, Run, anything};
 use crate::command::syntax::Check;
 use crate::resp::args::Args;
+use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::shard::indexes::INDEXED;
 
@@ -24,7 +25,7 @@ const SCANS: &str = "O(N) for N existing keys, in the background";
 const DELETES: &str = "O(1), or O(N) if N documents are deleted";
 
 /// The public name of each change, and the one under which Redis logs it.
-const VERBS: [(&str, &str, Verb); 8] = [
+const VERBS: [(&str, &str, Verb); 10] = [
     ("FT.CREATE", "FT._CREATEIFNX", Verb::Create),
     ("FT.ALTER", "FT._ALTERIFNX", Verb::Alter),
     ("FT.DROPINDEX", "FT._DROPINDEXIFX", Verb::DropIndex),
@@ -33,6 +34,8 @@ const VERBS: [(&str, &str, Verb); 8] = [
     ("FT.ALIASUPDATE", "FT.ALIASUPDATE", Verb::UpdateAlias),
     ("FT.ALIASDEL", "FT._ALIASDELIFX", Verb::DeleteAlias),
     ("FT.SYNUPDATE", "FT.SYNUPDATE", Verb::AddSynonyms),
+    ("FT.DICTADD", "FT.DICTADD", Verb::AddWords),
+    ("FT.DICTDEL", "FT.DICTDEL", Verb::DeleteWords),
 ];
 
 pub(super) const fn head(name: &'static str, check: Check) -> Head {
@@ -59,7 +62,7 @@ macro_rules! defining {
             $arity,
             $flags,
             everywhere(
-                |context, args, reply| define($verb, false, context, args).map(|()| reply.ok()),
+                |context, args, reply| define_and_reply($verb, context, args, reply),
                 Join::First,
             ),
             $docs,
@@ -168,6 +171,30 @@ pub(super) const SYNUPDATE: Command = defining!(
     )
 );
 
+pub(super) const DICTADD: Command = defining!(
+    "ft.dictadd",
+    Verb::AddWords,
+    Arity::AtLeast(3),
+    GROWS,
+    docs(
+        "O(log N) for each word",
+        "Adds words to a dictionary for spelling corrections",
+        &[text("dictionary"), text("word").multiple()]
+    )
+);
+
+pub(super) const DICTDEL: Command = defining!(
+    "ft.dictdel",
+    Verb::DeleteWords,
+    Arity::AtLeast(3),
+    DEFINES,
+    docs(
+        "O(log N) for each word",
+        "Deletes words from a dictionary for spelling corrections",
+        &[text("dictionary"), text("word").multiple()]
+    )
+);
+
 pub(super) const APPLY: Command = row(
     head("_ft.apply", |args, _| {
         Ok(Change::parse(verb_of(args.at(1))?.1, &args.skip(1)).map(drop)?)
@@ -176,7 +203,7 @@ pub(super) const APPLY: Command = row(
     DEFINES.union(Flags::ADMIN).union(Flags::NOSCRIPT),
     everywhere(
         |context, args, reply| {
-            define(verb_of(args.at(1))?.1, true, context, &args.skip(1)).map(|()| reply.ok())
+            define(verb_of(args.at(1))?.1, true, context, &args.skip(1)).map(|_| reply.ok())
         },
         Join::First,
     ),
@@ -220,6 +247,8 @@ pub(super) struct Checked {
     /// The index whose documents the change deletes.
     pub(super) purged: Option<Arc<Index>>,
     pub(super) catalog: Catalog,
+    /// For a change of a dictionary: the number of words that it adds or deletes.
+    pub(super) changed_words: Option<usize>,
 }
 
 /// Checks a change and the permissions of its caller. It changes nothing.
@@ -255,20 +284,38 @@ pub(super) fn check(
         check_access(context, args, definition, purpose)?;
     }
     let subject = old.find(args.at(1));
+    let catalog = change.apply(&old, origin)?;
+    let words_before = old.dictionaries().word_count();
+    let changed_words = catalog.dictionaries().word_count().abs_diff(words_before);
     Ok(Checked {
         in_the_way,
         purged: subject.filter(|_| change.deletes_documents()).cloned(),
-        catalog: change.apply(&old, origin)?,
+        catalog,
+        changed_words: verb.is_for_dictionary().then_some(changed_words),
     })
 }
 
+fn define_and_reply(
+    verb: Verb,
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Done {
+    match define(verb, false, context, args)? {
+        Some(changed_words) => reply.count(changed_words),
+        None => reply.ok(),
+    }
+    Ok(())
+}
+
 /// Makes a change. With `is_repeated`, another node has sent it, perhaps for the second time.
+/// Returns [`Checked::changed_words`].
 pub(super) fn define(
     verb: Verb,
     is_repeated: bool,
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
-) -> Done {
+) -> Done<Option<usize>> {
     let origin = if is_repeated || context.caller().applies() {
         Origin::Log
     } else {
@@ -278,6 +325,7 @@ pub(super) fn define(
         in_the_way,
         purged,
         catalog,
+        changed_words,
     } = check(verb, origin, context, args)?;
     if let Some(index) = in_the_way {
         drop_with_documents(context, &index)?;
@@ -286,9 +334,12 @@ pub(super) fn define(
         delete_all(context, index.serial)?;
     }
     if is_repeated && catalog.is_like(&context.shard().catalog()) {
-        return Ok(());
+        return Ok(changed_words);
     }
-    let subject = catalog.find(args.at(1)).cloned();
+    let subject = catalog
+        .find(args.at(1))
+        .filter(|_| !verb.is_for_dictionary())
+        .cloned();
     context.shard().adopt_catalog(catalog);
     if speaks_for_all(context) {
         context.shard().changes += 1;
@@ -304,7 +355,7 @@ pub(super) fn define(
         Verb::Drop | Verb::DropIndex => context.log().instead(&[b"FT.DROPINDEX", args.at(1)]),
         _ => context.log().instead(&Vec::from_iter(args.iter())),
     }
-    Ok(())
+    Ok(changed_words)
 }
 
 fn warn_of_unsupported(context: &mut ShardContext<'_>, definition: &Definition) {

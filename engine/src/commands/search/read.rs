@@ -193,6 +193,17 @@ pub(super) const SYNDUMP: Command = reading(
     ),
 );
 
+pub(super) const DICTDUMP: Command = reading(
+    "ft.dictdump",
+    Arity::Exactly(2),
+    Run::OneShard(dictionary),
+    docs(
+        "O(N) for N words",
+        "Lists the words of a dictionary for spelling corrections",
+        &[text("dictionary")],
+    ),
+);
+
 fn plan(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Plan> {
     let catalog = context.shard().catalog();
     if let Some(index) = catalog.find(args.at(1)) {
@@ -308,5 +319,17 @@ fn synonyms(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWr
         reply.array(groups.len());
         groups.iter().for_each(|group| reply.bulk(group));
     }
+    Ok(())
+}
+
+fn dictionary(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Done {
+    let catalog = context.shard().catalog();
+    let words = catalog.dictionary(args.at(1)).unwrap_or_default();
+    reply.set(words.iter().len());
+    words.iter().for_each(|word| reply.bulk(word));
     Ok(())
 }

@@ -92,6 +92,7 @@ fn saved(shard: &mut Shard, compresses: bool) -> Vec<u8> {
         aux: vec![("redis-ver", "7.2.4".to_owned())],
         functions: vec![b"#!lua name=f".to_vec()],
         indexes: Vec::new(),
+        dictionaries: Default::default(),
         databases: vec![DatabaseSize {
             db: 5,
             keys: 150,
@@ -119,7 +120,11 @@ fn load(bytes: &[u8], shard: &mut Shard) -> Result<usize, LoadFault> {
         match reader.next_record()? {
             Record::Key(key) => batch.push(&key),
             Record::End => break,
-            Record::Aux(..) | Record::Function(_) | Record::Indexes(_) | Record::Dropped(..) => {}
+            Record::Aux(..)
+            | Record::Function(_)
+            | Record::Indexes(_)
+            | Record::Dictionaries(_)
+            | Record::Dropped(..) => {}
         }
     }
     let mut kept = 0;
@@ -184,7 +189,11 @@ fn values_can_be_decoded_before_they_reach_their_shard() {
         match reader.next_record().expect("the data is valid") {
             Record::Key(key) => batch.push(&key),
             Record::End => break,
-            Record::Aux(..) | Record::Function(_) | Record::Indexes(_) | Record::Dropped(..) => {
+            Record::Aux(..)
+            | Record::Function(_)
+            | Record::Indexes(_)
+            | Record::Dictionaries(_)
+            | Record::Dropped(..) => {
                 continue;
             }
         }
@@ -373,4 +382,20 @@ fn a_record_without_indexes_may_have_any_encoding() {
     let file = index_file(99, &[2, 0]);
     let mut reader = reader(&file).unwrap();
     assert!(matches!(reader.next_record(), Ok(Record::Indexes(all)) if all.is_empty()));
+}
+
+#[test]
+fn dictionaries_are_read_and_written_in_the_form_of_redisearch() {
+    let start = &b"REDIS0012\xf7\x81\xb1\xc7\x6d\xca\x97\xb4\xd0\x01\x02\x02\
+        \x02\x01\x05\x02d\0\x02\x01\x05\x06Hello\0\x04\0\0\0\0\0\0\xf0\x3f\0"[..];
+    let file = [start, b"\xff", &[0; 8]].concat();
+    let mut reader = reader(&file).unwrap();
+    let Ok(Record::Dictionaries(dictionaries)) = reader.next_record() else {
+        panic!("no dictionaries")
+    };
+    assert!(dictionaries.get(b"d").unwrap().contains(b"Hello"));
+    let mut header = Header::empty(Version::V12);
+    assert_eq!(header.bytes(), b"REDIS0012");
+    header.dictionaries = dictionaries;
+    assert_eq!(header.bytes(), start);
 }

@@ -196,8 +196,12 @@ struct Router<'p> {
     /// every `n` keys.
     delay: i32,
     keys: u64,
-    /// The version of the search indexes, from its auxiliary field until they are sent.
+    /// The version of the search indexes, from its auxiliary field.
     definitions: Option<schema::Version>,
+    /// The indexes and dictionaries of the records so far.
+    catalog: Catalog,
+    /// The last catalog that the shards were sent.
+    sent: Arc<Catalog>,
 }
 
 impl<'p> Router<'p> {
@@ -211,6 +215,8 @@ impl<'p> Router<'p> {
             delay: loader.settings.testing.key_load_delay,
             keys: 0,
             definitions: None,
+            catalog: Catalog::default(),
+            sent: Arc::default(),
         }
     }
 
@@ -256,10 +262,11 @@ impl<'p> Router<'p> {
                     }
                 }
                 Record::Indexes(all) => self.send_indexes(&all)?,
+                Record::Dictionaries(all) => self.catalog.restore_dictionaries(&all),
                 Record::Function(source) => self.brought.functions.push(source),
                 Record::End => {
-                    // A snapshot without indexes has their version, too.
-                    self.send_indexes(&[])?;
+                    // The dictionaries are still to be sent, and without indexes also the version.
+                    self.send_catalog()?;
                     self.brought.end = reader.offset();
                     break;
                 }
@@ -285,9 +292,8 @@ impl<'p> Router<'p> {
 
     fn send_indexes(&mut self, definitions: &[Definition]) -> Result<(), LoadFault> {
         let Input { file, peer } = self.loader.storage.loading.input();
-        let mut catalog = Catalog::default();
         for definition in definitions {
-            catalog
+            self.catalog
                 .restore(definition)
                 .map_err(|why| LoadFault::Indexes(why.0))?;
             if let Err(why) = definition.check_support() {
@@ -300,16 +306,22 @@ impl<'p> Router<'p> {
                 );
             }
         }
-        match self.definitions.take() {
-            Some(version) => catalog.set_version(version),
-            None if catalog.is_empty() => return Ok(()),
-            None => {}
+        self.send_catalog()
+    }
+
+    /// Sends all indexes and dictionaries that were read so far, unless the shards have them already.
+    fn send_catalog(&mut self) -> Result<(), LoadFault> {
+        if let Some(version) = self.definitions {
+            self.catalog.set_version(version);
         }
-        let catalog = Arc::new(catalog);
+        if self.catalog.version() == self.sent.version() && self.catalog.is_like(&self.sent) {
+            return Ok(());
+        }
+        self.sent = Arc::new(self.catalog.clone());
         self.loader
             .partitioning
             .all()
-            .try_for_each(|it| self.send(it, Batch::of_indexes(it, catalog.clone())))
+            .try_for_each(|it| self.send(it, Batch::of_indexes(it, self.sent.clone())))
     }
 
     /// Sends the batch that was collected for a partition.

@@ -83,7 +83,7 @@ impl Definitions {
 
     /// A line for the user about what the server can't tell.
     pub(crate) fn caveat(&self) -> Option<&'static str> {
-        (!self.indexes.is_empty()).then_some("Indexes are built from FT.INFO. It shows no aliases, and may hide TEMPORARY, PHONETIC and EF_RUNTIME: set those yourself")
+        (!self.indexes.is_empty()).then_some("Indexes are built from FT.INFO. It shows no aliases or dictionaries, and may hide TEMPORARY, PHONETIC and EF_RUNTIME: set those yourself")
     }
 
     /// Changes a target that has the definitions `old` to these.

@@ -1,12 +1,13 @@
-//! The record with the definitions of all search indexes. [`stored`] has the meaning of its fields.
+//! The records with all search indexes, and with all dictionaries. [`stored`] has the meaning of their fields.
 //!
 //! ```text
 //! record  247 | id of `ft_index0` | field: 1, for "before the keys" | field .. | 0
+//!         247 | id of `scdtype00` | field: 2, for "after the keys"  | field .. | 0
 //! ```
 
 use engine::search::Error;
-use engine::search::schema::Definition;
 use engine::search::schema::stored::{self, Item};
+use engine::search::schema::{Definition, WordLists};
 
 use super::*;
 use crate::rdb::format::opcode;
@@ -15,6 +16,7 @@ const TYPE: u64 = 0x7edf_e29d_d7b1_d000;
 /// The dictionaries of FT.SPELLCHECK. Redis writes this record even if it has none.
 const DICTIONARIES: u64 = 0xb1c7_6dca_97b4_d000;
 const BEFORE_KEYS: u64 = 1;
+const AFTER_KEYS: u64 = 2;
 /// Kinds of fields that we read, but never write.
 const SIGNED: u64 = 1;
 const FLOAT: u64 = 3;
@@ -25,9 +27,26 @@ pub(crate) fn write(definitions: &[Definition], writer: &mut Writer<'_>) {
         return;
     }
     let (encoding, items) = stored::write(definitions);
+    write_record(TYPE | encoding, BEFORE_KEYS, items, writer);
+}
+
+/// Writes nothing without a dictionary. Redis needs the mark "after the keys", but takes the record at any place.
+pub(crate) fn write_dictionaries(dictionaries: &WordLists, writer: &mut Writer<'_>) {
+    if !dictionaries.is_empty() {
+        let id = DICTIONARIES | stored::DICTIONARY_ENCODING;
+        write_record(
+            id,
+            AFTER_KEYS,
+            stored::write_dictionaries(dictionaries),
+            writer,
+        );
+    }
+}
+
+fn write_record(id: u64, place: u64, items: Vec<Item>, writer: &mut Writer<'_>) {
     writer.raw(&[opcode::MODULE_AUX]);
-    writer.number(TYPE | encoding);
-    write_number(BEFORE_KEYS, writer);
+    writer.number(id);
+    write_number(place, writer);
     for item in items {
         match item {
             Item::Number(number) => write_number(number, writer),
@@ -41,6 +60,7 @@ pub(crate) fn write(definitions: &[Definition], writer: &mut Writer<'_>) {
 /// The content of a module's record.
 pub(crate) enum Content {
     Indexes(Vec<Definition>),
+    Dictionaries(WordLists),
     /// The record is of another module, whose type has this name.
     Foreign(String),
 }
@@ -60,7 +80,7 @@ pub(crate) fn read(id: u64, mut reader: Reader<'_>) -> Result<Content, Error> {
     } else if record_type == TYPE {
         stored::read(id & ENCODING, &items).map(Content::Indexes)
     } else {
-        Ok(Content::Foreign(name(id)))
+        stored::read_dictionaries(id & ENCODING, &items).map(Content::Dictionaries)
     }
 }
 
