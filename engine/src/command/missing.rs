@@ -9,8 +9,8 @@ const FEATURES: [(&str, &str); 10] = [
     ),
     ("spelling corrections", "ft.spellcheck"),
     (
-        "the documents of RediSearch 1",
-        "ft.add ft.safeadd ft.del ft.get ft.mget ft.synadd",
+        "some commands of RediSearch 1",
+        "ft.safeadd ft.mget ft.synadd",
     ),
     (
         "the internal commands of RediSearch",

@@ -1,5 +1,6 @@
 //! Definitions of indexes. Only these are logged and saved: an index is a function of the keys.
 
+mod addition;
 mod adoption;
 mod catalog;
 mod change;
@@ -14,6 +15,7 @@ mod word_lists;
 use data::ordered::OrderedSet;
 use data::value::Type;
 
+pub use addition::Addition;
 pub use adoption::Adoption;
 pub use catalog::{Catalog, Index, Serial};
 pub use change::{Change, Origin, Verb};

@@ -22,6 +22,7 @@ mod set;
 mod set_expire;
 
 use crate::command::spec::Command;
+pub(super) use set::set_pairs;
 
 pub(super) const FAMILY: &[&Command] = &[
     &set::HSET,

@@ -82,7 +82,10 @@ pub(super) const HSETNX: Command = Command {
 
 /// Sets all pairs. Returns the number of new fields.
 #[inline]
-fn set_pairs(context: &mut ShardContext<'_>, args: &Args<'_>) -> Result<usize, CommandError> {
+pub(crate) fn set_pairs(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+) -> Result<usize, CommandError> {
     if !args.len().is_multiple_of(2) {
         let name = String::from_utf8_lossy(args.at(0)).to_ascii_lowercase();
         return Err(CommandError::arity(name));

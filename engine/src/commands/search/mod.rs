@@ -3,6 +3,7 @@
 mod agreement;
 mod define;
 mod deletion;
+mod documents;
 mod read;
 mod suggestions;
 
@@ -35,6 +36,9 @@ pub(super) const FAMILY: &[&Command] = &[
     &agreement::ADOPT,
     &deletion::PURGE,
     &deletion::EXPIRE,
+    &documents::ADD,
+    &documents::DEL,
+    &documents::GET,
     &read::SEARCH,
     &read::AGGREGATE,
     &read::HYBRID,

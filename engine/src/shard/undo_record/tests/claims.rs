@@ -17,6 +17,7 @@ const COPIED: &[&str] = &[
     "JSON.NUMMULTBY J $..* I", "JSON.NUMPOWBY J $..* 2", "JSON.TOGGLE J $[0]",
     r#"JSON.SET J $ ["a"]"#, r#"JSON.STRAPPEND J $[0] "\"b\"""#, "JSON.ARRINSERT J $ 0 N",
     "JSON.ARRPOP J", "JSON.ARRTRIM J $ 0 N",
+    "FT.CREATE i SCHEMA a TEXT", "FT.ADD i H 1 REPLACE FIELDS E E", "FT.DEL i H",
 ];
 
 fn id_of(line: &str) -> CommandId {
