@@ -26,6 +26,8 @@ pub(crate) enum Expression {
     /// Operators that apply from left to right. A long sum thus needs no deep recursion.
     Chain(Box<Expression>, Vec<(Operator, Expression)>),
     Exists(Box<Expression>),
+    /// A condition that is false if it can't be evaluated.
+    Lenient(Box<Expression>),
     /// A condition and both results.
     Case(Box<[Expression; 3]>),
     Call(&'static functions::Function, Vec<Expression>),
@@ -77,6 +79,27 @@ impl Expression {
         Ok((expression, names))
     }
 
+    /// The form for the FILTER of an index, which has nobody to report an error to. An operand of
+    /// `||`, `&&` or `!` that can't be evaluated, as a field is missing, is false. The others still count.
+    pub(crate) fn into_lenient(self) -> Expression {
+        let is_logical =
+            |(operator, _): &(Operator, _)| matches!(operator, Operator::Or | Operator::And);
+        match self {
+            Expression::Not(inner) => Expression::Not(inner.into_lenient().into()),
+            Expression::Chain(first, others) if others.is_empty() => first.into_lenient(),
+            Expression::Chain(first, others) if others.iter().any(is_logical) => {
+                // Logical operators bind least, so they end the chain.
+                let (logical, tighter): (Vec<_>, _) = others.into_iter().partition(is_logical);
+                let left = Expression::Chain(first, tighter).into_lenient();
+                let logical = logical
+                    .into_iter()
+                    .map(|(operator, right)| (operator, right.into_lenient()));
+                Expression::Chain(left.into(), logical.collect())
+            }
+            other => Expression::Lenient(other.into()),
+        }
+    }
+
     pub(crate) fn evaluate<'a>(&'a self, row: &'a [Value]) -> Result<Cow<'a, Value>> {
         self.value_in(Scope {
             row,
@@ -97,6 +120,10 @@ impl Expression {
                 };
             }
             Expression::Not(inner) => (!inner.value_in(scope)?.is_true()).into(),
+            Expression::Lenient(inner) => inner
+                .value_in(scope)
+                .is_ok_and(|value| value.is_true())
+                .into(),
             Expression::Exists(inner) => match &**inner {
                 Expression::Variable(number, _) => (!scope.row[*number].is_absent()).into(),
                 other => (!other.value_in(scope)?.is_absent()).into(),

@@ -71,7 +71,8 @@ impl Index {
             .filter
             .as_ref()
             .map(|text| Expression::with_names(text, Syntax::Search))
-            .transpose()?;
+            .transpose()?
+            .map(|(filter, names)| (filter.into_lenient(), names));
         Ok(Index {
             serial,
             definition,
