@@ -242,6 +242,7 @@ impl<'a> Parser<'a> {
                 }),
             );
         }
+        self.skip_ignored_quote();
         let (has_star, mut tag) = (self.take_adjacent("*"), Vec::new());
         match self.quoted() {
             Some(text) => unescape(text, &mut tag),
@@ -251,7 +252,10 @@ impl<'a> Parser<'a> {
         if !keeps_case {
             fold_case(&mut tag);
         }
-        match (has_star, self.take_adjacent("*")) {
+        self.skip_ignored_quote();
+        let stars = (has_star, self.take_adjacent("*"));
+        self.skip_ignored_quote();
+        match stars {
             (false, false)
                 if tag.is_empty() && field.is_some_and(|it| !it.has(Flag::IndexEmpty)) =>
             {
@@ -262,12 +266,21 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// In dialect 1, single quotes around a tag mean nothing, so `|` and `*` work within them.
+    fn skip_ignored_quote(&mut self) {
+        while self.reading.dialect == 1 && self.rest().trim_ascii_start().starts_with(b"'") {
+            self.take("'");
+            self.skip_blanks();
+        }
+    }
+
     /// A tag without quotes. Unlike Redis, it takes punctuation without a meaning here literally.
     fn plain_tag(&mut self) -> Result<&'a [u8]> {
         let (mut at, mut end) = (self.at, self.at);
         while let Some(byte) = self.text.get(at).filter(|it| !b"{}|*\"".contains(it)) {
             at = self.text.len().min(at + 1 + usize::from(*byte == b'\\'));
-            if !byte.is_ascii_whitespace() {
+            let is_ignored_quote = *byte == b'\'' && self.reading.dialect == 1;
+            if !byte.is_ascii_whitespace() && !is_ignored_quote {
                 end = at;
             }
         }
