@@ -7,6 +7,8 @@
 //!                                                                and adjacent words are one unary
 //! ```
 //!
+//! In dialect 1, the operand of `-` ends before the next `-`, `~` or phrase, and the operand of `~` before the next `~`.
+//!
 //! A function returns None for a part that has only stop words. Such a part restricts nothing.
 
 mod fields;
@@ -225,6 +227,11 @@ impl<'a> Parser<'a> {
     }
 
     fn intersection(&mut self) -> Parsed {
+        self.intersection_until(b"")
+    }
+
+    /// An intersection that also ends before each of `signs`.
+    fn intersection_until(&mut self, signs: &[u8]) -> Parsed {
         let mut all = Vec::new();
         loop {
             all.extend(if self.reading.dialect == 1 {
@@ -232,7 +239,8 @@ impl<'a> Parser<'a> {
             } else {
                 self.unary()?
             });
-            if matches!(self.peek(), None | Some(b'|' | b')' | b'=')) {
+            let is_end = |next| b"|)=".contains(&next) || signs.contains(&next);
+            if self.peek().is_none_or(is_end) {
                 return Ok(all_of(all, self.reading.proximity));
             }
         }
@@ -244,10 +252,10 @@ impl<'a> Parser<'a> {
         let mut clause = match self.peek() {
             Some(sign @ (b'-' | b'~')) => {
                 self.at += 1;
-                let inner = if self.reading.dialect == 1 {
-                    self.intersection()?
-                } else {
-                    self.unary()?
+                let inner = match (self.reading.dialect, sign) {
+                    (1, b'-') => self.intersection_until(b"-~\"")?,
+                    (1, _) => self.intersection_until(b"~")?,
+                    _ => self.unary()?,
                 };
                 inner.map(Box::new).map(if sign == b'-' {
                     Clause::Not
