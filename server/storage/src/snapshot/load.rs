@@ -201,7 +201,7 @@ struct Router<'p> {
     /// The indexes and dictionaries of the records so far.
     catalog: Catalog,
     /// The last catalog that the shards were sent.
-    sent: Arc<Catalog>,
+    sent: Option<Arc<Catalog>>,
 }
 
 impl<'p> Router<'p> {
@@ -216,7 +216,7 @@ impl<'p> Router<'p> {
             keys: 0,
             definitions: None,
             catalog: Catalog::default(),
-            sent: Arc::default(),
+            sent: None,
         }
     }
 
@@ -314,14 +314,19 @@ impl<'p> Router<'p> {
         if let Some(version) = self.definitions {
             self.catalog.set_version(version);
         }
-        if self.catalog.version() == self.sent.version() && self.catalog.is_like(&self.sent) {
+        let is_news = match &self.sent {
+            Some(sent) => !self.catalog.is_like(sent),
+            None => self.definitions.is_some() || !self.catalog.is_like(&Catalog::default()),
+        };
+        if !is_news {
             return Ok(());
         }
-        self.sent = Arc::new(self.catalog.clone());
+        let catalog = Arc::new(self.catalog.clone());
+        self.sent = Some(catalog.clone());
         self.loader
             .partitioning
             .all()
-            .try_for_each(|it| self.send(it, Batch::of_indexes(it, self.sent.clone())))
+            .try_for_each(|it| self.send(it, Batch::of_indexes(it, catalog.clone())))
     }
 
     /// Sends the batch that was collected for a partition.
