@@ -103,6 +103,13 @@ fn copy_node(
             ),
             Ok(Record::Dropped(_, Some((name, db)))) => (Key { db, name }, None),
             Ok(Record::End) => return Ok(None),
+            Ok(Record::Dictionaries(all)) => {
+                for (name, _) in all.iter() {
+                    let what = format!("the dictionary {}", name.escape_ascii());
+                    copier.losses.add(what, None);
+                }
+                continue;
+            }
             // Functions and indexes are read by commands.
             Ok(_) => continue,
             Err(fault) => return Ok(Some(fault)),
