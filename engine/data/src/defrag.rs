@@ -76,7 +76,7 @@ impl<'p> Mover<'p> {
     }
 
     /// Moves the buffer of a vector if it is sparse. The capacity stays.
-    pub(crate) fn vec<T>(&mut self, vec: &mut Vec<T>) {
+    pub fn vec<T>(&mut self, vec: &mut Vec<T>) {
         // SAFETY: a vector with room for some bytes points to the start of its allocation.
         if vec.capacity() * size_of::<T>() > 0 && unsafe { self.should_move(vec.as_ptr().cast()) } {
             let mut moved = Vec::with_capacity(vec.capacity());
@@ -86,7 +86,7 @@ impl<'p> Mover<'p> {
     }
 
     /// Like [`Mover::vec`], for a boxed slice.
-    pub(crate) fn slice<T>(&mut self, slice: &mut Box<[T]>) {
+    pub fn slice<T>(&mut self, slice: &mut Box<[T]>) {
         let mut vec = std::mem::take(slice).into_vec();
         self.vec(&mut vec);
         *slice = vec.into();
@@ -120,7 +120,7 @@ impl<'p> Mover<'p> {
     }
 
     /// Moves the allocation of a box if it is sparse, but not the allocations that its contents own.
-    pub(crate) fn boxed<T>(&mut self, boxed: &mut Box<T>) {
+    pub fn boxed<T>(&mut self, boxed: &mut Box<T>) {
         // SAFETY: a box of some bytes points to the start of its allocation.
         if size_of::<T>() == 0 || !unsafe { self.should_move(ptr::from_ref::<T>(boxed).cast()) } {
             return;

@@ -4,6 +4,6 @@ mod column;
 mod roster;
 mod set;
 
-pub use column::Column;
+pub use column::{Column, Vacancy};
 pub(crate) use roster::Roster;
 pub use set::IdSet;

@@ -16,6 +16,14 @@ impl IdSet {
         }
     }
 
+    /// The set with these [`IdSet::words`].
+    pub fn of_words(words: Vec<u64>) -> IdSet {
+        IdSet {
+            len: words.iter().map(|word| word.count_ones() as usize).sum(),
+            words,
+        }
+    }
+
     /// Number of ids.
     pub fn len(&self) -> usize {
         self.len
@@ -53,6 +61,9 @@ impl IdSet {
         if was_there {
             self.words[id as usize / 64] ^= 1 << (id % 64);
             self.len -= 1;
+            if self.len == 0 {
+                self.words = Vec::new();
+            }
         }
         was_there
     }
@@ -67,6 +78,23 @@ impl IdSet {
             word = *self.words.get(at)?;
         }
         Some(at as u32 * 64 + word.trailing_zeros())
+    }
+
+    /// The lowest id from `from` on that the set lacks.
+    pub fn next_absent(&self, from: u32) -> u32 {
+        let absent = |at: usize| !self.words.get(at).copied().unwrap_or(0);
+        let mut at = from as usize / 64;
+        let mut word = absent(at) & u64::MAX << (from % 64);
+        while word == 0 {
+            at += 1;
+            word = absent(at);
+        }
+        at as u32 * 64 + word.trailing_zeros()
+    }
+
+    /// Memory in bytes.
+    pub fn bytes(&self) -> usize {
+        crate::table::size_class::buffer_bytes(&self.words)
     }
 
     /// All ids in ascending order.

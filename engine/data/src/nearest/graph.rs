@@ -9,7 +9,8 @@
 
 use super::fetch::fetch_nodes;
 use super::{Near, Space, Walk};
-use crate::ids::{Column, IdSet};
+use crate::defrag::Mover;
+use crate::ids::{Column, IdSet, Vacancy};
 
 /// The highest layer, as in the vector sets of Redis.
 const MAX_LEVEL: usize = 16;
@@ -29,6 +30,12 @@ static NO_LINKS: Links = Links {
     lowest: Vec::new(),
     upper: None,
 };
+
+impl Vacancy for Links {
+    fn is_vacant(&self) -> bool {
+        self.upper.is_none()
+    }
+}
 
 impl Links {
     /// None unless there are 1 to 17 layers.
@@ -78,21 +85,35 @@ pub struct Graph {
     ends: usize,
 }
 
-/// The search for the neighbours of a new node. The graph changes only at its end.
+/// A link that a new node is to get.
+#[derive(Clone, Copy, Debug)]
+struct Choice {
+    neighbour: u32,
+    /// The link that the neighbour gives up, as it is full.
+    replaces: Option<u32>,
+}
+
+/// The search for the neighbours of a new node. It only reads the graph, so several can run at once, and the
+/// graph may change between their steps.
 #[derive(Debug)]
 pub struct Insertion {
     id: u32,
     level: usize,
     width: usize,
     walk: Walk,
-    /// The nearest nodes of the layers that have been searched, from the lowest on.
-    found: Vec<Vec<Near>>,
+    /// The links for the layers that have been searched, from the lowest on.
+    chosen: Vec<Vec<Choice>>,
 }
 
 impl Insertion {
     /// The new node.
     pub fn id(&self) -> u32 {
         self.id
+    }
+
+    /// True if the search has ended.
+    pub fn has_neighbours(&self) -> bool {
+        self.chosen.len() > self.level
     }
 }
 
@@ -137,6 +158,22 @@ impl Graph {
         self.degree
     }
 
+    /// The ids of all nodes.
+    pub fn nodes(&self) -> &IdSet {
+        &self.nodes
+    }
+
+    /// See [`Column::defrag`].
+    pub fn defrag(&mut self, step: u32, mover: &mut Mover<'_>) -> bool {
+        self.links.defrag(step, mover, |links, mover| {
+            mover.vec(&mut links.lowest);
+            if let Some(upper) = &mut links.upper {
+                mover.slice(upper);
+                upper.iter_mut().for_each(|layer| mover.vec(layer));
+            }
+        })
+    }
+
     /// The highest layer.
     pub fn level(&self) -> usize {
         self.entry.map_or(0, |entry| self.links(entry).level())
@@ -150,7 +187,7 @@ impl Graph {
 
     /// Bytes that the table of links keeps for ids without a node.
     pub fn vacant_bytes(&self) -> usize {
-        self.links.bytes() - self.nodes.len() * size_of::<Links>()
+        self.links.bytes() + self.nodes.bytes() - self.nodes.len() * size_of::<Links>()
     }
 
     /// The links of a node; none if there is no such node.
@@ -208,46 +245,100 @@ impl Graph {
             level,
             width,
             walk: Walk::in_layer(0, width),
-            found: Vec::new(),
+            chosen: Vec::new(),
         }
     }
 
     /// Continues an insertion for about `nodes` distances. Returns true if the node is linked.
     pub fn insert<S: Space>(&mut self, insertion: &mut Insertion, space: &S, nodes: usize) -> bool {
+        self.choose_neighbours(insertion, space, nodes) && self.finish_insertion(insertion)
+    }
+
+    /// Continues the search of an insertion for about `nodes` distances. Returns true at its end.
+    pub fn choose_neighbours<S: Space>(
+        &self,
+        insertion: &mut Insertion,
+        space: &S,
+        nodes: usize,
+    ) -> bool {
         let Insertion {
-            id,
-            level,
-            width,
-            walk,
-            found,
+            id, walk, chosen, ..
         } = insertion;
-        if found.len() <= *level {
-            if walk.step(self, space, space.point(*id), nodes, |_| true) {
-                found.push(walk.take_found());
-                *walk = Walk::in_layer(found.len(), *width);
+        let layer = chosen.len();
+        if layer <= insertion.level
+            && walk.step(self, space, space.point(*id), nodes, |other| other != *id)
+        {
+            let mut found = walk.take_found();
+            found.retain(|near| self.has(near.id(), layer));
+            self.thin_copies(&mut found, layer, space);
+            chosen.push(self.choose(layer, &found, space));
+            *walk = Walk::in_layer(layer + 1, insertion.width);
+        }
+        insertion.has_neighbours()
+    }
+
+    /// Adds the node whose neighbours were chosen, which needs no distance. Returns false if they have all
+    /// been deleted meanwhile. The search then begins again.
+    pub fn finish_insertion(&mut self, insertion: &mut Insertion) -> bool {
+        let id = insertion.id;
+        let mut chosen = std::mem::take(&mut insertion.chosen);
+        for (layer, choices) in chosen.iter_mut().enumerate() {
+            choices.retain(|choice| self.has(choice.neighbour, layer));
+        }
+        if chosen[0].is_empty() && !self.nodes.is_empty() {
+            insertion.walk = Walk::in_layer(0, insertion.width);
+            return false;
+        }
+        self.add_unlinked(id, insertion.level, chosen[0].len());
+        for (layer, choices) in chosen.iter().enumerate() {
+            for &Choice {
+                neighbour,
+                replaces,
+            } in choices
+            {
+                if let Some(former) = replaces
+                    && !self.has_room(neighbour, layer)
+                    && self.is_spare(neighbour, former, layer)
+                {
+                    self.unlink(neighbour, former, layer);
+                }
+                self.try_link(id, neighbour, layer);
             }
-            return false;
-        }
-        for (layer, found) in found.iter_mut().enumerate() {
-            found.retain(|it| self.nodes.contains(it.id()) && self.links(it.id()).level() >= layer);
-        }
-        if found[0].is_empty() && !self.nodes.is_empty() {
-            // All that it has found were deleted meanwhile.
-            (*found, *walk) = (Vec::new(), Walk::in_layer(0, *width));
-            return false;
-        }
-        self.add_node(
-            *id,
-            Links {
-                lowest: Vec::new(),
-                upper: Some(vec![Vec::new(); *level].into()),
-            },
-        );
-        for (layer, found) in found.iter_mut().enumerate() {
-            self.thin_copies(found, layer, space);
-            self.connect(*id, layer, found, space);
+            // No search would find a node without links, so a full neighbour has to take one more.
+            if let ([], Some(nearest)) = (self.links(id).layer(layer), choices.first()) {
+                self.link(id, nearest.neighbour, layer);
+            }
         }
         true
+    }
+
+    /// Adds a node that is not there yet, with room for the `expected` number of links in the lowest layer.
+    pub fn add_unlinked(&mut self, id: u32, level: usize, expected: usize) {
+        let links = Links {
+            lowest: Vec::with_capacity(expected.min(self.room(0))),
+            upper: Some(vec![Vec::new(); level.min(MAX_LEVEL)].into()),
+        };
+        self.add_node(id, links);
+    }
+
+    /// Links two nodes, unless that would break an invariant, or one of them is full.
+    pub fn try_link(&mut self, one: u32, other: u32, layer: usize) {
+        let is_open = |id| self.has(id, layer) && self.has_room(id, layer);
+        if one != other
+            && is_open(one)
+            && is_open(other)
+            && !self.links(one).layer(layer).contains(&other)
+        {
+            self.link(one, other, layer);
+        }
+    }
+
+    fn has(&self, id: u32, layer: usize) -> bool {
+        self.nodes.contains(id) && (layer == 0 || self.links(id).level() >= layer)
+    }
+
+    fn has_room(&self, id: u32, layer: usize) -> bool {
+        self.links(id).layer(layer).len() < self.room(layer)
     }
 
     fn add_node(&mut self, id: u32, links: Links) {
@@ -272,74 +363,84 @@ impl Graph {
         });
     }
 
-    /// Links a new node with some of the nodes `found`.
-    fn connect<S: Space>(&mut self, id: u32, layer: usize, found: &[Near], space: &S) {
+    /// Chooses the neighbours of a new node among the nodes `found`.
+    fn choose<S: Space>(&self, layer: usize, found: &[Near], space: &S) -> Vec<Choice> {
+        let mut chosen = Vec::<Choice>::new();
         // A node that is nearer to a chosen neighbour is reached through that one. Leaving it out
         // keeps room for links in other directions.
         for near in found {
-            let (chosen, point) = (self.links(id).layer(layer), space.point(near.id()));
             if chosen.len() >= self.room(layer) * 3 / 4 {
                 break;
             }
+            let point = space.point(near.id());
             // A chosen neighbour with the same vector as the new node is no nearer to any
             // candidate. So an equal distance excludes only a candidate that is a copy of that
             // neighbour.
-            let leads_there = |other: &S::Point| {
+            let leads_there = |choice: &Choice| {
+                let other = space.point(choice.neighbour);
                 let distance = space.distance(point, other);
                 distance < near.distance()
                     || distance == near.distance() && S::are_equal(point, other)
             };
-            if !chosen.iter().any(|other| leads_there(space.point(*other)))
-                && self.make_room(near.id(), layer, near.distance(), space)
+            if !chosen.iter().any(leads_there)
+                && let Some(choice) = self.find_room(near.id(), layer, near.distance(), space)
             {
-                self.link(id, near.id(), layer);
+                chosen.push(choice);
             }
         }
         // Outliers and copies of one vector would otherwise be left with few links, or none.
         for near in found {
-            let chosen = self.links(id).layer(layer);
             if chosen.len() >= self.min_links(layer) {
                 break;
             }
-            if !chosen.contains(&near.id())
-                && self.make_room(near.id(), layer, f32::NEG_INFINITY, space)
+            if chosen.iter().all(|choice| choice.neighbour != near.id())
+                && let Some(choice) = self.find_room(near.id(), layer, f32::NEG_INFINITY, space)
             {
-                self.link(id, near.id(), layer);
+                chosen.push(choice);
             }
         }
-        if let ([], Some(nearest)) = (self.links(id).layer(layer), found.first()) {
-            self.link(id, nearest.id(), layer);
+        if let ([], Some(nearest)) = (&chosen[..], found.first()) {
+            chosen.push(Choice {
+                neighbour: nearest.id(),
+                replaces: None,
+            });
         }
+        chosen
     }
 
     fn min_links(&self, layer: usize) -> usize {
         (self.room(layer) / 4).max(2)
     }
 
-    /// Lets a full node give up its longest link that exceeds `length`, and for which there is a
-    /// detour over one node. So the graph stays connected. Returns true if the node has room.
-    fn make_room<S: Space>(&mut self, id: u32, layer: usize, length: f32, space: &S) -> bool {
-        let others = self.links(id).layer(layer);
-        if others.len() < self.room(layer) {
-            return true;
-        }
-        fetch_nodes(space, others);
-        let mut longer = Vec::from_iter(
-            others
+    /// Finds room for a link to the node `id`. A full node offers its longest spare link that exceeds `length`.
+    fn find_room<S: Space>(&self, id: u32, layer: usize, length: f32, space: &S) -> Option<Choice> {
+        let mut replaces = None;
+        if !self.has_room(id, layer) {
+            let others = self.links(id).layer(layer);
+            fetch_nodes(space, others);
+            let links = others
                 .iter()
-                .map(|other| Near::of(space, space.point(id), *other))
-                .filter(|it| it.distance() > length),
-        );
-        longer.sort_unstable();
-        let is_spare = |other: &u32| {
-            let theirs = self.links(*other).layer(layer);
-            theirs.len() > self.min_links(layer)
-                && theirs.iter().any(|third| others.contains(third))
-        };
-        let spare = longer.iter().rev().map(|it| it.id()).find(is_spare);
-        spare
-            .inspect(|other| self.unlink(id, *other, layer))
-            .is_some()
+                .map(|other| Near::of(space, space.point(id), *other));
+            let mut longer = Vec::from_iter(links.filter(|link| link.distance() > length));
+            longer.sort_unstable();
+            let spare = longer
+                .iter()
+                .rfind(|link| self.is_spare(id, link.id(), layer))?;
+            replaces = Some(spare.id());
+        }
+        Some(Choice {
+            neighbour: id,
+            replaces,
+        })
+    }
+
+    /// True if two nodes are linked, and also by a detour over one node. So the graph stays connected without the link.
+    fn is_spare(&self, id: u32, other: u32, layer: usize) -> bool {
+        let own = self.links(id).layer(layer);
+        let theirs = self.links(other).layer(layer);
+        theirs.len() > self.min_links(layer)
+            && own.contains(&other)
+            && theirs.iter().any(|third| own.contains(third))
     }
 
     fn link(&mut self, one: u32, other: u32, layer: usize) {
@@ -356,7 +457,11 @@ impl Graph {
 
     fn unlink(&mut self, one: u32, other: u32, layer: usize) {
         for (from, to) in [(one, other), (other, one)] {
-            self.links.at(from).layer_mut(layer).retain(|it| *it != to);
+            let links = self.links.at(from).layer_mut(layer);
+            links.retain(|linked| *linked != to);
+            if links.capacity() > links.len() + 2 * GROWTH {
+                links.shrink_to(links.len() + GROWTH);
+            }
         }
         self.ends -= 2;
     }
@@ -382,7 +487,7 @@ impl Graph {
             }
             highest = others.first().copied().or(highest);
         }
-        self.links.take(id);
+        self.links.remove(id);
         if self.entry == Some(id) {
             self.entry = highest.or_else(|| self.nodes.next(0));
         }

@@ -10,7 +10,7 @@ mod walk;
 pub use distance::{Scalar, differing_bits};
 pub use fetch::{SIDE_BY_SIDE, fetch_vectors};
 pub use graph::{Graph, Insertion, Links};
-pub use walk::{Growth, Near, Walk};
+pub use walk::{Near, Walk};
 
 /// The vectors of a graph's nodes.
 pub trait Space {

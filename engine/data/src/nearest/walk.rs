@@ -51,17 +51,6 @@ impl Near {
     }
 }
 
-/// Lets a search in one of several graphs take as much care as that graph adds to the result.
-#[derive(Clone, Copy, Debug)]
-pub struct Growth {
-    /// A node up to this distance improves on the results of the other graphs.
-    pub useful: f32,
-    /// Each such node adds this to the width.
-    pub step: usize,
-    /// The largest width.
-    pub most: usize,
-}
-
 /// The state of a search.
 #[derive(Debug)]
 pub struct Walk {
@@ -70,7 +59,6 @@ pub struct Walk {
     width: usize,
     /// All nodes up to this distance are kept, too.
     radius: f32,
-    growth: Option<Growth>,
     /// Nodes whose links have not been followed.
     open: BinaryHeap<Reverse<Near>>,
     best: BinaryHeap<Near>,
@@ -86,19 +74,10 @@ impl Walk {
             layer: 0,
             width: width.max(1),
             radius: radius.unwrap_or(f32::NEG_INFINITY),
-            growth: None,
             open: BinaryHeap::new(),
             best: BinaryHeap::new(),
             copies: Vec::new(),
             seen: IdSet::default(),
-        }
-    }
-
-    /// A search whose `width` grows.
-    pub fn growing(width: usize, growth: Growth) -> Walk {
-        Walk {
-            growth: Some(growth),
-            ..Walk::new(width, None)
         }
     }
 
@@ -198,9 +177,6 @@ impl Walk {
     fn offer(&mut self, near: Near, accepts: &mut impl FnMut(u32) -> bool) {
         self.open.push(Reverse(near));
         if accepts(near.id()) {
-            if let Some(growth) = self.growth.filter(|it| near.distance() <= it.useful) {
-                self.width = self.width.saturating_add(growth.step).min(growth.most);
-            }
             self.best.push(near);
             if self.best.len() > self.width && self.bound() > Some(self.radius) {
                 self.best.pop();

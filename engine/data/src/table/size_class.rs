@@ -15,6 +15,12 @@ pub const fn size_class(bytes: usize) -> usize {
     class
 }
 
+/// Bytes that the allocator has given to the buffer of a vector.
+#[inline]
+pub const fn buffer_bytes<T>(vec: &Vec<T>) -> usize {
+    size_class(vec.capacity() * size_of::<T>())
+}
+
 #[cfg(test)]
 mod tests {
     use super::size_class;

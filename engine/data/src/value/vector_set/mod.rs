@@ -1,18 +1,19 @@
 //! Vector sets: named vectors with attributes, in a graph that finds the most similar ones.
 
+mod search;
 mod vector;
 
 use crate::value::Encoding;
-use std::collections::BinaryHeap;
 use std::ops::Bound;
 
 use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::ids::Roster;
-use crate::nearest::{Graph, Links, Near, Space, Walk};
+use crate::nearest::{Graph, Links, Space};
 use crate::table::hash::{HashSeed, hash};
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
+pub use search::Search;
 pub use vector::{Form, Quantization, Vector};
 
 /// The usual value of `M`.
@@ -229,50 +230,6 @@ impl VectorSet {
             self.described = self.described + usize::from(former.is_empty())
                 - usize::from(attributes.is_empty());
         }
-    }
-
-    /// About the `width` nearest elements whose attributes are accepted, among the first `effort` that
-    /// the graph leads to. The nearest comes first.
-    pub fn similar(
-        &self,
-        target: &Vector,
-        width: usize,
-        effort: usize,
-        accepts: impl Fn(&[u8]) -> bool,
-    ) -> Vec<Near> {
-        if width >= self.len() {
-            return self.most_similar(target, width, accepts);
-        }
-        let mut walk = Walk::new(width, None);
-        walk.step(&self.graph, &self.elements, target, effort, |id| {
-            self.elements
-                .roster
-                .get(id)
-                .is_some_and(|it| accepts(&it.1.attributes))
-        });
-        walk.take_found()
-    }
-
-    /// The same without the graph, and so exactly.
-    pub fn most_similar(
-        &self,
-        target: &Vector,
-        count: usize,
-        accepts: impl Fn(&[u8]) -> bool,
-    ) -> Vec<Near> {
-        let mut best = BinaryHeap::new();
-        for Node { id, element, .. } in
-            (0..self.len()).filter_map(|place| self.node(self.elements.roster.nth(place)))
-        {
-            let near = Near::new(self.form().distance(target, &element.vector), id);
-            if (best.len() < count || best.peek() > Some(&near)) && accepts(&element.attributes) {
-                best.push(near);
-                if best.len() > count {
-                    best.pop();
-                }
-            }
-        }
-        best.into_sorted_vec()
     }
 
     /// Continues the point-in-time read. Returns true if there is more; otherwise the read has ended.
