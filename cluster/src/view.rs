@@ -92,6 +92,11 @@ impl View {
             .any(|owner| self.members.iter().all(|it| it.0.id != owner.id))
     }
 
+    /// True if a node owns any slot.
+    pub fn has_slots(&self, node: NodeId) -> bool {
+        self.targets.iter().any(|owner| owner.id == node)
+    }
+
     /// Equal on nodes that know the same owners of slots.
     pub fn digest_of_owners(&self) -> u64 {
         let digests = self

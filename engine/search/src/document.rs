@@ -12,6 +12,7 @@ use data::value::json::{Json, Kind};
 use crate::arguments::float;
 use crate::error::{Result, error, shown};
 use crate::expression::Value;
+use crate::schema::Definition;
 
 #[derive(Clone, Copy)]
 pub(crate) enum Document<'a> {
@@ -37,6 +38,16 @@ impl<'a> Document<'a> {
             ValueRef::Json(json) => Some(Document::Json(json.root.view())),
             _ => None,
         }
+    }
+
+    /// As [`Document::of`], but None for the type that an index does not cover.
+    pub(crate) fn for_index(
+        definition: &Definition,
+        value: ValueRef<'a>,
+        now: UnixMillis,
+    ) -> Option<Self> {
+        Document::of(value, now)
+            .filter(|document| matches!(document, Document::Json(_)) == definition.is_json)
     }
 
     /// Calls `visit` for each match, until it returns false. An invalid path matches nothing.
@@ -90,11 +101,15 @@ impl<'a> Found<'a> {
         matches!(self, Found::Json(json) if json.kind() == Kind::Null)
     }
 
+    pub(crate) fn is_string(self) -> bool {
+        !matches!(self, Found::Json(json) if json.kind() != Kind::String)
+    }
+
     /// The elements, if it is an array.
     pub(crate) fn elements(self) -> Option<impl Iterator<Item = Found<'a>>> {
         match self {
             Found::Json(json) if json.kind() == Kind::Array => {
-                Some(json.children().map(|it| Found::Json(it.1)))
+                Some(json.children().map(|(_, element)| Found::Json(element)))
             }
             _ => None,
         }

@@ -1,19 +1,20 @@
-//! Search indexes over hashes and JSON documents, and the queries of `FT.*`. The crate knows no
-//! threads, clocks or shards.
+//! Search indexes over hashes and JSON documents, and the queries of `FT.*`. The crate starts no
+//! threads, and knows no clocks or shards.
 //!
 //! ```text
-//!   FT.CREATE ──> Catalog ──┐
-//!   changed keys ───────────┴──> Store: the indexes over one part of the keys
-//!                                  ^
-//!   FT.SEARCH ──> Plan ──> Query ──┴ rounds of Tasks, which run in steps ──> reply
+//!   FT.CREATE ──> Catalog ──> Edition ──┐
+//!   changed keys ──> Feed of a partition ┴──> SharedIndex: one for the server
+//!                                                ^ read in steps
+//!   FT.SEARCH ──> Plan ──> Query ────────────────┴──> Tasks load the reply's documents ──> reply
 //! ```
 //!
-//! | Folder | Holds |
+//! | Directory | Holds |
 //! |---|---|
 //! | `schema/` | definitions of indexes, the commands that change them, and their form in an RDB file |
 //! | `text/` | words, stems and patterns |
 //! | `expression/` | values, and the expressions of APPLY, FILTER and VSIM |
 //! | `index/` | the data structures, and their updates |
+//! | `shared/` | the way from the writes of all shards into one index, and its lock |
 //! | `filter/` | the query language, and the search for its matches in an index |
 //! | `pipeline/` | rows, and the steps that compute, group and sort them |
 //! | `plan/` | the arguments of the commands that read |
@@ -31,6 +32,7 @@ mod plan;
 mod run;
 pub mod schema;
 mod settings;
+mod shared;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -39,7 +41,10 @@ pub use budget::Budget;
 pub use error::Error;
 pub use expression::AttributeFilter;
 pub use filter::Scorer;
-pub use index::{Counts, Garbage, Store, Write};
 pub use plan::{Plan, Request};
-pub use run::{Content, Cursors, Fetch, Next, Query, Readiness, Slots, Source, Task};
+pub use run::{Content, Cursors, Fetch, Next, Query, Readiness, Scene, Slots, Source, Start, Task};
 pub use settings::Settings;
+pub use shared::{
+    Access, Counts, DefragPass, Edition, Feed, GraphExport, KeysToDelete, Patience, Registry,
+    SharedIndex, Write,
+};

@@ -1,13 +1,12 @@
 //! Features of Redis 8 and Valkey 9 that this server lacks, by the names of their commands and ACL categories.
 
 /// Each feature with its names. A name that ends with a dot stands for all that begin with it.
-const FEATURES: [(&str, &str); 10] = [
+const FEATURES: [(&str, &str); 9] = [
     (
         "arrays",
         "@array arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop \
          arring arscan arseek arset",
     ),
-    ("spelling corrections", "ft.spellcheck"),
     (
         "some commands of RediSearch 1",
         "ft.safeadd ft.mget ft.synadd",

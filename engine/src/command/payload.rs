@@ -83,6 +83,8 @@ pub enum Payload {
     Query(Box<search::Query>),
     /// A task of a query, before or after one of its steps.
     Task(Box<search::Task>),
+    /// A VSIM between two steps.
+    Pausing(Box<crate::commands::vector_set::similar::Pausing>),
     /// A task of the server, see [`crate::order::block::OpKind::ShardTask`].
     ShardTask(ShardTask),
     /// The link of a blocked command, see [`crate::order::block::OpKind::Unlink`].

@@ -1,6 +1,7 @@
 //! Queries in transactions and scripts, where nothing else may run between their steps.
 
-use search::{Budget, Next, Query, Task};
+use crate::time::UnixMillis;
+use search::{Access, Budget, Next, Patience, Query, Scene, Task};
 
 use crate::shard::Shard;
 use crate::shard::context::ShardContext;
@@ -9,18 +10,36 @@ use crate::shard::indexes::Disk;
 /// The budget of such a step. After it the query checks its timeout.
 pub(crate) const LOCKED_STEP: usize = 5_000_000;
 
-/// Advances a query until it has tasks for the shards. Returns none at its end.
-#[expect(clippy::vec_box, reason = "each task travels to its shard in its box")]
-pub(crate) fn next_tasks(query: &mut Query, shard: &Shard) -> Vec<Box<Task>> {
+/// The surroundings of a query on the core of `shard`.
+pub(crate) fn scene<'a>(shard: &'a Shard, access: Access<'a>, now: UnixMillis) -> Scene<'a> {
+    let indexes = &shard.indexes;
+    Scene {
+        access,
+        now,
+        steady: (indexes.host.clock)(),
+        stamp: indexes.next_stamp(),
+        slots: indexes.slots.as_ref(),
+    }
+}
+
+/// Advances a query until it has a task for the shards. Returns None at its end.
+pub(crate) fn next_task(query: &mut Query, shard: &Shard) -> Option<Box<Task>> {
+    let access = Access {
+        settled: &|| u64::MAX,
+        patience: Patience::Transaction,
+    };
     loop {
-        match query.advance((shard.indexes.host.clock)(), &mut Budget::new(LOCKED_STEP)) {
+        match query.advance(
+            &scene(shard, access, UnixMillis(0)),
+            &mut Budget::new(LOCKED_STEP),
+        ) {
             Next::Again | Next::Pause => {}
-            Next::Steps => return query.take_tasks(),
-            Next::Ask(_) => query.fail(
+            Next::Task(task) => return Some(task),
+            Next::Ask { .. } => query.fail(
                 "CROSSSLOT A query of several nodes can't be a part of a transaction or a script"
                     .into(),
             ),
-            Next::Finish => return Vec::new(),
+            Next::Finish => return None,
         }
     }
 }
@@ -41,13 +60,9 @@ pub(super) fn run_at_once(
     out: &mut Vec<u8>,
 ) {
     let (now, shard) = (context.now(), context.shard());
-    while let tasks = next_tasks(&mut query, shard)
-        && !tasks.is_empty()
-    {
-        for mut task in tasks {
-            shard.step(&mut task, now, Disk::Blocks, &mut Budget::new(LOCKED_STEP));
-            query.put_task(task);
-        }
+    while let Some(mut task) = next_task(&mut query, shard) {
+        shard.step(&mut task, now, Disk::Blocks, &mut Budget::new(LOCKED_STEP));
+        query.put_task(*task);
     }
     finish(query, shard, out);
 }

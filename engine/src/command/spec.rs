@@ -371,7 +371,7 @@ pub enum Run {
     Blocking(&'static Waits),
     /// Scans the keyspace in batches.
     Walk(&'static Walk),
-    /// Reads a search index on all shards, in steps; see [`crate::order::queries`].
+    /// Reads a search index on the client's core, in steps; see [`crate::order::queries`].
     Query(BeginQuery),
     /// Publishes a message, on the shard of the client's core or of its transaction; see [`crate::effect::message`].
     Publish(Scope),

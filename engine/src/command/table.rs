@@ -225,7 +225,7 @@ impl CommandTable {
             id,
             row: command,
             keyed_handler: match command.run {
-                Run::OneShard(handler) => {
+                Run::OneShard(handler) if !command.has(super::traits::Traits::MAY_PAUSE) => {
                     first_key.and_then(KeySpec::only_index).and(Some(handler))
                 }
                 _ => None,

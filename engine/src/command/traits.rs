@@ -41,6 +41,8 @@ bitflags::bitflags! {
         const EXPIRES_IN_SECONDS = 1 << 15 | Self::EXPIRES.bits();
         /// That argument is a Unix time, not a duration.
         const EXPIRES_AT = 1 << 16 | Self::EXPIRES.bits();
+        /// Depending on its arguments it runs in several steps: VSIM.
+        const MAY_PAUSE = 1 << 17;
     }
 }
 

@@ -24,7 +24,7 @@ pub mod sorted_set;
 mod stored_result;
 mod stream;
 mod string;
-mod vector_set;
+pub(crate) mod vector_set;
 
 pub(crate) use pieces::{may_touch_pieces, wanted_pieces};
 

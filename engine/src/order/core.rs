@@ -652,7 +652,7 @@ impl Core {
                 (_, _, Payload::Unavailable(why)) => unit.unavailable = Some(why),
                 (_, _, Payload::Task(task)) => {
                     if let Payload::Query(query) = &mut unit.payloads[0] {
-                        query.put_task(task);
+                        query.put_task(*task);
                     }
                 }
                 (_, Some(lookups), Payload::Found(found)) => {

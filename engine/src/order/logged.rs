@@ -40,6 +40,7 @@ impl Participant {
     /// Begins a tick at this logical time.
     pub(super) fn begin_tick(&mut self, logical: Stamp) {
         self.shard.indexes.position = logical;
+        self.shard.indexes.tick = logical;
         if logical != self.now.logical {
             let after_own = self.behind_own();
             self.now.place = self.now.place.max(after_own);
@@ -128,6 +129,7 @@ impl Participant {
                 | OpKind::Gather { .. }
                 | OpKind::LookUp(_)
                 | OpKind::Apply { .. }
+                | OpKind::Step(_)
                 | OpKind::TryBlocking { .. }
         ) {
             if self.shard.log.is_read && op.caller.readers() != Readers::ALL {

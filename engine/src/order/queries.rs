@@ -1,18 +1,19 @@
-//! Queries of search indexes.
+//! Reads in steps: queries of search indexes, and long searches in vector sets.
 //!
 //! ```text
-//!   a shard parses it ──> its core sends tasks ──> each shard takes a step ──> merged ──> reply
-//!                                  ^────────────── one step of one query in each tick ──┘
+//!   the client's core parses a query, and reads the index ──> tasks ──> shards load the rows ──> reply
+//!                                      ^── one step of all its queries in each tick
 //! ```
 //!
-//! The steps of one hop have one position in the order, so a query that needs no more is atomic.
-//! Between two hops it holds no lock and has nothing under way: writes, the log and reassignments
+//! Between two steps a query holds no lock and has nothing under way: writes, the log and reassignments
 //! go on. In a transaction or script the same steps run under its locks.
+//!
+//! Invariant: the client's earlier commands are answered before a query is submitted. It does not travel behind them.
 
 use crate::ordered::OrderedMap;
 use std::collections::VecDeque;
 
-use search::{Budget, Next, Query};
+use search::{Access, Budget, Next, Patience, Query, Task};
 
 use super::block::{Block, OpKind, ReplyTo};
 use super::borrowing::LoanRole;
@@ -22,12 +23,14 @@ use super::participant::Participant;
 use super::slow::Measured;
 use super::transaction::{Outcome, Transaction};
 use crate::command::error::CommandError;
+use crate::command::execute::execute_in;
 use crate::command::id::CommandId;
 use crate::command::payload::Payload;
-use crate::command::query::{LOCKED_STEP, finish, next_tasks};
+use crate::command::query::{LOCKED_STEP, finish, next_task, scene};
 use crate::command::spec::Run;
 use crate::command::table::table;
-use crate::key::partition::Partition;
+use crate::commands::vector_set::similar::Pausing;
+use crate::key::placement::ShardId;
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::elements::{array_elements, bulk};
 use crate::shard::context::ShardContext;
@@ -37,16 +40,41 @@ use crate::time::UnixMillis;
 /// The steps in a loan run one after the other, so each gets only this part of the usual budget.
 const LOAN_SHARE: usize = 4;
 
+/// Most queries whose tasks run in one loan.
+const MAX_BRIEF_QUERIES: usize = 16;
+
+/// The name of a query's index is among this many first words.
+const INDEX_WITHIN: usize = 4;
+/// The least work of a task.
+const TASK_WORK: usize = 500;
+
 /// The identity of a query on its core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QueryId(pub u64);
+
+enum State {
+    /// A shard has all there is.
+    Away,
+    Query(Box<Query>),
+    /// VSIM, which takes all its steps on the shard of its key.
+    Pausing(Box<Pausing>),
+}
+
+/// A command for the primaries of the cluster, see [`Core::take_replies_of_nodes`].
+pub struct Question {
+    /// The query that asks.
+    pub id: QueryId,
+    /// The command.
+    pub words: OwnedArgs,
+    /// True if primaries without slots have to answer, too.
+    pub asks_all: bool,
+}
 
 struct Running {
     request: Request,
     command: CommandId,
     args: OwnedArgs,
-    /// None until a shard has parsed it.
-    query: Option<Box<Query>>,
+    state: State,
     /// Number of its operations that are under way.
     missing: usize,
     /// Time of all its work, in the meter's unit.
@@ -61,13 +89,31 @@ pub struct Queries {
     under_way: usize,
     /// Those that can advance, in turns.
     ready: VecDeque<QueryId>,
-    /// Those that wait for a disk, or for slots to settle.
+    /// Those that wait for a disk, for another core, or for slots to settle.
     resting: Vec<QueryId>,
-    /// Commands for all primaries of the cluster, see [`Core::take_replies_of_nodes`].
-    pub questions: Vec<(QueryId, OwnedArgs)>,
+    /// The server sends these.
+    pub questions: Vec<Question>,
+}
+
+impl Running {
+    fn new(request: Request, command: CommandId) -> Running {
+        Running {
+            request,
+            command,
+            args: OwnedArgs::new(),
+            state: State::Away,
+            missing: 0,
+            took: 0,
+        }
+    }
 }
 
 impl Queries {
+    fn next_id(&mut self) -> QueryId {
+        self.last.0 += 1;
+        self.last
+    }
+
     /// True if a query is ready or rests.
     #[inline]
     pub fn need_core(&self) -> bool {
@@ -77,8 +123,11 @@ impl Queries {
     /// True if the next steps may run in a loan. Those of a long query, or of many, are worth a wake-up, as they
     /// then run in parallel.
     pub(super) fn are_brief(&self) -> bool {
-        let mut queries = self.running.values().filter_map(|it| it.query.as_ref());
-        self.running.len() == 1 && !queries.any(|it| it.is_long())
+        let is_brief = |running: &Running| match &running.state {
+            State::Query(query) => !query.is_long(),
+            State::Away | State::Pausing(_) => is_query(running.command),
+        };
+        self.running.len() <= MAX_BRIEF_QUERIES && self.running.values().all(is_brief)
     }
 
     pub(super) fn under_way(&self) -> usize {
@@ -149,6 +198,15 @@ impl Participant {
                 shard.step(&mut task, now, disk, &mut Budget::new(units));
                 Payload::Task(task)
             }
+            Payload::Pausing(pausing) => {
+                shard.pausing = Some(pausing);
+                let mut reply = Vec::new();
+                let context = &mut ShardContext::new(shard, op.db, now, op.caller);
+                execute_in(context, table().row(command), &block.args(op), &mut reply);
+                let mut pausing = shard.pausing.take().unwrap_or_default();
+                pausing.reply = reply;
+                Payload::Pausing(pausing)
+            }
             _ => parse(
                 command,
                 &mut ShardContext::new(shard, op.db, now, op.caller),
@@ -171,56 +229,87 @@ impl Core {
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        let (parser, began) = (
-            self.placement.nearest(self.me()),
-            self.shard_ref().meter.now(),
-        );
-        self.queries.last.0 += 1;
-        let (id, mut running) = (
-            self.queries.last,
-            Running {
-                request,
-                command,
-                args: OwnedArgs::new(),
-                query: None,
-                missing: 0,
-                took: 0,
-            },
-        );
-        if self.must_send(parser, request, table().row(command), args) {
-            self.requests.begin();
-            self.requests[parser].push_args(
-                OpKind::Step(command),
-                request.db,
-                request.caller,
-                ReplyTo::Query(id),
-                args,
-            );
-            (running.missing, self.queries.under_way) = (1, self.queries.under_way + 1);
-        } else {
+        let began = self.shard_ref().meter.now();
+        let id = self.queries.next_id();
+        let mut running = Running::new(request, command);
+        let parser = self.placement.nearest(self.me());
+        let parses_here = match parser == self.me() {
+            true => !self.must_send(parser, request, table().row(command), args),
+            // A transaction that replaces an index leaves a moment without it, which only a shard can wait out.
+            false => {
+                let catalog = self.shard_ref().catalog();
+                args.iter()
+                    .take(INDEX_WITHIN)
+                    .any(|word| catalog.find(word).is_some())
+            }
+        };
+        if parses_here {
             match parse(
                 command,
                 &mut ShardContext::new(self.shard(), request.db, request.now, request.caller),
                 args,
             ) {
-                Ok(query) => running.query = Some(query),
+                Ok(query) => running.state = State::Query(query),
                 Err(error) => return answer_error(&error, out),
             }
             let step = self.shard_ref().limits.search.step;
             let budget = &mut Budget::new(step);
-            let has_ended = self.advance_query(id, &mut running, args, budget, out);
+            let ended = self.advance_query(id, &mut running, args, Patience::None, budget);
             self.shard().heavy_work += step.saturating_sub(budget.left());
-            if has_ended {
+            if let Some(query) = ended {
+                finish(query, self.shard_ref(), out);
                 return Submitted::Done;
             }
+        } else {
+            self.send_step(parser, id, &mut running, args);
         }
-        (running.args, running.took) = (
-            OwnedArgs::copy(args),
-            self.shard_ref().meter.now().wrapping_sub(began),
-        );
+        running.args = OwnedArgs::copy(args);
+        running.took = self.shard_ref().meter.now().wrapping_sub(began);
         self.shard().meter.start();
         self.queries.running.insert(id, running);
         Submitted::PendingAlone
+    }
+
+    /// Begins a VSIM that may need several steps.
+    pub(super) fn submit_pausing(
+        &mut self,
+        shard: ShardId,
+        request: Request,
+        command: CommandId,
+        args: &Args<'_>,
+    ) -> Submitted {
+        let id = self.queries.next_id();
+        let mut running = Running {
+            args: OwnedArgs::copy(args),
+            ..Running::new(request, command)
+        };
+        self.send_step(shard, id, &mut running, args)
+            .attach(Payload::Pausing(Box::default()));
+        self.queries.running.insert(id, running);
+        Submitted::PendingAlone
+    }
+
+    /// Sends a whole command to a shard. Returns its block.
+    fn send_step(
+        &mut self,
+        shard: ShardId,
+        id: QueryId,
+        running: &mut Running,
+        args: &Args<'_>,
+    ) -> &mut Block {
+        running.missing = 1;
+        self.queries.under_way += 1;
+        self.requests.begin();
+        let block = &mut self.requests[shard];
+        let Request { db, caller, .. } = running.request;
+        block.push_args(
+            OpKind::Step(running.command),
+            db,
+            caller,
+            ReplyTo::Query(id),
+            args,
+        );
+        block
     }
 
     /// Advances the queries that are ready. All together get the time of one step.
@@ -232,108 +321,153 @@ impl Core {
             let Some(mut running) = self.queries.running.remove(&id) else {
                 continue;
             };
-            let (args, began, mut reply) = (
-                std::mem::take(&mut running.args),
-                self.shard_ref().meter.now(),
-                Vec::new(),
-            );
+            let args = std::mem::take(&mut running.args);
+            let began = self.shard_ref().meter.now();
             running.request.now = now;
-            let has_ended =
-                self.advance_query(id, &mut running, &args.as_args(), budget, &mut reply);
-            (running.args, running.took) = (
-                args,
-                running.took + self.shard_ref().meter.now().wrapping_sub(began),
-            );
-            match has_ended {
-                true => self.end_query(running, reply),
-                false => _ = self.queries.running.insert(id, running),
+            let ended =
+                self.advance_query(id, &mut running, &args.as_args(), Patience::Brief, budget);
+            running.args = args;
+            running.took += self.shard_ref().meter.now().wrapping_sub(began);
+            if let Some(query) = ended {
+                let mut reply = Vec::new();
+                finish(query, self.shard_ref(), &mut reply);
+                self.end_query(running, reply);
+            } else {
+                self.queries.running.insert(id, running);
             }
         }
         self.shard().meter.start();
     }
 
-    /// Returns true if the query has ended, and `out` has its reply.
+    /// The latest horizon up to which all shards have finished their commands.
+    fn settled(&self) -> u64 {
+        let holders = self.placement.shards();
+        let others = || (self.shard_ref().indexes.host.passed_by_others)(holders, self.me());
+        let horizon = match self.placement.is_holder(self.me()) {
+            true if holders == 1 => self.participant.logged_horizon(),
+            true => self.participant.logged_horizon().min(others()),
+            false => others(),
+        };
+        horizon.0
+    }
+
+    /// Takes a step in applying the updates of the indexes. Returns false if there was less to do, or if the rest has to wait.
+    pub fn update_indexes(&self) -> bool {
+        let shard = self.shard_ref();
+        let budget = &mut Budget::new(shard.limits.search.step);
+        shard.indexes.registry.apply_some(
+            Access {
+                settled: &|| self.settled(),
+                patience: Patience::Brief,
+            },
+            budget,
+        );
+        budget.is_spent()
+    }
+
+    /// The same for scans and for the links of vectors.
+    pub fn index_some(&mut self, now: UnixMillis) -> bool {
+        let budget = &mut Budget::new(self.shard_ref().limits.search.step);
+        self.shard().index_some(now, budget);
+        budget.is_spent()
+    }
+
+    /// Returns the query if it has ended.
     fn advance_query(
         &mut self,
         id: QueryId,
         running: &mut Running,
         args: &Args<'_>,
+        patience: Patience,
         budget: &mut Budget,
-        out: &mut Vec<u8>,
-    ) -> bool {
-        let mut query = running.query.take().expect("a ready query is parsed");
-        let is_direct = self.placement.shards() == 1
-            && self.placement.nearest(self.me()) == self.me()
+    ) -> Option<Box<Query>> {
+        let mut query = match std::mem::replace(&mut running.state, State::Away) {
+            State::Query(query) => query,
+            State::Pausing(pausing) => {
+                let holder = self
+                    .placement
+                    .holder(self.placement.partitioning().of_key(args.at(1)));
+                self.send_step(holder, id, running, args)
+                    .attach(Payload::Pausing(pausing));
+                budget.spend(budget.left());
+                return None;
+            }
+            State::Away => unreachable!("a ready query has returned"),
+        };
+        let now = running.request.now;
+        let holds_all = self.placement.shards() == 1
+            && self.placement.is_holder(self.me())
             && self.participant.is_unlocked();
-        let time = (self.shard_ref().indexes.host.clock)();
         loop {
-            match query.advance(time, budget) {
-                Next::Finish => {
-                    finish(query, self.shard_ref(), out);
-                    return true;
-                }
-                Next::Ask(question) => self.queries.questions.push((
-                    id,
-                    [b"_FT.PART", &question[..]]
+            let access = Access {
+                settled: &|| self.settled(),
+                patience,
+            };
+            match query.advance(&scene(self.shard_ref(), access, now), budget) {
+                Next::Finish => return Some(query),
+                Next::Ask { question, asks_all } => {
+                    let words = [b"_FT.PART", &question[..]]
                         .into_iter()
                         .chain(args.iter())
-                        .collect(),
-                )),
-                Next::Pause => self.queries.resting.push(id),
-                Next::Steps if is_direct && !budget.is_spent() => {
-                    for mut task in query.take_tasks() {
-                        self.shard()
-                            .step(&mut task, running.request.now, Disk::Later, budget);
-                        query.put_task(task);
-                    }
-                    continue;
+                        .collect();
+                    self.queries.questions.push(Question {
+                        id,
+                        words,
+                        asks_all,
+                    });
                 }
-                Next::Steps if !is_direct => {
+                Next::Pause => {
+                    self.queries.resting.push(id);
+                    // It may have waited for a lock, and so would the next one.
+                    budget.spend(budget.left());
+                }
+                Next::Task(mut task) if holds_all => {
+                    *budget = Budget::new(budget.left());
+                    self.shard().step(&mut task, now, Disk::Later, budget);
+                    query.put_task(*task);
+                    budget.spend(TASK_WORK);
+                    if !budget.is_spent() {
+                        continue;
+                    }
+                    self.queries.ready.push_back(id);
+                }
+                Next::Task(task) => {
                     self.requests.begin();
-                    running.missing = self.send_tasks(
-                        query.take_tasks(),
-                        OpKind::Step(running.command),
-                        ReplyTo::Query(id),
-                    );
+                    running.missing =
+                        self.send_task(*task, OpKind::Step(running.command), ReplyTo::Query(id));
                     self.queries.under_way += running.missing;
-                    // The steps of many long queries would add up in a shard's tick.
+                    // The tasks of many long queries would add up in a shard's tick.
                     if query.is_long() {
                         budget.spend(budget.left());
                     }
                 }
-                Next::Steps | Next::Again => self.queries.ready.push_back(id),
+                Next::Again => self.queries.ready.push_back(id),
             }
-            running.query = Some(query);
-            return false;
+            running.state = State::Query(query);
+            return None;
         }
     }
 
-    /// Sends tasks to the shards that hold their partitions now. Returns the number of operations.
-    #[expect(clippy::vec_box, reason = "each task travels to its shard in its box")]
-    fn send_tasks(
-        &mut self,
-        tasks: Vec<Box<search::Task>>,
-        kind: OpKind,
-        reply_to: ReplyTo,
-    ) -> usize {
+    /// Sends the parts of a task to the shards that hold their keys now. Returns the number of operations.
+    fn send_task(&mut self, task: Task, kind: OpKind, reply_to: ReplyTo) -> usize {
         let mut sent = 0;
-        for task in tasks {
-            task.divide(
-                |store| self.placement.holder(Partition(store)),
-                |shard, task| {
-                    let block = &mut self.requests[shard];
-                    block.push(
-                        kind,
-                        crate::shard::indexes::INDEXED,
-                        Default::default(),
-                        reply_to,
-                        std::iter::empty(),
-                    );
-                    block.attach(Payload::Task(task));
-                    sent += 1;
-                },
-            );
-        }
+        let holder = |partition| self.placement.holder(partition).0;
+        task.divide(
+            self.placement.partitioning(),
+            &holder,
+            &mut |shard, task| {
+                let block = &mut self.requests[ShardId(shard)];
+                block.push(
+                    kind,
+                    crate::shard::indexes::INDEXED,
+                    Default::default(),
+                    reply_to,
+                    std::iter::empty(),
+                );
+                block.attach(Payload::Task(task));
+                sent += 1;
+            },
+        );
         sent
     }
 
@@ -343,10 +477,16 @@ impl Core {
         let Some(running) = self.queries.running.get_mut(&id) else {
             return;
         };
-        (running.missing, running.took) = (running.missing - 1, running.took + took);
-        match (payload, &mut running.query) {
-            (Payload::Query(parsed), query) => *query = Some(parsed),
-            (Payload::Task(task), Some(query)) => query.put_task(task),
+        running.missing -= 1;
+        running.took += took;
+        match (payload, &mut running.state) {
+            (Payload::Query(parsed), state) => *state = State::Query(parsed),
+            (Payload::Task(task), State::Query(query)) => query.put_task(*task),
+            (Payload::Pausing(pausing), state) if pausing.reply.is_empty() => {
+                *state = State::Pausing(pausing)
+            }
+            (Payload::Pausing(ended), _) => return self.answer_query(id, ended.reply),
+            (Payload::Unavailable(why), _) => return self.fail_query(id, &why.error()),
             (Payload::Refused(error), _) => return self.fail_query(id, &error),
             _ => unreachable!("a step has no other answers"),
         }
@@ -359,14 +499,12 @@ impl Core {
     /// or a node catches up on the definitions, unless the index has changed here.
     pub fn take_replies_of_nodes(&mut self, id: QueryId, reply: &[u8]) {
         let shard = &self.participant.shard;
-        // A core without partitions has no definitions.
-        let catalog = shard.first_partition().map(|_| shard.catalog());
+        let catalog = shard.catalog();
         let indexes = &self.participant.shard.indexes;
-        let Some(query) = self
-            .queries
-            .running
-            .get_mut(&id)
-            .and_then(|it| it.query.as_mut())
+        let Some(Running {
+            state: State::Query(query),
+            ..
+        }) = self.queries.running.get_mut(&id)
         else {
             return;
         };
@@ -385,7 +523,7 @@ impl Core {
                 if ["TRYAGAIN", "UNCERTAIN"]
                     .iter()
                     .any(|it| error.0.starts_with(it))
-                    && catalog.as_ref().is_none_or(|catalog| query.fits(catalog))
+                    && query.fits(&catalog)
                     && !query.is_late((indexes.host.clock)()) =>
             {
                 self.queries.resting.push(id)
@@ -397,12 +535,8 @@ impl Core {
     /// Ends the queries whose time has passed while they wait for other nodes.
     pub fn time_out_questions(&mut self) {
         let now = (self.shard_ref().indexes.host.clock)();
-        let late = self.queries.running.iter().filter(|it| {
-            it.1.query
-                .as_ref()
-                .is_some_and(|it| it.is_asking() && it.is_late(now))
-        });
-        for id in Vec::from_iter(late.map(|it| *it.0)) {
+        let late = self.queries.running.iter().filter(|(_, running)| matches!(&running.state, State::Query(query) if query.is_asking() && query.is_late(now)));
+        for id in Vec::from_iter(late.map(|(id, _)| *id)) {
             self.fail_query(
                 id,
                 &CommandError::new(
@@ -415,6 +549,10 @@ impl Core {
     fn fail_query(&mut self, id: QueryId, error: &CommandError) {
         let mut reply = Vec::new();
         answer_error(error, &mut reply);
+        self.answer_query(id, reply);
+    }
+
+    fn answer_query(&mut self, id: QueryId, reply: Vec<u8>) {
         if let Some(running) = self.queries.running.remove(&id) {
             self.end_query(running, reply);
         }
@@ -451,10 +589,9 @@ impl Core {
         let unit = &mut transaction.units[index];
         let command = unit.command.expect("a query has a command");
         if let Payload::Query(query) = &mut unit.payloads[0]
-            && let tasks = next_tasks(query, self.shard_ref())
-            && !tasks.is_empty()
+            && let Some(task) = next_task(query, self.shard_ref())
         {
-            transaction.remaining += self.send_tasks(tasks, OpKind::LookUp(command), reply_to);
+            transaction.remaining += self.send_task(*task, OpKind::LookUp(command), reply_to);
             return false;
         }
         match unit.payloads[0].take() {

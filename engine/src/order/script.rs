@@ -410,7 +410,9 @@ impl Core {
     /// Gives the paused script the present position, if no other operation depends on its former one. Invariant: its sender has
     /// submitted nothing that has to follow it, and writes are not paused.
     pub fn postpone_paused(&mut self) {
-        if self.shard_ref().log.needs_positions() {
+        // The search indexes would take its writes so far for finished.
+        let has_indexed = self.shard_ref().indexes.last_write > self.participant.logged_horizon();
+        if self.shard_ref().log.needs_positions() && !has_indexed {
             self.participant.postpone_paused();
         }
     }

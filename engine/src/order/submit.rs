@@ -14,6 +14,8 @@ use crate::command::flags::Flags;
 use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
 use crate::command::timeout::Timeout;
+use crate::command::traits::Traits;
+use crate::commands::vector_set::similar::may_take_long;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::shard::known_key::KnownKey;
@@ -141,6 +143,9 @@ impl Core {
         match plan {
             Plan::Walk(_) => self.begin_walk(request, command, args, plan),
             plan if self.is_linked(row, args) => self.begin_single(request, command, args, plan),
+            Plan::One(shard) if row.has(Traits::MAY_PAUSE) && may_take_long(args) => {
+                self.submit_pausing(shard, request, command, args)
+            }
             Plan::One(shard) => self.submit_to(shard, request, prepared, args, out),
             Plan::Split(_) | Plan::Everywhere => self.scatter(request, command, args, plan),
             Plan::Steps(_) => self.begin_single(request, command, args, plan),

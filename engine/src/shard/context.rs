@@ -770,7 +770,8 @@ impl<'a> ShardContext<'a> {
             access,
         );
         // The scan of a new index may have missed it.
-        self.shard.index_again(self.db, key);
+        self.shard
+            .index_key(self.db, key, super::indexes::Cause::Undo);
     }
 
     /// The value of `key` for a command that also reads values of other shards. A small value is copied, a large one is

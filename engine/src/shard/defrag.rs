@@ -1,4 +1,4 @@
-//! One pass of defragmentation through all databases of a shard; see [`crate::defrag`].
+//! One pass of defragmentation through all databases of a shard; see [`crate::defrag`]. One shard also visits the search indexes.
 
 use super::Shard;
 use crate::defrag::Mover;
@@ -9,6 +9,7 @@ use crate::keyspace::database::Pass;
 pub struct ShardPass {
     db: u32,
     within: Pass,
+    indexes: search::DefragPass,
 }
 
 impl Shard {
@@ -19,13 +20,12 @@ impl Shard {
             .numbered_mut(0)
             .find(|(_, db)| *db >= pass.db)
         else {
-            return false;
+            return self.owned_slots.holds(b"")
+                && self.indexes.registry.defrag(&mut pass.indexes, mover);
         };
         if database.is_empty() || !database.defrag(&mut pass.within, most, mover) {
-            *pass = ShardPass {
-                db: db + 1,
-                within: Pass::default(),
-            };
+            pass.db = db + 1;
+            pass.within = Pass::default();
         }
         true
     }

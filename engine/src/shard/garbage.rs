@@ -113,7 +113,7 @@ impl Shard {
             }
             self.set_garbage_bytes(self.garbage.bytes - freed);
         }
-        self.retired() > 0 || self.indexes.free_some(entries)
+        self.retired() > 0 || self.indexes.registry.free_some(entries)
     }
 
     fn set_garbage_bytes(&mut self, bytes: u64) {

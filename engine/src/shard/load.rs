@@ -20,7 +20,7 @@ impl Shard {
         let value = NewValue::Owned(value);
         let was_there = self.database_mut(db).put(key, value, expiry, access);
         self.collect_discarded(db);
-        self.index_again(db, key);
+        self.index_key(db, key, super::indexes::Cause::Load);
         self.offload_loaded(db, key);
         self.compress(db, key);
         was_there

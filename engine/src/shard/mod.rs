@@ -90,6 +90,8 @@ pub struct Shard {
     /// Work of indexing, queries and vector sets, in the units of [`search::Budget`]. A long pipeline of
     /// such commands has to pause, or it would delay other clients by milliseconds.
     pub heavy_work: usize,
+    /// Set during a step of a VSIM that may pause.
+    pub(crate) pausing: Option<Box<crate::commands::vector_set::similar::Pausing>>,
     /// Log entries of the running command.
     pub log: ShardLog,
     /// Number of writes since start. A difference shows that a command has written.
@@ -157,6 +159,7 @@ impl Shard {
             tracking: TrackTable::default(),
             indexes: Default::default(),
             heavy_work: 0,
+            pausing: None,
             log: ShardLog::default(),
             changes: 0,
             more_elements: 0,
@@ -301,7 +304,7 @@ impl Shard {
         );
         self.changes += 1;
         self.report_write(db, key);
-        self.index_write(db, key);
+        self.index_key(db, key, indexes::Cause::Write);
         self.note_own_expiry(db, key);
         self.note_write_time(db, key);
         if !self.waiting.is_empty() {
@@ -367,7 +370,7 @@ impl Shard {
         self.hidden.was_flushed = true;
         self.clear(db, lazily);
         if db == indexes::INDEXED {
-            self.indexes.replace(false);
+            self.indexes.flush();
         }
     }
 

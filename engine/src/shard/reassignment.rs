@@ -85,6 +85,7 @@ impl Shard {
             seed: _,
             shared_reply: _,
             heavy_work: _,
+            pausing: _,
             wall_clock: _,
             command_time: _,
             random: _,

@@ -62,7 +62,7 @@ impl Shard {
             self.databases[index] = database;
             self.waiting.touch_all(db, self.log.position);
         }
-        self.indexes.replace(true);
+        self.indexes.take_stage();
         self.forgive_overdraft();
         self.tracking.flushed();
     }

@@ -240,7 +240,7 @@ impl Shard {
             let was_written = !matches!(former, Former::Access(_));
             former.restore(self, db, key, &record.bytes);
             if was_written {
-                self.index_again(db, key);
+                self.index_key(db, key, super::indexes::Cause::Undo);
             }
         }
         self.discard_record(record);

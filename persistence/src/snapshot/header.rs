@@ -46,14 +46,21 @@ impl Header {
         }
     }
 
+    /// Encodes a further auxiliary field, which may stand between any two keys.
+    pub fn aux_record(&self, name: &str, value: &[u8]) -> Vec<u8> {
+        let mut bytes = vec![opcode::AUX];
+        let mut writer = Writer::new(&mut bytes, self.version, false);
+        writer.string(name.as_bytes());
+        writer.string(value);
+        bytes
+    }
+
     /// Encodes the header.
     pub fn bytes(&self) -> Vec<u8> {
         let mut bytes = self.version.magic().into_bytes();
         let mut writer = Writer::new(&mut bytes, self.version, false);
         for (name, text) in &self.aux {
-            writer.raw(&[opcode::AUX]);
-            writer.string(name.as_bytes());
-            writer.string(text.as_bytes());
+            writer.raw(&self.aux_record(name, text.as_bytes()));
         }
         module::indexes::write(&self.indexes, &mut writer);
         module::indexes::write_dictionaries(&self.dictionaries, &mut writer);

@@ -92,6 +92,8 @@ impl Process {
     pub fn new(cores: u16, seed: HashSeed, run_id: String, source: Source) -> Self {
         let threads = Arc::new(Threads::new(cores));
         let storage = Arc::new(Storage::new(threads.clone(), &run_id));
+        let mut ledger = Ledger::new(cores, super::eviction::reserve(cores));
+        ledger.indexes = storage.graphs.registry.clone();
         Process {
             threads,
             turns: Turns::new(cores),
@@ -104,7 +106,7 @@ impl Process {
             http: OnceLock::new(),
             pubsub: SharedPubsub::new(cores),
             tracking: SharedTracking::new(cores),
-            ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
+            ledger: Arc::new(ledger),
             defrag: Rounds::default(),
             residency: Default::default(),
             dictionaries: Arc::new(compression::Dictionaries::new(seed)),

@@ -147,18 +147,21 @@ fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
         .forwarding
         .as_ref()
         .map_or((0, 0), |it| it.links_and_bytes());
-    let search = shard.index_figures();
+    // All shards share the indexes, so only one counts them.
+    let (indexes, search) = match core.context.me().0 {
+        0 => (
+            shard.catalog().all().len() as u64,
+            shard.indexes.registry.counts(),
+        ),
+        _ => Default::default(),
+    };
     Gauges {
-        indexes: if core.context.me().0 == 0 {
-            search.indexes
-        } else {
-            0
-        },
-        index_bytes: shard.indexes.bytes() as u64,
+        indexes,
+        index_bytes: shard.indexes.bytes() as u64 + search.bytes,
         indexed_documents: search.documents,
         indexing_failures: search.failures,
         unlinked_vectors: search.unlinked,
-        unscanned_keys: search.unscanned,
+        unscanned_keys: shard.unscanned_keys() + search.pending,
         input_bytes: clients.input_bytes,
         reply_bytes: clients.reply_bytes,
         transaction_bytes: clients.transaction_bytes,

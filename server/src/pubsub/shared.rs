@@ -17,8 +17,8 @@ pub(crate) struct SharedPubsub {
     pub(crate) remote: Directory,
     /// The [progress](super::progress) of all cores.
     pub(crate) horizon: Horizon,
-    /// Number of cores that are [listening](super::listening).
-    pub(super) listening_cores: AtomicUsize,
+    /// Number of cores that are [listening](super::listening), plus one while there are search indexes, which need the horizon, too.
+    pub(crate) listening_cores: AtomicUsize,
     /// Number of cores whose queues are full.
     pub(super) full_queues: AtomicUsize,
 }

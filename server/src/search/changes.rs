@@ -36,6 +36,8 @@ struct Running {
     change: Change,
     /// The time of the next request; None while one is under way.
     due: Option<SteadyMillis>,
+    /// The reply of FT.DICTADD and FT.DICTDEL, from their last check.
+    changed_words: Option<i64>,
 }
 
 /// The changes of one core, the oldest first. They go on if their clients leave, so the gate limits their number.
@@ -52,6 +54,7 @@ impl Changes {
             command,
             change,
             due: Some(now),
+            changed_words: None,
         };
         self.running.insert(self.last, running);
     }
@@ -122,6 +125,12 @@ fn send(core: &mut ServerCore, id: u64) {
         .as_ref()
         .map_or(0, |cluster| cluster.view.digest_of_owners());
     let then = move |core: &mut ServerCore, reply: &[u8]| {
+        if let (Request::Check { .. }, Some(running)) =
+            (request, core.search.changes.running.get_mut(&id))
+        {
+            running.changed_words =
+                cluster::definitions::wire::changed_words(reply).or(running.changed_words);
+        }
         take(core, id, answer_of(request, reply, owners))
     };
     match request {
@@ -159,7 +168,10 @@ fn take(core: &mut ServerCore, id: u64, answer: Answer) {
         Progress::End(Err(why)) if !running.command.is_repeated || why != "Unknown Index name" => {
             format!("-{why}\r\n")
         }
-        Progress::End(_) => "+OK\r\n".to_owned(),
+        Progress::End(_) => match running.changed_words {
+            Some(count) => format!(":{count}\r\n"),
+            None => "+OK\r\n".to_owned(),
+        },
     };
     let client = running.command.client;
     core.answer(client, reply.into_bytes());

@@ -12,23 +12,34 @@ use cluster::forwarding::Reach;
 use cluster::view::View;
 use engine::command::route::Merge;
 use engine::key::placement::ShardId;
+use engine::order::core::Core;
+use engine::order::queries::Question;
 use engine::search::Slots;
+use engine::shard::indexes::Denial;
 use engine::time::SteadyMillis;
 use runtime::clock::{Instant, uptime};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Pause of work that waits for the disk.
-const DISK_PAUSE: Duration = Duration::from_micros(150);
+/// Work that waits for a disk or for another core pauses this long, and an eighth of the time that it has waited already.
+const FIRST_PAUSE: Duration = Duration::from_micros(40);
+const LONGEST_PAUSE: Duration = Duration::from_millis(2);
 /// Pause of an index that waits for memory.
 const MEMORY_PAUSE: Duration = Duration::from_millis(5);
-/// Pause of a query in a cluster, where it may wait for slots to settle.
-const CLUSTER_PAUSE: Duration = Duration::from_millis(2);
 
 #[derive(Default)]
 pub(crate) struct CoreSearch {
     /// The end of the pause of work that waits.
     pub(super) pause: Option<Instant>,
+    /// Sum of the pauses since the work has last advanced.
+    waited: Duration,
+    /// True if the last step of the scans and links has used up its budget.
+    is_indexing: bool,
+    /// True while clients wait for a congested index.
+    pub(super) holds_writers: bool,
+    /// On core 0: true while all cores count their work for the indexes, see [`crate::pubsub::progress`].
+    needs_horizon: bool,
     pub(super) changes: Changes,
     pub(super) temporary: Temporary,
     /// Number of reads from clients at the last step of indexing. None if the last tick has left its step out.
@@ -37,10 +48,10 @@ pub(crate) struct CoreSearch {
     next_warning: SteadyMillis,
 }
 
-/// Takes one step of indexing, or more in a long tick. Returns true if the last one has used up its work.
-fn index_for_share(context: &mut CoreContext) -> bool {
+/// Takes one step, or more in a long tick. Returns true if the last one has used up its budget.
+fn work_for_share(context: &mut CoreContext, mut step: impl FnMut(&mut Core) -> bool) -> bool {
     let end = Instant::now() + context.share_of_tick();
-    while context.engine.shard().index_some(context.now) {
+    while step(&mut context.engine) {
         if Instant::now() >= end {
             return true;
         }
@@ -48,32 +59,88 @@ fn index_for_share(context: &mut CoreContext) -> bool {
     false
 }
 
+/// Applies the writes of earlier ticks to the indexes. Unlike the other indexing, that also goes on during a load.
+#[inline(never)]
+pub(super) fn apply_updates(core: &mut ServerCore) {
+    let ServerCore {
+        search, context, ..
+    } = core;
+    search.end_pause(context);
+    search.keep_horizon(context);
+    let is_updating = context.process.ledger.indexes.has_updates()
+        && work_for_share(context, |engine| engine.update_indexes());
+    if search.holds_writers && !context.process.ledger.indexes.has_congestion() {
+        search.holds_writers = false;
+        core.sessions.turns.release(context);
+    }
+    if std::mem::take(&mut search.is_indexing) || is_updating {
+        search.pause = None;
+        search.waited = Duration::ZERO;
+        context.engine.queries.wake();
+    } else if context.engine.shard_ref().lacks_room_for_scans() {
+        search.begin_pause(MEMORY_PAUSE);
+    } else {
+        search.begin_pause(FIRST_PAUSE);
+    }
+}
+
 impl CoreSearch {
-    /// Takes a step of indexing.
+    /// Takes a step of the scans and links.
     #[inline(never)]
     pub(super) fn index_some(&mut self, context: &mut CoreContext) {
-        self.end_pause(context);
+        self.keep_horizon(context);
         log_denials(context);
         // The replies of this tick leave first, but only every other time.
         let reads = context.statistics.counts.reads;
-        if self.reads_at_step.take().is_some_and(|it| it != reads) {
-            return;
+        if self
+            .reads_at_step
+            .take()
+            .is_some_and(|former| former != reads)
+        {
+            return self.is_indexing = true;
         }
         self.reads_at_step = Some(reads);
         // Graphs can wait until the data is loaded.
-        let is_busy = !context.process.storage.loading.is_under_way() && index_for_share(context);
+        let now = context.now;
+        self.is_indexing = !context.process.storage.loading.is_under_way()
+            && work_for_share(context, |engine| engine.index_some(now));
         let shard = context.engine.shard_ref();
-        if is_busy || !shard.indexes.has_work() {
-            return;
+        if !shard.indexes.has_work() && !context.engine.queries.are_resting() {
+            self.pause = None;
+            self.waited = Duration::ZERO;
         }
-        let is_full = shard.lacks_room_for_scans();
-        if is_full && !shard.tier_makes_room() && context.steady >= self.next_warning {
+        if shard.lacks_room_for_scans()
+            && !shard.tier_makes_room()
+            && context.steady >= self.next_warning
+            && shard.unscanned_keys() > 0
+        {
             tracing::warn!("The building of a search index waits, as maxmemory is reached");
             self.next_warning = SteadyMillis(context.steady.0 + 60_000);
         }
-        self.pause.get_or_insert_with(|| {
-            Instant::now() + if is_full { MEMORY_PAUSE } else { DISK_PAUSE }
-        });
+    }
+
+    /// Lets the cores count their work while there are indexes, which tells when a transaction is complete on all shards.
+    fn keep_horizon(&mut self, context: &CoreContext) {
+        let is_needed =
+            context.me() == ShardId(0) && context.engine.shard_ref().indexes.is_active();
+        let listeners = &context.process.pubsub.listening_cores;
+        match (
+            std::mem::replace(&mut self.needs_horizon, is_needed),
+            is_needed,
+        ) {
+            (false, true) => _ = listeners.fetch_add(1, Ordering::SeqCst),
+            (true, false) => _ = listeners.fetch_sub(1, Ordering::SeqCst),
+            _ => {}
+        }
+    }
+
+    /// Begins a pause, or shortens the present one.
+    fn begin_pause(&mut self, least: Duration) {
+        let length = least + (self.waited / 8).min(LONGEST_PAUSE);
+        if self.pause.is_none() && least == FIRST_PAUSE {
+            self.waited += length;
+        }
+        self.pause = crate::core::modules::earlier(self.pause, Some(Instant::now() + length));
     }
 
     fn end_pause(&mut self, context: &mut CoreContext) {
@@ -84,7 +151,11 @@ impl CoreSearch {
 }
 
 fn log_denials(context: &mut CoreContext) {
-    for (caller, object) in std::mem::take(&mut context.engine.shard().indexes.denials) {
+    for Denial {
+        caller,
+        pattern: object,
+    } in std::mem::take(&mut context.engine.shard().indexes.denials)
+    {
         let users = context.process.acl.users(&context.settings).newest().users;
         let Some(user) = caller.user.and_then(|it| users.of_ticket(it)) else {
             continue;
@@ -117,11 +188,25 @@ pub(super) fn continue_queries(core: &mut ServerCore) {
     if !core.context.is_paused() {
         core.context.engine.continue_queries(core.context.now);
     }
-    for (id, words) in std::mem::take(&mut core.context.engine.queries.questions) {
+    // A question that is refused again and again must not be repeated at once.
+    let asks = !core.context.engine.queries.questions.is_empty();
+    for Question {
+        id,
+        words,
+        asks_all,
+    } in std::mem::take(&mut core.context.engine.queries.questions)
+    {
         ask_primaries(
             core,
             &words.as_args(),
-            (Merge::Concat, Reach::Owners),
+            (
+                Merge::Concat,
+                if asks_all {
+                    Reach::Primaries
+                } else {
+                    Reach::Owners
+                },
+            ),
             move |core, reply| {
                 core.context.engine.take_replies_of_nodes(id, reply);
                 core.take_finished();
@@ -129,27 +214,21 @@ pub(super) fn continue_queries(core: &mut ServerCore) {
         );
     }
     if core.context.engine.queries.are_resting() {
-        core.search.pause.get_or_insert_with(|| {
-            Instant::now()
-                + if core.tier.is_some() {
-                    DISK_PAUSE
-                } else {
-                    CLUSTER_PAUSE
-                }
-        });
+        core.search.begin_pause(FIRST_PAUSE);
+    } else if !asks {
+        core.search.waited = Duration::ZERO;
     }
     core.take_finished();
 }
 
-/// Ends the queries, cursors and temporary indexes whose time is over.
-pub(super) fn drop_unused(core: &mut ServerCore) {
+/// Ends the queries, cursors and temporary indexes whose time is over, and saves graphs.
+pub(super) fn run_periodic(core: &mut ServerCore) {
+    core.context.engine.shard().indexes.look_for_work();
     if core.cluster.is_some() {
         core.context.engine.time_out_questions();
         core.take_finished();
     }
-    if core.context.me() != ShardId(0)
-        || core.context.engine.shard_ref().indexes.stores().is_empty()
-    {
+    if core.context.me() != ShardId(0) {
         return;
     }
     let catalog = core.context.engine.shard_ref().catalog();
@@ -159,21 +238,43 @@ pub(super) fn drop_unused(core: &mut ServerCore) {
         .cursors
         .drop_unused(uptime(), &catalog);
     temporary::check_lifetimes(core);
+    let CoreContext {
+        process, settings, ..
+    } = &core.context;
+    process.ledger.indexes.forget_failed_loads();
+    if !catalog.is_empty()
+        && (settings.append_only.appendonly || !settings.snapshot.save.0.is_empty())
+    {
+        storage::snapshot::graphs::save_if_due(&process.storage, settings);
+    }
 }
 
 /// Tells the shard for which slots it answers.
 pub(crate) fn take_view(core: &mut ServerCore, view: &View) {
     let mut slots = Slots {
-        is_open: !view.migrating.is_empty()
-            || !view.importing.is_empty()
-            || !view.leaving.is_empty(),
         in_cluster: view.owned(),
         owners: view.digest_of_owners(),
         ..Slots::default()
     };
-    view.mine
-        .iter()
-        .chain(view.copied.iter())
-        .for_each(|slot| _ = slots.served.insert(slot.index() as u32));
+    for slot in view.mine.iter().chain(view.copied.iter()) {
+        let number = slot.index() as u32;
+        slots.served.insert(number);
+        if view.leaving.contains(slot) {
+            continue;
+        }
+        slots.with_keys.insert(number);
+        let target = view.migrating.get(&slot);
+        if target.is_none() {
+            slots.stable.insert(number);
+        }
+        // A primary without slots is not asked while it is down, so it has to vouch for its keys itself.
+        if target.is_none_or(|target| view.has_slots(target.id)) {
+            slots.vouched.insert(number);
+        }
+    }
+    for slot in view.importing.keys() {
+        slots.with_keys.insert(slot.index() as u32);
+        slots.vouched.insert(slot.index() as u32);
+    }
     core.context.engine.shard().indexes.slots = Some(Arc::new(slots));
 }

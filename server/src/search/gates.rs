@@ -1,5 +1,4 @@
-//! The gate of commands that change a definition. It comes last, and takes over those that one step
-//! on the shards can't make: they delete documents in batches, or concern other nodes of a cluster.
+//! The gates of search.
 
 use super::changes::Command;
 use crate::sessions::Hold;
@@ -7,10 +6,46 @@ use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use cluster::definitions::{Change, Extent};
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
+use engine::command::execute::key_positions;
 use engine::command::flags::Flags;
 use engine::commands::search::{deletes_documents, public_name};
 use engine::shard::context::Caller;
 
+/// Holds the writers of an index that is behind with its updates, as its queries would wait ever longer. Other clients go on.
+pub(crate) const CONGESTED_INDEX: Gate = Gate {
+    when: When::Server(|process, _| process.ledger.indexes.has_congestion()),
+    check: |candidate| {
+        if !candidate.has_any(crate::sessions::gates::flags::WRITES) {
+            return Ok(());
+        }
+        let edition = candidate.core.context.engine.shard_ref().edition();
+        let keys = key_positions(candidate.row().keys, candidate.args);
+        let mut indexes = keys
+            .into_iter()
+            .flat_map(|at| edition.catalog().of_key(candidate.args.at(at)));
+        if !indexes.any(|index| {
+            edition
+                .shared(index.serial)
+                .is_some_and(|shared| shared.is_congested())
+        }) {
+            return Ok(());
+        }
+        candidate.core.search.holds_writers = true;
+        candidate
+            .core
+            .context
+            .engine
+            .shard()
+            .indexes
+            .look_for_work();
+        Err(Stop::Hold(
+            candidate.core.sessions.turns.hold(candidate.connection),
+        ))
+    },
+};
+
+/// Takes over the changes of definitions that one step on the shards can't make: they delete documents in batches, or concern
+/// other nodes of a cluster. So it comes last.
 pub(crate) const DEFINITION: Gate = Gate {
     when: When::Command(Flags::DEFINES_INDEX),
     check,

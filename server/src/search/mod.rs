@@ -1,5 +1,5 @@
 //! The adapter of search: gives queries and indexing their time in a tick, and connects them with
-//! users and with the other nodes of a cluster. The commands run on shards, see [`engine::search`].
+//! users and with the other nodes of a cluster. The rest is in [`engine::search`].
 
 mod changes;
 mod core_state;
@@ -10,9 +10,11 @@ use crate::core::ServerCore;
 use crate::core::modules::Module;
 use acl::check::may_use_prefix;
 pub(crate) use core_state::{CoreSearch, take_view};
+use engine::order::Stamp;
 use engine::search::Cursors;
 use engine::shard::indexes::Host;
 use runtime::clock;
+use runtime::mesh::{Clock, MonotonicClock};
 use std::sync::Arc;
 
 pub(crate) const MODULE: Module = Module {
@@ -22,7 +24,7 @@ pub(crate) const MODULE: Module = Module {
             core.search.index_some(&mut core.context)
         }
     },
-    periodic: core_state::drop_unused,
+    periodic: core_state::run_periodic,
     before_clients: |core| {
         if !core.search.changes.is_empty() {
             changes::continue_changes(core);
@@ -30,28 +32,36 @@ pub(crate) const MODULE: Module = Module {
         if core.search.temporary.has_work() {
             temporary::continue_deletion(core);
         }
+        if core.context.engine.shard_ref().indexes.has_work() || core.search.holds_writers {
+            core_state::apply_updates(core);
+        }
         if core.context.engine.queries.need_core() {
             core_state::continue_queries(core)
         }
     },
     has_work: |core| {
-        let engine = &core.context.engine;
         core.search.temporary.has_work()
             || !core.search.changes.is_empty() && core.search.changes.is_due(core.context.steady)
-            || engine.queries.are_ready() && !core.context.is_paused()
-            || (engine.queries.are_resting() || can_index(core) && !core.cron.paused)
-                && core.search.pause.is_none()
+            || core.context.engine.queries.are_ready() && !core.context.is_paused()
+            || may_have_work(core) && core.search.pause.is_none()
     },
     deadline: |core| core.search.changes.deadline(),
-    short_deadline: |core| {
-        core.search
-            .pause
-            .filter(|_| core.context.engine.queries.need_core() || can_index(core))
-    },
+    short_deadline: |core| core.search.pause.filter(|_| may_have_work(core)),
     client_closed: |core, client| core.context.engine.queries.cancel(client.conn.bits()),
     is_needed: |core| core.context.engine.queries.need_core() || !core.search.changes.is_empty(),
     ..Module::IDLE
 };
+
+/// True if there is work for the next tick, or for the end of the pause.
+#[inline]
+fn may_have_work(core: &ServerCore) -> bool {
+    let engine = &core.context.engine;
+    let indexes = &engine.shard_ref().indexes;
+    engine.queries.are_resting()
+        || core.search.holds_writers
+        || indexes.has_work()
+            && (can_index(core) && !core.cron.paused || indexes.registry.has_updates())
+}
 
 /// True if there is indexing to do now. It reads cold values, so a tier would never come to rest for a reassignment.
 #[inline]
@@ -79,10 +89,19 @@ impl Default for Shared {
 
 fn connect_shard(core: &mut ServerCore) {
     let (process, settings) = (core.context.process.clone(), core.context.settings.clone());
+    let with_horizon = process.clone();
     core.context.engine.shard().indexes.host = Host {
         cursors: process.search.cursors.clone(),
         clock: clock::uptime,
         epoch: process.search.epoch,
+        passed_by_others: Box::new(move |holders, me| {
+            // With a coarse clock, an idle core could still take the present reading as its time.
+            let past = Stamp(MonotonicClock.now().0.saturating_sub(1));
+            with_horizon
+                .pubsub
+                .horizon
+                .passed_among(holders.into(), me, past)
+        }),
         permits: Box::new(move |ticket, args, prefix, writes| {
             let users = process.acl.users(&settings).newest().users;
             users

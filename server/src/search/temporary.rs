@@ -15,7 +15,6 @@ use engine::search::schema::{Index, Serial};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::time::SteadyMillis;
-use std::sync::Arc;
 
 /// The last use of an index.
 #[derive(Clone, Copy)]
@@ -65,45 +64,20 @@ pub(super) fn check_lifetimes(core: &mut ServerCore) {
     if catalog.temporary().any(|index| index.ended_at.is_some()) {
         state.wake();
     }
-    let is_living = |index: &&Arc<Index>| index.ended_at.is_none();
-    let living: Arc<[_]> = catalog.temporary().filter(is_living).cloned().collect();
-    if living.is_empty() {
-        return;
+    let edition = core.context.engine.shard_ref().edition();
+    for index in catalog.temporary().filter(|index| index.ended_at.is_none()) {
+        // The building of an index counts as a use.
+        let built = edition
+            .shared(index.serial)
+            .filter(|shared| !shared.is_scanning());
+        end_if_idle(core, index, built.map(|shared| shared.last_use()));
     }
-    let asked = living.clone();
-    let last_uses = move |core: &mut ServerCore| {
-        Vec::from_iter(
-            asked
-                .iter()
-                .map(|index| last_use(&core.context, index.serial)),
-        )
-    };
-    core.context.ask_each(last_uses, move |core, cores| {
-        for (at, index) in living.iter().enumerate() {
-            let latest = |latest: u64, stamps: &Vec<Option<u64>>| Some(latest.max(stamps[at]?));
-            end_if_idle(core, index, cores.iter().try_fold(0, latest));
-        }
-    });
-}
-
-/// The stamp of the last use on this shard. None while the index is being built, which counts as a use.
-fn last_use(context: &CoreContext, serial: Serial) -> Option<u64> {
-    let stores = context.engine.shard_ref().indexes.stores();
-    let is_built = stores
-        .iter()
-        .all(|store| !store.scans.contains_key(&serial));
-    let stamps = stores.iter().map(|store| store.last_use(serial));
-    is_built.then(|| stamps.max().unwrap_or(0))
 }
 
 fn end_if_idle(core: &mut ServerCore, index: &Index, last_use: Option<u64>) {
     let now = core.context.steady;
-    let catalog = core.context.engine.shard_ref().catalog();
-    let is_unchanged = catalog
-        .get(index.serial)
-        .is_some_and(|it| it.definition == index.definition);
     let last_uses = &mut core.search.temporary.last_uses;
-    let Some(stamp) = last_use.filter(|_| is_unchanged && may_expire(&core.context)) else {
+    let Some(stamp) = last_use.filter(|_| may_expire(&core.context)) else {
         last_uses.remove(&index.serial);
         return;
     };

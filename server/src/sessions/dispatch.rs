@@ -54,7 +54,9 @@ impl ServerCore {
         let id = prepared.command.id;
         let row = prepared.command.row;
         let is_session = matches!(row.run, Run::Session(_));
-        if is_session && let Some(reason) = self.wait_for_turn(connection, id) {
+        if matches!(row.run, Run::Session(_) | Run::Query(_))
+            && let Some(reason) = self.wait_for_turn(connection, id)
+        {
             return hold_back(connection, id, args, muted, reason);
         }
         if let Err(stop) = self.pass_gates(connection, prepared, args) {

@@ -63,6 +63,14 @@ impl ServerCore {
         if subscribes && !self.pubsub.listen(&mut self.context) {
             return Some(self.sessions.turns.hold(connection));
         }
+        // A query reads its index on this core, and has to find the client's earlier writes there.
+        if matches!(row.run, Run::Query(_)) {
+            return connection
+                .pipeline
+                .unanswered()
+                .any(runs_on_shards)
+                .then_some(Hold::Earlier);
+        }
         if !concerns_server(row) {
             return None;
         }

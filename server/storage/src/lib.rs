@@ -38,6 +38,8 @@ pub struct Storage {
     pub disk: Arc<dyn Disk>,
     /// State of snapshots.
     pub saves: Saves,
+    /// The saved graphs of search indexes.
+    pub graphs: snapshot::graphs::Graphs,
     /// State of the append-only file.
     pub append_only: AppendOnlyState,
     /// State of loading data from files.
@@ -57,6 +59,7 @@ impl Storage {
             append_only: AppendOnlyState::new(threads.cores),
             loading: Loading::new(threads.cores),
             tier: SharedTier::default(),
+            graphs: Default::default(),
             replication: Arc::new(ReplicationState::new(threads.clone(), run_id)),
             threads,
         }

@@ -15,7 +15,7 @@ use crate::error::{Result, error, shown};
 use crate::settings::MAX_QUERY_BYTES;
 pub(crate) use functions::position;
 pub(crate) use parse::{MATCHED_TERMS, Syntax};
-pub(crate) use value::{Value, number_text, of_ordered_bits, ordered_bits};
+pub(crate) use value::{Matches, Value, number_text, of_ordered_bits, ordered_bits};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Expression {

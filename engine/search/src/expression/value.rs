@@ -16,8 +16,16 @@ pub(crate) enum Value {
     Number(f64),
     Text(Vec<u8>),
     List(Vec<Value>),
-    /// From dialect 3 on: the first match of a JSON path, and the text of an array with all matches.
-    Matches(Box<(Value, Vec<u8>)>),
+    Matches(Box<Matches>),
+}
+
+/// The matches of a JSON path, from dialect 3 on.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Matches {
+    /// Expressions see only this one.
+    pub first: Value,
+    /// An array with all of them, for the reply.
+    pub text: Vec<u8>,
 }
 
 /// An integer with the order of the float. It is above 1 for all numbers.
@@ -82,7 +90,7 @@ impl Value {
     #[inline]
     pub(crate) fn plain(&self) -> &Value {
         match self {
-            Value::Matches(matches) => &matches.0,
+            Value::Matches(matches) => &matches.first,
             other => other,
         }
     }
@@ -131,7 +139,7 @@ impl Value {
             Value::Number(number) => *number != 0.0,
             Value::Text(text) => !text.is_empty(),
             Value::List(elements) => !elements.is_empty(),
-            Value::Matches(matches) => matches.0.is_true(),
+            Value::Matches(matches) => matches.first.is_true(),
         }
     }
 
@@ -142,7 +150,7 @@ impl Value {
                 Value::Missing | Value::Null | Value::Number(_) => 0,
                 Value::Text(text) => text.len(),
                 Value::List(elements) => elements.iter().map(Value::size).sum(),
-                Value::Matches(matches) => matches.0.size() + matches.1.len(),
+                Value::Matches(matches) => matches.first.size() + matches.text.len(),
             }
     }
 
@@ -153,7 +161,7 @@ impl Value {
         let start = rank.len();
         match self {
             Value::Missing | Value::Null => return rank.push(u8::MAX),
-            Value::Matches(matches) => matches.0.push_rank(false, rank),
+            Value::Matches(matches) => matches.first.push_rank(false, rank),
             Value::Number(number) => {
                 rank.push(1);
                 rank.extend(ordered_bits(*number).to_be_bytes());

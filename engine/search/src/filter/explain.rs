@@ -1,8 +1,9 @@
 //! The tree of a query as text, for FT.EXPLAIN and FT.PROFILE.
 
-use super::{Clause, Filter, Reach, Scope};
+use super::{Clause, Filter, Reach, Scope, Term};
 use crate::error::shown;
 use crate::expression::of_ordered_bits;
+use crate::index::Interval;
 use crate::schema::Definition;
 use crate::text::{Pattern, STEM_MARK};
 
@@ -12,7 +13,7 @@ impl Filter {
         self.explain_clause(&self.root, definition, 0, &mut lines);
         lines.extend(
             self.nearest()
-                .map(|it| self.explain_target(it.0, definition)),
+                .map(|nearest| self.explain_target(nearest.target, definition)),
         );
         lines
     }
@@ -34,8 +35,10 @@ impl Filter {
     ) {
         let name = |field: &usize| shown(&definition.fields[*field].name);
         let term = |term: &usize| match &self.terms[*term] {
-            (None, text) if text.first() == Some(&STEM_MARK) => format!("+{}", shown(&text[1..])),
-            (_, text) => shown(text),
+            Term { tags: None, text } if text.first() == Some(&STEM_MARK) => {
+                format!("+{}", shown(&text[1..]))
+            }
+            Term { text, .. } => shown(text),
         };
         let one = std::slice::from_ref::<Clause>;
         let (head, children): (String, &[Clause]) = match clause {
@@ -52,12 +55,12 @@ impl Filter {
             Clause::Pattern(scope, pattern) => (
                 scoped(
                     *scope,
-                    &pattern_text(&self.patterns[*pattern].1),
+                    &pattern_text(&self.patterns[*pattern].pattern),
                     definition,
                 ),
                 &[],
             ),
-            Clause::Range(field, (min, max)) => (
+            Clause::Range(field, Interval { min, max }) => (
                 format!(
                     "NUMERIC {{{:?} <= @{} <= {:?}}}",
                     of_ordered_bits(*min),
@@ -95,13 +98,13 @@ fn scoped(scope: Scope, text: &str, definition: &Definition) -> String {
     let fields = definition
         .text_fields()
         .enumerate()
-        .filter(|it| scope.fields >> it.0 & 1 == 1);
+        .filter(|(label, _)| scope.fields >> label & 1 == 1);
     match scope.tags {
         Some(field) => format!("TAG:@{} {{{text}}}", shown(&definition.fields[field].name)),
         None if scope.fields == u128::MAX => format!("TEXT {{{text}}}"),
         None => format!(
             "TEXT:@{} {{{text}}}",
-            Vec::from_iter(fields.map(|it| shown(&it.1.name))).join("|")
+            Vec::from_iter(fields.map(|(_, field)| shown(&field.name))).join("|")
         ),
     }
 }

@@ -6,24 +6,52 @@ mod parse;
 mod proximity;
 mod score;
 mod statistics;
+mod wide_patterns;
 
 use data::geo;
 
-use crate::index::Probe;
+use crate::index::{Interval, Probe};
+use crate::schema::{Definition, Hint};
 use crate::text::{Language, Pattern, STEM_MARK};
 pub(crate) use matcher::{END, Match, Matcher};
-pub(crate) use parse::{Parser, Reading, bound, circle};
+pub(crate) use parse::{Parser, Reading, circle, interval};
+pub(crate) use score::Ranking;
 pub use score::Scorer;
-pub(crate) use statistics::{Counting, Statistics};
+pub(crate) use statistics::{PatternProgress, Statistics};
+pub(crate) use wide_patterns::WidePatterns;
 
 /// A parsed query.
 #[derive(Default)]
 pub(crate) struct Filter {
     pub root: Clause,
-    /// Words, stems and tags, each with [`Scope::tags`].
-    pub terms: Vec<(Option<usize>, Vec<u8>)>,
-    pub patterns: Vec<(Option<usize>, Pattern)>,
+    pub terms: Vec<Term>,
+    pub patterns: Vec<TermPattern>,
     pub targets: Vec<Target>,
+}
+
+/// A word, a stem or a tag.
+pub(crate) struct Term {
+    /// See [`Scope::tags`].
+    pub tags: Option<usize>,
+    pub text: Vec<u8>,
+}
+
+/// A pattern for words or tags.
+pub(crate) struct TermPattern {
+    /// See [`Scope::tags`].
+    pub tags: Option<usize>,
+    pub pattern: Pattern,
+    /// True if all its fields have WITHSUFFIXTRIE.
+    pub has_suffixes: bool,
+}
+
+/// The KNN of a query.
+#[derive(Clone, Copy)]
+pub(crate) struct Nearest {
+    /// Its number among [`Filter::targets`].
+    pub target: usize,
+    /// Known as `k`.
+    pub count: usize,
 }
 
 #[derive(Default)]
@@ -35,7 +63,7 @@ pub(crate) enum Clause {
     Terms(Scope, Vec<usize>),
     Pattern(Scope, usize),
     /// A field, and the [ordered bits](crate::expression::ordered_bits) of its lowest and highest value.
-    Range(usize, (u64, u64)),
+    Range(usize, Interval),
     Geo(usize, Box<geo::Search>),
     Missing(usize),
     /// VECTOR_RANGE around one of [`Filter::targets`].
@@ -82,8 +110,10 @@ pub(crate) struct Target {
     pub reach: Reach,
     /// The name under which rows have the distance.
     pub name: Option<Vec<u8>>,
-    /// EF_RUNTIME.
-    pub width: usize,
+    /// EF_RUNTIME. None if it follows from the size of the graph.
+    pub width: Option<usize>,
+    /// EPSILON: the share by which a walk looks beyond the radius.
+    pub epsilon: f64,
     /// True if the graph must not be used.
     pub is_exact: bool,
 }
@@ -95,10 +125,12 @@ pub(crate) enum Reach {
 }
 
 impl Filter {
-    /// The target of KNN by its number, and `k`.
-    pub(crate) fn nearest(&self) -> Option<(usize, usize)> {
+    pub(crate) fn nearest(&self) -> Option<Nearest> {
         match self.targets.last()?.reach {
-            Reach::Nearest(count) => Some((self.targets.len() - 1, count)),
+            Reach::Nearest(count) => Some(Nearest {
+                target: self.targets.len() - 1,
+                count,
+            }),
             Reach::Within(_) => None,
         }
     }
@@ -115,9 +147,41 @@ impl Filter {
         Some(
             &self.targets[self
                 .nearest()
-                .map(|it| it.0)
+                .map(|nearest| nearest.target)
                 .or_else(|| required(&self.root))?],
         )
+    }
+
+    /// The numbers of the fields that decide about a match.
+    pub(crate) fn fields(&self, definition: &Definition) -> Vec<usize> {
+        let mut fields = Vec::from_iter(self.targets.iter().map(|target| target.field));
+        let mut labels = 0;
+        let mut open = vec![&self.root];
+        while let Some(clause) = open.pop() {
+            match clause {
+                Clause::All | Clause::Nothing | Clause::Within(_) | Clause::Keys(_) => {}
+                Clause::Terms(scope, _) | Clause::Pattern(scope, _) => match scope.tags {
+                    Some(field) => fields.push(field),
+                    None => labels |= scope.fields,
+                },
+                Clause::Range(field, _) | Clause::Geo(field, _) | Clause::Missing(field) => {
+                    fields.push(*field)
+                }
+                Clause::And(all, _) | Clause::Or(all) => open.extend(all),
+                Clause::Not(inner) | Clause::Optional(inner) | Clause::Weighted(inner, _) => {
+                    open.push(inner)
+                }
+            }
+        }
+        let text_fields =
+            (0..definition.fields.len()).filter(|field| definition.fields[*field].is_text());
+        fields.extend(
+            text_fields
+                .enumerate()
+                .filter(|(label, _)| labels >> label & 1 == 1)
+                .map(|(_, field)| field),
+        );
+        fields
     }
 
     /// True if the query looks for this word of a text.
@@ -126,9 +190,9 @@ impl Filter {
         self.root.any_wanted(&|clause| match clause {
             Clause::Terms(Scope { tags: None, .. }, terms) => terms
                 .iter()
-                .any(|it| [word, &stem].contains(&&self.terms[*it].1[..])),
+                .any(|term| [word, &stem].contains(&&self.terms[*term].text[..])),
             Clause::Pattern(Scope { tags: None, .. }, pattern) => {
-                self.patterns[*pattern].1.matches(word)
+                self.patterns[*pattern].pattern.matches(word)
             }
             _ => false,
         })
@@ -136,6 +200,30 @@ impl Filter {
 }
 
 impl Clause {
+    /// As in Redis, an index with NOFIELDS does not tell its text fields apart, and one with NOOFFSETS knows no positions.
+    fn obey_hints(&mut self, definition: &Definition) {
+        match self {
+            _ if definition.hints.is_empty() => {}
+            Clause::Terms(scope, _) | Clause::Pattern(scope, _)
+                if definition.hints.contains(&Hint::NoFields) =>
+            {
+                scope.fields = u128::MAX
+            }
+            Clause::And(all, _) | Clause::Or(all) => all
+                .iter_mut()
+                .for_each(|clause| clause.obey_hints(definition)),
+            Clause::Not(inner) | Clause::Optional(inner) | Clause::Weighted(inner, _) => {
+                inner.obey_hints(definition)
+            }
+            _ => {}
+        }
+        if let Clause::And(_, proximity) = self
+            && definition.hints.contains(&Hint::NoOffsets)
+        {
+            *proximity = None;
+        }
+    }
+
     /// True if `test` holds for a leaf that is not negated.
     pub(crate) fn any_wanted(&self, test: &impl Fn(&Clause) -> bool) -> bool {
         match self {

@@ -2,11 +2,11 @@
 
 use super::Statistics;
 use crate::arguments::named;
-use crate::index::Part;
+use crate::index::{Contents, Posting};
+use crate::schema::{Definition, Hint};
 
 const K1: f64 = 1.2_f32 as f64;
 const B: f64 = 0.75;
-const TANH_FACTOR: f64 = 4.0;
 
 /// A formula for scores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,10 +49,23 @@ impl Scorer {
     pub(crate) fn is_okapi(self) -> bool {
         matches!(self, Scorer::Bm25Std | Scorer::Bm25Norm | Scorer::Bm25Tanh)
     }
+}
 
-    /// True if the score is divided by the distance between the words.
-    pub(super) fn prefers_near_words(self) -> bool {
-        matches!(self, Scorer::Bm25 | Scorer::TfIdf | Scorer::TfIdfDocNorm)
+/// A scorer with its options.
+#[derive(Clone, Copy)]
+pub(crate) struct Ranking {
+    pub scorer: Scorer,
+    /// BM25STD_TANH_FACTOR.
+    pub tanh_factor: f64,
+}
+
+impl Default for Ranking {
+    /// The cheapest one, for queries that need no score.
+    fn default() -> Ranking {
+        Ranking {
+            scorer: Scorer::DocScore,
+            tanh_factor: 4.0,
+        }
     }
 }
 
@@ -63,10 +76,20 @@ pub(super) struct Scoring {
     documents: f64,
     mean_length: f64,
     length_weight: f64,
+    /// 1 with NOFREQS.
+    fixed_count: Option<f64>,
+    /// True if the score is divided by the distance between the words.
+    pub prefers_near_words: bool,
+    tanh_factor: f64,
 }
 
 impl Scoring {
-    pub(super) fn new(scorer: Scorer, statistics: &Statistics) -> Scoring {
+    pub(super) fn new(
+        ranking: Ranking,
+        definition: &Definition,
+        statistics: &Statistics,
+    ) -> Scoring {
+        let scorer = ranking.scorer;
         let documents = statistics.documents.max(1) as f64;
         let mean_length = statistics.length.max(1) as f64 / documents;
         Scoring {
@@ -74,6 +97,12 @@ impl Scoring {
             documents,
             mean_length,
             length_weight: K1 * B / mean_length,
+            fixed_count: definition.hints.contains(&Hint::NoFreqs).then_some(1.0),
+            prefers_near_words: matches!(
+                scorer,
+                Scorer::Bm25 | Scorer::TfIdf | Scorer::TfIdfDocNorm
+            ) && !definition.hints.contains(&Hint::NoOffsets),
+            tanh_factor: ranking.tanh_factor,
         }
     }
 
@@ -92,14 +121,32 @@ impl Scoring {
 
     /// The score of a term that a document has `count` times.
     #[inline]
-    pub(super) fn term(&self, rarity: f64, count: f64, part: &Part, id: u32) -> f64 {
+    pub(super) fn term(&self, rarity: f64, count: f64, contents: &Contents, id: u32) -> f64 {
+        self.formula(rarity, count, || contents.texts.length(id))
+    }
+
+    /// The score of a term in the document of one of its postings.
+    #[inline(always)]
+    pub(super) fn posting(&self, rarity: f64, posting: Posting, contents: &Contents) -> f64 {
+        match posting.once() {
+            Some(once) => self.formula(
+                rarity,
+                contents.texts.single_counts[once.label as usize],
+                || once.length,
+            ),
+            None => self.term(rarity, posting.count(), contents, posting.id),
+        }
+    }
+
+    #[inline(always)]
+    fn formula(&self, rarity: f64, count: f64, length: impl FnOnce() -> u32) -> f64 {
+        let count = self.fixed_count.unwrap_or(count);
         match self.scorer {
-            Scorer::Bm25 => rarity * count / (count + K1 * (0.5 + 0.5 * self.mean_length)),
             scorer if scorer.is_okapi() && rarity > 0.0 => {
-                let length = part.lengths.get(id).copied().unwrap_or(0);
                 rarity * count * (K1 + 1.0)
-                    / (count + K1 * (1.0 - B) + self.length_weight * f64::from(length))
+                    / (count + K1 * (1.0 - B) + self.length_weight * f64::from(length()))
             }
+            Scorer::Bm25 => rarity * count / (count + K1 * (0.5 + 0.5 * self.mean_length)),
             _ => rarity * count,
         }
     }
@@ -116,15 +163,12 @@ impl Scoring {
 
     /// The score of a document, from that of its terms and its `own`.
     #[inline]
-    pub(super) fn document(&self, sum: f64, own: f64, part: &Part, id: u32) -> f64 {
-        let text = || part.texts.get(id).copied().unwrap_or_default();
+    pub(super) fn document(&self, sum: f64, own: f64, contents: &Contents, id: u32) -> f64 {
         match self.scorer {
             Scorer::Bm25Std | Scorer::Bm25Norm | Scorer::Bm25 => own * sum,
-            Scorer::Bm25Tanh => (own * sum / TANH_FACTOR).tanh(),
-            Scorer::TfIdf => own * sum / f64::from(text().highest_count.max(1.0)),
-            Scorer::TfIdfDocNorm => {
-                own * sum / f64::from(part.lengths.get(id).map_or(1, |it| 1.max(*it)))
-            }
+            Scorer::Bm25Tanh => (own * sum / self.tanh_factor).tanh(),
+            Scorer::TfIdf => own * sum / f64::from(contents.texts.highest_count(id).max(1.0)),
+            Scorer::TfIdfDocNorm => own * sum / f64::from(contents.texts.length(id).max(1)),
             Scorer::DisMax => sum,
             Scorer::DocScore => own,
         }

@@ -1,14 +1,13 @@
 //! What a first round learns about a whole index: the counts on which scores depend, and the terms for
-//! which patterns stand. With the counts of single parts, a ranking would depend on their number.
+//! which patterns stand. With the counts of single nodes, a ranking would depend on their number.
 
 use super::Filter;
 use crate::Budget;
-use crate::index::Part;
-use crate::text::STEM_MARK;
+use crate::index::{Bookmark, Contents};
 use data::ordered::OrderedMap;
+use std::ops::ControlFlow;
 
-/// A pattern with more terms is compared with the terms of each document instead. So there is no
-/// limit at which results would be lost.
+/// A pattern with more terms is [wide](super::WidePatterns). No results are lost at this limit.
 const MAX_EXPANSIONS: usize = 1024;
 
 /// The terms of a pattern with the numbers of their documents. None if there are too many.
@@ -22,15 +21,22 @@ pub(crate) struct Statistics {
     /// For each of [`Filter::terms`] the number of its documents.
     pub terms: Vec<u64>,
     pub patterns: Vec<Expansions>,
-    /// Documents from this stamp on may have terms that `patterns` lacks.
+    /// Documents from this revision on may have terms that `patterns` lacks.
     pub since: Option<u64>,
 }
 
-/// The progress of that round in one part.
+/// The progress of a search for the terms of all patterns.
 #[derive(Default)]
-pub(crate) struct Counting {
-    pattern: usize,
-    from: (u64, u32),
+pub(crate) struct PatternProgress {
+    pub(super) pattern: usize,
+    pub(super) bookmark: Bookmark,
+}
+
+impl PatternProgress {
+    pub(super) fn end_pattern(&mut self) {
+        self.pattern += 1;
+        self.bookmark = Bookmark::default();
+    }
 }
 
 fn add_expansion(expansions: &mut Expansions, term: &[u8], count: u64) {
@@ -64,59 +70,58 @@ impl Statistics {
         self.since = self.since.into_iter().chain(other.since).min();
         for (own, more) in self.patterns.iter_mut().zip(other.patterns) {
             match more {
-                Some(more) if own.as_ref().is_none_or(|it| !it.is_empty()) => {
-                    more.iter().for_each(|it| add_expansion(own, it.0, *it.1))
-                }
+                Some(more) if own.as_ref().is_none_or(|it| !it.is_empty()) => more
+                    .iter()
+                    .for_each(|(term, count)| add_expansion(own, term, *count)),
                 more => *own = more,
             }
         }
     }
 
-    /// Adds a part. Returns false if the budget was too small for all of it.
+    /// Fills new statistics. Returns false if the budget was too small for all of that.
     pub(crate) fn count(
         &mut self,
         filter: &Filter,
-        part: &Part,
-        at: &mut Counting,
+        contents: &Contents,
+        at: &mut PatternProgress,
         budget: &mut Budget,
     ) -> bool {
-        while let Some((tags, pattern)) = filter.patterns.get(at.pattern) {
-            let (dictionary, expansions) = (part.dictionary(*tags), &mut self.patterns[at.pattern]);
-            // Without a prefix, the order of the ids spares a cache miss for each term.
-            let ids = dictionary.terms.ids();
-            let places: &mut dyn Iterator<Item = (u64, u32)> = match pattern.prefix() {
-                [] => &mut std::iter::successors(ids.next(at.from.1), |id| ids.next(id + 1))
-                    .map(|id| (0, id)),
-                prefix => &mut dictionary.starting_with(prefix, at.from),
+        while let Some(wanted) = filter.patterns.get(at.pattern) {
+            let dictionary = contents.dictionary(wanted.tags);
+            let terms = self.patterns[at.pattern].get_or_insert_default();
+            let mut add = |id, budget: &mut Budget| {
+                terms.insert(
+                    dictionary.terms.get(id).into(),
+                    dictionary.postings[id].len() as u64,
+                );
+                budget.spend(250);
+                if terms.len() > MAX_EXPANSIONS {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
             };
-            while expansions.is_some()
-                && let Some((start, id)) = places.next()
-            {
-                let term = dictionary.terms.get(id);
-                if (tags.is_some() || term.first() != Some(&STEM_MARK)) && pattern.matches(term) {
-                    add_expansion(expansions, term, dictionary.postings[id].len() as u64);
-                    budget.spend(250);
-                }
-                budget.spend(pattern.cost(term));
-                if budget.is_spent() {
-                    at.from = (start, id + 1);
-                    return false;
-                }
+            let has_ended = dictionary.terms.search(
+                &wanted.pattern,
+                wanted.has_suffixes,
+                &mut at.bookmark,
+                budget,
+                &mut add,
+            );
+            if terms.len() > MAX_EXPANSIONS {
+                self.patterns[at.pattern] = None;
+            } else if !has_ended {
+                return false;
             }
-            *at = Counting {
-                pattern: at.pattern + 1,
-                from: (0, 0),
-            };
+            at.end_pattern();
         }
-        (self.documents, self.length) = (
-            self.documents + part.documents.len() as u64,
-            self.length + part.total_length,
-        );
-        for (sum, (tags, term)) in self.terms.iter_mut().zip(&filter.terms) {
-            let dictionary = part.dictionary(*tags);
-            *sum += dictionary
+        self.documents = contents.documents.len() as u64;
+        self.length = contents.texts.total_length;
+        for (count, term) in self.terms.iter_mut().zip(&filter.terms) {
+            let dictionary = contents.dictionary(term.tags);
+            *count = dictionary
                 .terms
-                .find(term)
+                .find(&term.text)
                 .map_or(0, |id| dictionary.postings[id].len() as u64);
         }
         budget.spend(60 * filter.terms.len());

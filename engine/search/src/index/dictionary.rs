@@ -1,24 +1,23 @@
 //! An inverted index, for the tags of one field or for the words of all text fields.
 //!
-//! Each document keeps the ids of its terms in their order. That list serves phrases, and tells a
+//! Each document keeps its **tokens**: the ids of its terms in their order. That list serves phrases, and tells a
 //! write which postings to remove, so it needs no old value.
 //!
 //! Invariant: a term exists exactly while a document has it.
 
+use data::defrag::Mover;
 use data::ids::Column;
-use data::table::cell::prefetch;
 use data::table::size_class::size_class;
 
-use super::names::Names;
-use super::ordered::Ordered;
-use super::postings::{Posting, Postings, Reader};
+use super::postings::{DISTINCT_LABELS, Once, Posting, Postings};
+use super::vocabulary::Vocabulary;
 
 /// Positions between two values of one field, as in Redis.
 const VALUE_GAP: u32 = 100;
-/// Marks the start of a value. The other bits are its label: for text, the number of its field.
+/// Marks the start of a value. The other bits are its label: for text, the number of its field among the text fields.
 const VALUE: u32 = 1 << 31;
-/// Marks a term at the position of the one before it, which is a stem.
-const VARIANT: u32 = 1 << 30;
+/// Marks a stem, which has the position of the word before it.
+const STEM: u32 = 1 << 30;
 
 /// The tokens of each document.
 #[derive(Default)]
@@ -27,43 +26,31 @@ struct Tokens {
     singles: Option<Column<[u32; 2]>>,
     others: Column<Box<[u32]>>,
     /// Bytes of the allocations in `others`.
-    bytes: usize,
+    allocated: usize,
 }
 
 impl Tokens {
     #[inline]
     fn get(&self, id: u32) -> &[u32] {
-        match self.singles.as_ref().and_then(|it| it.get(id)) {
+        match self.singles.as_ref().and_then(|singles| singles.get(id)) {
             Some(single) if single[0] != 0 => single,
-            _ => self.others.get(id).map_or(&[], |it| it),
-        }
-    }
-
-    fn bytes_of(&self, tokens: &[u32]) -> usize {
-        match tokens.len() {
-            0 => 0,
-            2 if self.singles.is_some() => 0,
-            _ => size_class(size_of_val(tokens)),
+            _ => self.others.get(id).map_or(&[], |tokens| tokens),
         }
     }
 
     fn set(&mut self, id: u32, tokens: &[u32]) {
-        self.bytes = self.bytes + self.bytes_of(tokens) - self.bytes_of(self.get(id));
-        self.singles.as_mut().map(|it| it.take(id));
-        self.others.take(id);
+        if let Some(singles) = &mut self.singles {
+            singles.remove(id);
+        }
+        self.allocated -= size_class(size_of_val(&*self.others.remove(id)));
         match (&mut self.singles, tokens) {
             (_, []) => {}
             (Some(singles), &[value, term]) => *singles.at(id) = [value, term],
-            _ => *self.others.at(id) = tokens.into(),
+            _ => {
+                self.allocated += size_class(size_of_val(tokens));
+                *self.others.at(id) = tokens.into();
+            }
         }
-    }
-
-    fn release_some(&mut self, count: usize) -> bool {
-        self.others.release_some(count)
-            && self
-                .singles
-                .as_mut()
-                .is_none_or(|it| it.release_some(count * 16))
     }
 }
 
@@ -75,39 +62,71 @@ pub(crate) struct Occurrence {
     pub position: u32,
 }
 
-/// The terms of a document that is being indexed.
+#[inline]
+fn occurrences(tokens: &[u32]) -> impl Iterator<Item = Occurrence> {
+    let mut label = 0;
+    let mut position = 0_u32;
+    tokens.iter().filter_map(move |token| {
+        if token & VALUE != 0 {
+            if label == token ^ VALUE {
+                position = position.saturating_add(VALUE_GAP);
+            }
+            label = token ^ VALUE;
+            return None;
+        }
+        position = position.saturating_add(u32::from(token & STEM == 0));
+        Some(Occurrence {
+            term: token & !STEM,
+            label,
+            position,
+        })
+    })
+}
+
+/// The terms of a document that is being indexed, and buffers for that.
 #[derive(Default)]
 pub(super) struct Draft {
     tokens: Vec<u32>,
-    /// Term, bit of the field, and weight.
-    counts: Vec<(u32, u16, f32)>,
-    field: (u16, f32),
+    by_term: Vec<Occurrence>,
     /// The terms that the document no longer has.
     gone: Vec<u32>,
 }
 
 impl Draft {
-    pub(super) fn begin_value(&mut self, label: u32, weight: f32) {
+    pub(super) fn begin_value(&mut self, label: u32) {
         self.tokens.push(VALUE | label);
-        self.field = (1 << label.min(15), weight);
     }
+
+    pub(super) fn add(&mut self, term: u32) {
+        assert!(term < STEM, "the terms of an index fit 30 bits");
+        self.tokens.push(term);
+    }
+
+    /// Adds the stem of the last word.
+    pub(super) fn add_stem(&mut self, stem: u32) {
+        self.tokens.push(stem | STEM);
+    }
+}
+
+/// What scores need to know about a document's text. Tags have none of it.
+#[derive(Clone, Copy)]
+pub(super) struct Weighting<'a> {
+    /// The weight of each text field.
+    pub weights: &'a [f32],
+    pub length: u32,
 }
 
 #[derive(Default)]
 pub(crate) struct Dictionary {
-    pub terms: Names,
+    pub terms: Vocabulary,
     pub postings: Column<Postings>,
-    /// The terms without the stems, by their first eight bytes.
-    starts: Ordered,
-    documents: Tokens,
+    /// Bytes of the allocations in `postings`.
+    posting_bytes: usize,
     /// Number of postings.
     pub records: usize,
-}
-
-fn start_of(term: &[u8], padding: u8) -> u64 {
-    u64::from_be_bytes(std::array::from_fn(|at| {
-        term.get(at).copied().unwrap_or(padding)
-    }))
+    documents: Tokens,
+    /// For a word: the id of its stem or else its own, plus one. 0 if that is not known.
+    stems: Column<u32>,
 }
 
 impl Dictionary {
@@ -117,64 +136,103 @@ impl Dictionary {
         tags
     }
 
-    /// Adds a term to `draft`, which [`Dictionary::set`] has to get next.
-    pub(super) fn add(&mut self, draft: &mut Draft, term: &[u8], is_variant: bool) {
-        let id = self.terms.find(term).unwrap_or_else(|| {
-            let id = self.terms.add(term);
-            assert!(id < VARIANT, "the terms of a part fit 30 bits");
-            if !is_variant {
-                self.starts.insert(start_of(term, 0), id);
-            }
-            id
-        });
-        draft
-            .tokens
-            .push(if is_variant { id | VARIANT } else { id });
-        draft.counts.push((id, draft.field.0, draft.field.1));
+    /// The stem of a word, for which `stem` is called only once. Invariant: each document with the word has that
+    /// stem, which thus exists as long as the word does.
+    pub(super) fn cached_stem(
+        &mut self,
+        word: u32,
+        stem: impl FnOnce(&mut Vocabulary) -> Option<u32>,
+    ) -> Option<u32> {
+        let cached = self.stems.at(word);
+        if *cached == 0 {
+            *cached = stem(&mut self.terms).unwrap_or(word) + 1;
+        }
+        Some(*cached - 1).filter(|stem| *stem != word)
     }
 
-    /// Replaces the terms of a document, and empties `draft`. Returns the highest count of a term.
-    pub(super) fn set(&mut self, id: u32, draft: &mut Draft) -> f32 {
-        let (has_changed, mut highest) = (self.documents.get(id) != draft.tokens, 0.0_f32);
-        draft.counts.sort_unstable_by_key(|it| (it.0, it.1));
-        for same in draft.counts.chunk_by(|one, other| one.0 == other.0) {
-            let (fields, count) = same
+    /// Replaces the terms of a document, and empties `draft`. Returns the highest count of a term, unless nothing has changed.
+    pub(super) fn set(
+        &mut self,
+        id: u32,
+        draft: &mut Draft,
+        weighting: Option<Weighting<'_>>,
+    ) -> Option<f32> {
+        let Draft {
+            tokens,
+            by_term,
+            gone,
+        } = draft;
+        if self.documents.get(id) == tokens {
+            tokens.clear();
+            return None;
+        }
+        by_term.clear();
+        by_term.extend(occurrences(tokens));
+        by_term.sort_unstable_by_key(|word| u64::from(word.term) << 32 | u64::from(word.position));
+        let mut highest = 0.0_f32;
+        for same in by_term.chunk_by(|one, other| one.term == other.term) {
+            let weight =
+                |word: &Occurrence| weighting.map_or(1.0, |text| text.weights[word.label as usize]);
+            let count = same.iter().map(weight).sum();
+            let labels = same
                 .iter()
-                .fold((0, 0.0), |sum, it| (sum.0 | it.1, sum.1 + it.2));
+                .fold(0, |bits, word| bits | 1 << word.label.min(DISTINCT_LABELS));
+            let once = match (same, weighting) {
+                (
+                    &[
+                        Occurrence {
+                            label, position, ..
+                        },
+                    ],
+                    Some(Weighting { length, .. }),
+                ) => Posting::of_once(
+                    id,
+                    Once {
+                        label,
+                        position,
+                        length,
+                    },
+                ),
+                _ => None,
+            };
+            let posting = once.unwrap_or(Posting::counted(id, labels, count));
+            self.change_postings(same[0].term, |postings| postings.put(posting));
             highest = highest.max(count);
-            if has_changed {
-                self.records += usize::from(
-                    self.postings
-                        .at(same[0].0)
-                        .put(Posting::new(id, fields, count)),
-                );
-            }
         }
-        if has_changed {
-            let gone = &mut draft.gone;
-            gone.clear();
-            gone.extend(
-                self.occurrences(id)
-                    .map(|it| it.term)
-                    .filter(|term| draft.counts.binary_search_by_key(term, |it| it.0).is_err()),
-            );
-            gone.sort_unstable();
-            gone.dedup();
-            gone.iter().for_each(|term| self.remove_posting(*term, id));
-            self.documents.set(id, &draft.tokens);
-        }
-        draft.tokens.clear();
-        draft.counts.clear();
-        highest
+        let is_gone = |term: &u32| {
+            by_term
+                .binary_search_by_key(term, |word| word.term)
+                .is_err()
+        };
+        gone.extend(self.occurrences(id).map(|word| word.term).filter(is_gone));
+        gone.sort_unstable();
+        gone.dedup();
+        gone.drain(..)
+            .for_each(|term| self.remove_posting(term, id));
+        self.documents.set(id, tokens);
+        tokens.clear();
+        Some(highest)
+    }
+
+    #[inline]
+    fn change_postings(&mut self, term: u32, change: impl FnOnce(&mut Postings)) {
+        let postings = self.postings.at(term);
+        self.records -= postings.len();
+        self.posting_bytes -= postings.bytes();
+        change(postings);
+        self.records += postings.len();
+        self.posting_bytes += postings.bytes();
     }
 
     fn remove_posting(&mut self, term: u32, id: u32) {
-        self.postings.at(term).remove(id);
-        self.records -= 1;
-        if self.postings[term].len() == 0 {
-            self.starts.remove(start_of(self.terms.get(term), 0), term);
-            self.terms.remove(term);
+        if self.postings[term].len() > 1 {
+            return self.change_postings(term, |postings| postings.remove(id));
         }
+        let last = self.postings.remove(term);
+        debug_assert!(matches!(last, Postings::One(only) if only.id == id));
+        self.records -= 1;
+        self.stems.remove(term);
+        self.terms.remove(term);
     }
 
     /// About the number of a document's terms.
@@ -186,84 +244,66 @@ impl Dictionary {
     /// The terms of a document in their order.
     #[inline]
     pub(crate) fn occurrences(&self, id: u32) -> impl Iterator<Item = Occurrence> {
-        let (mut label, mut position) = (0, 0_u32);
-        self.documents.get(id).iter().filter_map(move |token| {
-            if token & VALUE != 0 {
-                position =
-                    position.saturating_add(if label == token ^ VALUE { VALUE_GAP } else { 0 });
-                label = token ^ VALUE;
-                return None;
-            }
-            position = position.saturating_add(u32::from(token & VARIANT == 0));
-            Some(Occurrence {
-                term: token & !VARIANT,
-                label,
-                position,
-            })
-        })
-    }
-
-    /// Prefetches the term lists of the next documents of `reader`. The pointer to a list is
-    /// fetched three documents earlier than the list.
-    #[inline]
-    pub(crate) fn fetch_ahead(&self, reader: &Reader<'_>) {
-        let tokens = |count| self.documents.others.get(reader.ahead(count)?);
-        if let Some(far) = tokens(6) {
-            prefetch(std::ptr::from_ref(far).cast());
-        }
-        if let Some(near) = tokens(3) {
-            near.chunks(16)
-                .take(3)
-                .for_each(|line| prefetch(line.as_ptr().cast()));
-        }
+        occurrences(self.documents.get(id))
     }
 
     /// True if these words follow each other in one value of one of the `fields`.
-    #[inline]
     pub(crate) fn has_phrase(&self, id: u32, words: &[u32], fields: u128) -> bool {
-        let (mut rest, mut label) = (self.documents.get(id).iter(), 0);
-        while let Some(token) = rest.next() {
-            if token & VALUE != 0 {
-                label = token ^ VALUE;
-            }
-            if *token == words[0] && fields >> label & 1 == 1 {
-                let mut following = rest.clone().filter(|it| *it & VARIANT == 0);
-                if words[1..].iter().all(|it| following.next() == Some(it)) {
-                    return true;
-                }
-            }
-        }
-        false
-    }
-
-    /// The terms that may begin with `prefix`, from the place `from` on. A place ends with the term's id.
-    pub(crate) fn starting_with(
-        &self,
-        prefix: &[u8],
-        from: (u64, u32),
-    ) -> impl Iterator<Item = (u64, u32)> {
-        self.starts.range(
-            from.max((start_of(prefix, 0), 0)),
-            start_of(prefix, u8::MAX),
-        )
+        /// Number of tokens that vector instructions compare at once.
+        const LANES: usize = 16;
+        let tokens = self.documents.get(id);
+        let is_in_scope = |at: usize| {
+            let start = tokens[..at].iter().rfind(|token| *token & VALUE != 0);
+            start.is_some_and(|start| fields >> (start ^ VALUE) & 1 == 1)
+        };
+        let begins_at = |at: usize| {
+            let mut following = tokens[at + 1..].iter().filter(|token| *token & STEM == 0);
+            tokens[at] == words[0]
+                && words[1..].iter().all(|word| following.next() == Some(word))
+                && (fields == u128::MAX || is_in_scope(at))
+        };
+        let (runs, rest) = tokens.as_chunks::<LANES>();
+        runs.iter().enumerate().any(|(number, run)| {
+            run.iter()
+                .fold(false, |has_word, token| has_word | (*token == words[0]))
+                && (number * LANES..(number + 1) * LANES).any(begins_at)
+        }) || (tokens.len() - rest.len()..tokens.len()).any(begins_at)
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        // Blocks have about an eighth of spare room. The first posting of a term needs none.
-        let (terms, posting) = (self.terms.ids().len(), size_of::<Posting>() * 9 / 8);
         self.terms.bytes()
-            + self.starts.bytes()
-            + self.documents.bytes
+            + self.stems.bytes()
+            + self.postings.bytes()
+            + self.posting_bytes
+            + self.documents.allocated
             + self.documents.others.bytes()
             + self.documents.singles.as_ref().map_or(0, Column::bytes)
-            + self.postings.bytes()
-            + (self.records - terms / 2) * posting
     }
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {
+        let Tokens {
+            singles, others, ..
+        } = &mut self.documents;
         self.terms.release_some(count)
+            && self.stems.release_some(count * 16)
             && self.postings.release_some(count)
-            && self.starts.release_some(count)
-            && self.documents.release_some(count)
+            && others.release_some(count)
+            && singles
+                .as_mut()
+                .is_none_or(|singles| singles.release_some(count * 16))
+    }
+
+    /// See [`Column::defrag`].
+    pub(super) fn defrag(&mut self, step: u32, mover: &mut Mover<'_>) -> bool {
+        let Tokens {
+            singles, others, ..
+        } = &mut self.documents;
+        self.terms.defrag(step, mover)
+            | self.stems.defrag(step, mover, |_, _| ())
+            | self.postings.defrag(step, mover, Postings::defrag)
+            | others.defrag(step, mover, |tokens, mover| mover.slice(tokens))
+            | singles
+                .as_mut()
+                .is_some_and(|singles| singles.defrag(step, mover, |_, _| ()))
     }
 }

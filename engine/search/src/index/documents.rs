@@ -1,27 +1,28 @@
-//! The documents of an index. Each has a dense id, which it keeps through updates.
+//! The documents of an index. Each has an id, which it keeps through updates.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroI64;
 
+use data::defrag::Mover;
 use data::ids::Column;
 use data::key::slot::Slot;
 use data::time::UnixMillis;
 
-use super::Write;
 use super::names::Names;
-use super::ordered::Ordered;
+use super::sorted::{Numbered, Sorted};
 
-/// Number of neighbouring ids that share an entry in [`Documents::latest`].
+/// Number of neighbouring ids that share an entry in [`Documents::revisions`].
 const RUN: u32 = 256;
 
-#[derive(Clone, Copy, Debug, Default)]
-#[repr(C, packed(4))]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[repr(C, packed(2))]
 pub(crate) struct Facts {
-    /// See [`Write::stamp`].
+    /// See [`crate::Write::stamp`].
     pub written: u64,
+    /// The [`Documents::revision`] in which its indexed values have last changed.
+    pub revision: u64,
+    /// See [`super::Extract::fingerprint`].
+    pub fingerprint: u64,
     pub slot: u16,
-    /// Size of the value in units of 64 bytes, from which the work of a copy follows.
-    pub size: u16,
 }
 
 #[derive(Default)]
@@ -29,15 +30,15 @@ pub(crate) struct Documents {
     pub keys: Names,
     pub facts: Column<Facts>,
     /// Empty unless the index has a SCORE_FIELD.
-    pub scores: Column<f32>,
+    pub scores: Column<Option<f32>>,
     /// Milliseconds since 1970.
     expiries: Column<Option<NonZeroI64>>,
     /// Number of documents with an expiry.
     pub expiring: usize,
-    /// The stamp of the last write.
-    pub written: u64,
-    /// The same for each run of ids.
-    latest: Column<u64>,
+    /// Grows with each change of an indexed value. It tells a query which documents have changed during its run.
+    pub revision: u64,
+    /// The highest revision in each run of ids.
+    revisions: Column<u64>,
 }
 
 impl Documents {
@@ -58,7 +59,9 @@ impl Documents {
     }
 
     pub(super) fn set_expiry(&mut self, id: u32, expiry: Option<UnixMillis>) {
-        self.expiring -= usize::from(self.expiries.take(id).is_some());
+        if self.expiries.remove(id).is_some() {
+            self.expiring -= 1;
+        }
         if let Some(expiry) = expiry {
             *self.expiries.at(id) = NonZeroI64::new(expiry.0.max(1));
             self.expiring += 1;
@@ -71,36 +74,50 @@ impl Documents {
         !matches!(self.expiries.get(id), Some(Some(expiry)) if expiry.get() <= now.0)
     }
 
-    pub(super) fn note_write(&mut self, id: u32, write: &Write<'_>) {
-        self.set_expiry(id, write.expiry);
-        let (facts, bytes) = (
-            self.facts.at(id),
-            write.value.map_or(0, |it| it.collection_bytes()),
-        );
-        facts.size = (bytes / 64).try_into().unwrap_or(u16::MAX);
-        facts.written = write.stamp.max(facts.written);
-        for stamp in [self.latest.at(id / RUN), &mut self.written] {
-            *stamp = write.stamp.max(*stamp);
+    /// Notes a write. Returns true if it has changed an indexed value.
+    pub(super) fn note_write(&mut self, id: u32, stamp: u64, fingerprint: u64) -> bool {
+        let facts = self.facts.at(id);
+        facts.written = stamp.max(facts.written);
+        let has_changed = facts.revision == 0 || facts.fingerprint != fingerprint;
+        if has_changed {
+            self.revision += 1;
+            facts.revision = self.revision;
+            facts.fingerprint = fingerprint;
+            *self.revisions.at(id / RUN) = self.revision;
         }
+        has_changed
     }
 
     pub(super) fn remove(&mut self, id: u32) {
         self.set_expiry(id, None);
+        self.scores.remove(id);
+        self.facts.remove(id);
         self.keys.remove(id);
+        if self.len() == 0 {
+            self.revisions = Column::default();
+        }
     }
 
-    /// Skips some documents that were last written before `since`.
+    /// Skips some documents that have last changed before the revision `since`.
     pub(crate) fn skip_older(&self, from: u32, since: u64) -> Option<u32> {
-        if self.written < since {
+        if self.revision < since {
             return None;
         }
-        let run = self.latest.skip_unwanted(from / RUN, |it| *it >= since)?;
+        let run = self
+            .revisions
+            .skip_unwanted(from / RUN, |revision| *revision >= since)?;
         self.facts
-            .skip_unwanted(from.max(run.checked_mul(RUN)?), |it| it.written >= since)
+            .skip_unwanted(from.max(run.checked_mul(RUN)?), |facts| {
+                facts.revision >= since
+            })
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.keys.bytes() + self.facts.bytes() + self.expiries.bytes() + self.scores.bytes()
+        self.keys.bytes()
+            + self.facts.bytes()
+            + self.expiries.bytes()
+            + self.scores.bytes()
+            + self.revisions.bytes()
     }
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {
@@ -109,51 +126,63 @@ impl Documents {
             && self.scores.release_some(count * 16)
             && self.expiries.release_some(count * 16)
     }
+
+    /// See [`Column::defrag`].
+    pub(super) fn defrag(&mut self, step: u32, mover: &mut Mover<'_>) -> bool {
+        self.keys.defrag(step, mover)
+            | self.facts.defrag(step, mover, |_, _| ())
+            | self.scores.defrag(step, mover, |_, _| ())
+            | self.expiries.defrag(step, mover, |_, _| ())
+    }
 }
 
 /// The times at which hashes change because a field expires. A replica gets the deletion later,
 /// and a primary may be behind with it. A hash that the index has refused may be accepted then.
 #[derive(Default)]
-pub(super) struct Alarms {
+pub(crate) struct Alarms {
     keys: Names,
-    times: BTreeMap<u32, u64>,
-    by_time: Ordered,
+    times: Column<u64>,
+    by_time: Sorted<Numbered>,
 }
 
 impl Alarms {
     pub(super) fn set(&mut self, key: &[u8], at: Option<UnixMillis>) {
-        if !self.times.is_empty()
+        if self.by_time.len() > 0
             && let Some(id) = self.keys.find(key)
-            && let Some(old) = self.times.remove(&id)
         {
-            self.by_time.remove(old, id);
+            let number = self.times.remove(id);
+            self.by_time.remove(Numbered { number, id });
             self.keys.remove(id);
         }
         if let Some(at) = at {
             let id = self.keys.add(key);
-            self.times.insert(id, at.0 as u64);
-            self.by_time.insert(at.0 as u64, id);
+            let number = at.0 as u64;
+            *self.times.at(id) = number;
+            self.by_time.insert(Numbered { number, id });
         }
     }
 
-    pub(super) fn first_due(&self, now: UnixMillis) -> Option<&[u8]> {
-        Some(
-            self.keys
-                .get(self.by_time.range((0, 0), now.0 as u64).next()?.1),
-        )
+    /// The keys with a field that has expired since they were indexed.
+    pub(crate) fn due(&self, now: UnixMillis) -> impl Iterator<Item = &[u8]> {
+        self.by_time
+            .ids_within(0, now.0 as u64)
+            .map(|id| self.keys.get(id))
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.keys.bytes() + 2 * self.by_time.bytes()
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.times.is_empty()
+        self.keys.bytes() + self.times.bytes() + self.by_time.bytes()
     }
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {
         self.keys.release_some(count)
             && self.by_time.release_some(count)
-            && (0..count).any(|_| self.times.pop_last().is_none())
+            && self.times.release_some(count * 16)
+    }
+
+    /// See [`Column::defrag`].
+    pub(super) fn defrag(&mut self, step: u32, mover: &mut Mover<'_>) -> bool {
+        self.keys.defrag(step, mover)
+            | self.by_time.defrag(step, mover)
+            | self.times.defrag(step, mover, |_, _| ())
     }
 }

@@ -6,8 +6,10 @@
 
 use std::ops::Range;
 
+use data::defrag::Mover;
 use data::ids::Column;
 use data::nearest::Scalar;
+use data::table::size_class::size_class;
 
 use crate::schema::Metric;
 
@@ -22,7 +24,7 @@ const PAGE: u32 = u16::BITS;
 /// The half of each number that begins at this byte.
 fn half(vector: &[u8], start: usize) -> Box<[u8]> {
     let numbers = vector.as_chunks::<4>().0.iter();
-    Vec::from_iter(numbers.map(|it| [it[start], it[start + 1]]))
+    Vec::from_iter(numbers.map(|number| [number[start], number[start + 1]]))
         .into_flattened()
         .into()
 }
@@ -38,14 +40,19 @@ pub(super) fn lower(vector: &[u8]) -> Box<[u8]> {
 pub(super) fn join(upper: &[u8], lower: &[u8]) -> Vec<u8> {
     let bits = |half: &[u8; 2]| u32::from(u16::from_le_bytes(*half));
     let pairs = upper.as_chunks().0.iter().zip(lower.as_chunks().0);
-    Vec::from_iter(pairs.map(|it| (bits(it.0) << 16 | bits(it.1)).to_le_bytes())).into_flattened()
+    Vec::from_iter(pairs.map(|(high, low)| (bits(high) << 16 | bits(low)).to_le_bytes()))
+        .into_flattened()
 }
 
 /// The upper halves of vectors with one length, in the order of their ids.
 #[derive(Default)]
-pub(super) struct Uppers(Column<Page>);
+pub(super) struct Uppers {
+    pages: Column<Page>,
+    /// Bytes of the allocations in `pages`.
+    allocated: usize,
+}
 
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq)]
 struct Page {
     /// A bit for each id that has a vector.
     ids: u16,
@@ -65,22 +72,43 @@ impl Page {
 impl Uppers {
     #[inline]
     pub(super) fn get(&self, id: u32, len: usize) -> &[u8] {
-        let page = &self.0[id / PAGE];
+        let page = &self.pages[id / PAGE];
         &page.bytes[page.place(id, len)]
     }
 
     /// `upper` has `len` bytes, or none.
     pub(super) fn set(&mut self, id: u32, len: usize, upper: &[u8]) {
-        let page = self.0.at(id / PAGE);
-        let Range { start, end } = page.place(id, len);
-        page.bytes = [&page.bytes[..start], upper, &page.bytes[end..]]
-            .concat()
-            .into();
-        page.ids = page.ids & !(1 << (id % PAGE)) | u16::from(!upper.is_empty()) << (id % PAGE);
+        let old = self.pages.remove(id / PAGE);
+        let Range { start, end } = old.place(id, len);
+        let bit = 1 << (id % PAGE);
+        let new = Page {
+            ids: if upper.is_empty() {
+                old.ids & !bit
+            } else {
+                old.ids | bit
+            },
+            bytes: [&old.bytes[..start], upper, &old.bytes[end..]]
+                .concat()
+                .into(),
+        };
+        self.allocated = self.allocated + size_class(new.bytes.len()) - size_class(old.bytes.len());
+        if new.ids != 0 {
+            *self.pages.at(id / PAGE) = new;
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.allocated + self.pages.bytes()
+    }
+
+    /// See [`Column::defrag`].
+    pub(super) fn defrag(&mut self, step: u32, mover: &mut Mover<'_>) -> bool {
+        self.pages
+            .defrag(step, mover, |page, mover| mover.slice(&mut page.bytes))
     }
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {
-        self.0.release_some(count)
+        self.pages.release_some(count)
     }
 }
 
@@ -88,8 +116,10 @@ impl Uppers {
 #[inline]
 pub(super) fn least_distance(
     metric: Metric,
-    (one, square): (&[u8], f64),
-    (other, other_square): (&[u8], f64),
+    one: &[u8],
+    square: f64,
+    other: &[u8],
+    other_square: f64,
 ) -> f32 {
     if !USUAL_SQUARES.contains(&square) || !USUAL_SQUARES.contains(&other_square) {
         return f32::NEG_INFINITY;

@@ -1,33 +1,89 @@
 //! The documents that have a term, in the order of their ids. They change in place, so no garbage
 //! has to be collected.
+//!
+//! Most words occur once in a document. Their postings then have all that a score or a phrase needs, which
+//! spares a query a cache miss for each document:
+//!
+//! ```text
+//!   bits of    31   30..27   26..13     12..0
+//!   once        1   label    position   length of the document
+//!
+//!              31   30..16                         15..0
+//!   otherwise   0   upper half of the count's f32  a bit for each label; from 15 on they share one
+//! ```
 
+use data::defrag::Mover;
+use data::ids::Vacancy;
+use data::table::size_class::buffer_bytes;
+
+use super::sorted::{self, BLOCK, Sorted};
 use super::tight;
 
-/// Most postings in a block, and so the most that a change moves.
-const BLOCK: usize = 256;
+const ONCE: u32 = 1 << 31;
+/// Number of labels that a posting can tell apart.
+pub(crate) const DISTINCT_LABELS: u32 = 15;
+const LENGTH_BITS: u32 = 13;
+const POSITION_BITS: u32 = 14;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Posting {
     pub id: u32,
-    /// A bit for each text field with the term. All from the 16th on share the highest.
-    pub fields: u16,
-    /// The upper half of an `f32`.
-    count: u16,
+    bits: u32,
+}
+
+/// The only occurrence of a term in a document.
+#[derive(Clone, Copy)]
+pub(crate) struct Once {
+    pub label: u32,
+    pub position: u32,
+    /// The length of the document.
+    pub length: u32,
+}
+
+/// A count with the precision that a posting has.
+pub(super) fn rounded_count(count: f32) -> f64 {
+    Posting::counted(0, 0, count).count()
 }
 
 impl Posting {
-    pub(super) fn new(id: u32, fields: u16, count: f32) -> Posting {
+    /// `count` is the number of occurrences, each multiplied by the weight of its field.
+    pub(super) fn counted(id: u32, labels: u16, count: f32) -> Posting {
         Posting {
             id,
-            fields,
-            count: (count.to_bits() >> 16) as u16,
+            bits: count.max(0.0).to_bits() & 0x7fff_0000 | u32::from(labels),
         }
     }
 
-    /// Occurrences of the term, each multiplied by the weight of its field.
+    /// None if a number is too large.
+    pub(super) fn of_once(id: u32, once: Once) -> Option<Posting> {
+        let fits = once.label < DISTINCT_LABELS
+            && once.position < 1 << POSITION_BITS
+            && once.length < 1 << LENGTH_BITS;
+        let bits =
+            ONCE | (once.label << POSITION_BITS | once.position) << LENGTH_BITS | once.length;
+        fits.then_some(Posting { id, bits })
+    }
+
+    #[inline(always)]
+    pub(crate) fn once(self) -> Option<Once> {
+        (self.bits & ONCE != 0).then_some(Once {
+            label: self.bits >> (POSITION_BITS + LENGTH_BITS) & 15,
+            position: (self.bits >> LENGTH_BITS) % (1 << POSITION_BITS),
+            length: self.bits % (1 << LENGTH_BITS),
+        })
+    }
+
+    /// A bit for each label with the term.
+    #[inline(always)]
+    pub(crate) fn labels(self) -> u16 {
+        self.once().map_or(self.bits as u16, |once| 1 << once.label)
+    }
+
+    /// The count of a posting without [`Posting::once`].
     #[inline]
     pub(crate) fn count(self) -> f64 {
-        f32::from_bits(u32::from(self.count) << 16).into()
+        debug_assert!(self.once().is_none());
+        f32::from_bits(self.bits & 0xffff_0000).into()
     }
 }
 
@@ -37,56 +93,12 @@ pub(crate) enum Postings {
     None,
     One(Posting),
     Block(Vec<Posting>),
-    Blocks(Box<Blocks>),
+    Blocks(Box<Sorted<Posting>>),
 }
 
-#[derive(Clone, Debug)]
-pub(crate) struct Blocks {
-    /// Each block with its highest id. None is empty.
-    blocks: Vec<(u32, Vec<Posting>)>,
-    len: usize,
-}
-
-/// Returns true if the id is new.
-fn put_into(block: &mut Vec<Posting>, posting: Posting) -> bool {
-    let is_last = block.last().is_none_or(|last| last.id < posting.id);
-    let place = if is_last {
-        Err(block.len())
-    } else {
-        block.binary_search_by_key(&posting.id, |it| it.id)
-    };
-    match place {
-        Ok(at) => block[at] = posting,
-        Err(at) => tight::insert(block, at, posting),
-    }
-    place.is_err()
-}
-
-fn remove_from(block: &mut Vec<Posting>, id: u32) {
-    let place = block.binary_search_by_key(&id, |it| it.id);
-    tight::remove(block, place.expect("the document has the term"));
-}
-
-impl Blocks {
-    fn block_of(&self, id: u32) -> usize {
-        self.blocks
-            .partition_point(|it| it.0 < id)
-            .min(self.blocks.len() - 1)
-    }
-
-    /// Splits or drops a block that has changed, if necessary.
-    fn settle(&mut self, at: usize) {
-        let (highest, block) = &mut self.blocks[at];
-        match block.last() {
-            None => _ = self.blocks.remove(at),
-            Some(last) if block.len() < BLOCK => *highest = last.id,
-            Some(last) => {
-                let upper = (last.id, block.split_off(BLOCK / 2));
-                block.shrink_to_fit();
-                *highest = block[BLOCK / 2 - 1].id;
-                self.blocks.insert(at + 1, upper);
-            }
-        }
+impl Vacancy for Postings {
+    fn is_vacant(&self) -> bool {
+        matches!(self, Postings::None)
     }
 }
 
@@ -96,111 +108,120 @@ impl Postings {
             Postings::None => 0,
             Postings::One(_) => 1,
             Postings::Block(block) => block.len(),
-            Postings::Blocks(all) => all.len,
+            Postings::Blocks(all) => all.len(),
         }
     }
 
-    /// Adds or replaces the posting of a document. Returns true if it is new.
-    pub(super) fn put(&mut self, posting: Posting) -> bool {
-        let before = self.len();
+    /// Bytes of its allocations.
+    #[inline]
+    pub(super) fn bytes(&self) -> usize {
         match self {
-            Postings::One(only) if only.id < posting.id => {
-                *self = Postings::Block(vec![*only, posting])
-            }
-            Postings::One(only) if only.id > posting.id => {
-                *self = Postings::Block(vec![posting, *only])
-            }
-            Postings::None | Postings::One(_) => *self = Postings::One(posting),
+            Postings::None | Postings::One(_) => 0,
+            Postings::Block(block) => buffer_bytes(block),
+            Postings::Blocks(all) => size_of_val(&**all) + all.bytes(),
+        }
+    }
+
+    /// Adds or replaces the posting of a document.
+    pub(super) fn put(&mut self, new: Posting) {
+        match self {
+            Postings::One(only) if only.id < new.id => *self = Postings::Block(vec![*only, new]),
+            Postings::One(only) if only.id > new.id => *self = Postings::Block(vec![new, *only]),
+            Postings::None | Postings::One(_) => *self = Postings::One(new),
             Postings::Block(block) => {
-                put_into(block, posting);
-                if let Some(last) = block.get(BLOCK - 1) {
-                    *self = Postings::Blocks(Box::new(Blocks {
-                        blocks: vec![(last.id, std::mem::take(block))],
-                        len: BLOCK,
-                    }));
+                let place = match block[block.len() - 1].id < new.id {
+                    true => Err(block.len()),
+                    false => block.binary_search_by_key(&new.id, |posting| posting.id),
+                };
+                match place {
+                    Ok(at) => block[at] = new,
+                    Err(at) => tight::insert(block, at, new, &mut buffer_bytes(block)),
+                }
+                if block.len() == BLOCK {
+                    *self = Postings::Blocks(Sorted::of_block(std::mem::take(block)).into());
                 }
             }
             Postings::Blocks(all) => {
-                let at = all.block_of(posting.id);
-                all.len += usize::from(put_into(&mut all.blocks[at].1, posting));
-                all.settle(at);
+                all.put_by(
+                    new,
+                    |posting| posting.id < new.id,
+                    |posting| posting.id == new.id,
+                );
             }
         }
-        self.len() > before
     }
 
-    /// Removes the posting of a document that has one.
+    /// Removes the posting of a document, which is not the last one.
     pub(super) fn remove(&mut self, id: u32) {
         match self {
-            Postings::Block(block) if block.len() > 1 => remove_from(block, id),
-            Postings::Blocks(all) if all.len > 1 => {
-                let at = all.block_of(id);
-                remove_from(&mut all.blocks[at].1, id);
-                all.len -= 1;
-                all.settle(at);
+            Postings::None | Postings::One(_) => {
+                unreachable!("the last posting goes with its term")
             }
-            _ => *self = Postings::None,
+            Postings::Block(block) => {
+                let place = block.binary_search_by_key(&id, |posting| posting.id);
+                tight::remove(
+                    block,
+                    place.expect("the document has the term"),
+                    &mut buffer_bytes(block),
+                );
+                if let [only] = block[..] {
+                    *self = Postings::One(only);
+                }
+            }
+            Postings::Blocks(all) => {
+                let was_there =
+                    all.remove_by(|posting| posting.id < id, |posting| posting.id == id);
+                assert!(was_there, "the document has the term");
+                if all.len() == BLOCK / 4 {
+                    *self = Postings::Block(all.reader().collect());
+                }
+            }
         }
     }
 
     pub(crate) fn reader(&self) -> Reader<'_> {
         match self {
-            Postings::None => Reader {
-                block: &[],
-                later: &[],
-            },
-            Postings::One(only) => Reader {
-                block: std::slice::from_ref(only),
-                later: &[],
-            },
-            Postings::Block(block) => Reader { block, later: &[] },
-            Postings::Blocks(all) => Reader {
-                block: &[],
-                later: &all.blocks,
-            },
+            Postings::None => Reader::of_block(&[]),
+            Postings::One(only) => Reader::of_block(std::slice::from_ref(only)),
+            Postings::Block(block) => Reader::of_block(block),
+            Postings::Blocks(all) => all.reader(),
+        }
+    }
+
+    pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) {
+        match self {
+            Postings::None | Postings::One(_) => {}
+            Postings::Block(block) => mover.vec(block),
+            Postings::Blocks(all) => {
+                mover.boxed(all);
+                let mut step = 0;
+                while all.defrag(step, mover) {
+                    step += 1;
+                }
+            }
         }
     }
 }
 
-/// A position in postings, which only moves forward.
-pub(crate) struct Reader<'a> {
-    block: &'a [Posting],
-    later: &'a [(u32, Vec<Posting>)],
-}
+/// A position in postings.
+pub(crate) type Reader<'a> = sorted::Reader<'a, Posting>;
 
 impl<'a> Reader<'a> {
     /// Passes some postings below the id `end`, and returns them. They are empty if none is left.
     #[inline]
     pub(crate) fn take_below(&mut self, end: u32) -> &'a [Posting] {
         self.seek(0);
-        let count = self.block.iter().take_while(|it| it.id < end).count();
-        self.block.split_off(..count).unwrap_or_default()
+        let count = self
+            .items
+            .iter()
+            .take_while(|posting| posting.id < end)
+            .count();
+        self.items.split_off(..count).unwrap_or_default()
     }
 
     /// Moves to the first posting from the id `from` on.
     #[inline]
     pub(crate) fn seek(&mut self, from: u32) -> Option<Posting> {
-        // The next posting is usually near.
-        match self.block.iter().take(4).position(|it| it.id >= from) {
-            Some(at) => self.block = &self.block[at..],
-            None => self.leap(from)?,
-        }
-        self.block.first().copied()
-    }
-
-    /// The id that is this many postings further on, if it is in the same block.
-    #[inline]
-    pub(super) fn ahead(&self, count: usize) -> Option<u32> {
-        Some(self.block.get(count)?.id)
-    }
-
-    fn leap(&mut self, from: u32) -> Option<()> {
-        if self.block.last().is_none_or(|last| last.id < from) {
-            let (first, later) =
-                self.later[self.later.partition_point(|it| it.0 < from)..].split_first()?;
-            (self.block, self.later) = (&first.1, later);
-        }
-        self.block = &self.block[self.block.partition_point(|it| it.id < from)..];
-        Some(())
+        self.seek_by(|posting| posting.id < from)
     }
 }

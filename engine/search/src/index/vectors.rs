@@ -3,15 +3,20 @@
 //! A write only copies its vector. Until a later step has linked it, each query compares it exactly.
 //! So a vector is found at once, and after a restart the answers are right, only slower.
 //!
-//! Invariant: with a graph, each document with a vector is either in the graph, or `outside` it.
+//! Invariant: with a graph, each document with a vector is in the graph, or counts as `outside` it.
 
+use data::defrag::Mover;
 use data::ids::{Column, IdSet};
 use data::nearest::{Graph, Insertion, SIDE_BY_SIDE, Scalar, Space, fetch_vectors};
-use data::random::Random;
+use data::table::hash::{HashSeed, hash};
+use data::table::size_class::size_class;
 
+use super::extract::{Encoding, Extract, Piece, wrong_type};
 use super::halves::{self, Uppers};
 use crate::Budget;
-use crate::schema::{Algorithm, Metric, Shape};
+use crate::arguments::parsed;
+use crate::error::{Result, error};
+use crate::schema::{Algorithm, Field, Metric, Shape};
 
 /// The vector of a query.
 pub(crate) struct Probe {
@@ -44,13 +49,14 @@ fn is_split(shape: &Shape, bytes: &[u8]) -> bool {
 }
 
 /// The vector of a query, or all vectors of a document one after the other.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Point {
     bytes: Box<[u8]>,
     /// The product of the first vector with itself.
     square: f64,
-    /// A hash of the source. An unchanged JSON array need not be parsed again.
-    fingerprint: u64,
+    /// A hash of the key and of the vector's source that is the same on all servers. An unchanged vector keeps its
+    /// links, and a saved graph names its nodes by it.
+    pub(super) fingerprint: u64,
 }
 
 impl Point {
@@ -134,8 +140,10 @@ impl Points {
             *work += 20 + upper.len() / 10;
             let least = halves::least_distance(
                 self.shape.metric,
-                (&probe.upper, target.square),
-                (upper, point.square),
+                &probe.upper,
+                target.square,
+                upper,
+                point.square,
             );
             if f64::from(least) > limit {
                 return Some(least.into());
@@ -183,9 +191,26 @@ pub(crate) struct Vectors {
     pub waiting: IdSet,
     /// Number of documents.
     pub len: usize,
-    insertion: Option<Box<Insertion>>,
-    last_linked: u32,
     point_bytes: usize,
+}
+
+/// The search for the neighbours of a waiting vector.
+pub(crate) struct Linking {
+    insertion: Insertion,
+    /// That of the vector when the search began.
+    fingerprint: u64,
+}
+
+/// Appends the numbers of a JSON array. None if the text is something else.
+fn push_json_array(text: &[u8], scalar: Scalar, vector: &mut Vec<u8>) -> Option<()> {
+    let elements = text.strip_prefix(b"[")?.strip_suffix(b"]")?;
+    for element in elements
+        .split(|byte| *byte == b',')
+        .filter(|_| !elements.is_empty())
+    {
+        scalar.push(parsed(element)?, vector);
+    }
+    Some(())
 }
 
 impl Vectors {
@@ -201,37 +226,72 @@ impl Vectors {
             outside: IdSet::default(),
             waiting: IdSet::default(),
             len: 0,
-            insertion: None,
-            last_linked: 0,
             point_bytes: 0,
         }
     }
 
-    pub(super) fn has_source(&self, id: u32, fingerprint: u64) -> bool {
+    pub(super) fn has_fingerprint(&self, id: u32, fingerprint: u64) -> bool {
         self.points
             .get(id)
-            .is_some_and(|it| it.fingerprint == fingerprint)
+            .is_some_and(|point| point.fingerprint == fingerprint)
+    }
+
+    /// Gives a document the vectors in these `pieces` of its extract. Returns the work.
+    pub(super) fn put(
+        &mut self,
+        id: u32,
+        key: &[u8],
+        field: &Field,
+        extract: &Extract,
+        pieces: &[Piece],
+    ) -> Result<usize> {
+        let sources = pieces.iter().map(|piece| extract.bytes_of(piece));
+        let fingerprint = sources.fold(hash(key, HashSeed(0)), |sum, source| {
+            hash(source, HashSeed(sum))
+        });
+        if self.has_fingerprint(id, fingerprint) {
+            return Ok(0);
+        }
+        let shape = self.points.shape;
+        let mut bytes = Vec::with_capacity(shape.size());
+        let mut work = 0;
+        for piece in pieces {
+            let source = extract.bytes_of(piece);
+            let start = bytes.len();
+            match piece.encoding {
+                Encoding::JsonArray => push_json_array(source, shape.scalar, &mut bytes)
+                    .ok_or_else(|| wrong_type(field))?,
+                _ => bytes.extend_from_slice(source),
+            }
+            let size = bytes.len() - start;
+            if size != shape.size() {
+                return Err(error!(
+                    "Could not add vector with blob size {size} (expected size {})",
+                    shape.size()
+                ));
+            }
+            work += 2 * source.len();
+        }
+        let point = (!bytes.is_empty()).then(|| Point::new(&shape, bytes.into(), fingerprint));
+        Ok(work + self.set(id, point))
     }
 
     /// Returns the work, most of which is to link the neighbours of the former vector.
     pub(super) fn set(&mut self, id: u32, point: Option<Point>) -> usize {
-        let work = self
+        let neighbours = self
             .graph
             .as_ref()
-            .map_or(0, |it| it.links(id).layer(0).len().pow(2))
-            * self.points.cost()
-            / 4;
+            .map_or(0, |graph| graph.links(id).layer(0).len());
+        let work = neighbours * (neighbours + 8) * self.points.cost() / 4;
         let half = self.points.shape.size() / 2;
-        if let Some(old) = self.points.get(id) {
+        let old = self.points.column.remove(id);
+        if !old.bytes.is_empty() {
             if old.bytes.len() == half {
                 self.points.uppers.set(id, half, &[]);
-                self.point_bytes -= half;
             }
-            self.point_bytes -= self.points.column.take(id).bytes.len();
+            self.point_bytes -= size_class(old.bytes.len());
             self.len -= 1;
-            self.outside.remove(id);
-            self.waiting.remove(id);
-            self.insertion.take_if(|it| it.id() == id);
+            self.note_linked(id);
             if let Some(graph) = &mut self.graph {
                 graph.remove(id, &self.points);
             }
@@ -241,7 +301,6 @@ impl Vectors {
             self.points
                 .uppers
                 .set(id, half, &halves::upper(&point.bytes));
-            self.point_bytes += half;
             point.bytes = halves::lower(&point.bytes);
         }
         if self.graph.is_some() {
@@ -250,40 +309,74 @@ impl Vectors {
                 self.waiting.insert(id);
             }
         }
-        self.point_bytes += point.bytes.len();
+        self.point_bytes += size_class(point.bytes.len());
         self.len += 1;
         *self.points.column.at(id) = point;
         work
     }
 
-    /// Links waiting vectors until the budget is spent.
-    pub(super) fn link_some(&mut self, budget: &mut Budget) {
+    /// Queries no longer compare this document's vector unless the graph leads them there.
+    pub(super) fn note_linked(&mut self, id: u32) {
+        self.waiting.remove(id);
+        self.outside.remove(id);
+    }
+
+    /// Invariant: the field has a graph.
+    pub(crate) fn graph(&self) -> &Graph {
+        self.graph.as_ref().expect("the field has a graph")
+    }
+
+    /// Begins to link a waiting vector.
+    pub(crate) fn begin_linking(&self, id: u32) -> Linking {
+        debug_assert!(self.waiting.contains(id));
+        let fingerprint = self.points.point(id).fingerprint;
+        Linking {
+            insertion: self.graph().begin_insertion(
+                id,
+                fingerprint,
+                self.points.shape.ef_construction,
+            ),
+            fingerprint,
+        }
+    }
+
+    /// False if the vector has changed since its linking began.
+    fn awaits(&self, linking: &Linking) -> bool {
+        let id = linking.insertion.id();
+        self.waiting.contains(id) && self.has_fingerprint(id, linking.fingerprint)
+    }
+
+    /// Searches until the budget is spent. Returns true if [`Vectors::finish_linking`] is next.
+    pub(crate) fn continue_linking(&self, linking: &mut Linking, budget: &mut Budget) -> bool {
         /// Distances between two looks at the budget.
         const BATCH: usize = 128;
-        let Some(graph) = &mut self.graph else { return };
-        while !budget.is_spent()
-            && let Some(next) = self
-                .waiting
-                .next(self.last_linked)
-                .or_else(|| self.waiting.next(0))
-        {
-            let begin = || {
-                graph
-                    .begin_insertion(
-                        next,
-                        Random::new(next.into()).next_u64(),
-                        self.points.shape.ef_construction,
-                    )
-                    .into()
-            };
-            let insertion = self.insertion.get_or_insert_with(begin);
+        while self.awaits(linking) {
             budget.spend(BATCH * self.points.cost());
-            if graph.insert(insertion, &self.points, BATCH) {
+            if self
+                .graph()
+                .choose_neighbours(&mut linking.insertion, &self.points, BATCH)
+            {
                 budget.spend(2 * BATCH * self.points.cost());
-                self.last_linked = insertion.id();
-                self.waiting.remove(self.last_linked);
-                self.outside.remove(self.last_linked);
-                self.insertion = None;
+                break;
+            }
+            if budget.is_spent() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Adds the links that were found. If they no longer fit, the vector goes on waiting.
+    pub(crate) fn finish_linking(&mut self, mut linking: Linking) {
+        let id = linking.insertion.id();
+        if self.awaits(&linking)
+            && linking.insertion.has_neighbours()
+            && let Some(graph) = &mut self.graph
+        {
+            // A saved graph may have left the node with too few links.
+            graph.remove(id, &self.points);
+            if graph.finish_insertion(&mut linking.insertion) {
+                self.note_linked(id);
             }
         }
     }
@@ -291,10 +384,25 @@ impl Vectors {
     pub(crate) fn bytes(&self) -> usize {
         self.point_bytes
             + self.points.column.bytes()
+            + self.points.uppers.bytes()
+            + self.outside.bytes()
+            + self.waiting.bytes()
             + self
                 .graph
                 .as_ref()
-                .map_or(0, |it| it.allocated() + it.vacant_bytes())
+                .map_or(0, |graph| graph.allocated() + graph.vacant_bytes())
+    }
+
+    /// See [`Column::defrag`].
+    pub(super) fn defrag(&mut self, step: u32, mover: &mut Mover<'_>) -> bool {
+        self.points
+            .column
+            .defrag(step, mover, |point, mover| mover.slice(&mut point.bytes))
+            | self.points.uppers.defrag(step, mover)
+            | self
+                .graph
+                .as_mut()
+                .is_some_and(|graph| graph.defrag(step, mover))
     }
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {
@@ -308,6 +416,7 @@ impl Vectors {
 mod tests {
     use super::*;
     use crate::tests::shape;
+    use data::random::Random;
 
     /// Numbers just above a power of two lose the most with their lower halves.
     fn vector(random: &mut Random, scale: f32) -> Vec<u8> {
@@ -354,7 +463,7 @@ mod tests {
             }
             assert!(excluded > 500, "{metric} {excluded}");
             (0..40).for_each(|id| _ = vectors.set(id, None));
-            assert_eq!(vectors.bytes(), 40 * size_of::<Point>());
+            assert_eq!(vectors.bytes(), 0);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::hash::BuildHasher;
 
 use data::ids::Column;
 
-use super::{ENTRY_BYTES, KEEP, Row, check_size};
+use super::{ENTRY_BYTES, KEEP, Row, SortKey, check_size};
 use crate::Budget;
 use crate::error::{Result, error};
 use crate::expression::Value;
@@ -23,6 +23,20 @@ pub(crate) struct Grouping {
 }
 
 impl Grouping {
+    /// The columns that it reads.
+    pub(super) fn columns(&self) -> Vec<usize> {
+        let mut columns = self.keys.clone();
+        for reducer in &self.reducers {
+            if let Some(column) = reducer.column {
+                columns.push(column);
+            }
+            if let Reduction::First(Some(key)) = reducer.reduction {
+                columns.push(key.column);
+            }
+        }
+        columns
+    }
+
     /// True if all reducers only take numbers, and need no more memory for more of them.
     pub(crate) fn is_plain(&self) -> bool {
         self.reducers
@@ -49,8 +63,7 @@ pub(crate) enum Reduction {
     Quantile(f64),
     CountDistinct,
     List,
-    /// The column to sort by, with true for descending.
-    First(Option<(usize, bool)>),
+    First(Option<SortKey>),
     Sample(usize),
 }
 
@@ -98,7 +111,10 @@ enum State {
 }
 
 /// Memory and work.
-type Costs<'a> = (&'a mut usize, &'a mut Budget);
+struct Costs<'a> {
+    bytes: &'a mut usize,
+    budget: &'a mut Budget,
+}
 
 fn entry_bytes(rank: &[u8], value: &Value) -> usize {
     ENTRY_BYTES + rank.len() + value.size()
@@ -117,7 +133,7 @@ impl State {
         }
     }
 
-    fn keep(&mut self, rank: &[u8], value: &Value, (bytes, budget): &mut Costs<'_>) {
+    fn keep(&mut self, rank: &[u8], value: &Value, Costs { bytes, budget }: &mut Costs<'_>) {
         budget.spend(KEEP);
         if let State::Ranked(values, room) = self
             && !values.contains_key(rank)
@@ -156,7 +172,7 @@ impl State {
     #[inline]
     fn add(&mut self, reducer: &Reducer, row: &Row, costs: &mut Costs<'_>) {
         let Some(value) = reducer.column.map(|it| &row.values[it]) else {
-            return self.add_number(0.0, reducer.reduction, costs.0);
+            return self.add_number(0.0, reducer.reduction, costs.bytes);
         };
         let mut rank = Vec::new();
         match reducer.reduction {
@@ -173,7 +189,11 @@ impl State {
                 }
             }
             Reduction::First(by) => {
-                if let Some((column, is_descending)) = by {
+                if let Some(SortKey {
+                    column,
+                    is_descending,
+                }) = by
+                {
                     row.values[column].push_rank(is_descending, &mut rank);
                 }
                 rank.extend(row.written.to_be_bytes().iter().chain(&row.key));
@@ -190,7 +210,7 @@ impl State {
                 .elements()
                 .iter()
                 .filter_map(Value::number)
-                .for_each(|it| self.add_number(it, reduction, costs.0)),
+                .for_each(|it| self.add_number(it, reduction, costs.bytes)),
         }
     }
 
@@ -225,7 +245,7 @@ impl State {
             _ => partial
                 .iter()
                 .filter_map(Value::number)
-                .for_each(|it| self.add_number(it, reduction, costs.0)),
+                .for_each(|it| self.add_number(it, reduction, costs.bytes)),
         }
     }
 
@@ -250,7 +270,7 @@ impl State {
             State::Ranked(values, _) => {
                 let some = std::iter::from_fn(|| values.pop_first())
                     .take(CHUNK)
-                    .inspect(|it| *bytes -= entry_bytes(&it.0, &it.1));
+                    .inspect(|(rank, value)| *bytes -= entry_bytes(rank, value));
                 some.flat_map(|(rank, value)| [Value::Text(rank), value])
                     .collect()
             }
@@ -269,7 +289,10 @@ impl State {
         match self {
             State::Moments(_) => 0,
             State::Numbers(numbers) => size_of_val(&numbers[..]),
-            State::Ranked(values, _) => values.iter().map(|it| entry_bytes(it.0, it.1)).sum(),
+            State::Ranked(values, _) => values
+                .iter()
+                .map(|(rank, value)| entry_bytes(rank, value))
+                .sum(),
         }
     }
 
@@ -284,7 +307,10 @@ impl State {
                 let rank = ((share * numbers.len() as f64).ceil() as usize).clamp(1, numbers.len());
                 *numbers.select_nth_unstable_by(rank - 1, f64::total_cmp).1
             }
-            (State::Moments(moments), _) if moments.count > 0.0 => match reduction {
+            // As in Redis 8, a program can tell a group without numbers from one whose result is 0.
+            (State::Numbers(_), _) => f64::NAN,
+            (State::Moments(moments), _) => match reduction {
+                Reduction::Sum if moments.count == 0.0 => f64::NAN,
                 Reduction::Sum => moments.sum,
                 Reduction::Min => moments.min,
                 Reduction::Max => moments.max,
@@ -292,17 +318,22 @@ impl State {
                 Reduction::Deviation => (moments.squares / (moments.count - 1.0).max(1.0)).sqrt(),
                 _ => moments.count,
             },
-            _ => 0.0,
         })
     }
+}
+
+#[derive(Clone, Default)]
+struct Group {
+    keys: Vec<Value>,
+    /// For each reducer.
+    states: Vec<State>,
 }
 
 #[derive(Default)]
 pub(super) struct Groups {
     /// The numbers of the groups, by the rank of their keys.
     numbers: BTreeMap<Vec<u8>, u32>,
-    /// Keys and states.
-    groups: Column<(Vec<Value>, Vec<State>)>,
+    groups: Column<Group>,
     /// The number of the group that got the last row.
     pub latest: u32,
     rank: Vec<u8>,
@@ -367,21 +398,33 @@ impl Groups {
                         .collect();
                     check_size(self.bytes)?;
                     let number = self.groups.end();
-                    *self.groups.at(number) =
-                        (keys, grouping.reducers.iter().map(State::new).collect());
+                    *self.groups.at(number) = Group {
+                        keys,
+                        states: grouping.reducers.iter().map(State::new).collect(),
+                    };
                     self.numbers.insert(self.rank.clone(), number);
                     number
                 }
             };
-            let (_, states) = self.groups.at(self.latest);
+            let Group { states, .. } = self.groups.at(self.latest);
             for (at, (state, reducer)) in states.iter_mut().zip(&grouping.reducers).enumerate() {
                 match is_partial {
                     true => state.merge(
                         reducer.reduction,
                         row.values[grouping.keys.len() + at].elements(),
-                        &mut (&mut self.bytes, budget),
+                        &mut Costs {
+                            bytes: &mut self.bytes,
+                            budget,
+                        },
                     ),
-                    false => state.add(reducer, row, &mut (&mut self.bytes, budget)),
+                    false => state.add(
+                        reducer,
+                        row,
+                        &mut Costs {
+                            bytes: &mut self.bytes,
+                            budget,
+                        },
+                    ),
                 }
                 check_size(self.bytes)?;
             }
@@ -392,7 +435,7 @@ impl Groups {
     /// Adds a row to a group of a [plain](Grouping::is_plain) grouping, with a number for each reducer.
     #[inline]
     pub(super) fn add_numbers(&mut self, grouping: &Grouping, group: u32, numbers: &[f64]) {
-        let states = self.groups.at(group).1.iter_mut();
+        let states = self.groups.at(group).states.iter_mut();
         for ((state, reducer), number) in states.zip(&grouping.reducers).zip(numbers) {
             state.add_number(*number, reducer.reduction, &mut self.bytes);
         }
@@ -406,7 +449,7 @@ impl Groups {
         budget: &mut Budget,
     ) -> Option<Row> {
         let first = self.numbers.first_entry()?;
-        let (keys, states) = self.groups.at(*first.get());
+        let Group { keys, states } = self.groups.at(*first.get());
         let mut values = keys.clone();
         budget.spend(states.iter().map(|it| 100 + 50 * it.len().min(CHUNK)).sum());
         match is_partial {
@@ -416,7 +459,7 @@ impl Groups {
                     .drain(..)
                     .inspect(|it| self.bytes -= it.bytes())
                     .zip(&grouping.reducers)
-                    .map(|it| it.0.result(it.1.reduction)),
+                    .map(|(state, reducer)| state.result(reducer.reduction)),
             ),
         }
         let mut row = Row {
@@ -425,7 +468,7 @@ impl Groups {
         };
         if states.iter().all(|it| it.len() == 0) {
             self.groups.take(*first.get());
-            row.key = first.remove_entry().0;
+            (row.key, _) = first.remove_entry();
             self.bytes -= group_bytes(&row.key, grouping);
         }
         Some(row)

@@ -2,10 +2,10 @@
 
 use crate::document::{Document, Found};
 use crate::error::Result;
-use crate::expression::{Value, number_text, of_ordered_bits};
+use crate::expression::{Matches, Value, number_text, of_ordered_bits};
 use crate::filter::Filter;
-use crate::index::{EXACT_TAG, FOLDED_TAG, Part};
-use crate::schema::{Definition, Kind};
+use crate::index::{Contents, EXACT_TAG, FOLDED_TAG};
+use crate::schema::{Definition, Flag, Kind};
 use crate::text::{STEM_MARK, fold_case};
 use data::ordered::OrderedSet;
 
@@ -39,11 +39,24 @@ pub(crate) enum Form {
 /// A document that matches.
 #[derive(Clone, Copy)]
 pub(crate) struct Hit<'a> {
-    pub part: &'a Part,
+    pub contents: &'a Contents,
     pub id: u32,
     pub score: f64,
-    /// The target of KNN, and the distance from it.
-    pub nearness: Option<(usize, f64)>,
+    pub nearness: Option<Nearness>,
+}
+
+/// The distance of a document from the target of KNN.
+#[derive(Clone, Copy)]
+pub(crate) struct Nearness {
+    pub target: usize,
+    pub distance: f64,
+}
+
+impl Load {
+    /// False if the index always has the value.
+    pub(crate) fn may_need_document(&self) -> bool {
+        matches!(self, Load::Field(..) | Load::Path(..) | Load::All)
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -60,14 +73,17 @@ impl Loader<'_> {
     pub(crate) fn number(&self, load: &Load, hit: &Hit<'_>) -> Option<f64> {
         match load {
             Load::Score => Some(hit.score),
-            Load::Distance(target) => hit.nearness.filter(|it| it.0 == *target).map(|it| it.1),
+            Load::Distance(target) => hit
+                .nearness
+                .filter(|near| near.target == *target)
+                .map(|near| near.distance),
             // The index stores `5` and `[5]` alike, but LOAD has to show the difference.
             Load::Field(_, Form::Loaded) if self.definition.is_json => None,
             Load::Field(field, Form::Sortable | Form::Loaded)
                 if matches!(self.definition.fields[*field].kind, Kind::Numeric)
                     && !self.shows_all_matches =>
             {
-                match hit.part.numbers(*field).get(hit.id) {
+                match hit.contents.numbers(*field).get(hit.id) {
                     [only] => Some(of_ordered_bits(*only)),
                     _ => None,
                 }
@@ -85,7 +101,7 @@ impl Loader<'_> {
         let field = Some(&self.definition.fields[*number])
             .filter(|it| matches!(it.kind, Kind::Tag { .. }) && !self.shows_all_matches)?;
         let first = hit
-            .part
+            .contents
             .dictionary(Some(*number))
             .occurrences(hit.id)
             .next()?;
@@ -101,20 +117,20 @@ impl Loader<'_> {
         if let Some(number) = self.number(load, hit) {
             return Some(Value::Number(number));
         }
-        let Hit { part, id, .. } = *hit;
+        let Hit { contents, id, .. } = *hit;
         match load {
             Load::Nothing => Some(Value::Missing),
-            Load::Key => Some(Value::Text(part.documents.keys.get(id).into())),
+            Load::Key => Some(Value::Text(contents.documents.keys.get(id).into())),
             Load::Distance(target) => Some(
                 self.filter.targets[*target]
-                    .distance(part, id, f64::INFINITY, work)
+                    .distance(contents, id, f64::INFINITY, work)
                     .map_or(Value::Missing, Value::Number),
             ),
             Load::MatchedTerms => Some(self.matched_terms(hit, work)),
             Load::Field(field, _) => {
                 let tag = self.tag(load, hit)?;
                 Some(Value::Text(
-                    part.dictionary(Some(*field)).terms.get(tag).into(),
+                    contents.dictionary(Some(*field)).terms.get(tag).into(),
                 ))
             }
             Load::Score | Load::Path(..) | Load::All => None,
@@ -122,7 +138,7 @@ impl Loader<'_> {
     }
 
     fn matched_terms(&self, hit: &Hit<'_>, work: &mut usize) -> Value {
-        let words = &hit.part.words;
+        let words = &hit.contents.texts.words;
         *work += 300 * words.length(hit.id);
         let all =
             OrderedSet::from_iter(words.occurrences(hit.id).map(|it| words.terms.get(it.term)));
@@ -135,15 +151,13 @@ impl Loader<'_> {
     pub(crate) fn of_document(&self, load: &Load, document: Document<'_>) -> Result<Value> {
         let (path, form, field) = match (load, document) {
             (Load::All, Document::Hash(hash, now)) => {
-                let fields = hash.iter(now).filter(|it| {
-                    self.definition
-                        .payload_field
-                        .as_ref()
-                        .is_none_or(|payload| !it.0.is(payload))
-                });
+                let payload = self.definition.payload_path();
+                let fields = hash
+                    .iter(now)
+                    .filter(|(name, _)| payload.is_none_or(|payload| !name.is(payload)));
                 return Ok(Value::List(
                     fields
-                        .flat_map(|it| [it.0, it.1])
+                        .flat_map(|(name, value)| [name, value])
                         .map(|it| Value::Text(it.to_vec()))
                         .collect(),
                 ));
@@ -170,6 +184,17 @@ impl Loader<'_> {
         let Some(mut found) = document.first(path)? else {
             return Ok(Value::Missing);
         };
+        // As in Redis, the only value of a SORTABLE field gets no array around it.
+        let is_bare = self.shows_all_matches
+            && field.is_some_and(|field| field.has(Flag::Sortable))
+            && found.elements().is_none()
+            && has_one_match(document, path)?;
+        if is_bare
+            && !found.is_string()
+            && let Some(boolean) = found.tag()
+        {
+            return Ok(Value::Text(boolean.into()));
+        }
         if (form == Form::Sortable || self.shows_all_matches)
             && let Some(first) = found.elements().and_then(|mut it| it.next())
         {
@@ -188,8 +213,11 @@ impl Loader<'_> {
         {
             fold_case(text);
         }
-        Ok(if self.shows_all_matches {
-            Value::Matches(Box::new((value, all_matches(document, path)?)))
+        Ok(if self.shows_all_matches && !is_bare {
+            Value::Matches(Box::new(Matches {
+                first: value,
+                text: all_matches(document, path)?,
+            }))
         } else {
             value
         })
@@ -206,10 +234,21 @@ fn exact_text(number: f64, source: Found<'_>) -> Vec<u8> {
     }
 }
 
+fn has_one_match(document: Document<'_>, path: &[u8]) -> Result<bool> {
+    let mut count = 0;
+    document.find(path, |_| {
+        count += 1;
+        count < 2
+    })?;
+    Ok(count == 1)
+}
+
 fn all_matches(document: Document<'_>, path: &[u8]) -> Result<Vec<u8>> {
     let mut text = vec![b'['];
     document.find(path, |found| {
-        text.extend((text.len() > 1).then_some(b','));
+        if text.len() > 1 {
+            text.push(b',');
+        }
         text.extend_from_slice(&found.encoded());
         super::check_size(text.len()).is_ok()
     })?;

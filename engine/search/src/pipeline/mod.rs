@@ -1,6 +1,6 @@
 //! Rows, and the steps through which they pass. FT.SEARCH is a pipeline with one step, a sort.
 //!
-//! Each task runs the steps up to the first that needs all rows. The query runs that step once more,
+//! Each node runs the steps up to the first that needs all rows. The query runs that step once more,
 //! to merge the partial results, and then the others.
 
 mod groups;
@@ -14,7 +14,7 @@ use crate::expression::{Expression, Value};
 use crate::settings::MAX_QUERY_BYTES;
 use groups::Groups;
 pub(crate) use groups::{Grouping, Reducer, Reduction};
-pub(crate) use load::{Form, Hit, Load, Loader};
+pub(crate) use load::{Form, Hit, Load, Loader, Nearness};
 
 /// The work of keeping a row in a sorted map.
 const KEEP: usize = 300;
@@ -28,6 +28,8 @@ pub(crate) struct Row {
     /// The stamp of the document's last write.
     pub written: u64,
     pub values: Vec<Value>,
+    /// While it lacks values that only its document has: the fingerprint of that document in the index.
+    pub incomplete: Option<u64>,
 }
 
 impl Row {
@@ -39,23 +41,71 @@ impl Row {
 
 #[derive(Clone)]
 pub(crate) enum Step {
-    /// An expression, the length of its text, and the column for its value. Without a column it is a filter.
-    Compute(Expression, usize, Option<usize>),
+    Apply { formula: Formula, column: usize },
+    Filter(Formula),
     Sort(Sort),
     Group(Grouping),
 }
 
 impl Step {
     pub(crate) fn needs_all_rows(&self) -> bool {
-        !matches!(self, Step::Compute(..))
+        matches!(self, Step::Sort(_) | Step::Group(_))
     }
+
+    /// The columns that it reads or writes.
+    pub(crate) fn columns(&self) -> Vec<usize> {
+        match self {
+            Step::Apply { formula, column } => [&formula.columns[..], &[*column]].concat(),
+            Step::Filter(formula) => formula.columns.clone(),
+            Step::Sort(sort) => sort.keys.iter().map(|key| key.column).collect(),
+            Step::Group(grouping) => grouping.columns(),
+        }
+    }
+}
+
+/// The expression of APPLY or FILTER.
+#[derive(Clone)]
+pub(crate) struct Formula {
+    pub expression: Expression,
+    /// The length of its text, from which the work of an evaluation follows.
+    pub text_len: usize,
+    /// The columns of its variables.
+    pub columns: Vec<usize>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct SortKey {
+    pub column: usize,
+    pub is_descending: bool,
+}
+
+impl SortKey {
+    pub(crate) fn ascending(column: usize) -> SortKey {
+        SortKey {
+            column,
+            is_descending: false,
+        }
+    }
+
+    pub(crate) fn descending(column: usize) -> SortKey {
+        SortKey {
+            column,
+            is_descending: true,
+        }
+    }
+}
+
+/// What a sort keeps.
+pub(crate) struct Capacity<'a> {
+    pub rows: usize,
+    /// The rank of the last row, if it is full.
+    pub cutoff: Option<&'a [u8]>,
 }
 
 /// SORTBY with its LIMIT. Ties come in the order of their last writes.
 #[derive(Clone, Default)]
 pub(crate) struct Sort {
-    /// Columns, with true for descending.
-    pub keys: Vec<(usize, bool)>,
+    pub keys: Vec<SortKey>,
     pub puts_newest_first: bool,
     pub offset: usize,
     pub count: usize,
@@ -63,7 +113,7 @@ pub(crate) struct Sort {
 
 impl Sort {
     /// The first `count` rows by one column, or by none.
-    pub(crate) fn top(key: Option<(usize, bool)>, count: usize) -> Sort {
+    pub(crate) fn top(key: Option<SortKey>, count: usize) -> Sort {
         Sort {
             keys: Vec::from_iter(key),
             count,
@@ -78,9 +128,9 @@ impl Sort {
     /// Bytes that sort as the row does.
     pub(crate) fn rank(&self, row: &Row) -> Vec<u8> {
         let mut rank = Vec::with_capacity(24 + row.key.len());
-        self.keys.iter().for_each(|(column, is_descending)| {
-            row.values[*column].push_rank(*is_descending, &mut rank)
-        });
+        for key in &self.keys {
+            row.values[key.column].push_rank(key.is_descending, &mut rank);
+        }
         self.push_stamp(row.written, &mut rank);
         rank.extend_from_slice(&row.key);
         rank
@@ -108,6 +158,28 @@ pub(crate) struct Role {
     pub is_partial: bool,
     /// True if the rows before the offset of its sort never reach it.
     pub starts_at_page: bool,
+    /// Number of further rows that its sort keeps, to replace those whose documents change.
+    pub spare: usize,
+}
+
+impl Role {
+    /// Number of the first rows that a sort drops.
+    fn skipped(self, sort: &Sort) -> usize {
+        if self.starts_at_page || self.is_partial {
+            0
+        } else {
+            sort.offset
+        }
+    }
+
+    /// Most rows that a sort passes on, besides the spare ones.
+    pub(crate) fn passed(self, sort: &Sort) -> usize {
+        if self.is_partial && !self.starts_at_page && sort.count > 0 {
+            sort.end()
+        } else {
+            sort.count
+        }
+    }
 }
 
 enum Held {
@@ -148,19 +220,14 @@ pub(crate) fn check_size(bytes: usize) -> Result {
 impl Pipeline {
     pub(crate) fn new(steps: &[Step], role: Role) -> Pipeline {
         let held = steps.iter().map(|step| match step {
-            Step::Compute(..) => Held::Nothing,
+            Step::Apply { .. } | Step::Filter(_) => Held::Nothing,
             Step::Sort(sort) => Held::Sorted {
                 rows: BTreeMap::new(),
-                room: if role.starts_at_page || sort.count == 0 {
-                    sort.count
-                } else {
-                    sort.end()
-                },
-                to_skip: if role.starts_at_page || role.is_partial {
-                    0
-                } else {
-                    sort.offset
-                },
+                room: role
+                    .passed(sort)
+                    .saturating_add(role.skipped(sort))
+                    .saturating_add(role.spare),
+                to_skip: role.skipped(sort),
             },
             Step::Group(_) => Held::Groups(Groups::default()),
         });
@@ -177,18 +244,16 @@ impl Pipeline {
         self.reached[step]
     }
 
-    /// For a pipeline that begins with a sort: the number of rows that it keeps, and the rank of the
-    /// last one if it is full.
-    pub(crate) fn limit(&self) -> Option<(usize, Option<&[u8]>)> {
+    /// For a pipeline that begins with a sort.
+    pub(crate) fn capacity(&self) -> Option<Capacity<'_>> {
         let Held::Sorted { rows, room, .. } = self.held.first()? else {
             return None;
         };
-        Some((
-            *room,
-            rows.last_key_value()
-                .filter(|_| rows.len() >= *room)
-                .map(|it| &it.0[..]),
-        ))
+        let last = rows.last_key_value().filter(|_| rows.len() >= *room);
+        Some(Capacity {
+            rows: *room,
+            cutoff: last.map(|(rank, _)| &rank[..]),
+        })
     }
 
     /// Passes a row to the first step. The caller can reuse its memory unless a step has taken it.
@@ -220,16 +285,18 @@ impl Pipeline {
         for (at, (step, held)) in steps.iter().zip(&mut self.held).enumerate().skip(first) {
             self.reached[at] += 1;
             match (step, held) {
-                (Step::Compute(expression, len, column), _) => {
-                    let value = expression.evaluate(&row.values)?.into_owned();
-                    budget.spend(60 + 6 * len + value.size());
+                (Step::Apply { formula, .. } | Step::Filter(formula), _) => {
+                    let value = formula.expression.evaluate(&row.values)?.into_owned();
+                    budget.spend(60 + 6 * formula.text_len + value.size());
                     computed += value.size();
                     check_size(computed)?;
-                    match column {
-                        Some(column) if *column == row.values.len() => row.values.push(value),
-                        Some(column) => row.values[*column] = value,
-                        None if value.is_true() => {}
-                        None => return Ok(()),
+                    match step {
+                        Step::Apply { column, .. } if *column == row.values.len() => {
+                            row.values.push(value)
+                        }
+                        Step::Apply { column, .. } => row.values[*column] = value,
+                        _ if value.is_true() => {}
+                        _ => return Ok(()),
                     }
                 }
                 (Step::Sort(sort), Held::Sorted { rows, room, .. }) => {
@@ -239,7 +306,7 @@ impl Pipeline {
                     let dropped = twin.or_else(|| {
                         (rows.len() > *room)
                             .then(|| rows.pop_last())?
-                            .map(|it| it.1)
+                            .map(|(_, row)| row)
                     });
                     self.bytes -= dropped.map_or(0, |it| it.size() + ENTRY_BYTES);
                     return Ok(());
@@ -279,7 +346,7 @@ impl Pipeline {
                 (_, Held::Sorted { rows, to_skip, .. }) => {
                     let row = rows
                         .pop_first()
-                        .map(|it| it.1)
+                        .map(|(_, row)| row)
                         .inspect(|row| self.bytes -= row.size() + ENTRY_BYTES);
                     if row.is_some() && *to_skip > 0 {
                         *to_skip -= 1;

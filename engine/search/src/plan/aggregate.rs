@@ -1,12 +1,12 @@
 //! The arguments of FT.AGGREGATE. Steps may use the distances of the query, which depends on options
 //! that come later. So they are first only divided, and get their columns afterwards.
 
-use super::builder::{Builder, MAX_COLUMNS, is_descending, limit, property};
-use super::{Output, Paging, Plan};
+use super::builder::{Builder, Limit, MAX_COLUMNS, is_descending, limit, property};
+use super::{Output, Paging, Plan, Shown};
 use crate::arguments::Arguments;
 use crate::error::{Result, error, shown};
 use crate::expression::{Expression, Syntax};
-use crate::pipeline::{Form, Grouping, Load, Reducer, Reduction, Sort, Step};
+use crate::pipeline::{Form, Formula, Grouping, Load, Reducer, Reduction, Sort, SortKey, Step};
 
 /// Each GROUPBY can nest lists once more.
 const MAX_GROUPINGS: usize = 32;
@@ -15,8 +15,11 @@ const MAX_GROUPINGS: usize = 32;
 enum Written<'a> {
     /// None for all fields.
     Load(Option<Arguments<'a>>),
-    /// An expression and the name of its result. FILTER has no name.
-    Compute(&'a [u8], Option<&'a [u8]>),
+    Apply {
+        text: &'a [u8],
+        name: &'a [u8],
+    },
+    Filter(&'a [u8]),
     Arrange(Arrangement<'a>),
     Group(Arguments<'a>, Vec<WrittenReducer<'a>>),
 }
@@ -25,7 +28,7 @@ enum Written<'a> {
 #[derive(Default)]
 struct Arrangement<'a> {
     keys: Option<Arguments<'a>>,
-    page: Option<(usize, usize)>,
+    page: Option<Limit>,
 }
 
 struct WrittenReducer<'a> {
@@ -35,7 +38,9 @@ struct WrittenReducer<'a> {
 }
 
 #[derive(Default)]
-pub(super) struct Steps<'a>(Vec<Written<'a>>);
+pub(super) struct Steps<'a> {
+    written: Vec<Written<'a>>,
+}
 
 pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> Result<Plan> {
     let (text, mut steps, mut paging) = (words.word()?, Steps::default(), None::<Paging>);
@@ -58,9 +63,9 @@ pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> R
     let filter = builder.filter(text)?;
     let by_distance = filter
         .nearest()
-        .map(|it| (builder.column(Load::Distance(it.0)), false));
+        .map(|nearest| SortKey::ascending(builder.column(Load::Distance(nearest.target))));
     steps.build(&mut builder, by_distance)?;
-    // Without any order the rows would come part by part. Only a cursor gains from that.
+    // Without any order the rows would come by their ids, and node by node. Only a cursor gains from that.
     if paging.is_none() && by_distance.is_none() && !builder.steps.iter().any(Step::needs_all_rows)
     {
         builder.steps.push(Step::Sort(Sort::top(None, usize::MAX)));
@@ -77,17 +82,19 @@ impl<'a> Steps<'a> {
         builder: &mut Builder<'a>,
     ) -> Result {
         match option {
-            _ if self.0.len() == MAX_COLUMNS => {
+            _ if self.written.len() == MAX_COLUMNS => {
                 return Err(error!("ERR A query may have {MAX_COLUMNS} steps"));
             }
-            b"LOAD" => self.0.push(Written::Load(
+            b"LOAD" => self.written.push(Written::Load(
                 (!words.take("*")).then(|| words.counted()).transpose()?,
             )),
-            b"FILTER" => self.0.push(Written::Compute(words.word()?, None)),
+            b"FILTER" => self.written.push(Written::Filter(words.word()?)),
             b"APPLY" => {
                 let text = words.word()?;
-                self.0
-                    .push(Written::Compute(text, words.alias()?.or(Some(text))));
+                self.written.push(Written::Apply {
+                    text,
+                    name: words.alias()?.unwrap_or(text),
+                });
             }
             b"LIMIT" => {
                 self.arrangement().page =
@@ -95,13 +102,13 @@ impl<'a> Steps<'a> {
             }
             b"SORTBY" => {
                 if self.arrangement().keys.is_some() {
-                    self.0.push(Written::Arrange(Arrangement::default()));
+                    self.written.push(Written::Arrange(Arrangement::default()));
                 }
                 self.arrangement().keys = Some(words.counted()?);
                 if words.take("MAX")
                     && let count @ 1.. = words.number()?
                 {
-                    self.arrangement().page = Some((0, count));
+                    self.arrangement().page = Some(Limit { offset: 0, count });
                 }
             }
             b"GROUPBY" => {
@@ -113,7 +120,7 @@ impl<'a> Steps<'a> {
                         name: words.alias()?,
                     });
                 }
-                self.0.push(Written::Group(keys, reducers));
+                self.written.push(Written::Group(keys, reducers));
             }
             _ => builder.common_option(option, words)?,
         }
@@ -123,13 +130,13 @@ impl<'a> Steps<'a> {
     /// The arrangement since the last GROUPBY. It is added if necessary.
     fn arrangement(&mut self) -> &mut Arrangement<'a> {
         let last = self
-            .0
+            .written
             .iter()
             .rfind(|it| matches!(it, Written::Arrange(_) | Written::Group(..)));
         if !matches!(last, Some(Written::Arrange(_))) {
-            self.0.push(Written::Arrange(Arrangement::default()));
+            self.written.push(Written::Arrange(Arrangement::default()));
         }
-        let found = self.0.iter_mut().rev().find_map(|it| match it {
+        let found = self.written.iter_mut().rev().find_map(|it| match it {
             Written::Arrange(arrangement) => Some(arrangement),
             _ => None,
         });
@@ -144,7 +151,7 @@ impl<'a> Steps<'a> {
     /// The names that LOAD gives, if there is one.
     pub(super) fn loaded(&self) -> Option<Vec<&'a [u8]>> {
         let mut all = None::<Vec<_>>;
-        for step in &self.0 {
+        for step in &self.written {
             let Written::Load(words) = step else { continue };
             let names = all.get_or_insert_default();
             for words in words.iter().map(Arguments::rest) {
@@ -159,12 +166,8 @@ impl<'a> Steps<'a> {
     }
 
     /// `order` is that of the rows before the first step.
-    pub(super) fn build(
-        self,
-        builder: &mut Builder<'_>,
-        mut order: Option<(usize, bool)>,
-    ) -> Result {
-        for step in self.0 {
+    pub(super) fn build(self, builder: &mut Builder<'_>, mut order: Option<SortKey>) -> Result {
+        for step in self.written {
             match step {
                 Written::Load(_) if builder.is_grouped => {
                     return Err("LOAD cannot be applied after projectors or reducers".into());
@@ -175,16 +178,14 @@ impl<'a> Steps<'a> {
                         .or_else(|| Some(builder.column(Load::All)))
                 }
                 Written::Load(Some(names)) => load(builder, names)?,
-                Written::Compute(text, name) => {
-                    let expression = Expression::parse(text, Syntax::Search, &mut |name| {
-                        builder.resolve(name, true)
-                    })?;
-                    let column = name
-                        .map(|name| builder.show(name, Load::Nothing))
-                        .transpose()?;
-                    builder
-                        .steps
-                        .push(Step::Compute(expression, text.len(), column));
+                Written::Apply { text, name } => {
+                    let formula = formula(builder, text)?;
+                    let column = builder.show(name, Load::Nothing)?;
+                    builder.steps.push(Step::Apply { formula, column });
+                }
+                Written::Filter(text) => {
+                    let formula = formula(builder, text)?;
+                    builder.steps.push(Step::Filter(formula));
                 }
                 Written::Arrange(arrangement) => arrange(builder, arrangement, order)?,
                 Written::Group(keys, reducers) => {
@@ -195,6 +196,21 @@ impl<'a> Steps<'a> {
         }
         Ok(())
     }
+}
+
+fn formula(builder: &mut Builder<'_>, text: &[u8]) -> Result<Formula> {
+    let mut columns = Vec::new();
+    let mut resolve = |name: &[u8]| {
+        builder
+            .resolve(name, true)
+            .inspect(|column| columns.push(*column))
+    };
+    let expression = Expression::parse(text, Syntax::Search, &mut resolve)?;
+    Ok(Formula {
+        expression,
+        text_len: text.len(),
+        columns,
+    })
 }
 
 fn load(builder: &mut Builder<'_>, mut names: Arguments<'_>) -> Result {
@@ -210,7 +226,7 @@ fn load(builder: &mut Builder<'_>, mut names: Arguments<'_>) -> Result {
                 if name == source
                     && matches!(builder.loads[column], Load::Field(_, Form::Sortable)) =>
             {
-                builder.shown.retain(|it| it.0 != name)
+                builder.shown.retain(|shown| shown.name != name)
             }
             // It names a distance, a score or a computed value, which no document has.
             Some(column)
@@ -218,7 +234,10 @@ fn load(builder: &mut Builder<'_>, mut names: Arguments<'_>) -> Result {
                     && !matches!(builder.loads[column], Load::Path(..) | Load::Field(..))
                     && builder.named(name).is_none() =>
             {
-                builder.shown.push((name.into(), column))
+                builder.shown.push(Shown {
+                    name: name.into(),
+                    column,
+                })
             }
             _ => {}
         }
@@ -230,9 +249,9 @@ fn load(builder: &mut Builder<'_>, mut names: Arguments<'_>) -> Result {
 fn arrange(
     builder: &mut Builder<'_>,
     Arrangement { keys, page }: Arrangement<'_>,
-    order: Option<(usize, bool)>,
+    order: Option<SortKey>,
 ) -> Result {
-    let (offset, count) = page.unwrap_or((0, 10));
+    let Limit { offset, count } = page.unwrap_or(Limit::DEFAULT);
     let mut sort = Sort {
         offset,
         ..Sort::top(order.filter(|_| keys.is_none()), count)
@@ -244,11 +263,17 @@ fn arrange(
         while keys.peek().is_some() {
             let column = builder.resolve(property(keys.word()?), false)?;
             sort.puts_newest_first = is_descending(&mut keys);
-            sort.keys.push((column, sort.puts_newest_first));
+            sort.keys.push(SortKey {
+                column,
+                is_descending: sort.puts_newest_first,
+            });
         }
     }
     // What the sort does not need is only computed for the rows that it keeps.
-    let may_follow = |step: &Step| matches!(step, Step::Compute(_, _, Some(column)) if sort.keys.iter().all(|it| it.0 != *column));
+    let may_follow = |step: &Step| match step {
+        Step::Apply { column, .. } => sort.keys.iter().all(|key| key.column != *column),
+        _ => false,
+    };
     let place = builder
         .steps
         .iter()
@@ -332,10 +357,10 @@ fn reducer(
         b"TOLIST" => Reduction::List,
         b"QUANTILE" => Reduction::Quantile(words.number_in(0.0..=1.0)?),
         b"RANDOM_SAMPLE" => Reduction::Sample(words.number()?),
-        b"FIRST_VALUE" if words.take("BY") => Reduction::First(Some((
-            builder.resolve(property(words.word()?), false)?,
-            is_descending(&mut words),
-        ))),
+        b"FIRST_VALUE" if words.take("BY") => Reduction::First(Some(SortKey {
+            column: builder.resolve(property(words.word()?), false)?,
+            is_descending: is_descending(&mut words),
+        })),
         b"FIRST_VALUE" => Reduction::First(None),
         _ => return Err(error!("No such reducer: {}", shown(&function))),
     };

@@ -1,14 +1,14 @@
 //! What the parsers of all commands share: common options, columns, and the division of the steps
-//! between tasks and query.
+//! between leg and tail.
 
 use std::sync::Arc;
 
-use super::{Leg, Output, Plan};
+use super::{Leg, Output, Plan, Shown};
 use crate::arguments::Arguments;
 use crate::error::{Result, error, shown, unsupported};
 use crate::expression::MATCHED_TERMS;
-use crate::filter::{Filter, Parser, Reading, Scorer};
-use crate::pipeline::{Form, Load, Sort, Step};
+use crate::filter::{Filter, Nearest, Parser, Ranking, Reading, Scorer};
+use crate::pipeline::{Form, Load, Sort, SortKey, Step};
 use crate::schema::{Flag, Index};
 use crate::settings::Settings;
 use crate::text::Language;
@@ -19,11 +19,12 @@ pub(super) const MAX_COLUMNS: usize = 2048;
 pub(super) struct Builder<'a> {
     index: &'a Arc<Index>,
     pub settings: Settings,
+    tanh_factor: f64,
     pub reading: Reading<'a>,
     pub loads: Vec<Load>,
     pub steps: Vec<Step>,
     /// The named columns after the last step.
-    pub shown: Vec<(Vec<u8>, usize)>,
+    pub shown: Vec<Shown>,
     pub all_fields: Option<usize>,
     /// True after GROUPBY. All columns then have names, and none can be loaded.
     pub is_grouped: bool,
@@ -38,6 +39,7 @@ impl<'a> Builder<'a> {
             parameters: Default::default(),
             language: definition.language,
             is_verbatim: false,
+            adds_stems: true,
             keeps_stop_words: false,
             fields: u128::MAX,
             proximity: None,
@@ -52,6 +54,7 @@ impl<'a> Builder<'a> {
             shown: Vec::new(),
             all_fields: None,
             is_grouped: false,
+            tanh_factor: Ranking::default().tanh_factor,
         }
     }
 
@@ -98,7 +101,7 @@ impl<'a> Builder<'a> {
                     .ok_or("Parameters must be specified in PARAM VALUE pairs")?;
                 if let Some((name, _)) = pairs
                     .pairs()
-                    .find(|it| reading.parameters.insert(it.0, it.1).is_some())
+                    .find(|(name, value)| reading.parameters.insert(name, value).is_some())
                 {
                     return Err(error!("Duplicate parameter `{}`", shown(name)));
                 }
@@ -108,9 +111,12 @@ impl<'a> Builder<'a> {
             b"FORMAT" => words
                 .choice(&[("STRING", ())])
                 .map_err(|_| unsupported("A FORMAT other than STRING"))?,
-            b"EXPANDER" => words
-                .choice(&[("DEFAULT", ()), ("SYNONYM", ()), ("SBSTEM", ())])
-                .map_err(|_| unsupported("This EXPANDER"))?,
+            b"BM25STD_TANH_FACTOR" => self.tanh_factor = words.number_in(1..=10_000_u32)?.into(),
+            b"EXPANDER" => {
+                reading.adds_stems = words
+                    .choice(&[("DEFAULT", true), ("SYNONYM", false), ("SBSTEM", true)])
+                    .map_err(|_| unsupported("This EXPANDER"))?
+            }
             b"EXPLAINSCORE" | b"PAYLOAD" => return Err(unsupported(&shown(option))),
             _ => return Err(words.unknown()),
         }
@@ -127,7 +133,7 @@ impl<'a> Builder<'a> {
             .targets
             .iter()
             .enumerate()
-            .filter_map(|it| Some((it.0, it.1.name.as_ref()?)))
+            .filter_map(|(number, target)| Some((number, target.name.as_ref()?)))
         {
             if self.reading.definition.field(name).is_some() {
                 return Err(error!(
@@ -147,7 +153,10 @@ impl<'a> Builder<'a> {
     }
 
     pub(super) fn named(&self, name: &[u8]) -> Option<usize> {
-        self.shown.iter().find(|it| it.0 == name).map(|it| it.1)
+        self.shown
+            .iter()
+            .find(|shown| shown.name == name)
+            .map(|shown| shown.column)
     }
 
     /// The column with this name. If there is none, it gets the source `load`.
@@ -163,7 +172,10 @@ impl<'a> Builder<'a> {
         } else {
             self.column(load)
         };
-        self.shown.push((name.into(), column));
+        self.shown.push(Shown {
+            name: name.into(),
+            column,
+        });
         Ok(column)
     }
 
@@ -229,8 +241,12 @@ impl<'a> Builder<'a> {
         Leg {
             needs_statistics: !filter.patterns.is_empty() || scorer.is_some_and(needs_counts),
             filter,
-            scorer,
+            ranking: scorer.map_or_else(Ranking::default, |scorer| Ranking {
+                scorer,
+                tanh_factor: self.tanh_factor,
+            }),
             loads,
+            is_early: Vec::new(),
             steps,
             is_cut: false,
         }
@@ -242,8 +258,8 @@ impl<'a> Builder<'a> {
             !matches!(&output, Output::Documents(listing) if listing.score.is_none());
         let nearest = filter.nearest();
         let steps = match nearest {
-            Some((target, count)) => vec![Step::Sort(Sort::top(
-                Some((self.column(Load::Distance(target)), false)),
+            Some(Nearest { target, count }) => vec![Step::Sort(Sort::top(
+                Some(SortKey::ascending(self.column(Load::Distance(target)))),
                 count,
             ))],
             // These scores are known only when all rows are.
@@ -287,8 +303,21 @@ impl<'a> Builder<'a> {
     }
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct Limit {
+    pub offset: usize,
+    pub count: usize,
+}
+
+impl Limit {
+    pub(super) const DEFAULT: Limit = Limit {
+        offset: 0,
+        count: 10,
+    };
+}
+
 /// Parses the arguments of LIMIT.
-pub(super) fn limit(words: &mut Arguments<'_>, max: usize) -> Result<(usize, usize)> {
+pub(super) fn limit(words: &mut Arguments<'_>, max: usize) -> Result<Limit> {
     let mut number = || {
         words
             .number::<usize>()
@@ -298,7 +327,7 @@ pub(super) fn limit(words: &mut Arguments<'_>, max: usize) -> Result<(usize, usi
         (_, count) if count > max => Err(error!("LIMIT exceeds maximum of {max}")),
         (offset, _) if offset > max => Err(error!("OFFSET exceeds maximum of {max}")),
         (1.., 0) => Err("The `offset` of the LIMIT must be 0 when `num` is 0".into()),
-        page => Ok(page),
+        (offset, count) => Ok(Limit { offset, count }),
     }
 }
 

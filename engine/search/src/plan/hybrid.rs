@@ -2,12 +2,12 @@
 
 use super::aggregate::Steps;
 use super::builder::{Builder, property};
-use super::{Leg, Output, Plan};
+use super::{Leg, Output, Plan, Shown};
 use crate::arguments::{Arguments, parsed};
 use crate::error::{Result, unsupported};
 use crate::expression::Value;
 use crate::filter::{Clause, Filter, Parser, Reach};
-use crate::pipeline::{Load, Row, Sort, Step};
+use crate::pipeline::{Load, Row, Sort, SortKey, Step};
 use crate::schema::{Kind, Metric};
 
 /// The column of the fused score. Those of the two legs precede it.
@@ -52,7 +52,8 @@ struct Similarity<'a> {
     vector: &'a [u8],
     reach: Reach,
     filter: &'a [u8],
-    options: Vec<(&'a [u8], &'a [u8])>,
+    /// Names and values.
+    options: Vec<[&'a [u8]; 2]>,
 }
 
 fn score_name<'a>(words: &mut Arguments<'a>, name: &mut Option<&'a [u8]>) -> Result<bool> {
@@ -96,7 +97,7 @@ impl<'a> Similarity<'a> {
                 } else if options.take("RADIUS") {
                     this.reach = Reach::Within(options.number_in(0.0..)?);
                 } else if !score_name(&mut options, name)? {
-                    this.options.push((options.word()?, options.word()?));
+                    this.options.push([options.word()?, options.word()?]);
                 }
             }
         }
@@ -114,7 +115,7 @@ impl<'a> Similarity<'a> {
         );
         self.options
             .iter()
-            .try_for_each(|it| target.set_option(it.0, it.1))?;
+            .try_for_each(|[name, value]| target.set_option(name, value))?;
         filter.targets.push(target);
         if let Reach::Within(_) = self.reach {
             filter.root = Clause::And(vec![filter.root, Clause::Within(0)], None);
@@ -129,11 +130,14 @@ fn without_vectors(text: &[u8], builder: &Builder<'_>) -> Result<Filter> {
         .ok_or_else(|| "Vector expressions are not allowed in FT.HYBRID SEARCH or FILTER".into())
 }
 
-/// Parses COMBINE. Also returns the number of rows of each leg.
-fn combination<'a>(
-    words: &mut Arguments<'a>,
-    name: &mut Option<&'a [u8]>,
-) -> Result<(Method, usize)> {
+struct Combination {
+    method: Method,
+    /// Number of rows of each leg.
+    window: usize,
+}
+
+/// Parses COMBINE.
+fn combination<'a>(words: &mut Arguments<'a>, name: &mut Option<&'a [u8]>) -> Result<Combination> {
     let (mut method, mut window) = (Method::Ranks(60.0), 20);
     if words.take("COMBINE") {
         method = words.choice(&[("RRF", method), ("LINEAR", Method::Linear([0.3, 0.7]))])?;
@@ -156,7 +160,7 @@ fn combination<'a>(
         }
         score_name(words, name)?;
     }
-    Ok((method, window))
+    Ok(Combination { method, window })
 }
 
 pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> Result<Plan> {
@@ -169,7 +173,7 @@ pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> R
         }
     }
     let similarity = Similarity::parse(words, &mut names[1])?;
-    let (method, window) = combination(words, &mut names[FUSED])?;
+    let Combination { method, window } = combination(words, &mut names[FUSED])?;
     while let Some(option) = words.option() {
         match &option[..] {
             b"NOSORT" => {}
@@ -179,22 +183,27 @@ pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> R
     }
     builder.loads = vec![Load::Nothing; names.len()];
     builder.show(b"__key", Load::Key)?;
-    builder.shown.push((b"__score".into(), FUSED));
-    builder.shown.extend(
-        names
-            .iter()
-            .zip(0..)
-            .filter_map(|(name, column)| Some(((*name)?.into(), column))),
-    );
+    builder.shown.push(Shown {
+        name: b"__score".into(),
+        column: FUSED,
+    });
+    builder
+        .shown
+        .extend(names.iter().zip(0..).filter_map(|(name, column)| {
+            Some(Shown {
+                name: (*name)?.into(),
+                column,
+            })
+        }));
     let wanted = steps
         .loaded()
         .unwrap_or_else(|| vec![b"__key", names[FUSED].unwrap_or(b"__score")]);
     steps.limit_by_default();
-    steps.build(&mut builder, Some((FUSED, true)))?;
-    builder.shown.retain(|it| {
+    steps.build(&mut builder, Some(SortKey::descending(FUSED)))?;
+    builder.shown.retain(|shown| {
         builder.is_grouped
-            || !matches!(&it.0[..], b"__key" | b"__score")
-            || wanted.contains(&&it.0[..])
+            || !matches!(&shown.name[..], b"__key" | b"__score")
+            || wanted.contains(&&shown.name[..])
     });
 
     let (words, vectors) = (
@@ -208,7 +217,9 @@ pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> R
         .map(|(column, (filter, load))| {
             let (mut loads, count) = (
                 builder.loads.clone(),
-                filter.nearest().map_or(window, |it| it.1.min(window)),
+                filter
+                    .nearest()
+                    .map_or(window, |nearest| nearest.count.min(window)),
             );
             loads[column] = load;
             Leg {
@@ -216,7 +227,13 @@ pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> R
                 ..builder.leg(
                     filter,
                     loads,
-                    vec![Step::Sort(Sort::top(Some((column, column == 0)), count))],
+                    vec![Step::Sort(Sort::top(
+                        Some(SortKey {
+                            column,
+                            is_descending: column == 0,
+                        }),
+                        count,
+                    ))],
                     true,
                 )
             }

@@ -1,9 +1,27 @@
-//! Turns the arguments of a command into a plan, which all its tasks share.
+//! Turns the arguments of a command into a plan.
+//!
+//! ```text
+//!   FT.AGGREGATE shop "@color:{red}" SORTBY 2 @price ASC MAX 3 LOAD 1 @title APPLY "upper(@title)" AS loud
+//!
+//!   leg     filter   the tag `red` in `color`
+//!           loads    column 0: `price`, early      1: `title`, late      2: nothing yet
+//!           steps    sort by column 0, and keep 3
+//!   tail             apply `upper` to column 1, into column 2
+//!   shown            price: 0      title: 1      loud: 2
+//! ```
+//!
+//! Each node of a cluster runs the **leg**, and the client's node then runs the **tail** on the merged rows. A column is
+//! **early** if the leg's steps need it. The others are loaded late, only for the three rows that the sort keeps.
+//!
+//! Invariants:
+//! - Only the last step of a leg needs all rows, so the results of several nodes can be merged by repeating it.
+//! - The steps of a leg use only columns that it loads.
 
 mod aggregate;
 mod builder;
 mod hybrid;
 mod search;
+mod spelling;
 
 use std::sync::Arc;
 
@@ -11,13 +29,14 @@ use data::resp::args::Args;
 
 use crate::arguments::Arguments;
 use crate::error::{Result, error, shown};
-use crate::filter::{Filter, Scorer};
+use crate::filter::{Filter, Ranking, Scorer};
 use crate::pipeline::{Grouping, Load, Loader, Sort, Step};
 use crate::schema::{Catalog, Index, Kind};
 use crate::settings::Settings;
 use crate::text::Decoration;
 use builder::Builder;
 pub(crate) use hybrid::Fusion;
+pub(crate) use spelling::Spelling;
 
 /// A command that reads an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +53,8 @@ pub enum Request {
     Info,
     /// FT.TAGVALS.
     TagValues,
+    /// FT.SPELLCHECK.
+    SpellCheck,
 }
 
 /// A parsed command.
@@ -46,23 +67,28 @@ pub struct Plan {
     pub(crate) legs: Vec<Leg>,
     /// The steps after the merge.
     pub(crate) tail: Vec<Step>,
-    /// Names and columns of the values in the reply.
-    pub(crate) shown: Vec<(Vec<u8>, usize)>,
+    pub(crate) shown: Vec<Shown>,
     /// The column of [`Load::All`].
     pub(crate) all_fields: Option<usize>,
     pub(crate) output: Output,
     pub(crate) request: Request,
 }
 
+/// A value in the reply.
+pub(crate) struct Shown {
+    pub name: Vec<u8>,
+    pub column: usize,
+}
+
 /// One search through the index.
 #[derive(Default)]
 pub(crate) struct Leg {
     pub filter: Filter,
-    /// None if no column has the score.
-    pub scorer: Option<Scorer>,
+    pub ranking: Ranking,
     pub needs_statistics: bool,
     pub loads: Vec<Load>,
-    /// The steps that tasks run. Only the last one may need all rows.
+    /// For each column.
+    pub is_early: Vec<bool>,
     pub steps: Vec<Step>,
     /// True if only the rows that these steps keep count as results, as for KNN.
     pub is_cut: bool,
@@ -75,6 +101,7 @@ pub(crate) enum Output {
     Info,
     /// The tags of this field.
     Tags(usize),
+    Spelling(Spelling),
 }
 
 /// The parts of each document in the reply of FT.SEARCH, by their columns.
@@ -95,7 +122,7 @@ pub(crate) struct Paging {
 }
 
 impl Leg {
-    /// The step that merges the results of tasks, if there is one.
+    /// The step that merges the results of nodes, if there is one.
     pub(crate) fn merge(&self) -> &[Step] {
         self.steps
             .last()
@@ -103,11 +130,27 @@ impl Leg {
             .map_or(&[], std::slice::from_ref)
     }
 
-    /// Number of values in the rows that tasks return.
+    /// Number of values in the rows that nodes return.
     pub(crate) fn width(&self) -> usize {
         match self.merge() {
             [Step::Group(grouping)] => grouping.keys.len() + grouping.reducers.len(),
             _ => self.loads.len(),
+        }
+    }
+
+    /// Decides which columns are early.
+    fn divide_columns(&mut self, narrowing: Option<&Step>) {
+        debug_assert!(!self.steps.iter().rev().skip(1).any(Step::needs_all_rows));
+        // Without a sort or a grouping, each row goes into the reply.
+        self.is_early = vec![self.merge().is_empty(); self.loads.len()];
+        for column in self.steps.iter().chain(narrowing).flat_map(Step::columns) {
+            match self.is_early.get_mut(column) {
+                Some(is_early) => *is_early = true,
+                None => debug_assert!(
+                    self.loads.is_empty(),
+                    "only a list of terms has other columns"
+                ),
+            }
         }
     }
 
@@ -135,7 +178,7 @@ impl Plan {
         let name = words.word()?;
         let index = catalog.find(name).ok_or_else(|| match request {
             Request::Info => "Unknown index name".into(),
-            Request::TagValues => "Unknown Index name".into(),
+            Request::TagValues | Request::SpellCheck => "Unknown Index name".into(),
             _ => error!("No such index {}", shown(name)),
         })?;
         let is_profiled = request == Request::Profile;
@@ -153,32 +196,18 @@ impl Plan {
                 .map_err(|_| "The QUERY keyword is expected")?;
         }
         let builder = Builder::new(index, settings);
-        let plan = match request {
+        let mut plan = match request {
             Request::Search | Request::Profile => search::plan(builder, words)?,
             Request::Aggregate => aggregate::plan(builder, words)?,
             Request::Hybrid => hybrid::plan(builder, words)?,
+            Request::SpellCheck => spelling::plan(builder, words, catalog)?,
             Request::Info => builder.into_plan(vec![Leg::default()], Output::Info),
-            Request::TagValues => {
-                let field = index
-                    .definition
-                    .field(words.word()?)
-                    .ok_or("No such field")?;
-                let Kind::Tag { .. } = index.definition.fields[field].kind else {
-                    return Err("Not a tag field".into());
-                };
-                let steps = vec![Step::Group(Grouping {
-                    keys: vec![0],
-                    reducers: Vec::new(),
-                })];
-                builder.into_plan(
-                    vec![Leg {
-                        steps,
-                        ..Leg::default()
-                    }],
-                    Output::Tags(field),
-                )
-            }
+            Request::TagValues => tag_values(builder, words)?,
         };
+        let narrowing = plan.narrowing().cloned();
+        for leg in &mut plan.legs {
+            leg.divide_columns(narrowing.as_ref());
+        }
         if is_profiled && plan.paging().is_some() {
             return Err("FT.PROFILE does not support cursor".into());
         }
@@ -200,6 +229,29 @@ impl Plan {
             .collect()
     }
 
+    /// A sort directly after KNN that keeps fewer rows. Only these have to be loaded.
+    pub(crate) fn narrowing(&self) -> Option<&Step> {
+        let ([leg], [step @ Step::Sort(sort), ..]) = (&self.legs[..], &self.tail[..]) else {
+            return None;
+        };
+        let is_narrower = sort.end() < leg.filter.nearest()?.count;
+        (is_narrower && leg.ranking.scorer != Scorer::Bm25Norm && self.paging().is_none())
+            .then_some(step)
+    }
+
+    /// The fields whose scans a query has to await. Other fields can be read from the documents.
+    pub(crate) fn searched_fields(&self) -> Vec<usize> {
+        let mut fields = Vec::from_iter(
+            self.legs
+                .iter()
+                .flat_map(|leg| leg.filter.fields(&self.index.definition)),
+        );
+        if let Output::Tags(field) = self.output {
+            fields.push(field);
+        }
+        fields
+    }
+
     pub(crate) fn paging(&self) -> Option<Paging> {
         match self.output {
             Output::Rows(paging) => paging,
@@ -215,4 +267,23 @@ impl Plan {
             shows_all_matches: definition.is_json && self.settings.dialect >= 3,
         }
     }
+}
+
+fn tag_values(builder: Builder<'_>, words: &mut Arguments<'_>) -> Result<Plan> {
+    let definition = builder.reading.definition;
+    let field = definition.field(words.word()?).ok_or("No such field")?;
+    let Kind::Tag { .. } = definition.fields[field].kind else {
+        return Err("Not a tag field".into());
+    };
+    let steps = vec![Step::Group(Grouping {
+        keys: vec![0],
+        reducers: Vec::new(),
+    })];
+    Ok(builder.into_plan(
+        vec![Leg {
+            steps,
+            ..Leg::default()
+        }],
+        Output::Tags(field),
+    ))
 }

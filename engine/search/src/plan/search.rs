@@ -1,60 +1,92 @@
 //! The arguments of FT.SEARCH.
 
-use super::builder::{Builder, is_descending, limit, property};
+use super::builder::{Builder, Limit, is_descending, limit, property};
 use super::{Listing, Output, Plan};
 use crate::arguments::Arguments;
 use crate::error::{Result, error, shown};
-use crate::filter::{Clause, bound, circle};
-use crate::pipeline::{Form, Load, Sort, Step};
-use crate::schema::Kind;
+use crate::filter::{Clause, circle, interval};
+use crate::pipeline::{Form, Load, Sort, SortKey, Step};
+use crate::schema::{Hint, Kind};
 use data::ordered::ColdSort;
 
-pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> Result<Plan> {
-    let (text, definition) = (words.word()?, builder.reading.definition);
-    let (mut listing, mut sort, mut clauses) =
-        (Listing::default(), Sort::top(None, 10), Vec::new());
-    let (mut returned, mut sorted_by, mut shows_scores, mut shows_payloads, mut shows_sort_keys) =
-        (Vec::new(), None, false, false, false);
-    let field = |name: &[u8], kind| {
-        definition
-            .field(name)
-            .filter(|it| definition.fields[*it].kind == kind)
-            .ok_or_else(|| error!("Unknown Field '{}'", shown(name)))
-    };
-    while let Some(option) = words.option() {
-        match &option[..] {
-            b"LIMIT" => {
-                (sort.offset, sort.count) = limit(words, builder.settings.max_search_results)?
+/// The options that only FT.SEARCH has.
+#[derive(Default)]
+struct Options<'a> {
+    listing: Listing,
+    limit: Option<Limit>,
+    sorted_by: Option<&'a [u8]>,
+    is_descending: bool,
+    /// The arguments of each RETURN.
+    returned: Vec<Arguments<'a>>,
+    /// Those of INKEYS, FILTER and GEOFILTER.
+    clauses: Vec<Clause>,
+    shows_scores: bool,
+    shows_payloads: bool,
+    shows_sort_keys: bool,
+}
+
+impl<'a> Options<'a> {
+    fn parse(builder: &mut Builder<'a>, words: &mut Arguments<'a>) -> Result<Self> {
+        let definition = builder.reading.definition;
+        let field = |name: &[u8], kind| {
+            let found = definition
+                .field(name)
+                .filter(|field| definition.fields[*field].kind == kind);
+            found.ok_or_else(|| error!("Unknown Field '{}'", shown(name)))
+        };
+        let mut options = Options::default();
+        while let Some(option) = words.option() {
+            match &option[..] {
+                b"LIMIT" => {
+                    options.limit = Some(limit(words, builder.settings.max_search_results)?)
+                }
+                b"SORTBY" => {
+                    options.sorted_by = Some(property(words.word()?));
+                    options.is_descending = is_descending(words);
+                }
+                b"RETURN" => options.returned.push(words.counted()?),
+                b"NOCONTENT" => options.listing.lacks_content = true,
+                b"WITHSCORES" => options.shows_scores = true,
+                b"WITHPAYLOADS" => options.shows_payloads = true,
+                b"WITHSORTKEYS" => options.shows_sort_keys = true,
+                b"INKEYS" => {
+                    let keys = words.list()?;
+                    if !keys.is_empty() {
+                        options.clauses.push(Clause::Keys(keys));
+                    }
+                }
+                b"FILTER" => options.clauses.push(Clause::Range(
+                    field(words.word()?, Kind::Numeric)?,
+                    interval(words.word()?, words.word()?).ok_or("Bad filter range")?,
+                )),
+                b"GEOFILTER" => options.clauses.push(Clause::Geo(
+                    field(words.word()?, Kind::Geo)?,
+                    circle([words.word()?, words.word()?, words.word()?, words.word()?])?,
+                )),
+                b"HIGHLIGHT" => options.listing.decoration.parse_highlight(words)?,
+                b"SUMMARIZE" => options.listing.decoration.parse_summary(words)?,
+                option => builder.common_option(option, words)?,
             }
-            b"SORTBY" => sorted_by = Some((property(words.word()?), is_descending(words))),
-            b"RETURN" => returned.push(words.counted()?),
-            b"NOCONTENT" => listing.lacks_content = true,
-            b"WITHSCORES" => shows_scores = true,
-            b"WITHPAYLOADS" => shows_payloads = true,
-            b"WITHSORTKEYS" => shows_sort_keys = true,
-            b"INKEYS" => clauses.extend(
-                Some(words.list()?)
-                    .filter(|it| !it.is_empty())
-                    .map(Clause::Keys),
-            ),
-            b"FILTER" => clauses.push(Clause::Range(
-                field(words.word()?, Kind::Numeric)?,
-                bound(words.word()?, 1)
-                    .zip(bound(words.word()?, -1))
-                    .ok_or("Bad filter range")?,
-            )),
-            b"GEOFILTER" => clauses.push(Clause::Geo(
-                field(words.word()?, Kind::Geo)?,
-                circle([words.word()?, words.word()?, words.word()?, words.word()?])?,
-            )),
-            b"HIGHLIGHT" => listing.decoration.parse_highlight(words)?,
-            b"SUMMARIZE" => listing.decoration.parse_summary(words)?,
-            option => builder.common_option(option, words)?,
         }
+        if !options.listing.decoration.is_empty() {
+            if definition.is_json && options.returned.is_empty() {
+                return Err("HIGHLIGHT and SUMMARIZE need RETURN with JSON indexes".into());
+            }
+            if definition.hints.contains(&Hint::NoOffsets)
+                || definition.hints.contains(&Hint::NoHighlights)
+            {
+                return Err("Cannot use highlight/summarize because NOOFFSETS or NOHL was specified at index level".into());
+            }
+        }
+        Ok(options)
     }
-    if definition.is_json && !listing.decoration.is_empty() && returned.is_empty() {
-        return Err("HIGHLIGHT and SUMMARIZE need RETURN with JSON indexes".into());
-    }
+}
+
+pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> Result<Plan> {
+    let text = words.word()?;
+    let options = Options::parse(&mut builder, words)?;
+    let mut listing = options.listing;
+    let mut clauses = options.clauses;
     let mut filter = builder.filter(text)?;
     if !clauses.is_empty() {
         match filter.root {
@@ -64,35 +96,40 @@ pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> R
         }
         filter.root = Clause::And(clauses, None);
     }
-    listing.score = shows_scores.then(|| builder.column(Load::Score));
-    listing.payload = shows_payloads.then(|| {
-        builder.column(
-            definition
-                .payload_field
-                .clone()
-                .map_or(Load::Nothing, |it| Load::Path(it, Form::Returned)),
-        )
-    });
-    match sorted_by {
-        Some((name, is_descending)) => {
-            (sort.keys, sort.puts_newest_first) = (
-                vec![(builder.resolve(name, false)?, is_descending)],
-                is_descending,
-            )
-        }
-        None if sort.count > 0 => sort.keys.push((
+    listing.score = options.shows_scores.then(|| builder.column(Load::Score));
+    if options.shows_payloads {
+        let path = builder.reading.definition.payload_path();
+        listing.payload = Some(builder.column(path.map_or(Load::Nothing, |path| {
+            Load::Path(path.into(), Form::Returned)
+        })));
+    }
+    let Limit { offset, count } = options.limit.unwrap_or(Limit::DEFAULT);
+    let sorted_by = options
+        .sorted_by
+        .map(|name| builder.resolve(name, false))
+        .transpose()?;
+    let key = match sorted_by {
+        Some(column) => Some(SortKey {
+            column,
+            is_descending: options.is_descending,
+        }),
+        None if count > 0 => Some(SortKey::descending(
             listing.score.unwrap_or_else(|| builder.column(Load::Score)),
-            true,
         )),
-        None => {}
+        None => None,
+    };
+    if options.shows_sort_keys {
+        listing.sort_key = Some(sorted_by.unwrap_or_else(|| builder.column(Load::Nothing)));
     }
-    listing.sort_key = shows_sort_keys
-        .then(|| sorted_by.map_or_else(|| builder.column(Load::Nothing), |_| sort.keys[0].0));
-    listing.lacks_content |= returned.iter().any(|it| it.peek().is_none());
+    listing.lacks_content |= options.returned.iter().any(|names| names.peek().is_none());
     if !listing.lacks_content {
-        choose_content(&mut builder, returned)?;
+        choose_content(&mut builder, options.returned)?;
     }
-    builder.steps.push(Step::Sort(sort));
+    builder.steps.push(Step::Sort(Sort {
+        offset,
+        puts_newest_first: options.is_descending,
+        ..Sort::top(key, count)
+    }));
     Ok(builder.finish(filter, Output::Documents(listing)))
 }
 
@@ -101,7 +138,7 @@ fn choose_content(builder: &mut Builder<'_>, returned: Vec<Arguments<'_>>) -> Re
     let (early, mut wanted) = (std::mem::take(&mut builder.shown), Vec::new());
     let loads_all = returned.is_empty();
     if loads_all {
-        wanted.extend(early.iter().map(|it| (&it.0[..], &it.0[..])));
+        wanted.extend(early.iter().map(|shown| (&shown.name[..], &shown.name[..])));
         builder.all_fields = Some(builder.column(Load::All));
     }
     for mut words in returned {
@@ -113,15 +150,15 @@ fn choose_content(builder: &mut Builder<'_>, returned: Vec<Arguments<'_>>) -> Re
     wanted.cold_sort_by_key(|(_, name)| {
         early
             .iter()
-            .position(|it| it.0 == *name)
+            .position(|shown| shown.name == *name)
             .unwrap_or(usize::MAX)
     });
     for (source, name) in wanted {
         let definition = builder.reading.definition;
         let load = match early
             .iter()
-            .find(|it| it.0 == source)
-            .map(|it| &builder.loads[it.1])
+            .find(|shown| shown.name == source)
+            .map(|shown| &builder.loads[shown.column])
         {
             Some(Load::Distance(target)) => Load::Distance(*target),
             Some(Load::Field(field, _)) if loads_all => {

@@ -3,17 +3,40 @@
 use data::resp::reply::{Protocol, ReplyWriter};
 use data::resp::value::Value;
 
+use super::Cursors;
 use super::cursors::MAX_OF_INDEX;
-use super::{Cursors, Readiness};
-use crate::Store;
+use crate::SharedIndex;
 use crate::arguments::name_of;
-use crate::index::{Failures, Values};
+use crate::index::{Contents, Failures, Values};
 use crate::schema::*;
 
-/// The figures that are summed over all stores.
+/// Clients expect these figures of structures that we don't have.
+const ABSENT_FIGURES: [&str; 9] = [
+    "offset_vectors_sz_mb",
+    "sortable_values_size_mb",
+    "key_table_size_mb",
+    "geoshapes_sz_mb",
+    "offsets_per_term_avg",
+    "offset_bits_per_record_avg",
+    "total_indexing_time",
+    "tag_overhead_sz_mb",
+    "text_overhead_sz_mb",
+];
+/// The same for the collector of garbage.
+const COLLECTOR_FIGURES: [&str; 7] = [
+    "bytes_collected",
+    "total_ms_run",
+    "total_cycles",
+    "average_cycle_time_ms",
+    "last_run_time_ms",
+    "gc_numeric_trees_missed",
+    "gc_blocks_denied",
+];
+
+/// The figures that are summed over all nodes.
 #[derive(Clone, Copy)]
 enum Sum {
-    Stores,
+    Nodes,
     Scanning,
     ScannedPermille,
     Uses,
@@ -69,76 +92,94 @@ impl Report {
         self.failures.count = count;
     }
 
-    pub(super) fn count(&mut self, store: &Store, serial: Serial, readiness: Readiness) {
-        let mut add = |sum: Sum, more: usize| self.sums[sum as usize] += more as u64;
-        add(Sum::Stores, 1);
-        add(Sum::Scanning, usize::from(readiness != Readiness::Ready));
+    /// The figures of this node, whose index has read this share of the existing keys, or with None all.
+    pub(super) fn of(
+        contents: &Contents,
+        shared: &SharedIndex,
+        scanned_share: Option<f32>,
+    ) -> Report {
+        let mut report = Report {
+            failures: contents.failures.clone(),
+            ..Report::default()
+        };
+        let mut add = |sum: Sum, more: usize| report.sums[sum as usize] += more as u64;
+        add(Sum::Nodes, 1);
+        add(Sum::Scanning, scanned_share.map_or(0, |_| 1));
         add(
             Sum::ScannedPermille,
-            match readiness {
-                Readiness::Ready => 1000,
-                Readiness::Behind(share)
-                | Readiness::Waiting(share)
-                | Readiness::Starved(share) => (share * 999.0) as usize,
-            },
+            scanned_share.map_or(1000, |share| (share * 999.0) as usize),
         );
-        add(
-            Sum::Uses,
-            store.uses.get(&serial).map_or(0, |it| it.0 as usize),
-        );
-        let Some(part) = store.part(serial) else {
-            return;
-        };
-        add(Sum::Documents, part.documents.len());
-        add(Sum::Ids, part.documents.keys.end() as usize);
-        add(Sum::Terms, part.words.terms.ids().len());
-        add(Sum::Records, part.words.records);
-        add(Sum::Unlinked, part.unlinked());
-        add(Sum::Bytes, part.bytes());
-        add(Sum::DocumentBytes, part.documents.bytes());
-        for (values, _) in &part.fields {
-            match values {
+        add(Sum::Uses, shared.queries() as usize);
+        add(Sum::Documents, contents.documents.len());
+        add(Sum::Ids, contents.documents.keys.end() as usize);
+        add(Sum::Terms, contents.texts.words.terms.len());
+        add(Sum::Records, contents.texts.words.records);
+        add(Sum::Unlinked, contents.unlinked());
+        add(Sum::Bytes, contents.bytes());
+        add(Sum::DocumentBytes, contents.documents.bytes());
+        for field in &contents.fields {
+            match &field.values {
                 Values::Tags(tags) => add(Sum::Records, tags.records),
                 Values::Numbers(numbers) => add(Sum::Records, numbers.by_value.len()),
                 Values::Vectors(vectors) => add(Sum::VectorBytes, vectors.bytes()),
                 Values::Elsewhere => {}
             }
         }
-        self.add_failures(&part.failures);
+        report
     }
 
     pub(super) fn write(&self, index: &Index, cursors: &Cursors, out: &mut ReplyWriter<'_>) {
-        let (definition, failures) = (&index.definition, &self.failures);
-        let (sum, integer) = (
-            |sum: Sum| self.sums[sum as usize] as f64,
-            |sum: Sum| Value::Integer(self.sums[sum as usize] as i64),
-        );
-        let (megabytes, mean) = (
-            |bytes: f64| Value::Double(bytes / 1048576.0),
-            |total: f64, of: Sum| Value::Double(total / sum(of).max(1.0)),
-        );
-        let last = |text: &[u8]| Value::bulk(if failures.count > 0 { text } else { b"N/A" });
-        let (inverted, idle) = (
-            sum(Sum::Bytes) - sum(Sum::DocumentBytes) - sum(Sum::VectorBytes),
-            cursors.count(None),
-        );
+        let definition = &index.definition;
+        let attributes = definition
+            .fields
+            .iter()
+            .map(|field| attribute(field, out.protocol()));
         let mut pairs = vec![
             ("index_name", Value::bulk(&definition.name)),
             (
                 "index_options",
-                list(definition.hints.iter().map(|it| name_of(&HINTS, *it))),
+                list(definition.hints.iter().map(|hint| name_of(&HINTS, *hint))),
             ),
             ("index_definition", rule(definition)),
-            (
-                "attributes",
-                Value::Array(
-                    definition
-                        .fields
-                        .iter()
-                        .map(|it| attribute(it, out.protocol()))
-                        .collect(),
-                ),
-            ),
+            ("attributes", Value::Array(attributes.collect())),
+        ];
+        pairs.extend(self.figures());
+        let idle = cursors.count(None);
+        let cursor_stats = vec![
+            ("global_idle", count(idle)),
+            ("global_total", count(idle)),
+            ("index_capacity", count(MAX_OF_INDEX)),
+            ("index_total", count(cursors.count(Some(index.serial)))),
+        ];
+        pairs.push(("cursor_stats", map(cursor_stats)));
+        let failures = &self.failures;
+        let last = |text: &[u8]| Value::bulk(if failures.count > 0 { text } else { b"N/A" });
+        let errors = vec![
+            ("indexing failures", Value::Integer(failures.count as i64)),
+            ("last indexing error", last(&failures.last_error)),
+            ("last indexing error key", last(&failures.last_key)),
+        ];
+        pairs.push(("Index Errors", map(errors)));
+        pairs.extend(ABSENT_FIGURES.map(|name| (name, Value::Double(0.0))));
+        if let Some(words) = &definition.stop_words {
+            pairs.push(("stopwords_list", list(words)));
+        }
+        pairs.push((
+            "gc_stats",
+            map(COLLECTOR_FIGURES
+                .map(|name| (name, Value::Double(0.0)))
+                .into()),
+        ));
+        map(pairs).write(out);
+    }
+
+    fn figures(&self) -> Pairs {
+        let sum = |sum: Sum| self.sums[sum as usize] as f64;
+        let integer = |sum: Sum| Value::Integer(self.sums[sum as usize] as i64);
+        let megabytes = |bytes: f64| Value::Double(bytes / 1048576.0);
+        let mean = |total: f64, of: Sum| Value::Double(total / sum(of).max(1.0));
+        let inverted = sum(Sum::Bytes) - sum(Sum::DocumentBytes) - sum(Sum::VectorBytes);
+        vec![
             ("num_docs", integer(Sum::Documents)),
             ("max_doc_id", integer(Sum::Ids)),
             ("num_terms", integer(Sum::Terms)),
@@ -154,53 +195,21 @@ impl Report {
             ("bytes_per_record_avg", mean(inverted, Sum::Records)),
             (
                 "hash_indexing_failures",
-                Value::Integer(failures.count as i64),
+                Value::Integer(self.failures.count as i64),
             ),
-            ("indexing", count(usize::from(sum(Sum::Scanning) > 0.0))),
+            (
+                "indexing",
+                Value::Integer((sum(Sum::Scanning) > 0.0).into()),
+            ),
             (
                 "percent_indexed",
-                mean(sum(Sum::ScannedPermille) / 1000.0, Sum::Stores),
+                mean(sum(Sum::ScannedPermille) / 1000.0, Sum::Nodes),
             ),
             ("unlinked_vectors", integer(Sum::Unlinked)),
             ("number_of_uses", integer(Sum::Uses)),
             ("cleaning", count(0)),
             ("total_inverted_index_blocks", count(0)),
-            (
-                "cursor_stats",
-                map(vec![
-                    ("global_idle", count(idle)),
-                    ("global_total", count(idle)),
-                    ("index_capacity", count(MAX_OF_INDEX)),
-                    ("index_total", count(cursors.count(Some(index.serial)))),
-                ]),
-            ),
-            (
-                "Index Errors",
-                map(vec![
-                    ("indexing failures", Value::Integer(failures.count as i64)),
-                    ("last indexing error", last(&failures.last_error)),
-                    ("last indexing error key", last(&failures.last_key)),
-                ]),
-            ),
-        ];
-        // Clients expect these figures of structures that we don't have.
-        let absent = [
-            "offset_vectors_sz_mb",
-            "sortable_values_size_mb",
-            "key_table_size_mb",
-            "geoshapes_sz_mb",
-            "offsets_per_term_avg",
-            "offset_bits_per_record_avg",
-            "total_indexing_time",
-        ];
-        pairs.extend(absent.map(|name| (name, Value::Double(0.0))));
-        pairs.extend(
-            definition
-                .stop_words
-                .as_ref()
-                .map(|it| ("stopwords_list", list(it))),
-        );
-        map(pairs).write(out);
+        ]
     }
 }
 
@@ -276,8 +285,8 @@ fn attribute(field: &Field, protocol: Protocol) -> Value {
     flags.extend(
         FLAGS
             .iter()
-            .filter(|it| field.has(it.1))
-            .map(|it| Value::status(it.0)),
+            .filter(|(_, flag)| field.has(*flag))
+            .map(|(name, _)| Value::status(*name)),
     );
     match protocol {
         Protocol::Resp2 => Value::Array(

@@ -1,49 +1,97 @@
-//! Runs plans. A [`Query`] consists of **rounds**, in each of which every store is read once:
+//! Runs plans. A [`Query`] runs on the core of its client, in steps between which data may change.
+//!
+//! ```text
+//!   FT.SEARCH shop shoes LIMIT 0 2
+//!
+//!   admission    the index has read the existing keys, and applied all earlier writes
+//!   statistics   700 of 9,000 documents have `shoes`
+//!   rows         a scan scores these 700, and keeps shoe:9 and shoe:7
+//!                a task for each of their shards loads them ── a document no longer fits ──> again, with spare rows
+//!   reply
+//! ```
+//!
+//! Statistics and rows are **rounds**, and a [`pass::Pass`] is a round on one server. It leaves no state in the index, so the other
+//! nodes of a cluster can run it, too:
 //!
 //! | Round | Finds | Only if |
 //! |---|---|---|
 //! | statistics | counts of terms, and the terms of patterns | scores or patterns need them |
-//! | bounds | the ranks of a page's first and last row | the page is deep, so that earlier rows need not be loaded |
+//! | bounds | the ranks of a page's first and last row | the page is deep in a cluster, whose nodes would load all earlier rows |
 //! | rows | the results | |
-//!
-//! A round keeps no state in a store, so another node of a cluster can run it, too. The caller divides
-//! it into [`Task`]s and runs their steps. Data may change between two steps.
+//! | strays | the matches in slots that move key by key | no node has answered for some slots |
 //!
 //! Invariants:
-//! - A query sees all writes before it.
-//! - A row has the content that its document had in the step that chose it.
-//! - A document that exists throughout is examined exactly once.
+//! - A query sees all writes that were acknowledged before it.
+//! - All values of a row are those of one state of its document, which matches the query.
+//! - A pass examines a document that exists throughout exactly once.
+//! - A page is full if there are enough such documents.
 
+mod admission;
 mod cursors;
 mod info;
+mod loading;
+mod page;
+mod pass;
 mod query;
 mod reply;
 mod scan;
+mod strays;
 mod task;
+mod terms;
 mod wire;
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::time::Duration;
 
 use data::ids::IdSet;
+use data::key::partition::Partition;
 use data::time::UnixMillis;
 use data::value::{Value, ValueRef};
+use parking_lot::Mutex;
 
 use crate::filter::Statistics;
-use crate::pipeline::Row;
+use crate::pipeline::{Row, Sort, Step};
+use crate::plan::{Leg, Output, Plan};
 use crate::schema::Serial;
-use crate::{Budget, Error, Store};
+use crate::{Access, Budget, Error, SharedIndex};
 pub use cursors::Cursors;
-pub use query::{Next, Query};
+pub use query::{Next, Query, Start};
 pub use task::Task;
 
-/// The data that a step reads: some stores, and the keys that they index.
-pub trait Source {
-    /// The store with this number.
-    fn store(&self, number: u16) -> &Store;
+const DROPPED: &str = "The index was dropped while the query was running";
 
-    /// Lets an index read the keys that it has yet to read.
-    fn catch_up(&mut self, store: u16, index: Serial, budget: &mut Budget) -> Readiness;
+/// The core on which a query takes a step.
+#[derive(Clone, Copy)]
+pub struct Scene<'a> {
+    /// Its access to the indexes.
+    pub access: Access<'a>,
+    /// The time for expiry. In a transaction, a query keeps that of its start.
+    pub now: UnixMillis,
+    /// The time of a steady clock.
+    pub steady: Duration,
+    /// About the [stamp](crate::Write::stamp) of a present write.
+    pub stamp: u64,
+    /// In a cluster, the slots of this node.
+    pub slots: Option<&'a Arc<Slots>>,
+}
+
+/// The shard on which a [`Task`] runs.
+pub trait Source {
+    /// The contents to which its writes for an index go.
+    fn shared(&self, index: Serial) -> Option<&Arc<SharedIndex>>;
+
+    /// Lets an index read existing keys of a partition.
+    fn scan(&mut self, partition: Partition, index: Serial, budget: &mut Budget) -> Readiness;
+
+    /// Reports a key to an index again, without the fields that have expired at `now`.
+    fn refresh(
+        &mut self,
+        key: &[u8],
+        index: Serial,
+        now: UnixMillis,
+        budget: &mut Budget,
+    ) -> Readiness;
 
     /// The value of a key.
     fn content(&self, key: &[u8]) -> Content<'_>;
@@ -53,30 +101,24 @@ pub trait Source {
 
     /// The time of the step.
     fn now(&self) -> UnixMillis;
-
-    /// A [stamp](crate::Write::stamp) above those of all earlier writes, and not above any later one.
-    fn stamp(&mut self) -> u64;
-
-    /// In a cluster, the slots whose keys count.
-    fn slots(&self) -> Option<&Arc<Slots>>;
 }
 
-/// The state of an index in one store.
-#[derive(Clone, Copy, Debug, PartialEq)]
+/// The state of a shard's work for an index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Readiness {
-    /// It agrees with the keys.
+    /// It is done.
     Ready,
-    /// It has read this share of the keys.
-    Behind(f64),
-    /// The same, and it waits for the disk.
-    Waiting(f64),
-    /// The index has read this share of the keys, and waits because memory is full.
-    Starved(f64),
+    /// It needs another step.
+    Behind,
+    /// It waits for the disk.
+    Waiting,
+    /// It waits because memory is full.
+    Starved,
 }
 
 /// The place of a key's value.
 pub enum Content<'a> {
-    /// There is no such key.
+    /// There is no such key, or it has expired.
     Gone,
     /// In memory.
     Hot(ValueRef<'a>),
@@ -89,31 +131,40 @@ pub enum Content<'a> {
 pub struct Slots {
     /// Their numbers.
     pub served: IdSet,
-    /// True while keys move one by one, so that one could be on two nodes, or be missed.
-    pub is_open: bool,
+    /// The same without those that move key by key, of which another node may have a part.
+    pub stable: IdSet,
+    /// The served slots, and those that it imports key by key.
+    pub with_keys: IdSet,
+    /// The same without those that move to a node which might not be asked.
+    pub vouched: IdSet,
     /// Number of the slots that all nodes serve together.
     pub in_cluster: usize,
     /// A digest of the nodes that own them.
     pub owners: u64,
 }
 
+impl Slots {
+    /// True if this node alone has all keys of the cluster.
+    pub fn are_all_stable(&self) -> bool {
+        self.stable.len() >= self.in_cluster
+    }
+}
+
 /// A value that is on its way from a disk.
 #[derive(Clone, Default)]
-pub struct Fetch(Arc<Mutex<Option<Result<Value, Error>>>>);
+pub struct Fetch {
+    result: Arc<Mutex<Option<Result<Value, Error>>>>,
+}
 
 impl Fetch {
-    fn slot(&self) -> MutexGuard<'_, Option<Result<Value, Error>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Delivers the result.
     pub fn finish(&self, result: Result<Value, Error>) {
-        *self.slot() = Some(result);
+        *self.result.lock() = Some(result);
     }
 
     /// Takes the result, if it has arrived.
     pub fn take(&self) -> Option<Result<Value, Error>> {
-        self.slot().take()
+        self.result.lock().take()
     }
 }
 
@@ -123,9 +174,10 @@ enum Aim {
     Bounds,
     #[default]
     Rows,
+    Strays,
 }
 
-/// What a task needs to know besides the plan.
+/// What a pass needs to know besides the plan.
 #[derive(Clone, Default)]
 struct Round {
     leg: usize,
@@ -135,14 +187,90 @@ struct Round {
     first: Option<Vec<u8>>,
     /// The rank of its last one.
     last: Option<Vec<u8>>,
+    /// The slots of [`Aim::Strays`].
+    slots: IdSet,
 }
 
-/// The result of a round in some stores.
+impl Round {
+    fn is_within_bounds(&self, rank: &[u8]) -> bool {
+        self.first.as_deref().is_none_or(|first| rank >= first)
+            && self.last.as_deref().is_none_or(|last| rank <= last)
+    }
+}
+
+/// What a pass and its tasks work on.
+#[derive(Clone)]
+struct Job {
+    plan: Arc<Plan>,
+    round: Arc<Round>,
+    shared: Arc<SharedIndex>,
+}
+
+impl Job {
+    fn leg(&self) -> &Leg {
+        &self.plan.legs[self.round.leg]
+    }
+
+    /// Strays pass no step, as their duplicates have to be found first.
+    fn steps(&self) -> &[Step] {
+        match self.round.aim {
+            Aim::Statistics | Aim::Strays => &[],
+            Aim::Bounds | Aim::Rows => &self.leg().steps,
+        }
+    }
+
+    fn preselection(&self) -> Option<&Sort> {
+        self.leg()
+            .preselection()
+            .filter(|_| !self.steps().is_empty())
+    }
+
+    /// True if the round finds documents, each of which only one node may report. Other rounds count all that a node has.
+    fn finds_documents(&self) -> bool {
+        self.round.aim != Aim::Statistics
+            && matches!(
+                self.plan.output,
+                Output::Documents(_) | Output::Rows(_) | Output::Fused(_)
+            )
+    }
+
+    fn is_early(&self, column: usize) -> bool {
+        self.round.aim == Aim::Strays || self.leg().is_early[column]
+    }
+
+    /// The sort after which further values are loaded.
+    fn late_sort(&self) -> Option<&Sort> {
+        let mut loads = self.leg().loads.iter().enumerate();
+        let has_late =
+            loads.any(|(column, load)| load.may_need_document() && !self.is_early(column));
+        match self.steps().last()? {
+            Step::Sort(sort) if has_late && self.round.aim == Aim::Rows => Some(sort),
+            _ => None,
+        }
+    }
+}
+
+/// The result of a small piece of work.
+enum Progress {
+    /// The next piece may follow.
+    Made,
+    /// Shards have to do this first.
+    Task(Box<Task>),
+    /// The core should serve its other clients first.
+    Yield,
+    /// It waits for a disk, or for another core.
+    Pause,
+    Done,
+}
+
+/// The result of a round on some nodes.
 #[derive(Default)]
 struct Partial {
     rows: VecDeque<Row>,
     /// Number of rows that have reached the merging step, whether it has kept them or not.
     total: u64,
+    /// Number of the results of KNN that were left out, as they could not reach the reply.
+    unlisted: u64,
     best_score: f64,
     statistics: Statistics,
     report: Option<Box<info::Report>>,
@@ -151,6 +279,7 @@ struct Partial {
 impl Partial {
     fn add(&mut self, mut other: Partial) {
         self.total = self.total.saturating_add(other.total);
+        self.unlisted += other.unlisted;
         self.best_score = self.best_score.max(other.best_score);
         self.statistics.add(other.statistics);
         if let Some(report) = other.report {

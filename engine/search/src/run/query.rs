@@ -5,44 +5,67 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use data::ids::IdSet;
 use data::resp::reply::{Protocol, ReplyWriter};
+use data::time::UnixMillis;
 
+use super::admission::Admission;
+use super::pass::Pass;
 use super::reply::Reply;
-use super::task::{State, Task};
-use super::{Aim, Cursors, Partial, Round, Slots, wire};
-use crate::Budget;
+use super::strays::Strays;
+use super::task::{Task, Work};
+use super::{Aim, Cursors, Job, Partial, Progress, Round, Scene, Slots, wire};
 use crate::error::{Error, Result};
 use crate::expression::Value;
 use crate::filter::{Scorer, Statistics};
 use crate::pipeline::{Load, Pipeline, Role, Row, Step, check_size};
 use crate::plan::{Leg, Output, Plan};
 use crate::schema::Catalog;
+use crate::{Budget, Patience, SharedIndex};
 
 /// From this offset on, the bounds of a page are found first.
 const DEEP_OFFSET: usize = 64;
 /// Most bytes of the rows before a page that are loaded, if the page has changed since its bounds were found.
 const EARLIER_BYTES: usize = 32 << 20;
+/// Number of steps after which the timeout applies.
+const UNTIMED_STEPS: usize = 3;
 pub(super) const TIMEOUT: &str = "Timeout limit was reached";
 pub(super) const SLOTS_MOVE: &str = "TRYAGAIN Slots are moving, so the answer might be incomplete. redis-cli --cluster fix ends an interrupted move";
 
 /// What a query needs next.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub enum Next {
     /// Another call of [`Query::advance`].
     Again,
-    /// One step of each of [`Query::take_tasks`].
-    Steps,
-    /// Another call after a short while, as all its tasks wait for a disk.
+    /// The step of this task. All its parts have to [return](Query::put_task) before the query advances again.
+    Task(Box<Task>),
+    /// Another call after a short while, as it waits for a disk or for another core.
     Pause,
-    /// The answers of all primaries to this question, for [`Query::take_answers`].
-    Ask(Vec<u8>),
+    /// The answers of the primaries, for [`Query::take_answers`].
+    Ask {
+        /// The argument of `_FT.PART`.
+        question: Vec<u8>,
+        /// True if primaries without slots have to answer, too.
+        asks_all: bool,
+    },
     /// [`Query::finish`].
     Finish,
 }
 
+/// The start of a query, or of a read of its cursor.
+#[derive(Clone, Copy)]
+pub struct Start {
+    /// The protocol of the reply.
+    pub protocol: Protocol,
+    /// See [`Scene::now`].
+    pub now: UnixMillis,
+    /// See [`Scene::steady`].
+    pub steady: Duration,
+}
+
 #[derive(Clone, Copy, PartialEq)]
 enum Mode {
-    /// It reads all stores of this server.
+    /// It reads the index of this server.
     Local,
     /// The same, but only for one round of another node's query.
     Part,
@@ -51,9 +74,13 @@ enum Mode {
 }
 
 enum Stage {
+    /// This server runs the round.
+    Passing(Box<Pass>),
     Asking,
-    /// Tasks run, or their rows are being merged.
-    Collecting,
+    /// The answers have left out some slots.
+    Completing(Box<Strays>),
+    /// All rows of the round are there.
+    Merging,
     /// All rounds have ended.
     Ending,
     Ended,
@@ -62,22 +89,22 @@ enum Stage {
 
 /// A command that reads an index, from its plan to its reply.
 pub struct Query {
-    /// Its plan.
-    pub plan: Arc<Plan>,
+    job: Job,
     mode: Mode,
-    stores: u16,
     stage: Stage,
-    round: Arc<Round>,
-    #[expect(clippy::vec_box, reason = "each task travels to its shard in its box")]
-    tasks: Vec<Box<Task>>,
+    admission: Admission,
     /// The answers of nodes whose rows are not read yet.
     answers: Vec<wire::Rows>,
-    /// The slots that all its steps must see. By default, those of the first.
-    pub slots: Option<Arc<Slots>>,
+    /// The slots that the last pass has seen.
+    slots: Option<Arc<Slots>>,
     sum: Partial,
-    merge: Pipeline,
-    /// The ranks of the first and the last row that the merge has given.
-    bounds: (Option<Vec<u8>>, Option<Vec<u8>>),
+    /// None if the rows of the round are final.
+    merge: Option<Pipeline>,
+    /// Number of the round's rows that have passed the merge.
+    merged: u64,
+    /// The ranks of the first and the last of these, in a round for bounds.
+    first_rank: Option<Vec<u8>>,
+    last_rank: Option<Vec<u8>>,
     /// Number of the rows that were within the bounds of this round, when those were found.
     bounded_rows: u64,
     /// The rows of FT.HYBRID by their keys.
@@ -88,65 +115,65 @@ pub struct Query {
 }
 
 impl std::fmt::Debug for Query {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Query")
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Query")
     }
 }
 
 impl Query {
-    /// A query over the stores with numbers below `stores`. All its times come from one steady clock.
-    pub fn local(plan: Plan, stores: u16, protocol: Protocol, now: Duration) -> Box<Query> {
-        let round = first_round(&plan, 0);
-        Query::new(plan, (Mode::Local, stores), round, protocol, now)
+    /// A query of this server alone.
+    pub fn local(plan: Plan, shared: Arc<SharedIndex>, start: Start) -> Box<Query> {
+        let round = first_round(&plan, 0, Mode::Local);
+        Query::new(plan, shared, Mode::Local, round, start)
     }
 
     /// A query over all primaries of a cluster.
-    pub fn of_cluster(plan: Plan, protocol: Protocol, now: Duration) -> Box<Query> {
-        let round = first_round(&plan, 0);
-        Query::new(plan, (Mode::Cluster, 0), round, protocol, now)
+    pub fn of_cluster(plan: Plan, shared: Arc<SharedIndex>, start: Start) -> Box<Query> {
+        let round = first_round(&plan, 0, Mode::Cluster);
+        Query::new(plan, shared, Mode::Cluster, round, start)
     }
 
     /// A query whose reply answers a question of [`Next::Ask`].
     ///
     /// # Errors
     /// The question is malformed, or was made for another plan.
-    pub fn part(mut plan: Plan, stores: u16, question: &[u8], now: Duration) -> Result<Box<Query>> {
+    pub fn part(
+        mut plan: Plan,
+        shared: Arc<SharedIndex>,
+        question: &[u8],
+        start: Start,
+    ) -> Result<Box<Query>> {
         let round = wire::read_question(question, &plan)?;
         plan.settings.returns_partial = false;
-        Ok(Query::new(
-            plan,
-            (Mode::Part, stores),
-            round,
-            Protocol::Resp2,
-            now,
-        ))
+        Ok(Query::new(plan, shared, Mode::Part, round, start))
     }
 
     fn new(
         plan: Plan,
-        (mode, stores): (Mode, u16),
+        shared: Arc<SharedIndex>,
+        mode: Mode,
         round: Round,
-        protocol: Protocol,
-        now: Duration,
+        start: Start,
     ) -> Box<Query> {
-        let room = plan
-            .paging()
-            .filter(|_| mode != Mode::Part)
-            .map_or(usize::MAX, |it| it.count);
+        let paging = plan.paging().filter(|_| mode != Mode::Part);
         let mut query = Box::new(Query {
             tail: Pipeline::new(&plan.tail, Role::default()),
-            reply: Reply::new(protocol, room, now),
-            plan: Arc::new(plan),
+            reply: Reply::new(start, paging.map(|paging| paging.count)),
+            job: Job {
+                plan: Arc::new(plan),
+                round: Arc::new(round),
+                shared,
+            },
             mode,
-            stores,
-            stage: Stage::Collecting,
-            round: Arc::new(round),
-            tasks: Vec::new(),
+            stage: Stage::Asking,
+            admission: Admission::default(),
             answers: Vec::new(),
             slots: None,
             sum: Partial::default(),
-            merge: Pipeline::default(),
-            bounds: (None, None),
+            merge: None,
+            merged: 0,
+            first_rank: None,
+            last_rank: None,
             bounded_rows: 0,
             fused: BTreeMap::new(),
             cursor: None,
@@ -156,86 +183,108 @@ impl Query {
     }
 
     fn begin_round(&mut self) {
-        let leg = &self.plan.legs[self.round.leg];
+        let job = &self.job;
         self.sum = Partial::default();
-        if self.round.aim == Aim::Statistics {
-            self.sum.statistics = Statistics::new(&leg.filter, None);
+        if job.round.aim == Aim::Statistics {
+            self.sum.statistics = Statistics::new(&job.leg().filter, None);
         }
-        self.merge = Pipeline::new(
-            leg.merge(),
-            Role {
-                merges: true,
-                is_partial: self.mode == Mode::Part,
-                starts_at_page: self.round.first.is_some(),
-            },
-        );
+        let merges = match self.mode {
+            Mode::Local => matches!(job.steps().last(), Some(Step::Group(_))),
+            Mode::Part => false,
+            Mode::Cluster => true,
+        };
+        let role = Role {
+            merges,
+            starts_at_page: job.round.first.is_some(),
+            ..Role::default()
+        };
+        self.merge = merges.then(|| Pipeline::new(job.leg().merge(), role));
+        self.merged = 0;
         self.reply.rounds += 1;
-        match self.mode {
-            Mode::Cluster => self.stage = Stage::Asking,
-            Mode::Local | Mode::Part => self.tasks.push(Task::new(
-                self.plan.clone(),
-                self.round.clone(),
-                self.stores,
-                (0..self.stores).rev().collect(),
-            )),
-        }
+        self.stage = match self.mode {
+            Mode::Cluster => Stage::Asking,
+            mode => Stage::Passing(Pass::new(job.clone(), merges || mode == Mode::Part)),
+        };
+    }
+
+    pub(super) fn plan(&self) -> &Plan {
+        &self.job.plan
+    }
+
+    /// Prepares a cursor for its next `count` rows, or for as many as the last time.
+    pub(super) fn resume(&mut self, start: Start, count: Option<usize>) {
+        self.reply = Reply::new(start, count.or(self.reply.room));
+        self.admission = Admission::default();
     }
 
     /// True while it waits for other nodes.
     pub fn is_asking(&self) -> bool {
-        matches!(self.stage, Stage::Asking)
+        match &self.stage {
+            Stage::Completing(strays) => strays.questions_left > 0,
+            stage => matches!(stage, Stage::Asking),
+        }
     }
 
-    /// True once one of its rounds has needed several steps.
+    /// True once it has needed the shards more often than for the early and the late values of a few rows.
     pub fn is_long(&self) -> bool {
-        self.reply.steps > self.reply.rounds
+        self.reply.tasks > 2
     }
 
     /// Memory of its rows in bytes.
     pub(super) fn bytes(&self) -> usize {
-        self.merge.bytes
+        let in_pass = match &self.stage {
+            Stage::Passing(pass) => pass.bytes(),
+            _ => 0,
+        };
+        in_pass
+            + self.merge.as_ref().map_or(0, |merge| merge.bytes)
             + self.tail.bytes
             + self.answers.iter().map(wire::Rows::bytes).sum::<usize>()
     }
 
-    /// The tasks for the next steps. All have to [return](Query::put_task) before it advances again.
-    pub fn take_tasks(&mut self) -> Vec<Box<Task>> {
-        self.reply.steps += 1;
-        std::mem::take(&mut self.tasks)
-    }
-
     /// Takes a task back after its step.
-    pub fn put_task(&mut self, mut task: Box<Task>) {
-        self.sum.add(std::mem::take(&mut task.result));
-        if let Some(slots) = task.slots.take()
-            && (self
-                .slots
-                .get_or_insert_with(|| slots.clone())
-                .served
-                .words()
-                != slots.served.words()
-                || slots.is_open)
-            && !matches!(self.plan.output, Output::Info)
+    pub fn put_task(&mut self, task: Task) {
+        if let Err(error) = task
+            .result
+            .and_then(|readiness| self.admission.note(readiness))
         {
-            self.fail(SLOTS_MOVE.into());
+            self.fail(error);
         }
-        match &task.state {
-            State::Failed(error) => self.fail(error.clone()),
-            State::Done => {}
-            State::Running | State::Early | State::Waiting => self.tasks.push(task),
+        if let (Work::Load(batch), Stage::Passing(pass)) = (task.work, &mut self.stage) {
+            pass.batch.add(batch);
         }
     }
 
-    /// Takes the answers to its question. Together they must cover `slots` slots, and none twice.
+    /// Takes the answers to its question, in a cluster where this many slots are `owned`.
     ///
     /// # Errors
-    /// They don't, or one is malformed. It then asks again.
-    pub fn take_answers(&mut self, answers: &[&[u8]], slots: usize) -> Result {
-        for (partial, rows) in wire::read_answers(answers, slots)? {
-            self.sum.add(partial);
-            self.answers.push(rows);
+    /// They disagree on the slots, or one is malformed. It then asks again.
+    pub fn take_answers(&mut self, answers: &[&[u8]], owned: usize) -> Result {
+        let answers: Vec<_> = answers
+            .iter()
+            .copied()
+            .map(wire::read_answer)
+            .collect::<Result<_>>()?;
+        if let Stage::Completing(strays) = &mut self.stage {
+            return strays.take_answers(answers, &mut self.sum);
         }
-        self.stage = Stage::Collecting;
+        let mut covered = IdSet::default();
+        answers
+            .iter()
+            .for_each(|answer| covered.unite(&answer.slots));
+        let has_overlap = covered.len() < answers.iter().map(|answer| answer.slots.len()).sum();
+        let has_gap = covered.len() < owned;
+        if has_overlap || has_gap && !self.job.finds_documents() {
+            return Err(SLOTS_MOVE.into());
+        }
+        for answer in answers {
+            self.sum.add(answer.partial);
+            self.answers.push(answer.rows);
+        }
+        self.stage = match has_gap {
+            true => Stage::Completing(Strays::new(&self.job, &covered, owned).into()),
+            false => Stage::Merging,
+        };
         Ok(())
     }
 
@@ -246,7 +295,7 @@ impl Query {
 
     /// True if its index still has the same fields in this catalog.
     pub fn fits(&self, catalog: &Catalog) -> bool {
-        let planned = &self.plan.index;
+        let planned = &self.job.plan.index;
         catalog.get(planned.serial).is_some_and(|index| {
             index.continues(planned)
                 && index.definition.fields.len() == planned.definition.fields.len()
@@ -255,89 +304,173 @@ impl Query {
 
     /// True if its time is over.
     pub fn is_late(&self, now: Duration) -> bool {
-        self.plan.settings.timeout_ms > 0
-            && now.saturating_sub(self.reply.began)
-                > Duration::from_millis(self.plan.settings.timeout_ms)
+        self.job.plan.settings.timeout_ms > 0
+            && now.saturating_sub(self.reply.start.steady)
+                > Duration::from_millis(self.job.plan.settings.timeout_ms)
     }
 
     /// Works until it needs something, or the budget is spent.
-    pub fn advance(&mut self, now: Duration, budget: &mut Budget) -> Next {
-        if self.is_long() && self.is_late(now) && !self.tasks.is_empty() {
+    pub fn advance(&mut self, scene: &Scene<'_>, budget: &mut Budget) -> Next {
+        let mut scene = *scene;
+        if scene.access.patience == Patience::Transaction {
+            scene.now = self.reply.start.now;
+        }
+        self.reply.steps += 1;
+        // A short query that has only waited for its turn is answered, as that takes no longer than an error.
+        if self.reply.steps > UNTIMED_STEPS && self.is_late(scene.steady) {
             self.time_out();
         }
-        let plan = self.plan.clone();
+        let plan = self.job.plan.clone();
         loop {
-            match self.advance_once(&plan, budget) {
-                Ok(Next::Again) if !budget.is_spent() => {}
-                Ok(next) => return next,
+            match self.advance_once(&plan, &scene, budget) {
+                Ok(None) if !budget.is_spent() => {}
+                Ok(next) => return next.unwrap_or(Next::Again),
                 Err(error) => self.fail(error),
             }
         }
     }
 
     fn time_out(&mut self) {
-        match self.tasks.iter().any(|it| it.state == State::Early) {
-            _ if self.plan.settings.returns_partial => {
-                self.tasks.iter_mut().for_each(|it| it.cut_short());
-                self.reply.is_cut_short = true;
-            }
-            true => self.fail(Error(format!(
+        let Stage::Passing(pass) = &mut self.stage else {
+            return;
+        };
+        if self.job.plan.settings.returns_partial {
+            pass.cut_short();
+            self.reply.is_cut_short = true;
+        } else if self.admission.is_early {
+            self.fail(Error(format!(
                 "{TIMEOUT}: the index is still being built, see percent_indexed in FT.INFO"
-            ))),
-            false => self.fail(TIMEOUT.into()),
+            )));
+        } else {
+            self.fail(TIMEOUT.into());
         }
     }
 
-    /// Moves the row that is nearest to the reply, so that no queue grows.
-    fn advance_once(&mut self, plan: &Plan, budget: &mut Budget) -> Result<Next> {
-        let leg = &plan.legs[self.round.leg];
-        match self.stage {
-            Stage::Failed(_) | Stage::Ended => return Ok(Next::Finish),
-            Stage::Asking => return Ok(Next::Ask(wire::question(&self.round, plan))),
-            _ if self.reply.is_full() => return Ok(Next::Finish),
-            Stage::Collecting | Stage::Ending => {}
+    /// Moves the row that is nearest to the reply, so that no queue grows. Returns None if it can go on.
+    fn advance_once(
+        &mut self,
+        plan: &Plan,
+        scene: &Scene<'_>,
+        budget: &mut Budget,
+    ) -> Result<Option<Next>> {
+        let leg = &plan.legs[self.job.round.leg];
+        let ask = |round: &Round| {
+            Ok(Some(Next::Ask {
+                question: wire::question(round, plan),
+                asks_all: round.aim == Aim::Strays,
+            }))
+        };
+        match &self.stage {
+            Stage::Failed(_) | Stage::Ended => return Ok(Some(Next::Finish)),
+            Stage::Asking => return ask(&self.job.round),
+            Stage::Completing(strays) if strays.questions_left > 0 => return ask(&strays.round),
+            _ if self.reply.room_left() == Some(0) => return Ok(Some(Next::Finish)),
+            _ => {}
         }
         if let Some(row) = self.tail.pop() {
-            self.reply.add(plan, &row, budget);
-        } else if let Stage::Ending = self.stage {
-            match self.fused.pop_first() {
-                Some((_, mut row)) => self.tail.push(&plan.tail, &mut row, budget)?,
-                None if self.tail.flush_one(&plan.tail, budget)? => {}
-                None => self.stage = Stage::Ended,
-            }
-        } else if let Some(row) = self.merge.pop() {
+            self.reply.add(plan, row, budget);
+        } else if let Some(row) = self.merge.as_mut().and_then(Pipeline::pop) {
             self.take_merged(row, plan, leg, budget)?;
         } else if let Some(mut row) = self.sum.rows.pop_front() {
-            self.merge.push(leg.merge(), &mut row, budget)?;
+            match &mut self.merge {
+                Some(merge) => merge.push(leg.merge(), &mut row, budget)?,
+                None => self.take_merged(row, plan, leg, budget)?,
+            }
         } else if let Some(rows) = self.answers.last_mut() {
             match rows.next(leg.width(), budget)? {
                 Some(row) => self.sum.rows.push_back(row),
                 None => _ = self.answers.pop(),
             }
-        } else if !self.tasks.is_empty() {
-            if self.tasks.iter().any(|it| it.state != State::Waiting) {
-                return Ok(Next::Steps);
-            }
-            self.tasks
-                .iter_mut()
-                .for_each(|it| it.state = State::Running);
-            return Ok(Next::Pause);
-        } else if self.round.last.is_some() && self.merge.reached(0) < self.bounded_rows {
-            self.repeat_page(leg);
-        } else if !self.merge.flush_one(leg.merge(), budget)? {
-            self.end_round(plan, leg);
+        } else {
+            return self.find_rows(plan, leg, scene, budget);
         }
-        check_size(self.reply.body.len()).map(|()| Next::Again)
+        check_size(self.reply.body.len()).map(|()| None)
+    }
+
+    /// Works on the source of further rows, as all queues are empty.
+    fn find_rows(
+        &mut self,
+        plan: &Plan,
+        leg: &Leg,
+        scene: &Scene<'_>,
+        budget: &mut Budget,
+    ) -> Result<Option<Next>> {
+        match &mut self.stage {
+            Stage::Passing(pass) => {
+                let progress =
+                    pass.advance(&mut self.admission, scene, self.reply.room_left(), budget)?;
+                // The slots have changed since the query was planned, so another node has some of its keys.
+                if self.mode == Mode::Local
+                    && pass
+                        .slots
+                        .as_ref()
+                        .is_some_and(|slots| !slots.are_all_stable())
+                {
+                    return Err(SLOTS_MOVE.into());
+                }
+                self.reply.may_repeat_keys |= pass.has_paused();
+                self.sum.total = pass.result.total;
+                self.sum.best_score = pass.result.best_score;
+                std::mem::swap(&mut self.sum.rows, &mut pass.result.rows);
+                match progress {
+                    Progress::Made => {}
+                    Progress::Task(task) => {
+                        self.reply.tasks += 1;
+                        return Ok(Some(Next::Task(task)));
+                    }
+                    Progress::Yield => return Ok(Some(Next::Again)),
+                    Progress::Pause => return Ok(Some(Next::Pause)),
+                    Progress::Done => {
+                        debug_assert!(self.sum.rows.is_empty());
+                        self.sum = std::mem::take(&mut pass.result);
+                        self.slots = pass.slots.take();
+                        self.stage = Stage::Merging;
+                    }
+                }
+            }
+            Stage::Completing(strays) => {
+                if !strays.advance(&self.job, &mut self.sum, budget)? {
+                    self.stage = Stage::Merging;
+                }
+            }
+            Stage::Merging => self.flush_merge(plan, leg, budget)?,
+            Stage::Ending => match self.fused.pop_first() {
+                Some((_, mut row)) => self.tail.push(&plan.tail, &mut row, budget)?,
+                None if self.tail.flush_one(&plan.tail, budget)? => {}
+                None => self.stage = Stage::Ended,
+            },
+            Stage::Asking | Stage::Ended | Stage::Failed(_) => {
+                unreachable!("these need the caller")
+            }
+        }
+        Ok(None)
+    }
+
+    fn flush_merge(&mut self, plan: &Plan, leg: &Leg, budget: &mut Budget) -> Result {
+        if let Some(merge) = &mut self.merge {
+            if self.job.round.last.is_some() && merge.reached(0) < self.bounded_rows {
+                let row_bytes = merge.bytes.checked_div(merge.reached(0) as usize);
+                self.repeat_page(leg, row_bytes.unwrap_or(4096));
+                return Ok(());
+            }
+            if merge.flush_one(leg.merge(), budget)? {
+                return Ok(());
+            }
+        }
+        self.end_round(plan, leg);
+        Ok(())
     }
 
     /// Rows have left the bounds of the page. They may still belong to it, as each write changes a rank, so the
     /// round is repeated without bounds. Where that takes too much memory, later rows fill the page.
-    fn repeat_page(&mut self, leg: &Leg) {
-        let row_bytes = self.merge.bytes.checked_div(self.merge.reached(0) as usize);
-        let affordable = EARLIER_BYTES / row_bytes.unwrap_or(4096).max(1);
-        let round = Arc::make_mut(&mut self.round);
+    fn repeat_page(&mut self, leg: &Leg, row_bytes: usize) {
+        let affordable = EARLIER_BYTES / row_bytes.max(1);
+        let round = Arc::make_mut(&mut self.job.round);
         round.last = None;
-        if leg.preselection().is_some_and(|it| it.offset <= affordable) {
+        if leg
+            .preselection()
+            .is_some_and(|sort| sort.offset <= affordable)
+        {
             round.first = None;
         }
         self.begin_round();
@@ -345,17 +478,21 @@ impl Query {
 
     fn take_merged(&mut self, mut row: Row, plan: &Plan, leg: &Leg, budget: &mut Budget) -> Result {
         budget.spend(100);
+        self.merged += 1;
         if self.mode == Mode::Part {
             budget.spend(row.size() / 4);
             wire::write_row(&row, &mut self.reply.body);
             return Ok(());
         }
-        if let Some(sort) = leg.preselection().filter(|_| self.round.aim == Aim::Bounds) {
-            self.bounds.0.get_or_insert_with(|| sort.rank(&row));
-            self.bounds.1 = Some(sort.rank(&row));
+        if let Some(sort) = leg
+            .preselection()
+            .filter(|_| self.job.round.aim == Aim::Bounds)
+        {
+            self.first_rank.get_or_insert_with(|| sort.rank(&row));
+            self.last_rank = Some(sort.rank(&row));
             return Ok(());
         }
-        if leg.scorer == Some(Scorer::Bm25Norm) && self.sum.best_score > 0.0 {
+        if leg.ranking.scorer == Scorer::Bm25Norm && self.sum.best_score > 0.0 {
             for pair in row.values.iter_mut().zip(&leg.loads) {
                 if let (Value::Number(score), Load::Score) = pair {
                     *score /= self.sum.best_score;
@@ -366,27 +503,28 @@ impl Query {
             return self.tail.push(&plan.tail, &mut row, budget);
         };
         let earlier = self.fused.remove(&row.key);
-        fusion.add(self.round.leg, self.merge.reached(1), &mut row, earlier);
+        fusion.add(self.job.round.leg, self.merged, &mut row, earlier);
         self.fused.insert(row.key.clone(), row);
         Ok(())
     }
 
     fn end_round(&mut self, plan: &Plan, leg: &Leg) {
-        let round = Arc::make_mut(&mut self.round);
+        let round = Arc::make_mut(&mut self.job.round);
         match round.aim {
             _ if self.mode == Mode::Part => return self.stage = Stage::Ended,
             Aim::Statistics => {
-                (round.statistics, round.aim) = (
-                    std::mem::take(&mut self.sum.statistics),
-                    aim_after_statistics(leg),
-                )
+                round.statistics = std::mem::take(&mut self.sum.statistics);
+                round.aim = aim_after_statistics(leg, self.mode);
             }
-            Aim::Bounds if self.bounds.0.is_some() => {
-                self.bounded_rows = self.merge.reached(1);
-                ((round.first, round.last), round.aim) =
-                    (std::mem::take(&mut self.bounds), Aim::Rows)
+            Aim::Bounds if self.first_rank.is_some() => {
+                self.bounded_rows = self.merged;
+                round.first = self.first_rank.take();
+                round.last = self.last_rank.take();
+                round.aim = Aim::Rows;
             }
-            _ if round.leg + 1 < plan.legs.len() => *round = first_round(plan, round.leg + 1),
+            _ if round.leg + 1 < plan.legs.len() => {
+                *round = first_round(plan, round.leg + 1, self.mode)
+            }
             _ => return self.stage = Stage::Ending,
         }
         self.begin_round();
@@ -394,31 +532,44 @@ impl Query {
 
     /// Number of results before the last LIMIT.
     fn total(&self) -> u64 {
-        let (tail, counts) = (&self.plan.tail, |step: &Step| {
-            !matches!(step, Step::Compute(_, _, Some(_)))
-        });
-        match tail.iter().rposition(counts) {
-            Some(last) => self
-                .tail
-                .reached(last + usize::from(!matches!(tail[last], Step::Sort(_)))),
-            None if self.plan.legs[0].is_cut => self.tail.reached(0),
+        let Plan { tail, legs, .. } = self.plan();
+        match tail
+            .iter()
+            .rposition(|step| !matches!(step, Step::Apply { .. }))
+        {
+            // As in Redis, the empty end of a cursor counts nothing.
+            _ if self.cursor.is_some() && self.reply.body.is_empty() => 0,
+            Some(last) if !matches!(tail[last], Step::Sort(_)) => self.tail.reached(last + 1),
+            Some(0) => self.tail.reached(0) + self.sum.unlisted,
+            Some(last) => self.tail.reached(last),
+            None if legs[0].is_cut => self.tail.reached(0),
             None => self.sum.total,
         }
+    }
+
+    /// The slots for which the answer to another node stands.
+    fn answered_slots(&self) -> Option<&IdSet> {
+        let slots = self.slots.as_ref()?;
+        Some(match self.job.round.aim {
+            Aim::Strays => &slots.vouched,
+            _ if self.job.finds_documents() => &slots.stable,
+            _ => &slots.served,
+        })
     }
 
     /// Appends the reply to `out`. A cursor with further rows waits in `cursors`.
     pub fn finish(mut self: Box<Self>, cursors: &Cursors, now: Duration, out: &mut Vec<u8>) {
         let (mut writer, plan) = (
-            ReplyWriter::new(out, self.reply.protocol),
-            self.plan.clone(),
+            ReplyWriter::new(out, self.reply.start.protocol),
+            self.job.plan.clone(),
         );
         match (&self.stage, &plan.output) {
-            (Stage::Failed(error), _) => writer.error(&error.0),
+            (Stage::Failed(Error(line)), _) => writer.error(line),
             _ if self.mode == Mode::Part => {
                 writer.array(1);
                 writer.bulk(&wire::answer(
                     &self.sum,
-                    self.slots.as_deref(),
+                    self.answered_slots().unwrap_or(&IdSet::default()),
                     &self.reply.body,
                 ));
             }
@@ -439,9 +590,9 @@ impl Query {
                     cursors.park(self, now + Duration::from_millis(paging.idle_ms))
                 } {
                     Ok(id) => writer.integer(id as i64),
-                    Err(error) => {
+                    Err(Error(line)) => {
                         writer.truncate(start);
-                        writer.error(&error.0);
+                        writer.error(&line);
                     }
                 }
             }
@@ -450,11 +601,11 @@ impl Query {
     }
 }
 
-fn first_round(plan: &Plan, leg: usize) -> Round {
+fn first_round(plan: &Plan, leg: usize, mode: Mode) -> Round {
     let aim = if plan.legs[leg].needs_statistics {
         Aim::Statistics
     } else {
-        aim_after_statistics(&plan.legs[leg])
+        aim_after_statistics(&plan.legs[leg], mode)
     };
     Round {
         leg,
@@ -463,10 +614,11 @@ fn first_round(plan: &Plan, leg: usize) -> Round {
     }
 }
 
-fn aim_after_statistics(leg: &Leg) -> Aim {
-    if leg
-        .preselection()
-        .is_some_and(|it| it.offset >= DEEP_OFFSET)
+fn aim_after_statistics(leg: &Leg, mode: Mode) -> Aim {
+    if mode == Mode::Cluster
+        && leg
+            .preselection()
+            .is_some_and(|it| it.offset >= DEEP_OFFSET)
     {
         Aim::Bounds
     } else {

@@ -6,25 +6,28 @@ use std::time::Duration;
 use data::resp::double::general_text;
 use data::resp::reply::{Protocol, ReplyWriter};
 
-use super::query::TIMEOUT;
+use super::query::{Start, TIMEOUT};
+use super::terms::write_suggestions;
 use crate::Budget;
 use crate::expression::{Value, number_text};
 use crate::pipeline::Row;
 use crate::plan::{Listing, Output, Plan, Request};
 
 pub(super) struct Reply {
-    pub protocol: Protocol,
-    pub began: Duration,
-    /// Most rows.
-    pub room: usize,
+    pub start: Start,
+    /// Most rows of a cursor.
+    pub room: Option<usize>,
     pub body: Vec<u8>,
     pub is_cut_short: bool,
     pub rounds: usize,
     pub steps: usize,
+    pub tasks: usize,
     rows: usize,
-    /// The keys so far, in a query of several steps. One that was deleted and written again between
-    /// two steps may have been found twice.
+    /// True after a scan of several steps. A key that was deleted and written again between two may have been found twice.
+    pub may_repeat_keys: bool,
     keys: BTreeSet<Vec<u8>>,
+    /// The rows of FT.SPELLCHECK, which can only be encoded together.
+    suggestions: Vec<Row>,
 }
 
 fn write_value(value: &Value, out: &mut ReplyWriter<'_>) {
@@ -32,7 +35,7 @@ fn write_value(value: &Value, out: &mut ReplyWriter<'_>) {
         Value::Missing | Value::Null => out.null(),
         Value::Number(number) => out.bulk(number_text(*number).as_bytes()),
         Value::Text(text) => out.bulk(text),
-        Value::Matches(matches) => out.bulk(&matches.1),
+        Value::Matches(matches) => out.bulk(&matches.text),
         Value::List(elements) => {
             out.array(elements.len());
             elements.iter().for_each(|it| write_value(it, out));
@@ -44,8 +47,8 @@ fn write_fields(plan: &Plan, row: &Row, budget: &mut Budget, out: &mut ReplyWrit
     let named = plan
         .shown
         .iter()
-        .map(|(name, column)| (&name[..], &row.values[*column]))
-        .filter(|it| !matches!(it.1, Value::Missing));
+        .map(|shown| (&shown.name[..], &row.values[shown.column]))
+        .filter(|(_, value)| !matches!(value, Value::Missing));
     let all = plan
         .all_fields
         .map_or(&[][..], |column| row.values[column].elements())
@@ -54,7 +57,7 @@ fn write_fields(plan: &Plan, row: &Row, budget: &mut Budget, out: &mut ReplyWrit
         .iter();
     let others = all
         .map(|[name, value]| (name.text().unwrap_or_default(), value))
-        .filter(|it| named.clone().all(|own| own.0 != it.0));
+        .filter(|(name, _)| named.clone().all(|(own, _)| own != *name));
     let (fields, definition) = (named.clone().chain(others), &plan.index.definition);
     out.map(fields.clone().count());
     for (name, value) in fields {
@@ -134,45 +137,48 @@ fn parts_of(plan: &Plan) -> usize {
 }
 
 impl Reply {
-    pub(super) fn new(protocol: Protocol, room: usize, began: Duration) -> Reply {
+    pub(super) fn new(start: Start, room: Option<usize>) -> Reply {
         Reply {
-            protocol,
-            began,
+            start,
             room,
             body: Vec::new(),
             is_cut_short: false,
             rounds: 0,
             steps: 0,
+            tasks: 0,
             rows: 0,
+            may_repeat_keys: false,
             keys: BTreeSet::new(),
+            suggestions: Vec::new(),
         }
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        self.rows >= self.room
+    pub(super) fn room_left(&self) -> Option<usize> {
+        self.room.map(|room| room - self.rows)
     }
 
-    pub(super) fn add(&mut self, plan: &Plan, row: &Row, budget: &mut Budget) {
+    pub(super) fn add(&mut self, plan: &Plan, row: Row, budget: &mut Budget) {
         budget.spend(200 + row.size() / 2 + 100 * plan.shown.len());
-        if self.steps > self.rounds
+        if self.may_repeat_keys
             && matches!(plan.output, Output::Documents(_))
             && !self.keys.insert(row.key.clone())
         {
             return;
         }
-        let out = &mut ReplyWriter::new(&mut self.body, self.protocol);
-        let is_map = self.protocol == Protocol::Resp3
+        let out = &mut ReplyWriter::new(&mut self.body, self.start.protocol);
+        let is_map = self.start.protocol == Protocol::Resp3
             && matches!(plan.output, Output::Documents(_) | Output::Rows(_));
         if is_map {
             out.map(parts_of(plan) + 1);
         }
         match &plan.output {
-            Output::Documents(listing) => listing.write(plan, row, budget, out),
+            Output::Documents(listing) => listing.write(plan, &row, budget, out),
             Output::Rows(_) => {
                 label("extra_attributes", out);
-                write_fields(plan, row, budget, out);
+                write_fields(plan, &row, budget, out);
             }
-            Output::Fused(_) | Output::Info => write_fields(plan, row, budget, out),
+            Output::Fused(_) | Output::Info => write_fields(plan, &row, budget, out),
+            Output::Spelling(_) => self.suggestions.push(row),
             Output::Tags(_) => write_value(&row.values[0], out),
         }
         if is_map {
@@ -182,18 +188,21 @@ impl Reply {
     }
 
     pub(super) fn write(&self, plan: &Plan, total: u64, now: Duration, out: &mut ReplyWriter<'_>) {
-        let millis = now.saturating_sub(self.began).as_secs_f64() * 1000.0;
+        let millis = now.saturating_sub(self.start.steady).as_secs_f64() * 1000.0;
         if plan.request == Request::Profile {
-            out.raw(if self.protocol == Protocol::Resp3 {
+            out.raw(if self.start.protocol == Protocol::Resp3 {
                 b"%2\r\n+Results\r\n"
             } else {
                 b"*2\r\n"
             });
         }
-        match (&plan.output, self.protocol) {
+        match (&plan.output, self.start.protocol) {
             (Output::Tags(_), _) => {
                 out.set(self.rows);
                 out.raw(&self.body);
+            }
+            (Output::Spelling(spelling), _) => {
+                write_suggestions(spelling, &self.suggestions, total, out)
             }
             (Output::Fused(_), _) => {
                 out.map(4);

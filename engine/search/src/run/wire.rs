@@ -1,21 +1,21 @@
 //! A round and its results between the nodes of a cluster. Each node parses the command itself.
 //!
 //! ```text
-//! question  command | fingerprint of the plan | leg | aim | statistics | first rank | last rank
+//! question  command | fingerprint of the plan | leg | aim | statistics | first rank | last rank | for strays: bitmap of slots
 //! answer    bitmap of slots | total | best score | statistics | report | row ..
 //! ```
 //!
 //! A number has 8 bytes, in little-endian order. A string, a list and an option begin with their length.
 
+use data::ids::IdSet;
 use data::key::slot::Slot;
 use data::table::hash::{HashSeed, hash};
 
 use super::info::Report;
-use super::query::SLOTS_MOVE;
-use super::{Aim, Partial, Round, Slots};
+use super::{Aim, Partial, Round};
 use crate::Budget;
 use crate::error::Result;
-use crate::expression::Value;
+use crate::expression::{Matches, Value};
 use crate::filter::Statistics;
 use crate::index::Failures;
 use crate::pipeline::Row;
@@ -45,16 +45,20 @@ fn list<T>(
     items.for_each(|item| write(item, out));
 }
 
-struct Reader<'a>(&'a [u8]);
+struct Reader<'a> {
+    rest: &'a [u8],
+}
 
 impl Reader<'_> {
     fn number(&mut self) -> Option<u64> {
-        Some(u64::from_le_bytes(self.0.split_off(..8)?.try_into().ok()?))
+        Some(u64::from_le_bytes(
+            self.rest.split_off(..8)?.try_into().ok()?,
+        ))
     }
 
     fn text(&mut self) -> Option<Vec<u8>> {
         let len = self.number()? as usize;
-        self.0.split_off(..len).map(Vec::from)
+        self.rest.split_off(..len).map(Vec::from)
     }
 
     fn list<T, C: FromIterator<T>>(&mut self, read: impl Fn(&mut Self) -> Option<T>) -> Option<C> {
@@ -92,8 +96,17 @@ fn read_statistics(reader: &mut Reader<'_>) -> Option<Statistics> {
     })
 }
 
-/// Differs if two nodes would make different plans of one command.
-fn fingerprint(plan: &Plan) -> u64 {
+fn write_slots(slots: &IdSet, out: &mut Vec<u8>) {
+    list(slots.words().iter().copied(), out, number);
+}
+
+fn read_slots(reader: &mut Reader<'_>) -> Option<IdSet> {
+    let words: Vec<u64> = reader.list(Reader::number)?;
+    (words.len() <= usize::from(Slot::COUNT) / 64).then(|| IdSet::of_words(words))
+}
+
+/// Differs if two nodes would make different plans of one command. Releases that know no strays thus ask for a later attempt.
+fn fingerprint(plan: &Plan, aim: Aim) -> u64 {
     let (mut bytes, terms) = (
         vec![plan.settings.dialect, plan.settings.scorer as u8],
         plan.legs.iter().flat_map(|it| &it.filter.terms),
@@ -103,8 +116,11 @@ fn fingerprint(plan: &Plan) -> u64 {
         .creation()
         .iter()
         .flat_map(|it| it.as_args().iter())
-        .chain(terms.map(|it| &it.1[..]))
+        .chain(terms.map(|term| &term.text[..]))
         .for_each(|it| text(it, &mut bytes));
+    if aim == Aim::Strays {
+        text(b"strays", &mut bytes);
+    }
     hash(&bytes, HashSeed(REVISION))
 }
 
@@ -112,7 +128,7 @@ pub(super) fn question(round: &Round, plan: &Plan) -> Vec<u8> {
     let mut out = Vec::new();
     for item in [
         plan.request as u64,
-        fingerprint(plan),
+        fingerprint(plan, round.aim),
         round.leg as u64,
         round.aim as u64,
     ] {
@@ -121,6 +137,9 @@ pub(super) fn question(round: &Round, plan: &Plan) -> Vec<u8> {
     write_statistics(&round.statistics, &mut out);
     for rank in [&round.first, &round.last] {
         list(rank.as_deref(), &mut out, text);
+    }
+    if round.aim == Aim::Strays {
+        write_slots(&round.slots, &mut out);
     }
     out
 }
@@ -138,41 +157,48 @@ impl Request {
             Request::Profile,
             Request::Info,
             Request::TagValues,
+            Request::SpellCheck,
         ];
         Ok(all
             .into_iter()
-            .find(|it| Reader(question).number() == Some(*it as u64))
+            .find(|it| Reader { rest: question }.number() == Some(*it as u64))
             .ok_or(MALFORMED)?)
     }
 }
 
 pub(super) fn read_question(question: &[u8], plan: &Plan) -> Result<Round> {
-    let reader = &mut Reader(question);
-    if reader.number().and(reader.number()) != Some(fingerprint(plan)) {
-        return Err("TRYAGAIN The nodes differ in the definition of the index, or in their search-default-* parameters".into());
-    }
+    let reader = &mut Reader { rest: question };
+    let their_fingerprint = reader.number().and(reader.number());
     let mut read = || {
         Some(Round {
-            leg: Some(reader.number()? as usize).filter(|it| *it < plan.legs.len())?,
-            aim: *[Aim::Statistics, Aim::Bounds, Aim::Rows].get(reader.number()? as usize)?,
+            leg: Some(reader.number()? as usize).filter(|leg| *leg < plan.legs.len())?,
+            aim: *[Aim::Statistics, Aim::Bounds, Aim::Rows, Aim::Strays]
+                .get(reader.number()? as usize)?,
             statistics: read_statistics(reader)?,
             first: reader.option(Reader::text)?,
             last: reader.option(Reader::text)?,
+            slots: if reader.rest.is_empty() {
+                IdSet::default()
+            } else {
+                read_slots(reader)?
+            },
         })
     };
-    Ok(read().ok_or(MALFORMED)?)
+    let round = read();
+    if their_fingerprint
+        != Some(fingerprint(
+            plan,
+            round.as_ref().map_or(Aim::Rows, |round| round.aim),
+        ))
+    {
+        return Err("TRYAGAIN The nodes differ in the definition of the index, or in their search-default-* parameters".into());
+    }
+    Ok(round.ok_or(MALFORMED)?)
 }
 
-pub(super) fn answer(sum: &Partial, slots: Option<&Slots>, rows: &[u8]) -> Vec<u8> {
+pub(super) fn answer(sum: &Partial, slots: &IdSet, rows: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(rows.len() + 4096);
-    list(
-        slots
-            .map_or(&[][..], |it| it.served.words())
-            .iter()
-            .copied(),
-        &mut out,
-        number,
-    );
+    write_slots(slots, &mut out);
     for item in [sum.total, sum.best_score.to_bits()] {
         number(item, &mut out);
     }
@@ -210,36 +236,28 @@ fn read_partial(reader: &mut Reader<'_>) -> Option<Partial> {
         best_score: f64::from_bits(reader.number()?),
         statistics: read_statistics(reader)?,
         report: reader.option(report)?,
-        rows: Default::default(),
+        ..Partial::default()
     })
 }
 
-pub(super) fn read_answers(answers: &[&[u8]], slots: usize) -> Result<Vec<(Partial, Rows)>> {
-    let (mut covered, mut named, mut all) = ([0; Slot::COUNT as usize / 64], 0, Vec::new());
-    for answer in answers {
-        let reader = &mut Reader(answer);
-        for (word, more) in covered
-            .iter_mut()
-            .zip(reader.list::<_, Vec<_>>(Reader::number).ok_or(MALFORMED)?)
-        {
-            *word |= more;
-            named += more.count_ones();
-        }
-        all.push((
-            read_partial(reader).ok_or(MALFORMED)?,
-            Rows {
-                bytes: reader.0.into(),
-                at: 0,
-            },
-        ));
-    }
-    let is_whole =
-        named as usize >= slots && named == covered.iter().map(|it| it.count_ones()).sum::<u32>();
-    if is_whole {
-        Ok(all)
-    } else {
-        Err(SLOTS_MOVE.into())
-    }
+/// The result of a round on one node.
+pub(super) struct Answer {
+    /// The slots for which it stands.
+    pub slots: IdSet,
+    pub partial: Partial,
+    pub rows: Rows,
+}
+
+pub(super) fn read_answer(answer: &[u8]) -> Result<Answer> {
+    let reader = &mut Reader { rest: answer };
+    Ok(Answer {
+        slots: read_slots(reader).ok_or(MALFORMED)?,
+        partial: read_partial(reader).ok_or(MALFORMED)?,
+        rows: Rows {
+            bytes: reader.rest.into(),
+            at: 0,
+        },
+    })
 }
 
 pub(super) fn write_row(row: &Row, out: &mut Vec<u8>) {
@@ -263,21 +281,28 @@ fn write_value(value: &Value, out: &mut Vec<u8>) {
         Value::Text(value) => text(value, out),
         Value::List(elements) => list(elements, out, write_value),
         Value::Matches(matches) => {
-            write_value(&matches.0, out);
-            text(&matches.1, out);
+            write_value(&matches.first, out);
+            text(&matches.text, out);
         }
     }
 }
 
 fn read_value(reader: &mut Reader<'_>, depth: usize) -> Option<Value> {
     Some(
-        match reader.0.split_off_first().filter(|_| depth < MAX_DEPTH)? {
+        match reader
+            .rest
+            .split_off_first()
+            .filter(|_| depth < MAX_DEPTH)?
+        {
             0 => Value::Missing,
             1 => Value::Null,
             2 => Value::Number(f64::from_bits(reader.number()?)),
             3 => Value::Text(reader.text()?),
             4 => Value::List(reader.list(|it| read_value(it, depth + 1))?),
-            5 => Value::Matches(Box::new((read_value(reader, depth + 1)?, reader.text()?))),
+            5 => Value::Matches(Box::new(Matches {
+                first: read_value(reader, depth + 1)?,
+                text: reader.text()?,
+            })),
             _ => return None,
         },
     )
@@ -296,8 +321,10 @@ impl Rows {
 
     /// The next row, which must have `width` values.
     pub(super) fn next(&mut self, width: usize, budget: &mut Budget) -> Result<Option<Row>> {
-        let reader = &mut Reader(&self.bytes[self.at..]);
-        if reader.0.is_empty() {
+        let reader = &mut Reader {
+            rest: &self.bytes[self.at..],
+        };
+        if reader.rest.is_empty() {
             return Ok(None);
         }
         let mut read = || {
@@ -305,12 +332,13 @@ impl Rows {
                 key: reader.text()?,
                 written: reader.number()?,
                 values: reader.list(|it| read_value(it, 0))?,
+                incomplete: None,
             })
         };
         let row = read()
             .filter(|it| it.values.len() == width)
             .ok_or(MALFORMED)?;
-        self.at = self.bytes.len() - reader.0.len();
+        self.at = self.bytes.len() - reader.rest.len();
         budget.spend(row.size());
         Ok(Some(row))
     }

@@ -6,6 +6,9 @@ use crate::error::{Result, unsupported};
 
 pub(crate) const MAX_DIMENSIONS: usize = 32_768;
 pub(crate) const MAX_DEGREE: usize = 4096;
+/// Redis's default, which libraries also send. It would miss many neighbours, so it stands for a width that suits the graph.
+pub(crate) const DEFAULT_EF_RUNTIME: usize = 10;
+pub(crate) const DEFAULT_EPSILON: f64 = 0.01;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Field {
@@ -118,7 +121,7 @@ impl Shape {
             metric: Metric::Euclidean,
             degree: 16,
             ef_construction: 200,
-            ef_runtime: 10,
+            ef_runtime: DEFAULT_EF_RUNTIME,
         }
     }
 

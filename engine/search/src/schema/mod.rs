@@ -26,7 +26,7 @@ pub use word_lists::{WordList, WordLists};
 
 use crate::text::{Language, is_default_stop_word};
 
-/// Options of FT.CREATE that save memory in Redis. They are stored and shown, but change nothing.
+/// Options of FT.CREATE that save memory in Redis. Here they only have its effects on queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Hint {
     NoFreqs,

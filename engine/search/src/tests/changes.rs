@@ -10,13 +10,13 @@ fn numbers(reply: &[u8]) -> Vec<usize> {
 fn a_prefix_finds_documents_that_get_new_words_during_the_query() {
     let mut data = Data::with(40);
     let reply = data.search("word* SORTBY n LIMIT 0 99", |data, step| {
-        data.write(step * 7 % 40, &format!("word0x{}", 9999 - step))
+        data.write(step * 7 % 40, &format!("word0x{}", 9_999_999 - step))
     });
     assert_eq!(numbers(&reply), Vec::from_iter(0..40));
 }
 
 #[test]
-fn a_deep_page_is_full_although_its_rows_are_deleted_between_the_rounds() {
+fn a_deep_page_is_full_although_its_rows_are_deleted_meanwhile() {
     let mut steps = 0;
     assert_eq!(
         numbers(&Data::with(100).search("* SORTBY n LIMIT 70 3", |_, step| steps = step)),
@@ -38,7 +38,7 @@ fn a_deep_page_is_full_although_its_rows_are_deleted_between_the_rounds() {
 }
 
 #[test]
-fn a_deep_page_keeps_rows_that_are_written_between_the_rounds() {
+fn a_deep_page_keeps_rows_that_are_written_meanwhile() {
     let page = Data::with(100).search("* SORTBY n DESC LIMIT 70 3", |data, _| {
         data.write(29, "again")
     });
@@ -49,7 +49,7 @@ fn a_deep_page_keeps_rows_that_are_written_between_the_rounds() {
 fn the_nearest_are_complete_although_those_of_the_walk_have_changed() {
     let mut data = Data::with(0);
     (0..1000).step_by(2).for_each(|it| data.write(it, "old"));
-    data.stores[0].link_some(&mut Budget::new(usize::MAX));
+    data.work(usize::MAX);
     let query = "`old=>[KNN 10 @v $q]` PARAMS 2 q !!";
     let mut steps = 0;
     let nearest = numbers(&data.search(query, |_, step| steps = step));
@@ -67,9 +67,7 @@ fn the_nearest_are_complete_although_those_of_the_walk_have_changed() {
 #[test]
 fn a_query_fails_if_its_index_goes_or_its_time_ends() {
     let replace = |data: &mut Data, _| {
-        data.stores
-            .iter_mut()
-            .for_each(|it| it.replace(Store::default(), &mut data.garbage));
+        data.feeds = data.feeds.each_ref().map(Feed::flushed);
         data.define(Verb::Create, SCHEMA).unwrap();
     };
     assert!(
@@ -121,9 +119,7 @@ fn a_large_index_answers_wholly_and_returns_its_memory() {
                 &format!("`{query}` SORTBY n PARAMS 2 q #!"),
                 |data, step| {
                     steps = step;
-                    data.stores
-                        .iter_mut()
-                        .for_each(|it| it.link_some(&mut Budget::new(15_000)));
+                    data.work(15_000);
                 },
             );
             assert_eq!(numbers(&reply), [1635, 1684, 1685, 1686, 1735], "{query}");
@@ -135,16 +131,10 @@ fn a_large_index_answers_wholly_and_returns_its_memory() {
         "the graph spares most distances: {steps} of {first_steps:?}"
     );
     (0..2500).for_each(|number| data.set(number * 7 % 2500, None));
-    assert_eq!(data.stores.each_ref().map(Store::bytes), [0, 0]);
-    for store in &mut data.stores {
-        store.link_some(&mut Budget::new(1));
-        assert!(store.has_work(), "its storage is freed in steps");
-        store.link_some(&mut Budget::new(usize::MAX));
-        assert!(!store.has_work());
-    }
+    assert_eq!(data.bytes(), Data::with(0).bytes());
     let mut data = Data::with(2500);
     data.define(Verb::DropIndex, "FT.DROPINDEX i").unwrap();
-    assert!((0..).take_while(|_| data.garbage.free_some(100)).count() > 50);
+    assert!((0..).take_while(|_| data.registry.free_some(100)).count() > 50);
 }
 
 #[test]
@@ -152,18 +142,16 @@ fn a_cursor_gives_each_row_once_and_ends_when_it_is_idle() {
     let mut data = Data::with(25);
     let (index, catalog) = (
         data.plan(Request::Info, "FT.INFO i").unwrap().index,
-        data.stores[0].catalog().clone(),
+        data.catalog().clone(),
     );
     let begin = |data: &Data| {
-        Query::local(
+        data.query(
             data.plan(
                 Request::Aggregate,
                 "FT.AGGREGATE i * LOAD 1 n WITHCURSOR COUNT 4 MAXIDLE 50",
             )
             .unwrap(),
-            2,
             Protocol::Resp2,
-            Duration::ZERO,
         )
     };
     let (mut next, mut found) = (Some(begin(&data)), Vec::<usize>::new());
@@ -182,8 +170,7 @@ fn a_cursor_gives_each_row_once_and_ends_when_it_is_idle() {
             &index,
             data::resp::elements::integer(id).unwrap() as u64,
             None,
-            Protocol::Resp2,
-            Duration::ZERO,
+            start(Protocol::Resp2),
         );
     }
     found.sort_unstable();

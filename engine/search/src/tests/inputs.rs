@@ -28,13 +28,8 @@ fn check_command(request: Request, line: &str, damage: (Index, u8)) {
         return;
     }
     let plan = |data: &Data| data.plan(request, line).unwrap();
-    let [whole, stepwise] = [1 << 30, 1].map(|step| {
-        data.run(
-            Query::local(plan(&data), 2, Protocol::Resp3, Duration::ZERO),
-            step,
-            |_, _| (),
-        )
-    });
+    let [whole, stepwise] = [1 << 30, 1]
+        .map(|step| data.run(data.query(plan(&data), Protocol::Resp3), step, |_, _| ()));
     assert_eq!(
         whole.escape_ascii().to_string(),
         stepwise.escape_ascii().to_string()
@@ -42,13 +37,12 @@ fn check_command(request: Request, line: &str, damage: (Index, u8)) {
     assert_eq!(data::resp::elements::element_len(&whole), Some(whole.len()));
     for flipped in [0, damage.1] {
         let (mut query, mut remote) = (
-            Query::of_cluster(plan(&data), Protocol::Resp3, Duration::ZERO),
+            Query::of_cluster(plan(&data), data.index(), start(Protocol::Resp3)),
             Vec::new(),
         );
-        while let Next::Ask(mut question) = query.advance(Duration::ZERO, &mut Budget::new(1 << 30))
-        {
+        while let Next::Ask { mut question, .. } = data.advance(&mut query, 0, 1 << 30) {
             let reply = data.run(
-                Query::part(plan(&data), 2, &question, Duration::ZERO).unwrap(),
+                Query::part(plan(&data), data.index(), &question, start(Protocol::Resp2)).unwrap(),
                 1 << 30,
                 |_, _| (),
             );
@@ -58,7 +52,7 @@ fn check_command(request: Request, line: &str, damage: (Index, u8)) {
             };
             *damage.0.get_mut(&mut answer) ^= flipped;
             *damage.0.get_mut(&mut question) ^= flipped;
-            _ = Query::part(plan(&data), 2, &question, Duration::ZERO)
+            _ = Query::part(plan(&data), data.index(), &question, start(Protocol::Resp2))
                 .map(|it| data.run(it, 1 << 30, |_, _| ()));
             query
                 .take_answers(&[&answer], 0)
@@ -75,6 +69,7 @@ proptest! {
     #[test]
     fn queries_are_refused_or_answered_alike(query in soup(QUERY, ""), dialect in 1..3, damage: (Index, u8)) {
         check_command(Request::Search, &format!("FT.SEARCH i `{query}` WITHSCORES DIALECT {dialect} PARAMS 2 q #!"), damage);
+        check_command(Request::SpellCheck, &format!("FT.SPELLCHECK i `{query}` DISTANCE 3 DIALECT {dialect}"), damage);
     }
 
     #[test]
@@ -99,7 +94,7 @@ proptest! {
         if data.define(Verb::Create, &format!("FT.CREATE i {rules} SCHEMA a TEXT {fields}")).is_err() { return Ok(()); }
         data.define(Verb::AddAlias, "FT.ALIASADD other i").unwrap();
         data.define(Verb::AddSynonyms, "FT.SYNUPDATE i group Boy child").unwrap();
-        let definitions = |data: &Data| Vec::from_iter(data.stores[0].catalog().all().map(|it| it.definition.clone()));
+        let definitions = |data: &Data| Vec::from_iter(data.catalog().all().map(|it| it.definition.clone()));
         for (command, verb) in definitions(&data)[0].commands().iter().zip([Verb::Create, Verb::UpdateAlias, Verb::AddSynonyms, Verb::AddSynonyms]) {
             copy.define(verb, &String::from_iter(command.as_args().iter().map(|it| format!("`{}` ", it.escape_ascii())))).unwrap();
         }
@@ -175,11 +170,9 @@ fn one_row_cannot_exceed_the_memory_of_a_query() {
         "APPLY split(@list) AS x GROUPBY 1 @x REDUCE FIRST_VALUE 1 @long".into(),
     ] {
         let line = format!("FT.AGGREGATE i * LOAD 6 $.long AS long $.list AS list {steps}");
-        let query = Query::local(
+        let query = data.query(
             data.plan(Request::Aggregate, &line).unwrap(),
-            2,
             Protocol::Resp2,
-            Duration::ZERO,
         );
         assert!(String::from_utf8_lossy(&data.run(query, 1, |_, _| ())).contains("256 MiB"));
     }

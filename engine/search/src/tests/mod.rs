@@ -3,22 +3,25 @@
 
 mod adoption;
 mod changes;
+mod graphs;
 mod inputs;
+mod sharing;
 mod shortcuts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use data::key::partition::Partition;
 use data::resp::args::OwnedArgs;
 use data::resp::elements::{array_elements, bulk};
 use data::resp::reply::Protocol;
-use data::table::hash::HashSeed;
+use data::table::hash::{HashSeed, hash};
 use data::time::UnixMillis;
 use data::value::{Value, json};
 
 use crate::error::Result;
-use crate::schema::{Change, Origin, Serial, Verb};
+use crate::schema::{Catalog, Change, Origin, Serial, Verb};
 use crate::*;
 
 const SCHEMA: &str = "FT.CREATE i ON JSON SCHEMA $.t AS t TEXT INDEXEMPTY $.g AS g TAG INDEXMISSING $.n AS n NUMERIC $.p AS p GEO \
@@ -47,15 +50,7 @@ pub(crate) fn shape(options: &str) -> schema::Shape {
         &format!("FT.CREATE i SCHEMA v VECTOR {options}"),
     )
     .unwrap();
-    match data.stores[0]
-        .catalog()
-        .all()
-        .next()
-        .unwrap()
-        .definition
-        .fields[0]
-        .kind
-    {
+    match data.catalog().all().next().unwrap().definition.fields[0].kind {
         schema::Kind::Vector(shape) => shape,
         _ => unreachable!("the field is a vector"),
     }
@@ -71,25 +66,43 @@ fn keys(reply: &[u8]) -> Vec<String> {
         .collect()
 }
 
+fn start(protocol: Protocol) -> Start {
+    Start {
+        protocol,
+        now: UnixMillis(0),
+        steady: Duration::ZERO,
+    }
+}
+
 #[derive(Default)]
 struct Data {
     values: BTreeMap<Vec<u8>, Value>,
-    stores: [Store; 2],
+    registry: Registry,
+    feeds: [Feed; 2],
     stamp: u64,
-    garbage: Garbage,
+    /// The position of a transaction that is under way, which all writes get.
+    open_position: Option<u64>,
+    slots: Option<Arc<Slots>>,
+    /// Number of the documents that queries have read.
+    loaded: std::cell::Cell<usize>,
     cursors: Cursors,
 }
 
 impl Source for Data {
-    fn store(&self, number: u16) -> &Store {
-        &self.stores[usize::from(number)]
+    fn shared(&self, index: Serial) -> Option<&Arc<SharedIndex>> {
+        self.feeds[0].edition().shared(index)
     }
 
-    fn catch_up(&mut self, _: u16, _: Serial, _: &mut Budget) -> Readiness {
-        Readiness::Ready
+    fn scan(&mut self, _: Partition, _: Serial, _: &mut Budget) -> Readiness {
+        unreachable!("no index reads existing keys")
+    }
+
+    fn refresh(&mut self, _: &[u8], _: Serial, _: UnixMillis, _: &mut Budget) -> Readiness {
+        unreachable!("no field expires")
     }
 
     fn content(&self, key: &[u8]) -> Content<'_> {
+        self.loaded.set(self.loaded.get() + 1);
         self.values
             .get(key)
             .map_or(Content::Gone, |it| Content::Hot(it.as_ref()))
@@ -102,15 +115,6 @@ impl Source for Data {
     fn now(&self) -> UnixMillis {
         UnixMillis(0)
     }
-
-    fn stamp(&mut self) -> u64 {
-        self.stamp += 1;
-        self.stamp
-    }
-
-    fn slots(&self) -> Option<&Arc<Slots>> {
-        None
-    }
 }
 
 impl Data {
@@ -119,18 +123,75 @@ impl Data {
         let mut data = Data::default();
         data.define(Verb::Create, SCHEMA).unwrap();
         (0..count).for_each(|number| data.write(number, &format!("word{number} running")));
+        data.apply();
         data
     }
 
+    fn catalog(&self) -> &Arc<Catalog> {
+        self.feeds[0].edition().catalog()
+    }
+
     fn define(&mut self, verb: Verb, line: &str) -> Result {
-        let catalog = Arc::new(
-            Change::parse(verb, &words(line).as_args())?
-                .apply(self.stores[0].catalog(), Origin::Client)?,
-        );
-        self.stores
-            .iter_mut()
-            .for_each(|it| it.adopt(catalog.clone(), false, &mut self.garbage));
+        let catalog =
+            Change::parse(verb, &words(line).as_args())?.apply(self.catalog(), Origin::Client)?;
+        for (feed, partition) in self.feeds.iter_mut().zip((0..).map(Partition)) {
+            let edition = self
+                .registry
+                .next_edition(partition, 2, feed.edition(), &catalog, None);
+            feed.adopt(partition, edition, false);
+        }
+        self.registry.set_current(self.feeds[0].edition().clone());
         Ok(())
+    }
+
+    fn settled(&self) -> u64 {
+        self.open_position.map_or(u64::MAX, |position| position - 1)
+    }
+
+    fn apply(&self) {
+        let access = Access {
+            settled: &|| self.settled(),
+            patience: Patience::Brief,
+        };
+        self.registry
+            .apply_some(access, &mut Budget::new(usize::MAX));
+    }
+
+    /// Applies all updates, and links vectors with this budget.
+    fn work(&self, units: usize) {
+        self.apply();
+        self.registry.link_some(&mut Budget::new(units));
+    }
+
+    /// Memory of all indexes.
+    fn bytes(&self) -> usize {
+        self.work(usize::MAX);
+        self.registry.bytes() as usize + self.feeds.iter().map(Feed::bytes).sum::<usize>()
+    }
+
+    /// The contents of the index `i`.
+    fn index(&self) -> Arc<SharedIndex> {
+        self.shared(self.catalog().find(b"i").unwrap().serial)
+            .unwrap()
+            .clone()
+    }
+
+    fn query(&self, plan: Plan, protocol: Protocol) -> Box<Query> {
+        Query::local(plan, self.index(), start(protocol))
+    }
+
+    fn advance(&self, query: &mut Query, millis: usize, units: usize) -> Next {
+        let scene = Scene {
+            access: Access {
+                settled: &|| self.settled(),
+                patience: Patience::Brief,
+            },
+            now: UnixMillis(0),
+            steady: Duration::from_millis(millis as u64),
+            stamp: self.stamp,
+            slots: self.slots.as_ref(),
+        };
+        query.advance(&scene, &mut Budget::new(units))
     }
 
     fn write(&mut self, number: usize, text: &str) {
@@ -144,7 +205,8 @@ impl Data {
     }
 
     fn set(&mut self, number: usize, text: Option<&str>) {
-        let (key, stamp) = (number.to_string().into_bytes(), self.stamp());
+        let key = number.to_string().into_bytes();
+        self.stamp += 1;
         self.values.remove(&key);
         self.values.extend(text.map(|it| {
             (
@@ -158,18 +220,23 @@ impl Data {
             key: &key,
             value: self.values.get(&key).map(Value::as_ref),
             expiry: None,
-            stamp,
+            key_hash: hash(&key, HashSeed(1)),
+            stamp: self.stamp,
+            position: self.open_position.unwrap_or(self.stamp),
             now: UnixMillis(0),
         };
-        self.stores[number % 2].set(&write, None);
+        self.feeds[number % 2].set(&write, None);
     }
 
     fn plan(&self, request: Request, line: &str) -> Result<Plan> {
         Plan::parse(
             request,
             &words(line).as_args(),
-            self.stores[0].catalog(),
-            Settings::default(),
+            self.catalog(),
+            Settings {
+                timeout_ms: 1_000_000,
+                ..Settings::default()
+            },
         )
     }
 
@@ -180,21 +247,21 @@ impl Data {
         step: usize,
         mut between: impl FnMut(&mut Data, usize),
     ) -> Vec<u8> {
-        let (mut reply, mut steps) = (Vec::new(), 0);
-        loop {
-            match query.advance(Duration::from_millis(steps as u64), &mut Budget::new(step)) {
-                Next::Finish => break query.finish(&self.cursors, Duration::ZERO, &mut reply),
-                Next::Steps => {
-                    for mut task in query.take_tasks() {
-                        task.step(self, &mut Budget::new(step));
-                        query.put_task(task);
-                        steps += 1;
-                        between(self, steps);
-                    }
-                }
-                next => assert_eq!(next, Next::Again),
+        for steps in 1.. {
+            let next = self.advance(&mut query, steps, step);
+            if let Next::Finish = next {
+                break;
+            }
+            between(self, steps);
+            // As another core would.
+            self.apply();
+            if let Next::Task(mut task) = next {
+                task.step(self, &mut Budget::new(step));
+                query.put_task(*task);
             }
         }
+        let mut reply = Vec::new();
+        query.finish(&self.cursors, Duration::ZERO, &mut reply);
         reply
     }
 
@@ -203,10 +270,6 @@ impl Data {
         let plan = self
             .plan(Request::Search, &format!("FT.SEARCH i {line} DIALECT 2"))
             .unwrap();
-        self.run(
-            Query::local(plan, 2, Protocol::Resp2, Duration::ZERO),
-            1,
-            between,
-        )
+        self.run(self.query(plan, Protocol::Resp2), 1, between)
     }
 }

@@ -4,7 +4,7 @@ use data::random::Random;
 
 use super::*;
 
-/// Each store has more documents than a window of postings.
+/// There are more documents than a window of postings.
 fn random_documents() -> Data {
     let (mut data, mut random) = (Data::with(0), Random::new(1));
     let mut pick = |all: &[&'static str]| all[random.below(all.len() as u64) as usize];
@@ -34,7 +34,7 @@ fn ask(data: &mut Data, request: Request, line: &str, step: usize) -> String {
     let plan = data
         .plan(request, &format!("FT i {line} DIALECT 2"))
         .unwrap();
-    let query = Query::local(plan, 2, Protocol::Resp2, Duration::ZERO);
+    let query = data.query(plan, Protocol::Resp2);
     let reply = String::from_utf8(data.run(query, step, |_, _| ())).unwrap();
     assert!(
         reply.starts_with('*') && reply.len() > 40,
@@ -92,23 +92,63 @@ fn groups() {
 }
 
 #[test]
-fn a_narrow_walk_grows_in_the_store_that_has_all_near_vectors() {
-    let mut data = Data::with(0);
-    for number in 0..1600 {
-        let (x, y) = (number % 50 + (1 - number % 2) * 70, number / 50);
-        data.set(number, Some(&format!(r#"{{"v":[{x},{y}]}}"#)));
-    }
-    data.stores
-        .iter_mut()
-        .for_each(|it| it.link_some(&mut Budget::new(usize::MAX)));
-    let found = keys(&data.search("`*=>[KNN 20 @v $q]` LIMIT 0 20 PARAMS 2 q #!", |_, _| ()));
-    assert_eq!(
-        found
-            .iter()
-            .filter(|it| it.ends_with(['1', '3', '5', '7', '9']))
-            .count(),
-        20
+fn patterns_find_what_a_comparison_with_all_words_finds() {
+    let mut random = Random::new(1);
+    let mut letters = |count| {
+        String::from_iter((0..count).map(|_| ['a', 'b', 'c', 'é'][random.below(4) as usize]))
+    };
+    let texts = Vec::from_iter(
+        (0..3000).map(|number| ["", "longcommonstart"][number % 2].to_owned() + &letters(7)),
     );
+    for option in ["", "WITHSUFFIXTRIE"] {
+        let mut data = Data::default();
+        data.define(
+            Verb::Create,
+            &format!("FT.CREATE i ON JSON SCHEMA $ AS t TEXT {option} $ AS g TAG {option}"),
+        )
+        .unwrap();
+        for (number, text) in texts.iter().enumerate() {
+            data.set(number, Some(&format!("\"{}\"", letters(5))));
+            data.set(number, Some(&format!("\"{text}\"")));
+        }
+        for part in [
+            "longcommonstart".into(),
+            "longcommonstartab".into(),
+            letters(2),
+            letters(3),
+            letters(6),
+        ] {
+            let count =
+                |test: &dyn Fn(&str) -> bool| texts.iter().filter(|text| test(text)).count();
+            for (pattern, expected) in [
+                (format!("{part}*"), count(&|text| text.starts_with(&part))),
+                (format!("*{part}"), count(&|text| text.ends_with(&part))),
+                (format!("*{part}*"), count(&|text| text.contains(&part))),
+                (format!("w'*{part}*'"), count(&|text| text.contains(&part))),
+            ] {
+                for query in [format!("@g:{{{pattern}}}"), pattern] {
+                    let plan = data
+                        .plan(Request::Search, &format!("FT i {query} LIMIT 0 0"))
+                        .unwrap();
+                    let reply = data.run(data.query(plan, Protocol::Resp2), 20_000, |_, _| ());
+                    assert_eq!(
+                        String::from_utf8_lossy(&reply),
+                        format!("*1\r\n:{expected}\r\n"),
+                        "{query} {option}"
+                    );
+                }
+            }
+        }
+        let mut narrow = vec!["%abcabca%", "longcommonstartabca*"];
+        if !option.is_empty() {
+            narrow.push("*abcabc*");
+        }
+        for query in narrow {
+            data.search(&format!("{query} LIMIT 0 0"), |_, step| {
+                assert!(step < 300, "{query} reads a tenth of the words")
+            });
+        }
+    }
 }
 
 #[test]
@@ -124,9 +164,7 @@ fn a_range_around_another_vector_filters_the_walk() {
             )),
         );
     }
-    data.stores
-        .iter_mut()
-        .for_each(|it| it.link_some(&mut Budget::new(usize::MAX)));
+    data.work(usize::MAX);
     let query = "`(@v:[VECTOR_RANGE 900 $far])=>[KNN 5 @v $q]` PARAMS 4 q !! far R@";
     assert_eq!(keys(&data.search(query, |_, _| ())).len(), 5);
 }
@@ -146,7 +184,7 @@ fn copies_of_vectors_do_not_trap_a_walk() {
             Some(&format!("{:?}", vectors[number % vectors.len()])),
         );
     }
-    data.stores[0].link_some(&mut Budget::new(usize::MAX));
+    data.work(usize::MAX);
     for vector in vectors {
         let query = format!(
             "`@v:[VECTOR_RANGE 0.5 $q]` LIMIT 0 99 PARAMS 2 q {}",
@@ -163,6 +201,11 @@ fn steps_give_these_last_values() {
     for (line, end) in [
         ("* SORTBY 2 @n DESC GROUPBY 0 REDUCE FIRST_VALUE 1 @n", "8"),
         ("array LOAD 1 @n", "[5]"),
+        ("array GROUPBY 0 REDUCE AVG 1 @g", "nan"),
+        ("array GROUPBY 0 REDUCE SUM 1 @g", "nan"),
+        ("array GROUPBY 0 REDUCE MIN 1 @g", "inf"),
+        ("array GROUPBY 0 REDUCE MAX 1 @g", "-inf"),
+        ("array GROUPBY 0 REDUCE STDDEV 1 @g", "0"),
         ("array APPLY 0/0>5", "0"),
         ("array APPLY contains('abababxababab','abab')", "4"),
         ("array APPLY timefmt(0,'%x')", "01/01/70"),
@@ -172,11 +215,7 @@ fn steps_give_these_last_values() {
         let plan = data
             .plan(Request::Aggregate, &format!("FT.AGGREGATE i {line}"))
             .unwrap();
-        let reply = data.run(
-            Query::local(plan, 2, Protocol::Resp2, Duration::ZERO),
-            1,
-            |_, _| (),
-        );
+        let reply = data.run(data.query(plan, Protocol::Resp2), 1, |_, _| ());
         assert!(
             reply.ends_with(format!("\n{end}\r\n").as_bytes()),
             "{line}: {}",
@@ -202,7 +241,7 @@ fn filters_and_weights_keep_the_penalty_for_distant_words() {
 fn repeated_numbers_count_as_memory() {
     let mut data = Data::with(0);
     data.set(0, Some(&format!(r#"{{"n":{:?}}}"#, [1; 1000])));
-    assert!(data.stores[0].bytes() > 8000);
+    assert!(data.bytes() > Data::with(0).bytes() + 8000);
     data.set(0, None);
-    assert_eq!(data.stores[0].bytes(), 0);
+    assert_eq!(data.bytes(), Data::with(0).bytes());
 }

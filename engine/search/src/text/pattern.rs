@@ -25,6 +25,18 @@ impl Pattern {
         }
     }
 
+    /// The longest text that all matches contain.
+    pub(crate) fn longest_text(&self) -> &[u8] {
+        match self {
+            Pattern::Prefix(text) | Pattern::Suffix(text) | Pattern::Infix(text) => text,
+            Pattern::Wildcard(text) => {
+                let parts = text.split(|byte| b"*?\\".contains(byte));
+                parts.max_by_key(|part| part.len()).unwrap_or_default()
+            }
+            Pattern::Fuzzy(_) => b"",
+        }
+    }
+
     /// The usual work of [`Pattern::matches`].
     pub(crate) fn cost(&self, word: &[u8]) -> usize {
         match self {

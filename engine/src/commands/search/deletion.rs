@@ -133,6 +133,8 @@ pub(super) fn drop_with_documents(context: &mut ShardContext<'_>, index: &Index)
 }
 
 pub(super) fn delete_all(context: &mut ShardContext<'_>, serial: Serial) -> Done {
+    // Documents may have come behind the cursor of earlier batches.
+    context.shard().indexes.deletions.remove(&serial);
     while !delete_some(context, serial, 1024, Disk::Blocks)? {}
     Ok(())
 }
@@ -158,17 +160,23 @@ fn delete_some(
     );
     let count = match is_complete {
         true => count,
-        // More than a step adds, so the index does not grow any further.
+        // Delete more documents than one step of indexing adds, so that the index stops growing.
         false if shard.is_over_limit() => count.max(256),
         false => return Ok(false),
     };
-    let keys = shard
-        .indexes
-        .stores()
-        .iter()
-        .flat_map(|it| it.keys(serial, now))
-        .filter(|key| !shard.hidden.hides(key));
-    let keys = Vec::from_iter(keys.take(count).map(Vec::from));
+    let catalog = shard.catalog();
+    let Some(keys) = catalog
+        .get(serial)
+        .and_then(|index| shard.documents_to_delete(index, count, now))
+    else {
+        context.log().nothing();
+        return Ok(is_complete);
+    };
+    let is_last = shard.indexes.deletions.get(&serial) == Some(&u32::MAX);
+    if !is_complete {
+        // The scan gives the freed ids to further documents.
+        shard.indexes.deletions.remove(&serial);
+    }
     let deleted = keys
         .iter()
         .map(Vec::as_slice)
@@ -178,5 +186,5 @@ fn delete_some(
     deleted
         .iter()
         .for_each(|key| context.log().instead(&[b"UNLINK", key]));
-    Ok(is_complete && (keys.len() < count || deleted.is_empty()))
+    Ok(is_complete && is_last)
 }

@@ -45,6 +45,7 @@ pub(super) const FAMILY: &[&Command] = &[
     &read::PROFILE,
     &read::INFO,
     &read::TAGVALS,
+    &read::SPELLCHECK,
     &read::CURSOR,
     &read::PART,
     &read::LIST,

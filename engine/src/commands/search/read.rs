@@ -1,6 +1,8 @@
 //! The commands that read an index or its definition.
 
-use search::{Plan, Query, Request};
+use std::sync::Arc;
+
+use search::{Edition, Plan, Query, Request, SharedIndex, Start};
 
 use super::{Done, INDEX, OPTIONS, Use, check_access, denied_prefix, docs, row, text};
 use crate::command::error::{CommandError, printed};
@@ -97,6 +99,17 @@ pub(super) const TAGVALS: Command = reading(
         "O(N) for N tags, in steps",
         "Lists the tags of a field",
         &[INDEX, text("field")],
+    ),
+);
+
+pub(super) const SPELLCHECK: Command = reading(
+    "ft.spellcheck",
+    Arity::AtLeast(3),
+    Run::Query(|context, args| begin(Request::SpellCheck, context, args)),
+    docs(
+        "O(N) for N similar words, in steps",
+        "Suggests words for those of a query that no document has",
+        QUERY,
     ),
 );
 
@@ -205,7 +218,16 @@ pub(super) const DICTDUMP: Command = reading(
 );
 
 fn plan(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Plan> {
-    let catalog = context.shard().catalog();
+    plan_in(&context.shard().edition(), request, context, args)
+}
+
+fn plan_in(
+    edition: &Edition,
+    request: Request,
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+) -> Done<Plan> {
+    let catalog = edition.catalog();
     if let Some(index) = catalog.find(args.at(1)) {
         check_access(context, args, &index.definition, Use::Query)?;
         // Monitoring must not keep a temporary index alive.
@@ -216,33 +238,34 @@ fn plan(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> Do
     Ok(Plan::parse(
         request,
         args,
-        &catalog,
+        catalog,
         context.limits().search,
     )?)
 }
 
-fn partitions(context: &ShardContext<'_>) -> u16 {
-    context.owned_slots().placement().partitioning().count()
+fn start(context: &mut ShardContext<'_>) -> Start {
+    Start {
+        protocol: context.caller().protocol,
+        now: context.now(),
+        steady: (context.shard().indexes.host.clock)(),
+    }
+}
+
+fn contents(edition: &Edition, plan: &Plan) -> Arc<SharedIndex> {
+    edition
+        .shared(plan.index.serial)
+        .expect("the plan is for this edition")
+        .clone()
 }
 
 fn begin(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Box<Query>> {
-    let (plan, stores, protocol) = (
-        plan(request, context, args)?,
-        partitions(context),
-        context.caller().protocol,
-    );
-    let indexes = &context.shard().indexes;
-    let now = (indexes.host.clock)();
-    if indexes
-        .slots
-        .as_ref()
-        .is_some_and(|it| it.served.len() < it.in_cluster || it.is_open)
-    {
-        return Ok(Query::of_cluster(plan, protocol, now));
-    }
-    let mut query = Query::local(plan, stores, protocol, now);
-    query.slots.clone_from(&indexes.slots);
-    Ok(query)
+    let edition = context.shard().edition();
+    let plan = plan_in(&edition, request, context, args)?;
+    let shared = contents(&edition, &plan);
+    Ok(match &context.shard().indexes.slots {
+        Some(slots) if !slots.are_all_stable() => Query::of_cluster(plan, shared, start(context)),
+        _ => Query::local(plan, shared, start(context)),
+    })
 }
 
 fn part(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Box<Query>> {
@@ -253,12 +276,10 @@ fn part(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Box<Query>> {
             printed(args.at(3))
         )));
     }
-    Ok(Query::part(
-        plan(request, context, &args.skip(2))?,
-        partitions(context),
-        args.at(1),
-        (context.shard().indexes.host.clock)(),
-    )?)
+    let edition = context.shard().edition();
+    let plan = plan_in(&edition, request, context, &args.skip(2))?;
+    let shared = contents(&edition, &plan);
+    Ok(Query::part(plan, shared, args.at(1), start(context))?)
 }
 
 /// Takes a cursor out of the table.
@@ -269,7 +290,8 @@ fn cursor(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Option<Box<Qu
         6 if args.is(4, "count") => integer(args.at(5))?,
         _ => return Err(CommandError::SYNTAX),
     };
-    let (catalog, protocol) = (context.shard().catalog(), context.caller().protocol);
+    let catalog = context.shard().catalog();
+    let start = start(context);
     let Some(index) = catalog.find(args.at(2)) else {
         return Ok(None);
     };
@@ -280,8 +302,7 @@ fn cursor(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Option<Box<Qu
         index,
         id as u64,
         (count > 0).then_some(count as usize),
-        protocol,
-        (host.clock)(),
+        start,
     ))
 }
 

@@ -1,6 +1,9 @@
-//! VSIM.
+//! VSIM. A long search takes several [steps](crate::order::queries), between which other commands run.
 
-use search::AttributeFilter;
+use crate::command::traits::Traits;
+use crate::keyspace::key::HashSeed;
+use data::nearest::Near;
+use search::{AttributeFilter, Budget};
 
 use super::*;
 use crate::command::head::{Needs, Route};
@@ -8,10 +11,18 @@ use crate::commands::arguments::COUNT;
 use crate::resp::args::Args;
 use crate::resp::reply::Protocol;
 use crate::shard::context::ShardContext;
-use crate::value::vector_set::VectorSet;
+use crate::value::collection::*;
+use crate::value::vector_set::{Search, Vector, VectorSet};
+
+/// A search with a larger EF or COUNT may pause.
+const BRIEF_WIDTH: usize = 200;
+/// Number of elements between two looks at the budget.
+const BATCH: usize = 16;
+/// Number of times that a search begins again because its results have changed. Then it runs without a pause.
+const MAX_RESTARTS: usize = 2;
 
 pub(super) const VSIM: Command = row(
-    Head::read("vsim", Needs::Value, Route::ByKey),
+    Head::read("vsim", Needs::Value, Route::ByKey).with(Traits::MAY_PAUSE),
     Arity::AtLeast(4),
     Flags::READONLY,
     similar,
@@ -71,6 +82,7 @@ impl Options {
                 b"WITHSCORES" => this.has_scores = true,
                 b"WITHATTRIBS" => this.has_attributes = true,
                 b"TRUTH" => this.is_exact = true,
+                // See `may_take_long`.
                 b"NOTHREAD" => {}
                 b"COUNT" => this.count = size(value()?, 1.., "COUNT")?,
                 b"EF" => this.width = size(value()?, 1..=MAX_WIDTH, "EF")?,
@@ -102,38 +114,174 @@ impl Options {
     }
 }
 
+/// True if a VSIM should run in steps. An element with the name of an option only makes it take the other way.
+pub(crate) fn may_take_long(args: &Args<'_>) -> bool {
+    let is_wide = |at| {
+        (args.is(at, "ef") || args.is(at, "count"))
+            && args
+                .get(at + 1)
+                .is_some_and(|width| size(width, 0..=BRIEF_WIDTH, "").is_err())
+    };
+    let mut options = 4..args.len();
+    options
+        .clone()
+        .any(|at| args.is(at, "filter") || args.is(at, "truth") || is_wide(at))
+        && !options.any(|at| args.is(at, "nothread"))
+}
+
+/// A VSIM that runs in steps.
+#[derive(Default)]
+pub struct Pausing {
+    /// None before the first step.
+    running: Option<Running>,
+    restarts: usize,
+    /// Empty until the last step.
+    pub(crate) reply: Vec<u8>,
+}
+
+impl std::fmt::Debug for Pausing {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Pausing")
+    }
+}
+
+struct Running {
+    target: Vector,
+    options: Options,
+    search: Search,
+}
+
+impl Running {
+    fn begin(set: &VectorSet, args: &Args<'_>) -> Done<Running> {
+        let is_named = args.is(2, "ele");
+        let words = &mut args.skip(if is_named { 4 } else { 2 }).iter();
+        let target = match is_named {
+            true => set
+                .find(args.at(3))
+                .ok_or(CommandError::new("ERR element not found in set"))?
+                .element
+                .vector
+                .clone(),
+            false => vector(set.form(), numbers(words)?)?,
+        };
+        let options = Options::parse(words)?;
+        // The elements beyond COUNT replace those that go during a pause.
+        let width = options.width.max(options.count);
+        let search = match options.is_exact {
+            true => Search::exact(width),
+            false => Search::in_graph(set, width, options.effort(set)),
+        };
+        Ok(Running {
+            target,
+            options,
+            search,
+        })
+    }
+
+    /// Returns the nearest elements, unless the budget ends first.
+    fn step(&mut self, set: &VectorSet, seed: HashSeed, budget: &mut Budget) -> Option<Vec<Near>> {
+        let batch = if budget.left() == usize::MAX {
+            usize::MAX
+        } else {
+            BATCH
+        };
+        while !budget.is_spent() {
+            budget.spend(BATCH * (60 + set.form().size() / 8));
+            let mut accepts = |attributes: &[u8]| {
+                self.options.filter.as_ref().is_none_or(|filter| {
+                    budget.spend(300 + 8 * attributes.len());
+                    filter.accepts(attributes, seed)
+                })
+            };
+            if let found @ Some(_) = self.search.step(set, &self.target, batch, &mut accepts) {
+                return found;
+            }
+        }
+        None
+    }
+
+    /// The first COUNT elements that are still as they were found. None if too few are.
+    fn confirm(&self, found: Vec<Near>, set: &VectorSet, seed: HashSeed) -> Option<Vec<Near>> {
+        let is_same = |near: &Near| {
+            set.node(near.id()).is_some_and(|node| {
+                *near
+                    == Near::new(
+                        set.form().distance(&self.target, &node.element.vector),
+                        node.id,
+                    )
+                    && self
+                        .options
+                        .filter
+                        .as_ref()
+                        .is_none_or(|filter| filter.accepts(&node.element.attributes, seed))
+            })
+        };
+        let count = found.len().min(self.options.count);
+        Some(Vec::from_iter(
+            found.into_iter().filter(is_same).take(count),
+        ))
+        .filter(|same| same.len() == count)
+    }
+}
+
+/// Writes no reply if it has paused.
 fn similar(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let (seed, is_named) = (context.seed(), args.is(2, "ele"));
-    let Some(set) = context.read_as::<VectorSet>(args.at(1))? else {
+    let seed = context.seed();
+    let mut pausing = context.shard().pausing.take();
+    let mut budget = match &pausing {
+        Some(pausing) if pausing.restarts < MAX_RESTARTS => {
+            Budget::new(context.limits().search.step)
+        }
+        _ => Budget::new(usize::MAX),
+    };
+    let paused = pausing.as_mut().and_then(|pausing| pausing.running.take());
+    let found_set = match paused {
+        None => context.read_as::<VectorSet>(args.at(1))?,
+        // Only the first step counts as a hit.
+        Some(_) => context
+            .peek(args.at(1))
+            .map(|entry| VectorSet::of(entry.value()).ok_or(CommandError::WRONG_TYPE))
+            .transpose()?,
+    };
+    let Some(set) = found_set else {
         reply.array(0);
         return Ok(());
     };
-    let words = &mut args.skip(if is_named { 4 } else { 2 }).iter();
-    let target = match is_named {
-        true => set
-            .find(args.at(3))
-            .ok_or(CommandError::new("ERR element not found in set"))?
-            .element
-            .vector
-            .clone(),
-        false => vector(set.form(), numbers(words)?)?,
-    };
-    let options = Options::parse(words)?;
-    let accepts = |attributes: &[u8]| {
-        options
-            .filter
-            .as_ref()
-            .is_none_or(|it| it.accepts(attributes, seed))
-    };
-    let mut found = match options.is_exact {
-        true => set.most_similar(&target, options.count, accepts),
-        false => set.similar(
-            &target,
-            options.width.max(options.count),
-            options.effort(set),
-            accepts,
-        ),
-    };
+    // The key may have another set now.
+    let paused = paused.filter(|running| running.target.bytes.len() == set.form().size());
+    let has_paused = paused.is_some();
+    let mut running = paused.map_or_else(|| Running::begin(set, args), Ok)?;
+    let found = running.step(set, seed, &mut budget);
+    let has_ended = found.is_some();
+    match found.and_then(|found| {
+        if has_paused {
+            running.confirm(found, set, seed)
+        } else {
+            Some(found)
+        }
+    }) {
+        Some(found) => {
+            write_found(found, set, &running.options, reply);
+            context.shard().heavy_work += WALK_WORK * running.options.width;
+        }
+        None => {
+            let mut pausing = pausing.expect("otherwise the budget has no end");
+            match has_ended {
+                true => pausing.restarts += 1,
+                false => pausing.running = Some(running),
+            }
+            context.shard().pausing = Some(pausing);
+        }
+    }
+    Ok(())
+}
+
+fn write_found(
+    mut found: Vec<Near>,
+    set: &VectorSet,
+    options: &Options,
+    reply: &mut ReplyWriter<'_>,
+) {
     found.truncate(options.count);
     found.retain(|it| {
         options
@@ -159,6 +307,4 @@ fn similar(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWri
             write_attributes(&node.element.attributes, reply);
         }
     }
-    context.shard().heavy_work += WALK_WORK * options.width;
-    Ok(())
 }

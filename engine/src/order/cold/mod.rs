@@ -248,7 +248,7 @@ fn keys_of(op: &Op, args: &Args<'_>) -> Positions {
 fn fail(block: &mut Block, index: usize, why: Unavailable) {
     let start = block.replies.len();
     match block.ops[index].kind {
-        OpKind::Gather { .. } | OpKind::LookUp(_) => {
+        OpKind::Gather { .. } | OpKind::LookUp(_) | OpKind::Step(_) => {
             block.set_payload(index, Payload::Unavailable(why))
         }
         _ => drop(super::core::answer_error(&why.error(), &mut block.replies)),
@@ -264,6 +264,9 @@ impl Participant {
             OpKind::Run(command)
             | OpKind::RunHeld(command)
             | OpKind::TryBlocking { command, .. } => {
+                needs_of(shard, table().row(command), op.db, args, None, now)
+            }
+            OpKind::Step(command) if !super::queries::is_query(command) => {
                 needs_of(shard, table().row(command), op.db, args, None, now)
             }
             OpKind::Gather { command, key, .. } => needs_of(

@@ -34,6 +34,8 @@ pub struct Ledger {
     /// Bytes of `maxmemory` that are set aside for the server itself.
     reserve: u64,
     sums: Figures<AtomicU64>,
+    /// The search indexes, which belong to no shard, and count their memory themselves.
+    pub indexes: std::sync::Arc<search::Registry>,
     /// Bytes of garbage in all shards, beyond their budgets.
     pub(super) garbage: AtomicU64,
     /// Number of shards that have left expired keys for their next tick.
@@ -61,6 +63,7 @@ impl Ledger {
         Ledger {
             reserve,
             sums: Figures::default(),
+            indexes: Default::default(),
             withheld: AtomicU64::new(0),
             holds_writers: AtomicBool::new(false),
             garbage: AtomicU64::new(0),
@@ -80,10 +83,10 @@ impl Ledger {
         self.reserve
     }
 
-    /// Memory of all keys, values and their tables in bytes, as the shards have published it.
+    /// Memory of all keys, values and their tables in bytes, as the shards have published it, and of the search indexes.
     #[inline]
     pub fn data_bytes(&self) -> u64 {
-        self.sums.bytes.load(Relaxed)
+        self.sums.bytes.load(Relaxed) + self.indexes.bytes()
     }
 
     /// Bytes that count towards `maxmemory`: the data and the reserve.

@@ -6,7 +6,7 @@
 //! So a shard with only good keys loses none, whichever shard grows.
 //!
 //! Invariants:
-//! - Only the memory of databases counts, a fixed reserve, and what is [withheld](Ledger::withhold). No buffer can cause an eviction.
+//! - Only the memory of databases and search indexes counts, a fixed reserve, and what is [withheld](Ledger::withhold). No buffer can cause an eviction.
 //! - A shard that is late is not passed over, as others would lose better keys. Writers wait instead ([`Room::Awaited`]).
 //!   The exception is a shard in a long script, unless it has most of the keys.
 //! - No key is evicted, and no write refused, while a shard is behind with expiry. Writers wait instead.
@@ -178,6 +178,7 @@ fn sample_size(candidates: u64) -> u64 {
 impl Shard {
     /// Makes this shard, which is still empty, the shard `me` of a server with this ledger.
     pub fn join_ledger(&mut self, ledger: Arc<Ledger>, me: ShardId) {
+        self.indexes.registry = ledger.indexes.clone();
         self.eviction = Eviction::new(ledger, me);
     }
 

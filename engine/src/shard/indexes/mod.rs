@@ -1,11 +1,11 @@
-//! A shard's search indexes, and the feed of changed keys that keeps them current. Each partition has
-//! its own [`Store`] with a copy of the definitions, so it moves between cores like its keys.
+//! A shard's side of the search indexes, which all shards share: it reports its changed keys to them. Each partition has
+//! its own [`Feed`], which moves between cores like its keys.
 //!
 //! | Change of database 0 | Reported by |
 //! |---|---|
 //! | a command, expiry, eviction | `Shard::commit` |
-//! | a script is undone, a key is loaded, a value that was moved out returns | `Shard::index_again` |
-//! | FLUSHDB, SWAPDB, a full sync | `Indexes::replace` |
+//! | a script is undone, a key is loaded, a value that was moved out returns | `Shard::index_key` |
+//! | FLUSHDB, SWAPDB, a full sync | `Indexes::flush`, `Indexes::take_stage` |
 
 mod source;
 
@@ -13,18 +13,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use search::schema::{Catalog, Serial};
-use search::{Cursors, Fetch, Garbage, Slots, Store, Write};
+use search::{Cursors, Edition, Feed, Fetch, Registry, Slots, Write};
 
 use super::caller::{Caller, UserTicket};
 use super::{DbIndex, Shard};
+use crate::effect::log_form::EntryPosition;
 use crate::key::partition::Partition;
+use crate::key::placement::ShardId;
 use crate::keyspace::cold::Extent;
 use crate::keyspace::key::Key;
+use crate::ordered::OrderedMap;
 use crate::resp::args::Args;
 use crate::time::Stamp;
 use crate::value::Value;
 pub(crate) use source::Disk;
-pub use source::Figures;
 
 /// Only this database has indexes, as in Redis.
 pub(crate) const INDEXED: DbIndex = DbIndex(0);
@@ -44,6 +46,8 @@ pub struct Host {
     pub epoch: u64,
     /// True if a user's command may read all keys with a prefix, or with true, also change them.
     pub permits: Box<Permits>,
+    /// The latest horizon that the first so many shards have passed, without the one that asks.
+    pub passed_by_others: Box<dyn Fn(u16, ShardId) -> Stamp + Send + Sync>,
 }
 
 impl Default for Host {
@@ -53,60 +57,98 @@ impl Default for Host {
             clock: Duration::default,
             epoch: 0,
             permits: Box::new(|_, _, _, _| false),
+            passed_by_others: Box::new(|_, _| Stamp(u64::MAX)),
         }
     }
 }
 
-/// The stores of one data set, by partition.
-#[derive(Default)]
-struct Stores {
-    /// Empty until there is a first index. Those of other shards' partitions stay empty.
-    all: Vec<Store>,
-    /// True if a store has an index.
-    is_active: bool,
-    /// Cold values that an index has to read. A write of the key removes its entry. Comparing
-    /// extents is not enough, as the new value may reuse the extent of the old value.
-    awaited: Vec<(Serial, Vec<u8>, Extent, Fetch)>,
+/// A cold value that an index has to read. A write of the key removes it. Comparing
+/// extents is not enough, as the new value may reuse the extent of the old value.
+struct Awaited {
+    serial: Serial,
+    key: Vec<u8>,
+    extent: Extent,
+    fetch: Fetch,
 }
 
-/// The indexes of a shard.
+/// The feeds of one data set.
+#[derive(Default)]
+struct Feeds {
+    /// Those of this shard's partitions. Empty until there is a first definition.
+    by_partition: OrderedMap<Partition, Feed>,
+    /// True if a feed has an index.
+    is_active: bool,
+    awaited: Vec<Awaited>,
+}
+
+/// The reason why a key is reported.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Cause {
+    Write,
+    /// It was loaded from a snapshot.
+    Load,
+    /// It has its former value again. Queries must not see the state in between.
+    Undo,
+}
+
+/// The indexes as a shard sees them.
 #[derive(Default)]
 pub struct Indexes {
     /// The server's part.
     pub host: Host,
+    /// The same on all shards.
+    pub registry: Arc<Registry>,
     /// In a cluster, the slots of this node.
     pub slots: Option<Arc<Slots>>,
-    served: Stores,
+    served: Feeds,
     /// Those of data that is being loaded, see [`Shard::on_stage`].
-    staged: Stores,
+    staged: Feeds,
+    /// True while the two have changed places.
+    is_on_stage: bool,
     /// Memory of both.
     bytes: usize,
-    /// False only if no store has background work.
+    /// False only if this shard has no scan, and the registry had no work when it last looked.
     has_work: bool,
-    garbage: Garbage,
-    /// Callers that may not use an index, each with the pattern of the keys that it lacks. The server takes them for ACL LOG.
-    pub denials: Vec<(Caller, Vec<u8>)>,
+    /// Callers that may not use an index. The server takes them for ACL LOG.
+    pub denials: Vec<Denial>,
+    /// For each index whose documents are being deleted, the cursor of the next batch.
+    pub(crate) deletions: OrderedMap<Serial, u32>,
     /// The position of the running command in the order among cores.
     pub(crate) position: Stamp,
+    /// The logical time of the tick.
+    pub(crate) tick: Stamp,
+    /// The horizon of the last write that an index has got.
+    pub(crate) last_write: Stamp,
     last_stamp: u64,
 }
 
-impl Stores {
-    fn at(&mut self, partition: Partition) -> &mut Store {
-        self.all
-            .resize_with(self.all.len().max(partition.index() + 1), Store::default);
-        &mut self.all[partition.index()]
-    }
+/// The refusal of a caller.
+pub struct Denial {
+    /// Who was refused.
+    pub caller: Caller,
+    /// The pattern of the keys that it lacks.
+    pub pattern: Vec<u8>,
 }
 
 impl Indexes {
-    /// Memory in bytes.
+    /// Memory of this shard's feeds in bytes.
     #[inline]
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// True if [`Shard::index_some`] may have something to do.
+    /// True if this shard has partitions, and there is an index.
+    #[inline]
+    pub fn is_active(&self) -> bool {
+        self.served.is_active
+    }
+
+    /// Lets this shard join the background work that other shards have caused.
+    pub fn look_for_work(&mut self) {
+        self.has_work |= self.registry.has_work();
+    }
+
+    /// True if [`crate::order::core::Core::index_some`] may have something to do.
     #[inline]
     pub fn has_work(&self) -> bool {
         self.has_work
@@ -119,77 +161,83 @@ impl Indexes {
             .is_some_and(|it| it.served.len() < it.in_cluster)
     }
 
-    /// The stores of the served data.
-    pub fn stores(&self) -> &[Store] {
-        &self.served.all
-    }
-
     pub(crate) fn note_denial(&mut self, caller: Caller, prefix: &[u8]) {
         if self.denials.len() < MAX_DENIALS {
-            self.denials.push((caller, [prefix, b"*"].concat()));
+            self.denials.push(Denial {
+                caller,
+                pattern: [prefix, b"*"].concat(),
+            });
         }
         self.has_work = true;
     }
 
-    fn stamp(&mut self) -> u64 {
-        self.last_stamp = self
-            .position
+    /// The stamp that a write would get now.
+    pub(crate) fn next_stamp(&self) -> u64 {
+        self.position
             .0
             .wrapping_add(self.host.epoch)
-            .max(self.last_stamp + 1);
-        self.last_stamp
+            .max(self.last_stamp + 1)
     }
 
-    fn change<T>(&mut self, partition: Partition, change: impl FnOnce(&mut Store) -> T) -> T {
-        let store = self.served.at(partition);
-        self.bytes -= store.bytes();
-        let result = change(store);
-        self.bytes += store.bytes();
-        self.has_work |= store.has_work();
+    fn change<T>(&mut self, partition: Partition, change: impl FnOnce(&mut Feed) -> T) -> T {
+        let feed = self.served.by_partition.entry(partition).or_default();
+        self.bytes -= feed.bytes();
+        let result = change(feed);
+        self.bytes += feed.bytes();
         result
     }
 
-    /// Computes the sums again after stores or definitions have changed.
+    /// Computes the sums again after feeds or definitions have changed.
     fn recount(&mut self) {
-        self.bytes = self
-            .served
-            .all
-            .iter()
-            .chain(&self.staged.all)
-            .map(Store::bytes)
-            .sum();
-        for stores in [&mut self.served, &mut self.staged] {
-            stores.is_active = stores.all.iter().any(|it| !it.catalog().is_empty());
+        self.bytes = 0;
+        for feeds in [&mut self.served, &mut self.staged] {
+            self.bytes += feeds.by_partition.values().map(Feed::bytes).sum::<usize>();
+            feeds.is_active = feeds
+                .by_partition
+                .values()
+                .any(|feed| !feed.edition().catalog().is_empty());
+            self.has_work |= !feeds.by_partition.is_empty();
         }
-        self.has_work |= self.served.is_active;
+        if let Some(first) = self
+            .served
+            .by_partition
+            .get(&Partition(0))
+            .filter(|_| !self.is_on_stage)
+        {
+            self.registry.set_current(first.edition().clone());
+        }
+        self.deletions.clear();
     }
 
-    /// Drops all indexes with their definitions. With `by_stage`, those of the loaded data follow.
-    pub(super) fn replace(&mut self, by_stage: bool) {
-        let mut new = if by_stage {
-            std::mem::take(&mut self.staged.all)
-        } else {
-            self.served.all.iter().map(Store::flushed).collect()
-        };
+    /// Drops all indexes with their definitions.
+    pub(super) fn flush(&mut self) {
         self.served.awaited.clear();
-        new.resize_with(new.len().max(self.served.all.len()), Store::default);
-        for (store, partition) in new.into_iter().zip(0..) {
-            self.served
-                .at(Partition(partition))
-                .replace(store, &mut self.garbage);
+        for feed in self.served.by_partition.values_mut() {
+            std::mem::replace(feed, feed.flushed()).discard(&self.registry);
         }
         self.recount();
     }
 
+    /// Replaces all indexes by those of the loaded data.
+    pub(super) fn take_stage(&mut self) {
+        std::mem::swap(&mut self.served, &mut self.staged);
+        // The registry has to hear of data without definitions, too.
+        for partition in self.staged.by_partition.keys() {
+            self.served.by_partition.entry(*partition).or_default();
+        }
+        self.clear_stage();
+    }
+
     pub(super) fn swap_stage(&mut self) {
         std::mem::swap(&mut self.served, &mut self.staged);
+        self.is_on_stage = !self.is_on_stage;
     }
 
     pub(super) fn clear_stage(&mut self) {
-        self.staged
-            .all
-            .drain(..)
-            .for_each(|mut it| it.replace(Store::default(), &mut self.garbage));
+        for feed in std::mem::take(&mut self.staged).by_partition.into_values() {
+            feed.discard(&self.registry);
+            self.has_work = true;
+        }
         self.recount();
     }
 
@@ -198,21 +246,17 @@ impl Indexes {
             (&mut self.served, &mut other.served),
             (&mut self.staged, &mut other.staged),
         ] {
-            if let Some(store) = own.all.get_mut(partition.index()) {
-                *others.at(partition) = std::mem::take(store);
+            if let Some(feed) = own.by_partition.remove(&partition) {
+                others.by_partition.insert(partition, feed);
             }
-            let awaited = own
-                .awaited
-                .extract_if(.., |(_, _, extent, _)| extent.partition == partition);
-            others.awaited.extend(awaited);
+            others.awaited.extend(
+                own.awaited
+                    .extract_if(.., |awaited| awaited.extent.partition == partition),
+            );
         }
         other.last_stamp = other.last_stamp.max(self.last_stamp);
         self.recount();
         other.recount();
-    }
-
-    pub(super) fn free_some(&mut self, entries: usize) -> bool {
-        self.garbage.free_some(entries)
     }
 }
 
@@ -224,7 +268,8 @@ impl Shard {
             .collect()
     }
 
-    pub(crate) fn first_partition(&self) -> Option<Partition> {
+    /// None if it holds no keys.
+    pub fn first_partition(&self) -> Option<Partition> {
         self.owned_slots
             .placement()
             .partitions_of(self.owned_slots.me())
@@ -238,26 +283,37 @@ impl Shard {
             .of_slot(key.slot())
     }
 
-    /// The definitions of all indexes. A shard without partitions has none.
+    /// All indexes. A shard without partitions takes no part in their changes, and may see these a little early or late.
+    pub fn edition(&self) -> Arc<Edition> {
+        match self.indexes.served.by_partition.first_key_value() {
+            Some((_, feed)) => feed.edition().clone(),
+            None if self.first_partition().is_some() => Arc::default(),
+            None => self.indexes.registry.current(),
+        }
+    }
+
+    /// The definitions of its [edition](Shard::edition).
     pub fn catalog(&self) -> Arc<Catalog> {
-        let store = self
-            .first_partition()
-            .and_then(|it| self.indexes.stores().get(it.index()));
-        store.map_or_else(Arc::default, |it| it.catalog().clone())
+        self.edition().catalog().clone()
     }
 
     /// Puts a changed [catalog](Shard::catalog) into force. All shards must do so at one position.
     pub(crate) fn adopt_catalog(&mut self, catalog: Catalog) {
-        let catalog = Arc::new(catalog);
-        for partition in &self.partitions() {
-            let has_keys = self.database(INDEXED).partition_len(*partition) > 0;
-            self.indexes.served.at(*partition).adopt(
-                catalog.clone(),
-                has_keys,
-                &mut self.indexes.garbage,
-            );
+        for partition in self.partitions() {
+            self.adopt_in(partition, &catalog, None);
         }
         self.indexes.recount();
+    }
+
+    fn adopt_in(&mut self, partition: Partition, catalog: &Catalog, loaded: Option<&Arc<Catalog>>) {
+        let has_keys = self.database(INDEXED).partition_len(partition) > 0;
+        let partitions = self.owned_slots.placement().partitioning().count();
+        let Indexes {
+            served, registry, ..
+        } = &mut self.indexes;
+        let feed = served.by_partition.entry(partition).or_default();
+        let edition = registry.next_edition(partition, partitions, feed.edition(), catalog, loaded);
+        feed.adopt(partition, edition, has_keys);
     }
 
     /// Adds the indexes of a snapshot to a partition.
@@ -269,15 +325,10 @@ impl Shard {
         partition: Partition,
         loaded: &Arc<Catalog>,
     ) -> Result<(), search::Error> {
-        let has_keys = self.database(INDEXED).partition_len(partition) > 0;
-        let (store, mut catalog) = (self.indexes.served.at(partition), loaded.clone());
-        if !store.catalog().is_empty() {
-            catalog = store.catalog().clone();
-            loaded
-                .all()
-                .try_for_each(|it| Arc::make_mut(&mut catalog).restore(&it.definition))?;
-        }
-        store.adopt(catalog, has_keys, &mut self.indexes.garbage);
+        let catalog = self.indexes.change(partition, |feed| {
+            feed.edition().catalog().with_loaded(loaded)
+        })?;
+        self.adopt_in(partition, &catalog, Some(loaded));
         self.indexes.recount();
         Ok(())
     }
@@ -285,87 +336,90 @@ impl Shard {
     /// Builds all indexes anew, as the database has other keys now.
     pub(super) fn rebuild_indexes(&mut self) {
         if self.indexes.served.is_active {
-            let old = self.catalog();
-            let mut catalog = old.flushed();
-            old.all().for_each(|it| {
-                catalog
-                    .restore(&it.definition)
-                    .expect("they were in a catalog before")
-            });
-            catalog.set_version(old.version());
-            self.indexes.replace(false);
+            let catalog = self.catalog().rebuilt();
+            self.indexes.flush();
             self.adopt_catalog(catalog);
         }
     }
 
     /// Notes that an index is used now, by this number of queries.
     pub(crate) fn note_index_use(&mut self, serial: Serial, queries: u64) {
-        if let Some(partition) = self.first_partition() {
-            let stamp = self.indexes.stamp();
-            self.indexes
-                .served
-                .at(partition)
-                .note_use(serial, queries, stamp);
+        if let Some(shared) = self.edition().shared(serial) {
+            self.indexes.last_stamp = self.indexes.next_stamp();
+            shared.note_use(queries, self.indexes.last_stamp);
         }
     }
 
-    /// Reports a write.
+    /// Reports the state of a key.
     #[inline]
-    pub(super) fn index_write(&mut self, db: DbIndex, key: Key<'_>) {
-        if self.indexes.served.is_active {
-            self.index_key(db, key, true);
-        }
-    }
-
-    /// Reports a key that has its value by other means than a write.
-    #[inline]
-    pub(super) fn index_again(&mut self, db: DbIndex, key: Key<'_>) {
-        if self.indexes.served.is_active {
-            self.index_key(db, key, false);
+    pub(super) fn index_key(&mut self, db: DbIndex, key: Key<'_>, cause: Cause) {
+        if self.indexes.served.is_active && db == INDEXED {
+            self.report_to_indexes(key, cause);
         }
     }
 
     #[inline(never)]
-    fn index_key(&mut self, db: DbIndex, key: Key<'_>, is_write: bool) {
+    fn report_to_indexes(&mut self, key: Key<'_>, cause: Cause) {
         let partition = self.partition_of(key);
-        if db != INDEXED
-            || self
-                .indexes
-                .served
-                .at(partition)
+        let feed = self.indexes.served.by_partition.get(&partition);
+        if feed.is_none_or(|feed| {
+            feed.edition()
                 .catalog()
                 .of_key(key.bytes())
                 .next()
                 .is_none()
-        {
+        }) {
             return;
         }
         // Only undoing its deletion makes a cold value new. A failure is logged.
-        let read = if is_write {
-            None
-        } else {
-            self.read_blocking(db, key).unwrap_or_default()
+        let read = match cause {
+            Cause::Write => None,
+            Cause::Load | Cause::Undo => self.read_blocking(INDEXED, key).unwrap_or_default(),
+        };
+        let indexes = &mut self.indexes;
+        let horizon = match (cause, self.log.position) {
+            (Cause::Undo, _) => Stamp(0),
+            (
+                Cause::Write,
+                EntryPosition::Unit(unit, _)
+                | EntryPosition::Within(unit, _)
+                | EntryPosition::Behind(unit, _),
+            ) => unit.horizon(),
+            (Cause::Load, _) | (_, EntryPosition::Unknown) => indexes.tick,
         };
         let entry = self.databases[0].get(key);
-        let value = entry
-            .and_then(|it| it.hot_value())
-            .or(read.as_ref().map(Value::as_ref));
-        let stamp = if is_write { self.indexes.stamp() } else { 0 };
         let write = Write {
             key: key.bytes(),
-            value,
-            expiry: entry.and_then(|it| it.expiry()),
-            stamp,
+            key_hash: key.hash(),
+            value: entry
+                .and_then(|entry| entry.hot_value())
+                .or(read.as_ref().map(Value::as_ref)),
+            expiry: entry.and_then(|entry| entry.expiry()),
+            stamp: if cause == Cause::Write {
+                indexes.next_stamp()
+            } else {
+                0
+            },
+            position: horizon.0,
             now: self.command_time,
         };
-        let keeps_value = is_write && entry.is_some_and(|entry| !entry.is_hot());
-        self.indexes
-            .served
-            .awaited
-            .retain(|(_, name, ..)| keeps_value || name != write.key);
-        self.indexes.change(partition, |store| match keeps_value {
-            true => store.set_expiry(write.key, write.expiry),
-            false => self.heavy_work += store.set(&write, None),
-        });
+        indexes.last_stamp = indexes.last_stamp.max(write.stamp);
+        let work = if cause == Cause::Write && entry.is_some_and(|entry| !entry.is_hot()) {
+            indexes.change(partition, |feed| feed.set_expiry(&write))
+        } else {
+            indexes
+                .served
+                .awaited
+                .retain(|awaited| awaited.key != write.key);
+            indexes.change(partition, |feed| feed.set(&write, None))
+        };
+        if work > 0 {
+            indexes.has_work = true;
+            indexes.last_write = indexes.last_write.max(horizon);
+            self.heavy_work += work;
+            if self.has_memory_limit() {
+                self.read_ledger();
+            }
+        }
     }
 }

@@ -1,13 +1,14 @@
-//! The reads of indexes: the steps of queries, and the scans with which a new index finds the keys that
+//! The reads of indexes: the tasks of queries, and the scans with which a new index finds the keys that
 //! exist already. Cold values are read without returning to memory.
 
 use std::sync::Arc;
 
-use search::schema::Serial;
-use search::{Budget, Content, Fetch, Readiness, Slots, Source, Store, Task, Write};
+use search::schema::{Index, Serial};
+use search::{Budget, Content, Fetch, Readiness, SharedIndex, Source, Task, Write};
 
-use super::INDEXED;
+use super::{Awaited, INDEXED};
 use crate::key::partition::Partition;
+use crate::key::slot::Slot;
 use crate::keyspace::key::Key;
 use crate::shard::Shard;
 use crate::shard::eviction::Room;
@@ -20,6 +21,9 @@ const MAX_AWAITED: usize = 64;
 const PASS: usize = 100;
 /// The work of beginning a read from the disk.
 const FETCH: usize = 4000;
+
+/// The cursor of a scan that has passed all keys, and waits for cold values.
+const PASSED_ALL: u64 = u64::MAX;
 
 /// The way to read cold values.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,49 +43,87 @@ struct Reads<'a> {
 }
 
 impl Source for Reads<'_> {
-    fn store(&self, number: u16) -> &Store {
-        &self.shard.indexes.served.all[usize::from(number)]
+    fn shared(&self, serial: Serial) -> Option<&Arc<SharedIndex>> {
+        let (_, feed) = self.shard.indexes.served.by_partition.first_key_value()?;
+        feed.edition().shared(serial)
     }
 
-    fn catch_up(&mut self, store: u16, serial: Serial, budget: &mut Budget) -> Readiness {
-        let (partition, now) = (Partition(store), self.now);
-        if !self.shard.indexes.served.awaited.is_empty() {
-            self.take_awaited(budget);
-        }
+    fn scan(&mut self, partition: Partition, serial: Serial, budget: &mut Budget) -> Readiness {
+        self.take_awaited(budget);
         loop {
-            let (awaited, cursor) = (
-                &self.shard.indexes.served.awaited,
-                self.store(store).scans.get(&serial).copied(),
-            );
-            let has_work = cursor.is_some() || self.store(store).is_outdated(serial, now);
-            if !has_work && awaited.iter().all(|it| it.0 != serial) {
+            let feeds = &self.shard.indexes.served;
+            // A load may not have brought the definitions to all partitions yet.
+            let Some(feed) = feeds.by_partition.get(&partition) else {
+                return Readiness::Waiting;
+            };
+            let Some(&cursor) = feed.scans().get(&serial) else {
                 return Readiness::Ready;
-            }
-            if cursor.is_some() && !self.frees_memory && self.shard.lacks_room_for_scans() {
-                let share = self.shard.share_before(partition, cursor);
-                return match self.shard.tier_makes_room() && self.disk == Disk::Later {
-                    true => Readiness::Waiting(share),
-                    false => Readiness::Starved(share),
-                };
-            }
-            if budget.is_spent() {
-                return Readiness::Behind(self.shard.share_before(partition, cursor));
-            }
-            if !has_work || awaited.len() >= MAX_AWAITED {
-                return Readiness::Waiting(self.shard.share_before(partition, cursor));
-            }
-            match cursor {
-                Some(cursor) => self.scan(partition, serial, cursor, budget),
-                None => {
-                    if let Some(key) = self
-                        .shard
-                        .indexes
-                        .change(partition, |it| it.take_outdated(serial, now))
-                    {
-                        self.index(serial, key, None, budget);
-                    }
+            };
+            let is_own = |awaited: &Awaited| {
+                awaited.serial == serial && awaited.extent.partition == partition
+            };
+            let readiness = if cursor == PASSED_ALL && !feeds.awaited.iter().any(is_own) {
+                self.shard
+                    .indexes
+                    .change(partition, |feed| feed.note_scan(partition, serial, None));
+                return Readiness::Ready;
+            } else if cursor != PASSED_ALL
+                && !self.frees_memory
+                && self.shard.lacks_room_for_scans()
+            {
+                match self.shard.tier_makes_room() && self.disk == Disk::Later {
+                    true => Readiness::Waiting,
+                    false => Readiness::Starved,
                 }
-            }
+            } else if budget.is_spent()
+                || !self.frees_memory
+                    && feed
+                        .edition()
+                        .shared(serial)
+                        .is_some_and(|shared| shared.holds_scans())
+            {
+                Readiness::Behind
+            } else if cursor == PASSED_ALL || feeds.awaited.len() >= MAX_AWAITED {
+                Readiness::Waiting
+            } else {
+                self.read_keys(partition, serial, cursor, budget);
+                continue;
+            };
+            feed.note_share(
+                partition,
+                serial,
+                self.shard.share_before(partition, cursor) as f32,
+            );
+            return readiness;
+        }
+    }
+
+    fn refresh(
+        &mut self,
+        key: &[u8],
+        serial: Serial,
+        now: UnixMillis,
+        budget: &mut Budget,
+    ) -> Readiness {
+        let is_awaited = |reads: &Self| {
+            reads
+                .shard
+                .indexes
+                .served
+                .awaited
+                .iter()
+                .any(|awaited| awaited.serial == serial && awaited.key == key)
+        };
+        self.now = self.now.max(now);
+        if is_awaited(self) {
+            self.take_awaited(budget);
+        } else {
+            self.index(serial, key.into(), None, budget);
+        }
+        if is_awaited(self) {
+            Readiness::Waiting
+        } else {
+            Readiness::Ready
         }
     }
 
@@ -90,9 +132,10 @@ impl Source for Reads<'_> {
             .shard
             .database(INDEXED)
             .get(Key::new(key, self.shard.seed));
-        entry.map_or(Content::Gone, |it| {
-            it.hot_value().map_or(Content::Cold, Content::Hot)
-        })
+        match entry.filter(|entry| entry.expiry().is_none_or(|expiry| expiry > self.now)) {
+            Some(entry) => entry.hot_value().map_or(Content::Cold, Content::Hot),
+            None => Content::Gone,
+        }
     }
 
     fn fetch(&mut self, key: &[u8]) -> Fetch {
@@ -106,30 +149,27 @@ impl Source for Reads<'_> {
     fn now(&self) -> UnixMillis {
         self.now
     }
-
-    fn stamp(&mut self) -> u64 {
-        self.shard.indexes.stamp()
-    }
-
-    fn slots(&self) -> Option<&Arc<Slots>> {
-        self.shard.indexes.slots.as_ref()
-    }
 }
 
 impl Reads<'_> {
     /// Reads a few keys from `cursor` on.
-    fn scan(&mut self, partition: Partition, serial: Serial, cursor: u64, budget: &mut Budget) {
-        let (database, index) = (
-            self.shard.database(INDEXED),
-            self.store(partition.0).catalog().get(serial),
-        );
-        let (run, mut keys) = (
-            database
-                .partitioning()
-                .runs(partition, (cursor >> 48) as u16)
-                .next(),
-            Vec::new(),
-        );
+    fn read_keys(
+        &mut self,
+        partition: Partition,
+        serial: Serial,
+        cursor: u64,
+        budget: &mut Budget,
+    ) {
+        let database = self.shard.database(INDEXED);
+        let index = self.shard.indexes.served.by_partition[&partition]
+            .edition()
+            .catalog()
+            .get(serial);
+        let run = database
+            .partitioning()
+            .runs(partition, (cursor >> 48) as u16)
+            .next();
+        let mut keys = Vec::new();
         let next = run.map_or(0, |run| {
             database.scan_many(
                 cursor.max(u64::from(run.start) << 48),
@@ -137,8 +177,9 @@ impl Reads<'_> {
                 1,
                 &mut |entry| {
                     budget.spend(PASS);
-                    if index.is_some_and(|it| it.definition.covers(entry.key(), entry.value_type()))
-                    {
+                    if index.is_some_and(|index| {
+                        index.definition.covers(entry.key(), entry.value_type())
+                    }) {
                         keys.push(entry.key().to_vec());
                     }
                 },
@@ -147,12 +188,9 @@ impl Reads<'_> {
         budget.spend(PASS);
         keys.into_iter()
             .for_each(|key| self.index(serial, key, None, budget));
-        self.shard.indexes.change(partition, |it| {
-            if next == 0 {
-                it.scans.remove(&serial)
-            } else {
-                it.scans.insert(serial, next)
-            }
+        let next = if next == 0 { PASSED_ALL } else { next };
+        self.shard.indexes.change(partition, |feed| {
+            feed.note_scan(partition, serial, Some(next))
         });
     }
 
@@ -164,6 +202,7 @@ impl Reads<'_> {
         read: Option<Result<Value, search::Error>>,
         budget: &mut Budget,
     ) {
+        self.shard.indexes.has_work = true;
         let key = Key::new(&name, self.shard.seed);
         let (partition, entry) = (
             self.shard.partition_of(key),
@@ -173,12 +212,12 @@ impl Reads<'_> {
             budget.spend(FETCH);
             let fetch = self.fetch(&name);
             return match fetch.take() {
-                None => self
-                    .shard
-                    .indexes
-                    .served
-                    .awaited
-                    .push((serial, name, cold.extent, fetch)),
+                None => self.shard.indexes.served.awaited.push(Awaited {
+                    serial,
+                    key: name,
+                    extent: cold.extent,
+                    fetch,
+                }),
                 read => self.index(serial, name, read, budget),
             };
         }
@@ -194,57 +233,44 @@ impl Reads<'_> {
             key: &name,
             value,
             expiry: entry.and_then(|it| it.expiry()),
+            key_hash: key.hash(),
             stamp: 0,
+            position: self.shard.indexes.tick.0,
             now: self.now,
         };
 
-        self.shard.indexes.change(partition, |store| match &read {
-            Some(Err(error)) => store.note_failure(serial, &write, &error.0),
-            _ => budget.spend(store.set(&write, Some(serial))),
+        self.shard.indexes.change(partition, |feed| match &read {
+            Some(Err(error)) => feed.note_failure(serial, &write, error.clone()),
+            _ => budget.spend(feed.set(&write, Some(serial))),
         });
     }
 
     fn take_awaited(&mut self, budget: &mut Budget) {
-        for (serial, name, extent, fetch) in std::mem::take(&mut self.shard.indexes.served.awaited)
-        {
+        for awaited in std::mem::take(&mut self.shard.indexes.served.awaited) {
             let read = if budget.is_spent() {
                 None
             } else {
-                fetch.take()
+                awaited.fetch.take()
             };
             if read.is_some() || self.disk == Disk::Blocks {
                 // The value may have moved since, in the file or into memory.
+                let key = Key::new(&awaited.key, self.shard.seed);
                 let is_current = self
                     .shard
                     .database(INDEXED)
-                    .cold_at(Key::new(&name, self.shard.seed), extent)
+                    .cold_at(key, awaited.extent)
                     .is_some();
-                self.index(serial, name, read.filter(|_| is_current), budget);
+                self.index(
+                    awaited.serial,
+                    awaited.key,
+                    read.filter(|_| is_current),
+                    budget,
+                );
             } else {
-                self.shard
-                    .indexes
-                    .served
-                    .awaited
-                    .push((serial, name, extent, fetch));
+                self.shard.indexes.served.awaited.push(awaited);
             }
         }
-        self.shard.indexes.has_work = true;
     }
-}
-
-/// The state of all indexes of a shard.
-#[derive(Default)]
-pub struct Figures {
-    /// Number of the indexes.
-    pub indexes: u64,
-    /// Number of their documents.
-    pub documents: u64,
-    /// Writes whose documents they have refused.
-    pub failures: u64,
-    /// Vectors that wait for their place in a graph.
-    pub unlinked: u64,
-    /// About the number of keys that scans have yet to read.
-    pub unscanned: u64,
 }
 
 impl Shard {
@@ -256,7 +282,7 @@ impl Shard {
     }
 
     /// The share of a partition's slots that a scan has passed.
-    fn share_before(&self, partition: Partition, cursor: Option<u64>) -> f64 {
+    fn share_before(&self, partition: Partition, cursor: u64) -> f64 {
         let partitioning = self.owned_slots.placement().partitioning();
         let slots_from = |first: u16| {
             partitioning
@@ -264,38 +290,27 @@ impl Shard {
                 .map(|it| f64::from(it.end - it.start.max(first)))
                 .sum::<f64>()
         };
-        cursor.map_or(1.0, |cursor| {
-            1.0 - slots_from((cursor >> 48) as u16) / slots_from(0)
-        })
-    }
-
-    /// The figures for INFO.
-    pub fn index_figures(&self) -> Figures {
-        let mut sum = Figures::default();
-        for (store, partition) in self.indexes.stores().iter().zip((0..).map(Partition)) {
-            let search::Counts {
-                documents,
-                failures,
-                unlinked,
-            } = store.counts();
-            let left: f64 = store
-                .scans
-                .values()
-                .map(|cursor| 1.0 - self.share_before(partition, Some(*cursor)))
-                .sum();
-            sum.indexes = sum.indexes.max(store.catalog().all().len() as u64);
-            sum.unscanned +=
-                (left * self.database(INDEXED).partition_len(partition) as f64).ceil() as u64;
-            (sum.documents, sum.failures, sum.unlinked) = (
-                sum.documents + documents,
-                sum.failures + failures,
-                sum.unlinked + unlinked,
-            );
+        match cursor {
+            PASSED_ALL => 0.999,
+            _ => 1.0 - slots_from((cursor >> 48) as u16) / slots_from(0),
         }
-        sum
     }
 
-    /// Runs one step of a query's task.
+    /// About the number of keys that scans have yet to read.
+    pub fn unscanned_keys(&self) -> u64 {
+        let feeds = self.indexes.served.by_partition.iter();
+        let counts = feeds.map(|(partition, feed)| {
+            let left: f64 = feed
+                .scans()
+                .values()
+                .map(|cursor| 1.0 - self.share_before(*partition, *cursor))
+                .sum();
+            (left * self.database(INDEXED).partition_len(*partition) as f64).ceil() as u64
+        });
+        counts.sum()
+    }
+
+    /// Runs the step of a query's task.
     pub(crate) fn step(
         &mut self,
         task: &mut Task,
@@ -303,10 +318,7 @@ impl Shard {
         disk: Disk,
         budget: &mut Budget,
     ) {
-        // A load may not have brought the definitions to all partitions yet.
-        self.indexes.served.at(Partition(
-            self.owned_slots.placement().partitioning().count() - 1,
-        ));
+        self.read_ledger_for_scans();
         task.step(
             &mut Reads {
                 shard: self,
@@ -318,7 +330,14 @@ impl Shard {
         );
     }
 
-    /// Lets an index whose documents are to be deleted read the keys that it lacks. Returns true if it has all.
+    /// The indexes grow outside this shard, also within a tick.
+    fn read_ledger_for_scans(&mut self) {
+        if self.has_memory_limit() {
+            self.read_ledger();
+        }
+    }
+
+    /// Lets an index whose documents are to be deleted read the keys that it lacks. Returns true if it has all of this shard's.
     pub(crate) fn complete_index(
         &mut self,
         serial: Serial,
@@ -335,15 +354,49 @@ impl Shard {
         };
         partitions
             .iter()
-            .all(|it| reads.catch_up(it.0, serial, budget) == Readiness::Ready)
+            .all(|partition| reads.scan(*partition, serial, budget) == Readiness::Ready)
     }
 
-    /// Takes a step of the background work: scans first, and then the links of vectors. Returns false
-    /// if there was less to do, or if the rest waits for the disk or for memory.
-    pub fn index_some(&mut self, now: UnixMillis) -> bool {
-        let (budget, stores) = (
-            &mut Budget::new(self.limits.search.step),
-            0..self.indexes.stores().len() as u16,
+    /// The next `count` or fewer documents of this shard that go with an index. None once it has passed them all.
+    pub(crate) fn documents_to_delete(
+        &mut self,
+        index: &Index,
+        count: usize,
+        now: UnixMillis,
+    ) -> Option<Vec<Vec<u8>>> {
+        let cursor = self
+            .indexes
+            .deletions
+            .get(&index.serial)
+            .copied()
+            .unwrap_or(0);
+        let mut feeds = self.indexes.served.by_partition.values();
+        let feed = feeds
+            .find(|feed| feed.may_have_documents(index.serial))
+            .filter(|_| cursor < u32::MAX)?;
+        let owned = &self.owned_slots;
+        let is_own = |slot: Slot| {
+            owned.placement().of_slot(slot) == owned.me()
+                && self.hidden.slots.binary_search(&slot).is_err()
+        };
+        let found = feed
+            .edition()
+            .shared(index.serial)?
+            .keys_to_delete(index, cursor, count, now, &is_own);
+        self.indexes
+            .deletions
+            .insert(index.serial, found.next.unwrap_or(u32::MAX));
+        Some(found.keys)
+    }
+
+    /// Takes a step of the background work besides updates: scans first, and then the links of vectors.
+    pub(crate) fn index_some(&mut self, now: UnixMillis, budget: &mut Budget) {
+        self.read_ledger_for_scans();
+        let feeds = self.indexes.served.by_partition.iter();
+        let busy = Vec::from_iter(
+            feeds
+                .filter(|(_, feed)| feed.has_work())
+                .map(|(partition, _)| *partition),
         );
         let mut reads = Reads {
             shard: self,
@@ -352,17 +405,22 @@ impl Shard {
             frees_memory: false,
         };
         reads.take_awaited(budget);
-        for store in stores.clone() {
+        for &partition in &busy {
+            reads
+                .shard
+                .indexes
+                .change(partition, |feed| feed.forget_dropped(budget));
             while !budget.is_spent()
-                && let Some(&serial) = reads.store(store).scans.keys().next()
-                && reads.catch_up(store, serial, budget) == Readiness::Ready
+                && let Some(&serial) = reads.shard.indexes.served.by_partition[&partition]
+                    .scans()
+                    .keys()
+                    .next()
+                && reads.scan(partition, serial, budget) == Readiness::Ready
             {}
         }
-        self.indexes.has_work = !self.indexes.served.awaited.is_empty();
-        stores.for_each(|store| {
-            self.indexes
-                .change(Partition(store), |it| it.link_some(budget))
-        });
-        budget.is_spent()
+        let indexes = &mut self.indexes;
+        indexes.registry.link_some(budget);
+        indexes.has_work =
+            !busy.is_empty() || !indexes.served.awaited.is_empty() || indexes.registry.has_work();
     }
 }

@@ -57,7 +57,7 @@ use engine::order::prepared::Prepared;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 30] = [
+static GATES: [&Gate; 31] = [
     &FROM_REPLICA,
     &LINK,
     &MIGRATE_ALONE,
@@ -86,6 +86,7 @@ static GATES: [&Gate; 30] = [
     &RESTARTED_PRIMARY,
     &REPLICAS_BEFORE_REPLY,
     &FULL_QUEUE,
+    &crate::search::gates::CONGESTED_INDEX,
     &crate::search::gates::DEFINITION,
     &EARLIER_MESSAGES,
 ];

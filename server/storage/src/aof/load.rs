@@ -147,6 +147,7 @@ pub fn load_files(
         Destination::Data,
     );
     storage.append_only.replay.begin();
+    crate::snapshot::graphs::offer(storage, settings);
     let result = load_listed(loader, manifest, end);
     storage.append_only.replay.end();
     result?;

@@ -8,7 +8,8 @@
 //! passed the time if its log is complete up to there, or if it has finished every counted block that was sent to it. So a sleeping core
 //! holds nothing back.
 //!
-//! A second horizon, with counts of its own, tells up to which time all messages for subscribers are on their way.
+//! A second horizon, with counts of its own, tells up to which time all messages for subscribers are on their way, and all
+//! updates for search indexes are in their inboxes.
 //!
 //! Invariants:
 //! - A block is counted before it is published. So a core that knows of a write also sees the count of all earlier blocks.
@@ -113,8 +114,12 @@ impl Horizon {
 
     /// The latest time that all cores but `me` have passed. `past` is a time before this call, and the limit.
     pub fn passed_by_others(&self, me: ShardId, past: Stamp) -> Stamp {
-        let behind = (0..self.active().len())
-            .filter(|core| *core != me.index() && !self.has_passed(*core, past));
+        self.passed_among(self.active().len(), me, past)
+    }
+
+    /// The same for only the first `cores`.
+    pub fn passed_among(&self, cores: usize, me: ShardId, past: Stamp) -> Stamp {
+        let behind = (0..cores).filter(|core| *core != me.index() && !self.has_passed(*core, past));
         let complete = behind.map(|core| Stamp(self.cores[core].0.complete.load(Acquire)));
         complete.fold(past, Stamp::min)
     }

@@ -105,6 +105,10 @@ pub fn load_keys(
     size: u64,
     duplicates: Duplicates,
 ) -> Result<Brought, LoadFault> {
+    // The load of an AOF has offered them, as it may have no snapshot.
+    if !loader.storage.append_only.replay.is_under_way() {
+        super::graphs::offer(loader.storage, loader.settings);
+    }
     let storage = loader.storage;
     let settings = loader.settings;
     storage.loading.expect_keys(duplicates);
@@ -249,6 +253,17 @@ impl<'p> Router<'p> {
                         let batch = &mut self.batches[partition.index()];
                         batch.push(&key);
                         full = (batch.is_full() || !is_whole).then_some(partition);
+                    }
+                }
+                Record::Aux(name, chunk) if name == super::graphs::AUX_FIELD.as_bytes() => {
+                    if !self.loader.storage.graphs.registry.offer_graph(chunk)
+                        && dropped.insert("graphs".into())
+                    {
+                        tracing::info!(
+                            file,
+                            peer,
+                            "The snapshot has graphs of another release, so their vectors are linked again"
+                        );
                     }
                 }
                 Record::Aux(name, text) => self.aux(&name, &text, reader.version()),

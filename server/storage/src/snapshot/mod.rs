@@ -1,5 +1,6 @@
 //! Snapshots: the threads that write and load them, and the choice of the data that a start loads.
 
+pub mod graphs;
 pub mod job;
 mod leftovers;
 pub mod load;

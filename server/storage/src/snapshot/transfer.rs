@@ -66,8 +66,8 @@ impl Cut {
 
     fn add(&mut self, shard: &mut Shard) {
         self.changes += shard.changed_elements();
-        // A shard without partitions has no definitions, and the lowest version.
-        if self.catalog.version() == Default::default() && self.catalog.is_empty() {
+        // A shard without partitions may see the definitions of another moment.
+        if shard.first_partition().is_some() {
             self.catalog = shard.catalog();
         }
         self.fields_expire = self.fields_expire || shard.has_expiring_fields();

@@ -17,8 +17,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
-/// Chunks sent by the cores.
-type Chunks<'c> = dyn Iterator<Item = Chunk> + 'c;
+/// What follows the header.
+struct Body<'b> {
+    /// The keys of all shards. They end when all walks have.
+    chunks: &'b mut dyn Iterator<Item = Chunk>,
+    /// Records after the last key.
+    trailer: &'b mut dyn Iterator<Item = Vec<u8>>,
+}
 
 /// Starts the thread. It wakes the core `initiator` when `transfer` has its outcome.
 pub fn start(
@@ -43,13 +48,29 @@ pub fn start(
         // The thread frees buffers that cores have allocated, so it reports its memory use after each chunk.
         let chunks = std::iter::from_fn(|| runtime::thread::receive(&chunks).ok());
         let mut chunks = chunks.inspect(|_| shared.threads.allocations.note_thread());
+        let dump = match &destination {
+            Destination::File(target) if purpose.is_dump() => Some(target.path.clone()),
+            _ => None,
+        };
+        let has_graphs = purpose == Purpose::Replicas && !header.indexes.is_empty();
+        let graphs = has_graphs
+            .then(|| shared.graphs.export())
+            .into_iter()
+            .flatten();
+        let mut trailer = graphs.map(|chunk| header.aux_record(super::graphs::AUX_FIELD, &chunk));
         let outcome = write(
             &*shared.disk,
             destination,
             &header,
-            &mut chunks,
+            &mut Body {
+                chunks: &mut chunks,
+                trailer: &mut trailer,
+            },
             &for_thread,
         );
+        if let (Some(path), Outcome::Saved) = (dump, outcome) {
+            shared.graphs.save_beside(&*shared.disk, &path);
+        }
         for_thread.end(outcome);
         shared.threads.wake(initiator);
     };
@@ -65,22 +86,22 @@ fn write(
     disk: &dyn Disk,
     destination: Destination,
     header: &Header,
-    chunks: &mut Chunks<'_>,
+    body: &mut Body<'_>,
     transfer: &Transfer,
 ) -> Outcome {
     let result = match destination {
-        Destination::File(target) => to_file(disk, target, header, chunks, transfer),
-        Destination::Slots(_, send) => to_function(send, chunks, transfer),
+        Destination::File(target) => to_file(disk, target, header, body, transfer),
+        Destination::Slots(_, send) => to_function(send, body, transfer),
         Destination::Replicas { pipe, has_checksum } => {
             let stream = SnapshotStream::begin(pipe, header, has_checksum);
-            let sent = stream.and_then(|stream| send(stream, chunks, transfer));
+            let sent = stream.and_then(|stream| send(stream, body, transfer));
             sent.map_err(|error| tracing::warn!("Diskless rdb transfer ended early: {error}"))
         }
     };
     result.unwrap_or_else(|()| {
         transfer.give_up();
         // Discards the remaining chunks, to release their memory.
-        chunks.for_each(|chunk| transfer.written(chunk));
+        body.chunks.for_each(|chunk| transfer.written(chunk));
         Outcome::Failed
     })
 }
@@ -89,12 +110,12 @@ fn to_file(
     disk: &dyn Disk,
     target: Target,
     header: &Header,
-    chunks: &mut Chunks<'_>,
+    body: &mut Body<'_>,
     transfer: &Transfer,
 ) -> Result<Outcome, ()> {
     let (name, path) = (target.temp.display().to_string(), target.path.clone());
     match SnapshotFile::create(disk, target, header) {
-        Ok(file) => fill(file, &path, chunks, transfer).map_err(|error| {
+        Ok(file) => fill(file, &path, body, transfer).map_err(|error| {
             tracing::warn!(file = %name, "Write error saving DB on disk: {error}");
         }),
         Err(error) => {
@@ -110,10 +131,10 @@ fn to_file(
 
 fn to_function(
     mut send: impl FnMut(&Chunk) -> bool,
-    chunks: &mut Chunks<'_>,
+    body: &mut Body<'_>,
     transfer: &Transfer,
 ) -> Result<Outcome, ()> {
-    for chunk in chunks {
+    for chunk in &mut *body.chunks {
         let has_failed = !transfer.is_given_up() && !send(&chunk);
         transfer.written(chunk);
         if has_failed {
@@ -130,10 +151,10 @@ fn to_function(
 fn fill(
     mut file: SnapshotFile<'_>,
     path: &Path,
-    chunks: &mut Chunks<'_>,
+    body: &mut Body<'_>,
     transfer: &Transfer,
 ) -> io::Result<Outcome> {
-    if !pass_on(chunks, transfer, |bytes| file.append(bytes))? {
+    if !pass_on(body, transfer, |bytes| file.append(bytes))? {
         return Ok(transfer.given_up());
     }
     file.finish()?;
@@ -143,10 +164,10 @@ fn fill(
 
 fn send(
     mut stream: SnapshotStream<PipeWriter>,
-    chunks: &mut Chunks<'_>,
+    body: &mut Body<'_>,
     transfer: &Transfer,
 ) -> io::Result<Outcome> {
-    if !pass_on(chunks, transfer, |bytes| stream.append(bytes))? {
+    if !pass_on(body, transfer, |bytes| stream.append(bytes))? {
         return Ok(transfer.given_up());
     }
     stream.finish()?.finish()?;
@@ -155,12 +176,12 @@ fn send(
 
 /// Appends the chunks in the order of the file. Returns false if the snapshot was cancelled.
 fn pass_on(
-    chunks: &mut Chunks<'_>,
+    body: &mut Body<'_>,
     transfer: &Transfer,
     mut append: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<bool> {
     let mut sequence = Sequence::default();
-    for chunk in chunks {
+    for chunk in &mut *body.chunks {
         sequence.take(chunk, |chunk| {
             let result = append(&chunk.bytes);
             transfer.written(chunk);
@@ -169,6 +190,11 @@ fn pass_on(
         if transfer.is_given_up() {
             break;
         }
+    }
+    while !transfer.is_given_up()
+        && let Some(record) = body.trailer.next()
+    {
+        append(&record)?;
     }
     Ok(!transfer.is_given_up())
 }

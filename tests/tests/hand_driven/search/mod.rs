@@ -191,15 +191,18 @@ impl Run {
             distances,
             "{query}: {nearest:?} of {expected:?}"
         );
-        let mut sums = BTreeMap::<String, u64>::new();
+        let mut sums = BTreeMap::<String, Option<u64>>::new();
         expected.values().for_each(|it| {
-            *sums
+            let sum = sums
                 .entry(it.get("g").cloned().unwrap_or_default())
-                .or_default() += number(it).unwrap_or(0)
+                .or_default();
+            if let Some(number) = number(it) {
+                *sum.get_or_insert(0) += number;
+            }
         });
         let rows = array_elements(groups).into_iter().skip(1).map(fields);
         assert_eq!(
-            BTreeMap::from_iter(rows.map(|it| (it["g"].clone(), it["sum"].parse().unwrap()))),
+            BTreeMap::from_iter(rows.map(|it| (it["g"].clone(), it["sum"].parse().ok()))),
             sums,
             "{query}"
         );

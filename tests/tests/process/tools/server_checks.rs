@@ -102,7 +102,7 @@ fn only_the_indexes_and_commands_that_darter_refuses_are_named() {
         "_FT.CREATE",
         "FT.CURSOR|READ",
         "_FT.CURSOR|READ",
-        "FT.SPELLCHECK",
+        "FT.SAFEADD",
     ];
     let names = own.chain(of_module.map(str::to_owned));
     let statistics: String = names
@@ -119,10 +119,7 @@ fn only_the_indexes_and_commands_that_darter_refuses_are_named() {
     let [command, shapes, chinese] = lacking[..] else {
         panic!("{said}");
     };
-    assert!(
-        status == 1 && command.starts_with("FT.SPELLCHECK"),
-        "{said}"
-    );
+    assert!(status == 1 && command.starts_with("FT.SAFEADD"), "{said}");
     assert!(
         shapes.starts_with("shapes: ") && shapes.contains("GEOSHAPE"),
         "{said}"

@@ -1,20 +1,42 @@
 //! The nodes that read dictionaries and numbers.
 
-use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 
 use data::geo::Search;
+use data::ids::IdSet;
 
 use super::node::Node;
 use super::{END, Match, Shared};
 use crate::expression::{of_ordered_bits, ordered_bits};
-use crate::filter::Scope;
-use crate::index::{Dictionary, Numbers, Occurrence, Reader};
+use crate::filter::{Scope, Scorer};
+use crate::index::{DISTINCT_LABELS, Dictionary, Interval, Numbers, Occurrence, Reader};
 use crate::text::{Pattern, STEM_MARK};
 
 /// Number of ids whose scores are summed up together. The sums have to fit the first cache.
 const WINDOW: usize = 2048;
+
+/// The next document of a reader. The lowest id is the greatest head, and so the first in a heap.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Head {
+    inverted: u64,
+}
+
+impl Head {
+    fn new(id: u32, reader: usize) -> Head {
+        Head {
+            inverted: !(u64::from(id) << 32 | reader as u64),
+        }
+    }
+
+    fn id(self) -> u32 {
+        (!self.inverted >> 32) as u32
+    }
+
+    fn reader(self) -> usize {
+        !self.inverted as u32 as usize
+    }
+}
 
 /// The union of several terms.
 pub(super) struct Terms<'a> {
@@ -24,20 +46,26 @@ pub(super) struct Terms<'a> {
     dictionary: &'a Dictionary,
     /// The terms in ascending order.
     ids: Vec<u32>,
-    /// Each term's postings and rarity.
-    readers: Vec<(Reader<'a>, f64)>,
-    /// For each reader its document in the upper half, and its index in the lower.
-    heap: BinaryHeap<Reverse<u64>>,
+    readers: Vec<TermReader<'a>>,
+    heap: BinaryHeap<Head>,
     /// The scope in the bits of a posting.
     fields: u16,
-    /// Buffers of [`Terms::read_window`]: the readers with postings in it, and the sums, which are 0 between calls.
-    window: (Vec<u32>, Vec<f64>),
+    /// The readers with postings in the present [window](Terms::read_window).
+    due: Vec<usize>,
+    /// The scores in that window. They are 0 between calls.
+    sums: Vec<f64>,
 }
 
 /// True if the bits of a posting can't tell the fields of the scope from others.
 #[inline]
-pub(super) fn is_vague(scope: Scope) -> bool {
-    scope.fields != u128::MAX && scope.fields >> 15 != 0
+pub(super) fn has_indistinct_fields(scope: Scope) -> bool {
+    scope.fields != u128::MAX && scope.fields >> DISTINCT_LABELS != 0
+}
+
+/// The postings of a term, and its weight in scores.
+pub(super) struct TermReader<'a> {
+    pub postings: Reader<'a>,
+    pub rarity: f64,
 }
 
 /// Visits the set bits in one loop. The end of a loop for each word would usually be mispredicted.
@@ -56,9 +84,9 @@ fn for_each_bit(words: [u64; WINDOW / 64], mut visit: impl FnMut(usize)) {
 }
 
 #[inline(always)]
-fn advance(mut first: PeekMut<'_, Reverse<u64>>, reader: &mut Reader<'_>, from: u32) {
+fn advance(mut first: PeekMut<'_, Head>, reader: &mut Reader<'_>, from: u32) {
     match reader.seek(from) {
-        Some(posting) => first.0 = u64::from(posting.id) << 32 | u64::from(first.0 as u32),
+        Some(posting) => *first = Head::new(posting.id, first.reader()),
         None => _ = PeekMut::pop(first),
     }
 }
@@ -70,7 +98,7 @@ impl<'a> Terms<'a> {
         terms: impl Iterator<Item = (&'a Vec<u8>, &'a u64)>,
         shared: &mut Shared<'a>,
     ) -> Self {
-        let (dictionary, high) = (shared.part.dictionary(scope.tags), scope.fields >> 15);
+        let (dictionary, high) = (shared.contents.dictionary(scope.tags), scope.fields >> 15);
         let (mut ids, mut readers, mut heap, mut postings) =
             (Vec::new(), Vec::new(), BinaryHeap::new(), 0);
         for (text, documents) in terms {
@@ -79,11 +107,12 @@ impl<'a> Terms<'a> {
                 && let mut reader = dictionary.postings[id].reader()
                 && let Some(first) = reader.seek(0)
             {
-                heap.push(Reverse(u64::from(first.id) << 32 | readers.len() as u64));
-                readers.push((
-                    reader,
-                    shared.scoring.rarity(*documents, scope.tags.is_some()),
-                ));
+                heap.push(Head::new(first.id, readers.len()));
+                let rarity = shared.scoring.rarity(*documents, scope.tags.is_some());
+                readers.push(TermReader {
+                    postings: reader,
+                    rarity,
+                });
                 postings += dictionary.postings[id].len();
                 ids.push(id);
             }
@@ -98,7 +127,8 @@ impl<'a> Terms<'a> {
             readers,
             heap,
             fields,
-            window: Default::default(),
+            due: Vec::new(),
+            sums: Vec::new(),
         }
     }
 
@@ -114,11 +144,11 @@ impl<'a> Terms<'a> {
     #[inline(always)]
     pub(super) fn skip(&mut self, from: u32, shared: &mut Shared<'a>) -> u32 {
         while let Some(first) = self.heap.peek_mut() {
-            let (id, reader) = ((first.0 >> 32) as u32, first.0 as u32 as usize);
+            let (id, reader) = (first.id(), first.reader());
             if id >= from {
                 return id;
             }
-            advance(first, &mut self.readers[reader].0, from);
+            advance(first, &mut self.readers[reader].postings, from);
             shared.work += 15;
         }
         END
@@ -131,14 +161,11 @@ impl<'a> Terms<'a> {
         shared: &mut Shared<'a>,
         batch: &mut Vec<Match>,
     ) -> u32 {
-        let (start, part, scoring) = (self.skip(from, shared), shared.part, shared.scoring);
-        let (end, (due, sums)) = (start.saturating_add(WINDOW as u32), &mut self.window);
-        while let Some(first) = self
-            .heap
-            .peek_mut()
-            .filter(|it| it.0 >> 32 < u64::from(end))
-        {
-            due.push(PeekMut::pop(first).0 as u32);
+        let (start, contents, scoring) = (self.skip(from, shared), shared.contents, shared.scoring);
+        let end = start.saturating_add(WINDOW as u32);
+        let Terms { due, sums, .. } = self;
+        while let Some(first) = self.heap.peek_mut().filter(|head| head.id() < end) {
+            due.push(PeekMut::pop(first).reader());
         }
         // A sum in another order could differ in its last digit.
         due.sort_unstable();
@@ -147,12 +174,18 @@ impl<'a> Terms<'a> {
             sums.resize(WINDOW, 0.0);
         }
         for number in due.drain(..) {
-            let (reader, rarity) = &mut self.readers[number as usize];
+            let TermReader {
+                postings: reader,
+                rarity,
+            } = &mut self.readers[number];
             while let postings @ [_, ..] = reader.take_below(end) {
                 shared.work += 30 + 8 * postings.len();
-                for posting in postings.iter().filter(|it| it.fields & self.fields != 0) {
+                for posting in postings
+                    .iter()
+                    .filter(|posting| posting.labels() & self.fields != 0)
+                {
                     let (id, at) = (posting.id, (posting.id - start) as usize % WINDOW);
-                    let score = scoring.term(*rarity, posting.count(), part, id);
+                    let score = scoring.posting(*rarity, *posting, contents);
                     if is_single {
                         batch.push(Match { id, score });
                     } else {
@@ -162,8 +195,7 @@ impl<'a> Terms<'a> {
                 }
             }
             if let Some(next) = reader.seek(end) {
-                self.heap
-                    .push(Reverse(u64::from(next.id) << 32 | u64::from(number)));
+                self.heap.push(Head::new(next.id, number));
             }
         }
         if !is_single {
@@ -189,33 +221,39 @@ impl<'a> Terms<'a> {
         }
         let (mut score, scoring) = (None, shared.scoring);
         self.skip(id, shared);
-        while let Some(first) = self
-            .heap
-            .peek_mut()
-            .filter(|it| it.0 >> 32 == u64::from(id))
-        {
-            let (reader, rarity) = &mut self.readers[first.0 as u32 as usize];
-            if let Some(posting) = reader.seek(id).filter(|it| it.fields & self.fields != 0) {
+        while let Some(first) = self.heap.peek_mut().filter(|head| head.id() == id) {
+            let TermReader {
+                postings: reader,
+                rarity,
+            } = &mut self.readers[first.reader()];
+            if let Some(posting) = reader
+                .seek(id)
+                .filter(|posting| posting.labels() & self.fields != 0)
+            {
                 score = Some(scoring.either(
                     score.unwrap_or(0.0),
-                    scoring.term(*rarity, posting.count(), shared.part, id),
+                    scoring.posting(*rarity, posting, shared.contents),
                 ));
             }
             advance(first, reader, id + 1);
             shared.work += 15;
         }
-        score.filter(|_| !is_vague(self.scope) || self.occurs_in(id, shared))
+        score.filter(|_| !has_indistinct_fields(self.scope) || self.occurs_in(id, shared))
     }
 }
 
 /// A pattern with the terms that the first round has found for it.
 pub(super) struct Expanded<'a> {
     pub terms: Terms<'a>,
-    /// Documents from this stamp on are compared with the pattern itself.
+    /// Instead of the terms, the documents of a wide pattern. They may have it outside the scope.
+    pub documents: Option<&'a IdSet>,
+    /// Documents from this revision on are compared with the pattern itself.
     pub since: u64,
     pattern: &'a Pattern,
     /// No such document is between the last id and this one.
     next_recent: u32,
+    /// The same for `documents`.
+    next_listed: u32,
 }
 
 impl<'a> Expanded<'a> {
@@ -225,12 +263,20 @@ impl<'a> Expanded<'a> {
             .patterns
             .get(number)
             .and_then(Option::as_ref);
-        let since = expansions.and(shared.statistics.since).unwrap_or(0);
         Expanded {
             terms: Terms::new(scope, expansions.into_iter().flatten(), shared),
-            since,
-            pattern: &shared.filter.patterns[number].1,
+            documents: shared
+                .wide
+                .documents
+                .get(number)
+                .filter(|_| expansions.is_none()),
+            since: match expansions {
+                Some(_) => shared.statistics.since.unwrap_or(0),
+                None => shared.wide.since,
+            },
+            pattern: &shared.filter.patterns[number].pattern,
             next_recent: 0,
+            next_listed: 0,
         }
     }
 
@@ -244,18 +290,35 @@ impl<'a> Expanded<'a> {
     pub(super) fn skip(&mut self, from: u32, shared: &mut Shared<'a>) -> u32 {
         if self.next_recent <= from {
             self.next_recent = shared
-                .part
+                .contents
                 .documents
                 .skip_older(from, self.since)
                 .unwrap_or(END);
         }
-        self.terms.skip(from, shared).min(self.next_recent)
+        if self.next_listed <= from {
+            self.next_listed = self
+                .documents
+                .and_then(|documents| documents.next(from))
+                .unwrap_or(END);
+        }
+        self.terms
+            .skip(from, shared)
+            .min(self.next_recent)
+            .min(self.next_listed)
     }
 
     pub(super) fn test(&mut self, id: u32, shared: &mut Shared<'a>) -> Option<f64> {
         let (score, dictionary) = (self.terms.test(id, shared), self.terms.dictionary);
-        if score.is_some() || shared.part.documents.facts[id].written < self.since {
+        if score.is_some() {
             return score;
+        }
+        let documents = &shared.contents.documents;
+        if documents.revision < self.since || documents.facts[id].revision < self.since {
+            self.documents.filter(|listed| listed.contains(id))?;
+            let Scope { tags, fields } = self.terms.scope;
+            if tags.is_some() || fields == u128::MAX && shared.scoring.scorer == Scorer::DocScore {
+                return Some(0.0);
+            }
         }
         shared.work += dictionary.length(id) * self.pattern.cost(b"");
         let count = dictionary
@@ -263,14 +326,18 @@ impl<'a> Expanded<'a> {
             .filter(|it| self.has(*it))
             .count();
         let rarity = f64::from(self.terms.scope.tags.is_none());
-        (count > 0).then(|| shared.scoring.term(rarity, count as f64, shared.part, id))
+        (count > 0).then(|| {
+            shared
+                .scoring
+                .term(rarity, count as f64, shared.contents, id)
+        })
     }
 }
 
 /// A range of numbers with too many documents to list them in each step. It scans the column.
 pub(super) struct Span<'a> {
     numbers: &'a Numbers,
-    range: (u64, u64),
+    range: Interval,
     circle: Option<&'a Search>,
     /// The result of the last `skip`.
     ahead: u32,
@@ -282,24 +349,27 @@ impl<'a> Span<'a> {
         circle: &'a Search,
         shared: &mut Shared<'a>,
     ) -> Node<'a> {
-        let cells = Vec::from_iter(
-            circle
-                .scores()
-                .map(|it| (ordered_bits(it.start), ordered_bits(it.end))),
-        );
+        let cells = Vec::from_iter(circle.scores().map(|cell| Interval {
+            min: ordered_bits(cell.start),
+            max: ordered_bits(cell.end),
+        }));
         Span::node(numbers, &cells, Some(circle), shared)
     }
 
     /// The node for the union of `ranges`.
     pub(super) fn node(
         numbers: &'a Numbers,
-        ranges: &[(u64, u64)],
+        ranges: &[Interval],
         circle: Option<&'a Search>,
         shared: &mut Shared<'a>,
     ) -> Node<'a> {
-        let range = ranges
-            .iter()
-            .fold((u64::MAX, 0), |all, it| (all.0.min(it.0), all.1.max(it.1)));
+        let range = Interval {
+            min: ranges
+                .iter()
+                .map(|range| range.min)
+                .fold(u64::MAX, u64::min),
+            max: ranges.iter().map(|range| range.max).fold(0, u64::max),
+        };
         let (span, most) = (
             Span {
                 numbers,
@@ -307,13 +377,12 @@ impl<'a> Span<'a> {
                 circle,
                 ahead: 0,
             },
-            (shared.part.documents.len() / 128).clamp(8, 2048),
+            (shared.contents.documents.len() / 128).clamp(8, 2048),
         );
         let mut ids = Vec::from_iter(
             ranges
                 .iter()
-                .flat_map(|it| numbers.by_value.range((it.0, 0), it.1))
-                .map(|it| it.1)
+                .flat_map(|range| numbers.by_value.ids_within(range.min, range.max))
                 .take(most),
         );
         shared.work += 20 * ids.len();
@@ -339,7 +408,7 @@ impl<'a> Span<'a> {
         shared.work += numbers.len() * if self.circle.is_some() { 60 } else { 2 };
         let mut within = numbers
             .iter()
-            .filter(|it| (self.range.0..=self.range.1).contains(it));
+            .filter(|it| (self.range.min..=self.range.max).contains(it));
         within.any(|it| {
             self.circle
                 .is_none_or(|circle| circle.matches(of_ordered_bits(*it)).is_some())

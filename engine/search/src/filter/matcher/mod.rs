@@ -1,4 +1,4 @@
-//! Finds and scores the matches of a query in one part, in the order of the ids. A matcher lasts for
+//! Finds and scores the matches of a query, in the order of the ids. A matcher lasts for
 //! one step, so all that a paused query has to keep is an id.
 //!
 //! Each node can skip ids that can't match, and decide about one. Neither takes long, so a batch can
@@ -6,12 +6,13 @@
 
 mod leaves;
 mod node;
+mod phrase;
 
 use data::ids::IdSet;
 
 use super::score::Scoring;
-use super::{Clause, Filter, Scorer, Statistics, proximity};
-use crate::index::Part;
+use super::{Clause, Filter, Ranking, Statistics, WidePatterns, proximity};
+use crate::index::Contents;
 use crate::schema::Definition;
 use node::Node;
 
@@ -28,8 +29,9 @@ pub(crate) struct Match {
 /// The state that all nodes share.
 struct Shared<'a> {
     filter: &'a Filter,
-    part: &'a Part,
+    contents: &'a Contents,
     statistics: &'a Statistics,
+    wide: &'a WidePatterns,
     scoring: Scoring,
     /// True while ids come in any order, so that postings can't be used.
     is_random: bool,
@@ -48,16 +50,18 @@ pub(crate) struct Matcher<'a> {
 impl<'a> Matcher<'a> {
     pub(crate) fn new(
         filter: &'a Filter,
-        part: &'a Part,
+        contents: &'a Contents,
         definition: &Definition,
-        scorer: Option<Scorer>,
+        ranking: Ranking,
         statistics: &'a Statistics,
+        wide: &'a WidePatterns,
     ) -> Self {
-        let scoring = Scoring::new(scorer.unwrap_or(Scorer::DocScore), statistics);
+        let scoring = Scoring::new(ranking, definition, statistics);
         let mut shared = Shared {
             filter,
-            part,
+            contents,
             statistics,
+            wide,
             scoring,
             is_random: false,
             work: 0,
@@ -77,7 +81,7 @@ impl<'a> Matcher<'a> {
 
     /// At most this many documents match.
     pub(crate) fn estimate(&self) -> usize {
-        self.root.estimate(self.shared.part)
+        self.root.estimate(self.shared.contents)
     }
 
     #[inline]
@@ -85,7 +89,7 @@ impl<'a> Matcher<'a> {
         std::mem::take(&mut self.shared.work)
     }
 
-    /// Fills `batch` with the matches from the id `from` on that about this much `work` finds. Returns the id
+    /// Collects matches from the id `from` on, until about `work` units are spent. Returns the id
     /// at which the next batch has to begin.
     pub(crate) fn find_batch(
         &mut self,
@@ -99,12 +103,12 @@ impl<'a> Matcher<'a> {
             shared,
             usual_score,
         } = self;
-        let (part, scoring, pause) = (shared.part, shared.scoring, shared.work + work);
-        let all = part.documents.keys.ids();
+        let (contents, scoring, pause) = (shared.contents, shared.scoring, shared.work + work);
+        let all = contents.documents.keys.ids();
         batch.clear();
         while from != END && shared.work < pause {
             if among.is_none()
-                && let Some(terms) = root.as_union(part)
+                && let Some(terms) = root.as_union(contents)
             {
                 from = terms.read_window(from, shared, batch);
                 continue;
@@ -119,7 +123,7 @@ impl<'a> Matcher<'a> {
                 && among.is_none_or(|it| it.contains(id))
                 && let Some(mut score) = root.test(id, shared)
             {
-                if scoring.scorer.prefers_near_words()
+                if scoring.prefers_near_words
                     && let Node::And(all) = root.unweighted()
                 {
                     score /= proximity::spread(all.positions(id, shared));
@@ -128,8 +132,9 @@ impl<'a> Matcher<'a> {
             }
         }
         for Match { id, score } in batch {
-            let own = usual_score.unwrap_or_else(|| part.documents.scores[*id].into());
-            *score = scoring.document(*score, own, part, *id);
+            let own =
+                usual_score.unwrap_or_else(|| contents.documents.scores[*id].unwrap_or(0.0).into());
+            *score = scoring.document(*score, own, contents, *id);
         }
         from
     }

@@ -1,11 +1,12 @@
-//! The clauses of a query, bound to the structures of one part.
+//! The clauses of a query, bound to the structures of an index.
 
 use data::ids::IdSet;
 
-use super::leaves::{Expanded, Span, Terms, is_vague};
+use super::leaves::{Expanded, Span, Terms, has_indistinct_fields};
+use super::phrase::Phrase;
 use super::{END, Shared};
 use crate::filter::{Clause, Proximity, Reach, Scope, Target};
-use crate::index::{Occurrence, Part, Reader};
+use crate::index::{Contents, Occurrence};
 
 /// The work of visiting a node.
 const VISIT: usize = 6;
@@ -19,6 +20,7 @@ pub(super) enum Node<'a> {
     Expanded(Box<Expanded<'a>>),
     Span(Span<'a>),
     Within(&'a Target),
+    Phrase(Phrase<'a>),
     And(Intersection<'a>),
     Or(Vec<Node<'a>>),
     Not(Box<Node<'a>>),
@@ -27,26 +29,28 @@ pub(super) enum Node<'a> {
 }
 
 pub(super) struct Intersection<'a> {
-    /// In the order of the query, each with its last score. A sum in another order could differ in
-    /// its last digit, and so break a tie between parts.
-    nodes: Vec<(Node<'a>, f64)>,
+    /// In the order of the query. A sum in another order could differ in its last digit, and so break a
+    /// tie between steps or nodes.
+    operands: Vec<Operand<'a>>,
     /// Their indices, the rarest first.
     order: Vec<usize>,
     proximity: Option<Proximity>,
-    /// Set if the nodes are single words that have to follow each other.
-    phrase: Option<Phrase<'a>>,
 }
 
-struct Phrase<'a> {
-    /// A bit for each text field.
-    fields: u128,
-    terms: Vec<u32>,
-    /// The postings of the rarest term, which tell the documents that are tested next.
-    rarest: Reader<'a>,
+struct Operand<'a> {
+    node: Node<'a>,
+    /// Its score in the last test.
+    score: f64,
+}
+
+/// Terms with one scope, by their numbers in the filter.
+struct ScopedTerms {
+    scope: Scope,
+    terms: Vec<usize>,
 }
 
 /// The scope and all terms of clauses that are only terms of one scope.
-fn terms_of(clauses: &[Clause]) -> Option<(Scope, Vec<usize>)> {
+fn terms_of(clauses: &[Clause]) -> Option<ScopedTerms> {
     let (mut common, mut all) = (None, Vec::new());
     for clause in clauses {
         match clause {
@@ -56,38 +60,28 @@ fn terms_of(clauses: &[Clause]) -> Option<(Scope, Vec<usize>)> {
             _ => return None,
         }
     }
-    Some((common?, all))
+    Some(ScopedTerms {
+        scope: common?,
+        terms: all,
+    })
 }
 
+/// None unless the clauses are single words that have to follow each other.
 fn phrase_of<'a>(
     clauses: &[Clause],
     proximity: Option<Proximity>,
-    shared: &Shared<'a>,
+    shared: &mut Shared<'a>,
 ) -> Option<Phrase<'a>> {
-    proximity.filter(|it| it.is_ordered && it.slop == 0)?;
-    let (scope, terms) =
-        terms_of(clauses).filter(|it| it.0.tags.is_none() && it.1.len() == clauses.len())?;
-    let ids = terms
-        .iter()
-        .map(|it| shared.part.words.terms.find(&shared.filter.terms[*it].1));
-    let (terms, postings) = (
-        ids.collect::<Option<Vec<_>>>()?,
-        &shared.part.words.postings,
-    );
-    let rarest = terms
-        .iter()
-        .map(|it| &postings[*it])
-        .min_by_key(|it| it.len())?;
-    Some(Phrase {
-        fields: scope.fields,
-        rarest: rarest.reader(),
-        terms,
-    })
+    proximity.filter(|proximity| proximity.is_ordered && proximity.slop == 0)?;
+    let words = terms_of(clauses).filter(|words| words.terms.len() == clauses.len())?;
+    Phrase::new(words.scope, &words.terms, shared)
 }
 
 impl<'a> Node<'a> {
     pub(super) fn new(clause: &'a Clause, shared: &mut Shared<'a>) -> Node<'a> {
-        let Shared { filter, part, .. } = *shared;
+        let Shared {
+            filter, contents, ..
+        } = *shared;
         shared.work += 10 * VISIT;
         match clause {
             Clause::All => Node::All,
@@ -97,32 +91,39 @@ impl<'a> Node<'a> {
                 Node::Expanded(Expanded::new(*scope, *pattern, shared).into())
             }
             Clause::Range(field, range) => {
-                Span::node(part.numbers(*field), &[*range], None, shared)
+                Span::node(contents.numbers(*field), &[*range], None, shared)
             }
-            Clause::Geo(field, circle) => Span::of_circle(part.numbers(*field), circle, shared),
-            Clause::Missing(field) => Node::Set(&part.fields[*field].1),
+            Clause::Geo(field, circle) => Span::of_circle(contents.numbers(*field), circle, shared),
+            Clause::Missing(field) => Node::Set(&contents.fields[*field].missing),
             Clause::Within(target) => Node::Within(&filter.targets[*target]),
             Clause::Keys(keys) => {
                 shared.work += 60 * keys.len();
                 Node::of_ids(
                     keys.iter()
-                        .filter_map(|key| part.documents.keys.find(key))
+                        .filter_map(|key| contents.documents.keys.find(key))
                         .collect(),
                 )
             }
             Clause::And(all, proximity) => {
-                let nodes = Vec::from_iter(all.iter().map(|it| (Node::new(it, shared), 0.0)));
-                let mut order = Vec::from_iter(0..nodes.len());
-                order.sort_by_cached_key(|at| nodes[*at].0.estimate(part));
+                if let Some(phrase) = phrase_of(all, *proximity, shared) {
+                    return Node::Phrase(phrase);
+                }
+                let operands = Vec::from_iter(all.iter().map(|clause| Operand {
+                    node: Node::new(clause, shared),
+                    score: 0.0,
+                }));
+                let mut order = Vec::from_iter(0..operands.len());
+                order.sort_by_cached_key(|at| operands[*at].node.estimate(contents));
                 Node::And(Intersection {
-                    nodes,
+                    operands,
                     order,
                     proximity: *proximity,
-                    phrase: phrase_of(all, *proximity, shared),
                 })
             }
             Clause::Or(all) => match terms_of(all) {
-                Some((scope, terms)) if !is_vague(scope) => Node::of_terms(scope, &terms, shared),
+                Some(ScopedTerms { scope, terms }) if !has_indistinct_fields(scope) => {
+                    Node::of_terms(scope, &terms, shared)
+                }
                 _ => Node::Or(all.iter().map(|it| Node::new(it, shared)).collect()),
             },
             Clause::Not(inner) => Node::Not(Node::new(inner, shared).into()),
@@ -139,7 +140,7 @@ impl<'a> Node<'a> {
         } = *shared;
         let counted = terms.iter().map(|it| {
             (
-                &filter.terms[*it].1,
+                &filter.terms[*it].text,
                 statistics.terms.get(*it).unwrap_or(&0),
             )
         });
@@ -148,15 +149,17 @@ impl<'a> Node<'a> {
 
     /// The terms whose postings are exactly the matches of this node.
     #[inline]
-    pub(super) fn as_union(&mut self, part: &Part) -> Option<&mut Terms<'a>> {
+    pub(super) fn as_union(&mut self, contents: &Contents) -> Option<&mut Terms<'a>> {
         let terms = match self {
             Node::Terms(terms) => terms,
-            Node::Expanded(expanded) if expanded.since > part.documents.written => {
+            Node::Expanded(expanded)
+                if expanded.documents.is_none() && expanded.since > contents.documents.revision =>
+            {
                 &mut expanded.terms
             }
             _ => return None,
         };
-        Some(terms).filter(|it| !is_vague(it.scope))
+        Some(terms).filter(|it| !has_indistinct_fields(it.scope))
     }
 
     pub(super) fn of_ids(mut ids: Vec<u32>) -> Node<'a> {
@@ -164,20 +167,21 @@ impl<'a> Node<'a> {
         Node::Ids(ids)
     }
 
-    pub(super) fn estimate(&self, part: &Part) -> usize {
+    pub(super) fn estimate(&self, contents: &Contents) -> usize {
         match self {
             Node::Ids(ids) => ids.len(),
             Node::Set(ids) => ids.len(),
             Node::Terms(terms) => terms.postings,
-            Node::Expanded(expanded) if expanded.since > part.documents.written => {
-                expanded.terms.postings
-            }
-            Node::And(all) => all.nodes[all.order[0]].0.estimate(part),
-            Node::Or(all) => all.iter().map(|it| it.estimate(part)).sum(),
-            Node::Weighted(inner, _) => inner.estimate(part),
-            Node::All | Node::Span(_) | Node::Not(_) => part.documents.len(),
+            Node::Expanded(expanded) => expanded
+                .documents
+                .map_or(expanded.terms.postings, IdSet::len),
+            Node::Phrase(phrase) => phrase.postings,
+            Node::And(all) => all.operands[all.order[0]].node.estimate(contents),
+            Node::Or(all) => all.iter().map(|it| it.estimate(contents)).sum(),
+            Node::Weighted(inner, _) => inner.estimate(contents),
+            Node::All | Node::Span(_) | Node::Not(_) => contents.documents.len(),
             // These are expensive or exclude nothing, so they come last.
-            Node::Expanded(_) | Node::Within(_) | Node::Optional(_) => part.documents.len() + 1,
+            Node::Within(_) | Node::Optional(_) => contents.documents.len() + 1,
         }
     }
 
@@ -208,12 +212,13 @@ impl<'a> Node<'a> {
                 .unwrap_or(END),
             Node::Set(ids) => from + u32::from(from < END && !ids.contains(from)),
             Node::Expanded(expanded) => expanded.skip(from, shared),
+            Node::Phrase(phrase) => phrase.skip(from, shared),
             Node::Span(span) => span.skip(from, shared),
             Node::And(all) => all.order.iter().fold(from, |from, at| {
                 if from == END {
                     END
                 } else {
-                    all.nodes[*at].0.skip(from, shared)
+                    all.operands[*at].node.skip(from, shared)
                 }
             }),
             Node::Or(all) => all
@@ -229,13 +234,15 @@ impl<'a> Node<'a> {
     pub(super) fn test(&mut self, id: u32, shared: &mut Shared<'a>) -> Option<f64> {
         shared.work += VISIT;
         match self {
-            Node::All => Some(shared.scoring.term(1.0, 1.0, shared.part, id)),
+            Node::All => Some(shared.scoring.term(1.0, 1.0, shared.contents, id)),
             _ => self.test_other(id, shared),
         }
     }
 
     fn test_other(&mut self, id: u32, shared: &mut Shared<'a>) -> Option<f64> {
-        let Shared { part, scoring, .. } = *shared;
+        let Shared {
+            contents, scoring, ..
+        } = *shared;
         match self {
             Node::All => self.test(id, shared),
             Node::Ids(ids) => ids.binary_search(&id).is_ok().then_some(0.0),
@@ -254,8 +261,9 @@ impl<'a> Node<'a> {
                 Some(0.0)
             }
             Node::Within(target) => target
-                .distance(part, id, f64::INFINITY, &mut shared.work)
+                .distance(contents, id, f64::INFINITY, &mut shared.work)
                 .map(|_| 0.0),
+            Node::Phrase(phrase) => phrase.test(id, shared),
             Node::And(all) => all.test(id, shared),
             Node::Or(all) => all
                 .iter_mut()
@@ -279,7 +287,8 @@ impl<'a> Node<'a> {
     fn other_wants(&self, word: Occurrence) -> bool {
         match self {
             Node::Expanded(expanded) => expanded.terms.scope.tags.is_none() && expanded.has(word),
-            Node::And(all) => all.nodes.iter().any(|it| it.0.wants(word)),
+            Node::And(all) => all.operands.iter().any(|operand| operand.node.wants(word)),
+            Node::Phrase(phrase) => phrase.has(word),
             Node::Or(all) => all.iter().any(|it| it.wants(word)),
             Node::Optional(inner) | Node::Weighted(inner, _) => inner.wants(word),
             _ => false,
@@ -290,33 +299,22 @@ impl<'a> Node<'a> {
 impl<'a> Intersection<'a> {
     fn test(&mut self, id: u32, shared: &mut Shared<'a>) -> Option<f64> {
         for at in &self.order {
-            self.nodes[*at].1 = self.nodes[*at].0.test(id, shared)?;
+            let operand = &mut self.operands[*at];
+            operand.score = operand.node.test(id, shared)?;
         }
-        let are_near = match &mut self.phrase {
-            Some(Phrase {
-                fields,
-                terms,
-                rarest,
-            }) => {
-                rarest.seek(id);
-                shared.part.words.fetch_ahead(rarest);
-                shared.work += 40 + shared.part.words.length(id);
-                shared.part.words.has_phrase(id, terms, *fields)
-            }
-            None => self
-                .proximity
-                .is_none_or(|it| it.holds(self.positions(id, shared))),
-        };
-        are_near.then(|| self.nodes.iter().map(|it| it.1).sum())
+        let are_near = self
+            .proximity
+            .is_none_or(|proximity| proximity.holds(self.positions(id, shared)));
+        are_near.then(|| self.operands.iter().map(|operand| operand.score).sum())
     }
 
     /// The positions of each node that has words in the document.
     pub(super) fn positions<'s>(&self, id: u32, shared: &'s mut Shared<'a>) -> &'s [Vec<u32>] {
-        let (words, lists, mut filled) = (&shared.part.words, &mut shared.positions, 0);
+        let (words, lists, mut filled) = (&shared.contents.texts.words, &mut shared.positions, 0);
         // SLOP reaches into the next field, but a phrase does not.
         let field_gap = u32::from(self.proximity.is_some_and(|it| it.slop == 0));
-        lists.resize_with(lists.len().max(self.nodes.len()), Vec::new);
-        for (node, _) in &self.nodes {
+        lists.resize_with(lists.len().max(self.operands.len()), Vec::new);
+        for Operand { node, .. } in &self.operands {
             lists[filled].clear();
             lists[filled].extend(
                 words
@@ -326,7 +324,7 @@ impl<'a> Intersection<'a> {
             );
             filled += usize::from(!lists[filled].is_empty());
         }
-        shared.work += 60 + 3 * words.length(id) * self.nodes.len();
+        shared.work += 60 + 3 * words.length(id) * self.operands.len();
         &lists[..filled]
     }
 }
@@ -337,12 +335,12 @@ impl Target {
     #[inline]
     pub(crate) fn distance(
         &self,
-        part: &Part,
+        contents: &Contents,
         id: u32,
         limit: f64,
         work: &mut usize,
     ) -> Option<f64> {
-        let points = &part.vectors(self.field).points;
+        let points = &contents.vectors(self.field).points;
         let Reach::Within(radius) = self.reach else {
             return points.distance_to(&self.probe, id, limit, work);
         };

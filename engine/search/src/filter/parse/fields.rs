@@ -7,15 +7,26 @@ use crate::arguments::{float, named, parsed};
 use crate::error::{Result, error, shown, unsupported};
 use crate::expression::ordered_bits;
 use crate::filter::{Clause, Reach, Target};
-use crate::index::Probe;
-use crate::schema::{Flag, Kind};
+use crate::index::{Interval, Probe};
+use crate::schema::{DEFAULT_EF_RUNTIME, DEFAULT_EPSILON, Flag, Kind};
 use crate::text::unescape;
 
-/// A field's name in a query, and its offset there.
-type Name = (Vec<u8>, usize);
+/// A field's name in a query.
+struct Name {
+    text: Vec<u8>,
+    offset: usize,
+}
+
+/// Parses both ends of a range.
+pub(crate) fn interval(min: &[u8], max: &[u8]) -> Option<Interval> {
+    Some(Interval {
+        min: bound(min, 1)?,
+        max: bound(max, -1)?,
+    })
+}
 
 /// The end of a range. After `(` it is moved `inwards` to the next number.
-pub(crate) fn bound(text: &[u8], inwards: i64) -> Option<u64> {
+fn bound(text: &[u8], inwards: i64) -> Option<u64> {
     match text.strip_prefix(b"(") {
         Some(text) => ordered_bits(float(text)?).checked_add_signed(inwards),
         None => float(text).map(ordered_bits),
@@ -26,7 +37,7 @@ pub(crate) fn bound(text: &[u8], inwards: i64) -> Option<u64> {
 pub(crate) fn circle([longitude, latitude, radius, unit]: [&[u8]; 4]) -> Result<Box<Search>> {
     let center = float(longitude)
         .zip(float(latitude))
-        .and_then(|it| Position::new(it.0, it.1))
+        .and_then(|(longitude, latitude)| Position::new(longitude, latitude))
         .ok_or("Invalid GeoFilter lat/lon")?;
     let radius = float(radius)
         .filter(|it| *it > 0.0)
@@ -47,18 +58,21 @@ pub(crate) fn circle([longitude, latitude, radius, unit]: [&[u8]; 4]) -> Result<
 
 impl Parser<'_> {
     fn name(&mut self) -> Result<Name> {
-        let mut name = (Vec::new(), self.at.saturating_sub(1));
-        unescape(self.word()?, &mut name.0);
+        let mut name = Name {
+            text: Vec::new(),
+            offset: self.at.saturating_sub(1),
+        };
+        unescape(self.word()?, &mut name.text);
         Ok(name)
     }
 
     /// The number of a field of this type. None if nothing can match in it.
-    fn field(&self, (name, offset): &Name, kind: &str) -> Result<Option<usize>> {
+    fn field(&self, Name { text: name, offset }: &Name, kind: &str) -> Result<Option<usize>> {
         let definition = self.reading.definition;
         let found = definition
             .field(name)
             .map(|number| (number, &definition.fields[number]));
-        found.map_or(Ok(()), |it| it.1.check_support())?;
+        found.map_or(Ok(()), |(_, field)| field.check_support())?;
         match found {
             Some((number, field)) if field.type_name() == kind => {
                 Ok(Some(number).filter(|_| !field.has(Flag::NoIndex)))
@@ -98,7 +112,7 @@ impl Parser<'_> {
                 for name in &names {
                     self.fields |= self
                         .field(name, "TEXT")?
-                        .map_or(0, |_| self.reading.bit_of(&name.0));
+                        .map_or(0, |_| self.reading.bit_of(&name.text));
                 }
                 self.fields &= self.reading.fields;
                 let clause = if self.reading.dialect == 1 {
@@ -115,7 +129,7 @@ impl Parser<'_> {
     fn comparison(&mut self, name: &Name, sign: &str) -> Result<Clause> {
         let number = bound(&self.value()?, 0).ok_or_else(|| self.error("Syntax error"))?;
         let (lowest, highest) = (ordered_bits(f64::NEG_INFINITY), ordered_bits(f64::INFINITY));
-        let range = match sign {
+        let (min, max) = match sign {
             ">=" => (number, highest),
             ">" => (number + 1, highest),
             "<=" => (lowest, number),
@@ -124,7 +138,9 @@ impl Parser<'_> {
         };
         let clause = self
             .field(name, "NUMERIC")?
-            .map_or(Clause::Nothing, |field| Clause::Range(field, range));
+            .map_or(Clause::Nothing, |field| {
+                Clause::Range(field, Interval { min, max })
+            });
         Ok(if sign == "!=" {
             Clause::Not(clause.into())
         } else {
@@ -157,9 +173,7 @@ impl Parser<'_> {
         }
         Ok(match &values[..] {
             [min @ max] | [min, max] => {
-                let range = bound(min, 1)
-                    .zip(bound(max, -1))
-                    .ok_or_else(|| self.error("Syntax error"))?;
+                let range = interval(min, max).ok_or_else(|| self.error("Syntax error"))?;
                 self.field(name, "NUMERIC")?
                     .map_or(Clause::Nothing, |field| Clause::Range(field, range))
             }
@@ -175,7 +189,7 @@ impl Parser<'_> {
     /// Parses what follows `ismissing(`.
     pub(super) fn missing(&mut self) -> Result<Clause> {
         self.expect("@")?;
-        let (name, definition) = (self.name()?.0, self.reading.definition);
+        let (name, definition) = (self.name()?.text, self.reading.definition);
         self.expect(")")?;
         let field = definition
             .field(&name)
@@ -191,7 +205,7 @@ impl Parser<'_> {
     fn target(&mut self, name: &Name, reach: Reach) -> Result<Target> {
         self.field(name, "VECTOR")?;
         self.expect("$")?;
-        self.reading.target(&name.0, self.parameter()?, reach)
+        self.reading.target(&name.text, self.parameter()?, reach)
     }
 
     /// Parses `[KNN ..]`.
@@ -202,7 +216,7 @@ impl Parser<'_> {
         self.expect("@")?;
         let name = self.name()?;
         let mut target = self.target(&name, Reach::Nearest(count))?;
-        target.name = Some([b"__", &name.0[..], b"_score"].concat());
+        target.name = Some([b"__", &name.text[..], b"_score"].concat());
         while !self.take("]") {
             target.set_option(&self.value()?, &self.value()?)?;
         }
@@ -243,7 +257,8 @@ impl Reading<'_> {
             probe: Probe::new(&shape, vector),
             reach,
             name: None,
-            width: shape.ef_runtime,
+            width: Some(shape.ef_runtime).filter(|width| *width != DEFAULT_EF_RUNTIME),
+            epsilon: DEFAULT_EPSILON,
             is_exact: false,
         })
     }
@@ -260,7 +275,11 @@ impl Target {
         match &name.to_ascii_uppercase()[..] {
             b"AS" | b"YIELD_DISTANCE_AS" => self.name = Some(value.into()),
             b"EF_RUNTIME" | b"SEARCH_WINDOW_SIZE" => {
-                self.width = parsed(value).filter(|it| *it > 0).ok_or_else(invalid)?
+                self.width = Some(
+                    parsed(value)
+                        .filter(|width| *width > 0)
+                        .ok_or_else(invalid)?,
+                )
             }
             b"HYBRID_POLICY" | b"POLICY" => {
                 self.is_exact = named(
@@ -269,8 +288,13 @@ impl Target {
                 )
                 .ok_or_else(invalid)?
             }
-            // These tune algorithms that we don't use.
-            b"BATCH_SIZE" | b"EPSILON" | b"SEARCH_BUFFER_CAPACITY" | b"SHARD_K_RATIO" => {
+            b"EPSILON" => {
+                self.epsilon = float(value)
+                    .filter(|share| *share > 0.0)
+                    .ok_or_else(invalid)?
+            }
+            // These only tune the speed of algorithms that we don't use.
+            b"BATCH_SIZE" | b"SEARCH_BUFFER_CAPACITY" | b"SHARD_K_RATIO" => {
                 _ = float(value).filter(|it| *it > 0.0).ok_or_else(invalid)?
             }
             b"USE_SEARCH_HISTORY" => {}

@@ -23,7 +23,7 @@ use crate::error::{Error, Result, error, shown, unsupported};
 use crate::schema::Definition;
 use crate::settings::{MAX_CLAUSES, MAX_DEPTH};
 use crate::text::{Language, is_word_byte, quoted, word_end};
-pub(crate) use fields::{bound, circle};
+pub(crate) use fields::{circle, interval};
 
 /// Longest query in bytes, with the parameters that it uses.
 const MAX_BYTES: usize = 4 << 20;
@@ -36,6 +36,8 @@ pub(crate) struct Reading<'a> {
     pub language: Language,
     /// True without stems and synonyms.
     pub is_verbatim: bool,
+    /// False with EXPANDER SYNONYM.
+    pub adds_stems: bool,
     pub keeps_stop_words: bool,
     /// The text fields of INFIELDS.
     pub fields: u128,
@@ -76,6 +78,7 @@ impl<'a> Parser<'a> {
         if reading.dialect > 1 && parser.take("=>") {
             parser.nearest()?;
         }
+        parser.filter.root.obey_hints(reading.definition);
         match parser.peek() {
             None => Ok(parser.filter),
             Some(_) => Err(parser.error("Syntax error")),

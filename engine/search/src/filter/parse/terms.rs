@@ -4,7 +4,7 @@ use data::typos::Typos;
 
 use super::{Parsed, Parser, all_of, any_of};
 use crate::error::{Result, error};
-use crate::filter::{Clause, Proximity, Scope};
+use crate::filter::{Clause, Proximity, Scope, Term, TermPattern};
 use crate::schema::{Field, Flag, Kind};
 use crate::text::{
     Pattern, STEM_MARK, fold_case, folded, normalize, quoted, unescape, word_end, words,
@@ -28,15 +28,16 @@ impl<'a> Parser<'a> {
             .definition
             .text_fields()
             .enumerate()
-            .filter(|it| self.fields >> it.0 & 1 == 1)
-            .map(|it| it.1)
+            .filter(|(label, _)| self.fields >> label & 1 == 1)
+            .map(|(_, field)| field)
     }
 
     fn terms(&mut self, scope: Scope, texts: impl IntoIterator<Item = Vec<u8>>) -> Result<Clause> {
         let first = self.filter.terms.len();
-        self.filter
-            .terms
-            .extend(texts.into_iter().map(|text| (scope.tags, text)));
+        self.filter.terms.extend(texts.into_iter().map(|text| Term {
+            tags: scope.tags,
+            text,
+        }));
         self.count_clause()?;
         Ok(Clause::Terms(
             scope,
@@ -50,13 +51,27 @@ impl<'a> Parser<'a> {
                 "ERR A query may have {MAX_PATTERNS} prefixes and other patterns"
             ));
         }
-        self.filter.patterns.push((scope.tags, pattern));
+        let has_suffixes = match scope.tags {
+            Some(field) => self.reading.definition.fields[field].has(Flag::SuffixTrie),
+            None => self.text_fields().all(|field| field.has(Flag::SuffixTrie)),
+        };
+        self.filter.patterns.push(TermPattern {
+            tags: scope.tags,
+            pattern,
+            has_suffixes,
+        });
         Ok(Clause::Pattern(scope, self.filter.patterns.len() - 1))
     }
 
     /// A term with a star before it, after it, or both.
-    fn affix(&mut self, scope: Scope, text: Vec<u8>, stars: (bool, bool)) -> Result<Clause> {
-        match stars {
+    fn affix(
+        &mut self,
+        scope: Scope,
+        text: Vec<u8>,
+        is_before: bool,
+        is_after: bool,
+    ) -> Result<Clause> {
+        match (is_before, is_after) {
             _ if text.len() < self.reading.min_prefix => Ok(Clause::Nothing),
             (false, _) => self.pattern(scope, Pattern::Prefix(text)),
             (true, false) => self.pattern(scope, Pattern::Suffix(text)),
@@ -135,8 +150,9 @@ impl<'a> Parser<'a> {
             }
             None => self.normal_word()?,
         };
-        if let stars @ ((true, _) | (_, true)) = (has_star, self.take_adjacent("*")) {
-            return self.affix(scope, word, stars).map(Some);
+        let ends_with_star = self.take_adjacent("*");
+        if has_star || ends_with_star {
+            return self.affix(scope, word, has_star, ends_with_star).map(Some);
         }
         let mut all = Vec::from_iter(self.expanded(word)?);
         while self.reading.dialect == 1
@@ -165,7 +181,7 @@ impl<'a> Parser<'a> {
         }
         let (mut others, synonyms) = (Vec::new(), &self.reading.definition.synonyms);
         if !self.reading.is_verbatim {
-            if self.text_fields().any(|it| !it.has(Flag::NoStem)) {
+            if self.reading.adds_stems && self.text_fields().any(|field| !field.has(Flag::NoStem)) {
                 let stem = self.reading.language.stem(&word);
                 others.extend([[&[STEM_MARK], &*stem].concat(), stem.to_vec()]);
             }
@@ -262,7 +278,7 @@ impl<'a> Parser<'a> {
                 Err(NO_EMPTY.into())
             }
             (false, false) => self.terms(scope, [tag]),
-            stars => self.affix(scope, tag, stars),
+            (_, ends_with_star) => self.affix(scope, tag, has_star, ends_with_star),
         }
     }
 

@@ -5,11 +5,10 @@ use super::Scan;
 use crate::Budget;
 use crate::error::Result;
 use crate::pipeline::{Grouping, Hit, Step};
-use crate::plan::Leg;
 
 const MAX_KEYS: usize = 3;
 
-/// The groups that one step has met in one part. Ids of tags mean nothing beyond that.
+/// The groups that one step has met. Ids of tags mean nothing beyond that.
 pub(super) struct Facets<'a> {
     grouping: &'a Grouping,
     /// By the ids of their tags, or the bits of their numbers.
@@ -18,12 +17,17 @@ pub(super) struct Facets<'a> {
     numbers: Vec<f64>,
 }
 
-type Keys = (u64, u64, u64);
+#[derive(PartialEq, Eq, Hash, Clone, Copy)]
+struct Keys {
+    first: u64,
+    second: u64,
+    third: u64,
+}
 
 impl<'a> Facets<'a> {
     /// None if the steps need rows.
-    pub(super) fn of(leg: &'a Leg) -> Option<Self> {
-        let [Step::Group(grouping)] = &leg.steps[..] else {
+    pub(super) fn of(steps: &'a [Step]) -> Option<Self> {
+        let [Step::Group(grouping)] = steps else {
             return None;
         };
         (grouping.keys.len() <= MAX_KEYS && grouping.is_plain()).then(|| Facets {
@@ -36,7 +40,7 @@ impl<'a> Facets<'a> {
     /// Reads the numbers of a document, and returns its keys. None if the index lacks any of them.
     #[inline]
     fn read(&mut self, scan: &Scan<'a>, hit: &Hit<'a>) -> Option<Keys> {
-        let (loader, loads) = (&scan.collector.loader, &scan.collector.leg.loads);
+        let (loader, loads) = (&scan.loader, &scan.leg.loads);
         for (number, reducer) in self.numbers.iter_mut().zip(&self.grouping.reducers) {
             if let Some(column) = reducer.column {
                 *number = loader.number(&loads[column], hit)?;
@@ -49,7 +53,12 @@ impl<'a> Facets<'a> {
                 None => loader.number(&loads[*column], hit)?.to_bits(),
             };
         }
-        Some(keys.into())
+        let [first, second, third] = keys;
+        Some(Keys {
+            first,
+            second,
+            third,
+        })
     }
 
     #[inline]
@@ -68,8 +77,8 @@ impl<'a> Facets<'a> {
             scan.collector.result.total += 1;
             return Ok(());
         }
-        scan.load(hit, budget)?;
-        // A row that waits for the disk has no group yet.
+        scan.make_row(hit, budget)?;
+        // A row that waits for its shard has no group yet.
         if scan.collector.result.total > rows {
             self.groups
                 .extend(keys.zip(scan.collector.pipeline.latest_group()));
