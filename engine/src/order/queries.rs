@@ -351,25 +351,13 @@ impl Core {
         horizon.0
     }
 
-    /// Takes a step in applying the updates of the indexes. Returns false if there was less to do, or if the rest has to wait.
-    pub fn update_indexes(&self) -> bool {
-        let shard = self.shard_ref();
-        let budget = &mut Budget::new(shard.limits.search.step);
-        shard.indexes.registry.apply_some(
-            Access {
-                settled: &|| self.settled(),
-                patience: Patience::Brief,
-            },
-            budget,
-        );
-        budget.is_spent()
-    }
-
-    /// The same for scans and for the links of vectors.
-    pub fn index_some(&mut self, now: UnixMillis) -> bool {
-        let budget = &mut Budget::new(self.shard_ref().limits.search.step);
-        self.shard().index_some(now, budget);
-        budget.is_spent()
+    /// Applies updates to the indexes until the budget is spent, or the others have to wait.
+    pub fn update_indexes(&self, budget: &mut Budget) {
+        let access = Access {
+            settled: &|| self.settled(),
+            patience: Patience::Brief,
+        };
+        self.shard_ref().indexes.registry.apply_some(access, budget);
     }
 
     /// Returns the query if it has ended.

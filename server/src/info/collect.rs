@@ -161,6 +161,11 @@ fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
         indexed_documents: search.documents,
         indexing_failures: search.failures,
         unlinked_vectors: search.unlinked,
+        restored_vectors: if indexes > 0 {
+            shard.indexes.registry.restored() as u64
+        } else {
+            0
+        },
         unscanned_keys: shard.unscanned_keys() + search.pending,
         input_bytes: clients.input_bytes,
         reply_bytes: clients.reply_bytes,

@@ -14,7 +14,7 @@ use engine::command::route::Merge;
 use engine::key::placement::ShardId;
 use engine::order::core::Core;
 use engine::order::queries::Question;
-use engine::search::Slots;
+use engine::search::{Budget, Slots};
 use engine::shard::indexes::Denial;
 use engine::time::SteadyMillis;
 use runtime::clock::{Instant, uptime};
@@ -48,15 +48,26 @@ pub(crate) struct CoreSearch {
     next_warning: SteadyMillis,
 }
 
-/// Takes one step, or more in a long tick. Returns true if the last one has used up its budget.
-fn work_for_share(context: &mut CoreContext, mut step: impl FnMut(&mut Core) -> bool) -> bool {
-    let end = Instant::now() + context.share_of_tick();
-    while step(&mut context.engine) {
-        if Instant::now() >= end {
-            return true;
+/// Takes one step, or more in a long tick. Returns true if there is more to do at once. The step is taken in parts, so that it
+/// also ends in time on a slow machine.
+fn work_for_share(context: &mut CoreContext, mut work: impl FnMut(&mut Core, &mut Budget)) -> bool {
+    const PARTS: usize = 4;
+    let step = context.engine.shard_ref().limits.search.step;
+    let began = Instant::now();
+    let end_of_share = began + context.share_of_tick();
+    let end_of_step = began + Duration::from_nanos(step as u64);
+    for parts in 1.. {
+        let budget = &mut Budget::new(step / PARTS);
+        work(&mut context.engine, budget);
+        if !budget.is_spent() {
+            return false;
+        }
+        let now = Instant::now();
+        if now >= end_of_share && (parts >= PARTS || now >= end_of_step) {
+            break;
         }
     }
-    false
+    true
 }
 
 /// Applies the writes of earlier ticks to the indexes. Unlike the other indexing, that also goes on during a load.
@@ -68,7 +79,7 @@ pub(super) fn apply_updates(core: &mut ServerCore) {
     search.end_pause(context);
     search.keep_horizon(context);
     let is_updating = context.process.ledger.indexes.has_updates()
-        && work_for_share(context, |engine| engine.update_indexes());
+        && work_for_share(context, |engine, budget| engine.update_indexes(budget));
     if search.holds_writers && !context.process.ledger.indexes.has_congestion() {
         search.holds_writers = false;
         core.sessions.turns.release(context);
@@ -101,9 +112,16 @@ impl CoreSearch {
         }
         self.reads_at_step = Some(reads);
         // Graphs can wait until the data is loaded.
+        let process = &context.process;
+        process
+            .ledger
+            .indexes
+            .restore_graphs(|| process.storage.loading.is_under_way());
         let now = context.now;
         self.is_indexing = !context.process.storage.loading.is_under_way()
-            && work_for_share(context, |engine| engine.index_some(now));
+            && work_for_share(context, |engine, budget| {
+                engine.shard().index_some(now, budget)
+            });
         let shard = context.engine.shard_ref();
         if !shard.indexes.has_work() && !context.engine.queries.are_resting() {
             self.pause = None;

@@ -53,7 +53,7 @@ impl<T> Page<T> {
     /// from that, and are read in the tightest loops.
     const SPARSENESS: usize = if size_of::<T>() <= 8 { 4 } else { 2 };
 
-    #[inline]
+    #[inline(always)]
     fn index_of(&self, place: usize) -> Option<usize> {
         if self.places.is_empty() {
             Some(place)
@@ -73,7 +73,7 @@ impl<T> Page<T> {
     }
 }
 
-#[inline(never)]
+#[cold]
 fn search(places: &[u16], place: usize) -> Result<usize, usize> {
     places.binary_search(&(place as u16))
 }
@@ -159,7 +159,7 @@ impl<T: Clone> Clone for Column<T> {
 
 impl<T> Column<T> {
     /// The value of `id`.
-    #[inline]
+    #[inline(always)]
     pub fn get(&self, id: u32) -> Option<&T> {
         let page = self.pages.get(id as usize / PAGE)?;
         page.values.get(page.index_of(id as usize % PAGE)?)
@@ -337,7 +337,7 @@ impl<T: Clone + Default> Column<T> {
 impl<T> std::ops::Index<u32> for Column<T> {
     type Output = T;
 
-    #[inline]
+    #[inline(always)]
     fn index(&self, id: u32) -> &T {
         self.get(id).expect("the id has a value")
     }

@@ -32,6 +32,17 @@ pub(super) fn fetch_nodes<S: Space>(space: &S, ids: &[u32]) {
     // The addresses of the vectors are rarely in the cache either.
     ids.iter()
         .for_each(|id| prefetch(std::ptr::from_ref(space.point(*id)).cast()));
+    if ids
+        .first()
+        .is_some_and(|id| S::bytes(space.point(*id)).len() <= SHORT)
+    {
+        for id in ids {
+            S::bytes(space.point(*id))
+                .chunks(LINE)
+                .for_each(|line| prefetch(line.as_ptr()));
+        }
+        return;
+    }
     for ids in ids.chunks(SIDE_BY_SIDE) {
         fetch_vectors(std::array::from_fn(|at| {
             S::bytes(space.point(ids[at.min(ids.len() - 1)]))

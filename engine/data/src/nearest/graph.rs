@@ -11,6 +11,7 @@ use super::fetch::fetch_nodes;
 use super::{Near, Space, Walk};
 use crate::defrag::Mover;
 use crate::ids::{Column, IdSet, Vacancy};
+use crate::table::cell::prefetch;
 
 /// The highest layer, as in the vector sets of Redis.
 const MAX_LEVEL: usize = 16;
@@ -417,6 +418,9 @@ impl Graph {
         let mut replaces = None;
         if !self.has_room(id, layer) {
             let others = self.links(id).layer(layer);
+            others
+                .iter()
+                .for_each(|other| prefetch(self.links(*other).layer(layer).as_ptr().cast()));
             fetch_nodes(space, others);
             let links = others
                 .iter()
@@ -438,9 +442,7 @@ impl Graph {
     fn is_spare(&self, id: u32, other: u32, layer: usize) -> bool {
         let own = self.links(id).layer(layer);
         let theirs = self.links(other).layer(layer);
-        theirs.len() > self.min_links(layer)
-            && own.contains(&other)
-            && theirs.iter().any(|third| own.contains(third))
+        theirs.len() > self.min_links(layer) && own.contains(&other) && have_common(own, theirs)
     }
 
     fn link(&mut self, one: u32, other: u32, layer: usize) {
@@ -524,4 +526,16 @@ impl Graph {
             }
         }
     }
+}
+
+/// True if two lists share an id. Most have none in common, which a small bitmap shows without comparing all pairs.
+fn have_common(one: &[u32], other: &[u32]) -> bool {
+    const WORDS: usize = 32;
+    let mut bitmap = [0_u64; WORDS];
+    for id in one {
+        bitmap[*id as usize / 64 % WORDS] |= 1 << (id % 64);
+    }
+    other
+        .iter()
+        .any(|id| bitmap[*id as usize / 64 % WORDS] >> (id % 64) & 1 == 1 && one.contains(id))
 }

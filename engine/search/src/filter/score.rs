@@ -142,13 +142,23 @@ impl Scoring {
     fn formula(&self, rarity: f64, count: f64, length: impl FnOnce() -> u32) -> f64 {
         let count = self.fixed_count.unwrap_or(count);
         match self.scorer {
-            scorer if scorer.is_okapi() && rarity > 0.0 => {
-                rarity * count * (K1 + 1.0)
-                    / (count + K1 * (1.0 - B) + self.length_weight * f64::from(length()))
+            scorer if scorer.is_okapi() && rarity > 0.0 => Okapi {
+                rarity,
+                length_weight: self.length_weight,
             }
+            .of(count, length()),
             Scorer::Bm25 => rarity * count / (count + K1 * (0.5 + 0.5 * self.mean_length)),
             _ => rarity * count,
         }
+    }
+
+    /// The formula for a term, if it is the usual one.
+    #[inline]
+    pub(super) fn okapi(&self, rarity: f64) -> Option<Okapi> {
+        (self.scorer.is_okapi() && rarity > 0.0 && self.fixed_count.is_none()).then_some(Okapi {
+            rarity,
+            length_weight: self.length_weight,
+        })
     }
 
     /// The score of a union.
@@ -171,6 +181,32 @@ impl Scoring {
             Scorer::TfIdfDocNorm => own * sum / f64::from(contents.texts.length(id).max(1)),
             Scorer::DisMax => sum,
             Scorer::DocScore => own,
+        }
+    }
+}
+
+/// BM25 for one term. A loop over postings with it has no branch on the scorer.
+#[derive(Clone, Copy)]
+pub(super) struct Okapi {
+    rarity: f64,
+    length_weight: f64,
+}
+
+impl Okapi {
+    #[inline(always)]
+    fn of(self, count: f64, length: u32) -> f64 {
+        self.rarity * count * (K1 + 1.0)
+            / (count + K1 * (1.0 - B) + self.length_weight * f64::from(length))
+    }
+
+    #[inline(always)]
+    pub(super) fn posting(self, posting: Posting, contents: &Contents) -> f64 {
+        match posting.once() {
+            Some(once) => self.of(
+                contents.texts.single_counts[once.label as usize],
+                once.length,
+            ),
+            None => self.of(posting.count(), contents.texts.length(posting.id)),
         }
     }
 }

@@ -35,6 +35,7 @@ mod names;
 mod numbers;
 mod postings;
 pub(crate) mod saved_graph;
+mod sketch;
 mod sorted;
 mod texts;
 mod tight;

@@ -11,7 +11,7 @@ use data::table::size_class::{buffer_bytes, size_class};
 use hashbrown::HashTable;
 
 /// Most names in a mean table.
-const TABLE_LEN: usize = 256;
+const TABLE_LEN: usize = 192;
 /// Longest name that needs no allocation, in bytes.
 const INLINE: usize = 22;
 /// Mean bytes of a name in the tables. Their true sizes depend on a random seed, so a simulation could not repeat them.
@@ -168,9 +168,10 @@ impl Names {
 
     fn split_table(&mut self) {
         let count = self.tables.len();
-        self.tables.push(HashTable::new());
+        let half = || HashTable::with_capacity(if count == 0 { 0 } else { TABLE_LEN });
+        self.tables.push(half());
         if let Some(bit) = count.checked_ilog2() {
-            let old = std::mem::take(&mut self.tables[count - (1 << bit)]);
+            let old = std::mem::replace(&mut self.tables[count - (1 << bit)], half());
             self.enter_again(old);
         }
     }

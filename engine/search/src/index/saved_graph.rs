@@ -131,6 +131,8 @@ pub(crate) struct Restoration {
     /// For a saved id, the present one plus one.
     new_ids: Column<u32>,
     restored: Vec<Restored>,
+    /// Number of the nodes that need no further links.
+    pub accepted: usize,
 }
 
 impl Restoration {
@@ -141,6 +143,7 @@ impl Restoration {
             chunks: chunks.into(),
             new_ids: Column::default(),
             restored: Vec::new(),
+            accepted: 0,
         }
     }
 
@@ -173,8 +176,10 @@ impl Restoration {
                 let links = vectors.graph().links(id).layer(0).len();
                 if links * 3 > usize::from(former_links) * 2 {
                     vectors.note_linked(id);
+                    self.accepted += 1;
                 }
-            } else {
+            }
+            if self.chunks.is_empty() && self.restored.is_empty() {
                 return true;
             }
         }

@@ -13,6 +13,7 @@ use data::table::size_class::size_class;
 
 use super::extract::{Encoding, Extract, Piece, wrong_type};
 use super::halves::{self, Uppers};
+use super::sketch::Sketch;
 use crate::Budget;
 use crate::arguments::parsed;
 use crate::error::{Result, error};
@@ -50,7 +51,10 @@ fn is_split(shape: &Shape, bytes: &[u8]) -> bool {
 
 /// The vector of a query, or all vectors of a document one after the other.
 #[derive(Clone, Debug, Default, PartialEq)]
+#[repr(C)]
 pub(crate) struct Point {
+    /// It comes first, as that is what a walk prefetches.
+    sketch: Sketch,
     bytes: Box<[u8]>,
     /// The product of the first vector with itself.
     square: f64,
@@ -60,11 +64,17 @@ pub(crate) struct Point {
 }
 
 impl Point {
+    fn allocated(&self) -> usize {
+        size_class(self.bytes.len()) + size_class(self.sketch.bytes.len())
+    }
+
     /// Invariant: `bytes` has one or more whole vectors.
     pub(crate) fn new(shape: &Shape, bytes: Box<[u8]>, fingerprint: u64) -> Point {
         let first = &bytes[..shape.size()];
+        let square = shape.scalar.product(first, first);
         Point {
-            square: shape.scalar.product(first, first),
+            sketch: Sketch::new(shape, first, square),
+            square,
             bytes,
             fingerprint,
         }
@@ -78,6 +88,10 @@ pub(crate) struct Points {
 }
 
 impl Points {
+    pub(crate) fn sketches(&self) -> Sketches<'_> {
+        Sketches { points: self }
+    }
+
     #[inline]
     pub(crate) fn get(&self, id: u32) -> Option<&Point> {
         self.column.get(id).filter(|it| !it.bytes.is_empty())
@@ -178,6 +192,48 @@ impl Space for Points {
     #[inline]
     fn bytes(point: &Point) -> &[u8] {
         &point.bytes
+    }
+}
+
+/// The same vectors, with nearly the same distances.
+pub(crate) struct Sketches<'a> {
+    points: &'a Points,
+}
+
+impl Space for Sketches<'_> {
+    type Point = Point;
+
+    #[inline(always)]
+    fn point(&self, id: u32) -> &Point {
+        &self.points.column[id]
+    }
+
+    #[inline]
+    fn distance(&self, one: &Point, other: &Point) -> f32 {
+        match (
+            one.sketch.squared_distance(&other.sketch),
+            self.points.shape.metric,
+        ) {
+            (None, _) => self.points.distance(one, other),
+            (Some(squared), Metric::Euclidean) => squared,
+            (Some(squared), Metric::Cosine) => squared / 2.0,
+            (Some(squared), Metric::InnerProduct) => {
+                1.0 - ((one.square + other.square) as f32 - squared) / 2.0
+            }
+        }
+    }
+
+    #[inline]
+    fn bytes(point: &Point) -> &[u8] {
+        if point.sketch.bytes.is_empty() {
+            &point.bytes
+        } else {
+            &point.sketch.bytes
+        }
+    }
+
+    fn are_equal(one: &Point, other: &Point) -> bool {
+        one.bytes == other.bytes
     }
 }
 
@@ -289,11 +345,11 @@ impl Vectors {
             if old.bytes.len() == half {
                 self.points.uppers.set(id, half, &[]);
             }
-            self.point_bytes -= size_class(old.bytes.len());
+            self.point_bytes -= old.allocated();
             self.len -= 1;
             self.note_linked(id);
             if let Some(graph) = &mut self.graph {
-                graph.remove(id, &self.points);
+                graph.remove(id, &self.points.sketches());
             }
         }
         let Some(mut point) = point else { return work };
@@ -309,7 +365,7 @@ impl Vectors {
                 self.waiting.insert(id);
             }
         }
-        self.point_bytes += size_class(point.bytes.len());
+        self.point_bytes += point.allocated();
         self.len += 1;
         *self.points.column.at(id) = point;
         work
@@ -352,10 +408,11 @@ impl Vectors {
         const BATCH: usize = 128;
         while self.awaits(linking) {
             budget.spend(BATCH * self.points.cost());
-            if self
-                .graph()
-                .choose_neighbours(&mut linking.insertion, &self.points, BATCH)
-            {
+            if self.graph().choose_neighbours(
+                &mut linking.insertion,
+                &self.points.sketches(),
+                BATCH,
+            ) {
                 budget.spend(2 * BATCH * self.points.cost());
                 break;
             }
@@ -374,7 +431,7 @@ impl Vectors {
             && let Some(graph) = &mut self.graph
         {
             // A saved graph may have left the node with too few links.
-            graph.remove(id, &self.points);
+            graph.remove(id, &self.points.sketches());
             if graph.finish_insertion(&mut linking.insertion) {
                 self.note_linked(id);
             }
@@ -395,10 +452,10 @@ impl Vectors {
 
     /// See [`Column::defrag`].
     pub(super) fn defrag(&mut self, step: u32, mover: &mut Mover<'_>) -> bool {
-        self.points
-            .column
-            .defrag(step, mover, |point, mover| mover.slice(&mut point.bytes))
-            | self.points.uppers.defrag(step, mover)
+        self.points.column.defrag(step, mover, |point, mover| {
+            mover.slice(&mut point.bytes);
+            mover.slice(&mut point.sketch.bytes);
+        }) | self.points.uppers.defrag(step, mover)
             | self
                 .graph
                 .as_mut()
@@ -431,6 +488,34 @@ mod tests {
             .map(number)
             .flat_map(|it| (it * scale).to_le_bytes())
             .collect()
+    }
+
+    #[test]
+    fn sketches_keep_distances_also_far_from_the_origin() {
+        let mut random = Random::new(1);
+        for metric in ["L2", "IP", "COSINE"] {
+            let shape = shape(&format!(
+                "HNSW 6 TYPE FLOAT32 DIM 100 DISTANCE_METRIC {metric}"
+            ));
+            let points = Vectors::new(shape).points;
+            for offset in [0.0, 1.0, 10.0, 1000.0].repeat(100) {
+                let [one, other] = [(); 2].map(|()| {
+                    let bytes =
+                        (0..100).flat_map(|_| (offset + random.unit() as f32 - 0.5).to_le_bytes());
+                    Point::new(&shape, bytes.collect(), 0)
+                });
+                let exact = points.distance(&one, &other);
+                let scale = if metric == "IP" { 8.0 } else { exact };
+                assert!(
+                    (points.sketches().distance(&one, &other) - exact).abs() <= scale / 10.0,
+                    "{metric} {offset}"
+                );
+                assert_eq!(
+                    one.sketch.squared_distance(&other.sketch).is_some(),
+                    offset < 100.0
+                );
+            }
+        }
     }
 
     #[test]

@@ -69,7 +69,7 @@ pub(crate) struct Loader<'a> {
 
 impl Loader<'_> {
     /// The value, if it is a number that the index has at hand.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn number(&self, load: &Load, hit: &Hit<'_>) -> Option<f64> {
         match load {
             Load::Score => Some(hit.score),
@@ -93,7 +93,7 @@ impl Loader<'_> {
     }
 
     /// The id of the value in the dictionary of its field, if it is one tag.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn tag(&self, load: &Load, hit: &Hit<'_>) -> Option<u32> {
         let Load::Field(number, form) = load else {
             return None;

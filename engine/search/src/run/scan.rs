@@ -277,6 +277,12 @@ impl<'a> Scan<'a> {
                 self.collector.result.best_score = score;
             }
             match (&mut *facets, self.sort) {
+                _ if hit
+                    .nearness
+                    .is_some_and(|near| near.distance > self.highest_distance) =>
+                {
+                    self.collector.result.total += 1
+                }
                 (Some(facets), _) => facets.add(self, &hit, budget)?,
                 (None, None) => self.make_row(&hit, budget)?,
                 (None, Some(sort)) if self.loses_by_first_key(&hit, sort) => {

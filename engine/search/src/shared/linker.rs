@@ -136,10 +136,11 @@ impl SharedIndex {
                     .restoration
                     .step(state.contents.vectors_mut(saved.field), budget)
             };
-            if let Some(Saved { field, .. }) = self.linker.lock().saved.pop_if(is_done) {
+            if let Some(Saved { restoration, .. }) = self.linker.lock().saved.pop_if(is_done) {
+                self.totals.linked.fetch_add(restoration.accepted, Relaxed);
                 self.totals
-                    .linked
-                    .fetch_add(state.contents.vectors(field).len, Relaxed);
+                    .restored
+                    .fetch_add(restoration.accepted, Relaxed);
             }
         })
     }

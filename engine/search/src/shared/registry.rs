@@ -136,6 +136,11 @@ impl Registry {
         self.totals.linked.load(Relaxed)
     }
 
+    /// Number of those that have come from a saved graph.
+    pub fn restored(&self) -> usize {
+        self.totals.restored.load(Relaxed)
+    }
+
     /// True if any index [is congested](SharedIndex::is_congested).
     #[inline]
     pub fn has_congestion(&self) -> bool {
@@ -248,14 +253,14 @@ impl Registry {
         });
     }
 
-    /// Frees garbage and adds vectors to their graphs, until the budget is spent. No data may be loading.
+    /// Frees garbage and adds vectors to their graphs, until the budget is spent.
     pub fn link_some(&self, budget: &mut Budget) {
         while !budget.is_spent() && self.free_some(GARBAGE_SLICE) {
             budget.spend(GARBAGE_WORK);
         }
+        // Vectors may yet get their saved links.
         if self.offered.len() > 0 {
-            self.offered
-                .change(|chunks| self.hand_out(std::mem::take(chunks).into()));
+            return;
         }
         self.take_turns(Chore::Links, budget, &|index, budget| {
             index.link_some(budget)
@@ -340,6 +345,17 @@ impl Registry {
         Chunk::check(bytes)
             .map(|chunk| self.offered.push(chunk))
             .is_some()
+    }
+
+    /// Begins to restore the offered graphs, unless data `is_loading`. That is asked while no graph can be offered.
+    pub fn restore_graphs(&self, is_loading: impl FnOnce() -> bool) {
+        if self.offered.len() > 0 {
+            self.offered.change(|chunks| {
+                if !is_loading() {
+                    self.hand_out(std::mem::take(chunks).into());
+                }
+            });
+        }
     }
 
     /// Gives each field the last graph that was offered for it.

@@ -81,6 +81,8 @@ pub(super) struct Totals {
     pub busy: [Queue<Weak<SharedIndex>>; 2],
     /// Number of the nodes that graphs have got so far.
     pub linked: AtomicUsize,
+    /// Number of those that have come from a saved graph.
+    pub restored: AtomicUsize,
     pub garbage: Queue<Garbage>,
 }
 

@@ -38,6 +38,7 @@ fn saved() -> Vec<Vec<u8>> {
 
 /// Links all vectors, and checks that walks find them. Returns the number of those that were not restored.
 fn finish(mut data: Data) -> usize {
+    data.registry.restore_graphs(|| false);
     while data.registry.has_work() {
         data.work(10_000);
     }
@@ -49,7 +50,7 @@ fn finish(mut data: Data) -> usize {
         keys(&data.search(&query, |_, step| assert!(step < VECTORS / 4))) == [number.to_string()]
     };
     assert_eq!((VECTORS - 100..VECTORS).filter(is_found).count(), 100);
-    data.registry.linked() - VECTORS
+    data.registry.linked() - data.registry.restored()
 }
 
 #[test]

@@ -148,7 +148,7 @@ impl Indexes {
         self.has_work |= self.registry.has_work();
     }
 
-    /// True if [`crate::order::core::Core::index_some`] may have something to do.
+    /// True if [`Shard::index_some`] may have something to do.
     #[inline]
     pub fn has_work(&self) -> bool {
         self.has_work

@@ -390,7 +390,7 @@ impl Shard {
     }
 
     /// Takes a step of the background work besides updates: scans first, and then the links of vectors.
-    pub(crate) fn index_some(&mut self, now: UnixMillis, budget: &mut Budget) {
+    pub fn index_some(&mut self, now: UnixMillis, budget: &mut Budget) {
         self.read_ledger_for_scans();
         let feeds = self.indexes.served.by_partition.iter();
         let busy = Vec::from_iter(

@@ -80,6 +80,8 @@ counters! {
         indexing_failures,
         /// Vectors that wait for their place in a graph.
         unlinked_vectors,
+        /// Vectors that have got their links from a saved graph.
+        restored_vectors,
         /// About the number of existing keys that new indexes have yet to read.
         unscanned_keys,
         /// Connected clients.

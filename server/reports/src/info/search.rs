@@ -16,6 +16,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         .gauge("darter_search_unscanned_keys");
     text.line("search_unlinked_vectors", gauges.unlinked_vectors)
         .gauge("darter_search_unlinked_vectors");
+    text.line("search_restored_vectors", gauges.restored_vectors);
     text.line("search_global_idle_user", *report.search_cursors)
         .gauge("darter_search_cursors");
 }

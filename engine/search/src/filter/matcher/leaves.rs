@@ -14,7 +14,7 @@ use crate::index::{DISTINCT_LABELS, Dictionary, Interval, Numbers, Occurrence, R
 use crate::text::{Pattern, STEM_MARK};
 
 /// Number of ids whose scores are summed up together. The sums have to fit the first cache.
-const WINDOW: usize = 2048;
+const WINDOW: usize = 4096;
 
 /// The next document of a reader. The lowest id is the greatest head, and so the first in a heap.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -155,6 +155,7 @@ impl<'a> Terms<'a> {
     }
 
     /// Adds all matches in the next window that has postings, term by term. Returns the end of the window.
+    #[inline(never)]
     pub(super) fn read_window(
         &mut self,
         from: u32,
@@ -173,6 +174,8 @@ impl<'a> Terms<'a> {
         if !is_single {
             sums.resize(WINDOW, 0.0);
         }
+        let sums = &mut sums[..];
+        let fields = self.fields;
         for number in due.drain(..) {
             let TermReader {
                 postings: reader,
@@ -180,6 +183,17 @@ impl<'a> Terms<'a> {
             } = &mut self.readers[number];
             while let postings @ [_, ..] = reader.take_below(end) {
                 shared.work += 30 + 8 * postings.len();
+                if !is_single && let Some(okapi) = scoring.okapi(*rarity) {
+                    for posting in postings
+                        .iter()
+                        .filter(|posting| posting.labels() & fields != 0)
+                    {
+                        let at = (posting.id - start) as usize % WINDOW;
+                        sums[at] += okapi.posting(*posting, contents);
+                        found[at / 64] |= 1 << (at % 64);
+                    }
+                    continue;
+                }
                 for posting in postings
                     .iter()
                     .filter(|posting| posting.labels() & self.fields != 0)

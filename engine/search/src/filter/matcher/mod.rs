@@ -11,7 +11,7 @@ mod phrase;
 use data::ids::IdSet;
 
 use super::score::Scoring;
-use super::{Clause, Filter, Ranking, Statistics, WidePatterns, proximity};
+use super::{Clause, Filter, Ranking, Scorer, Statistics, WidePatterns, proximity};
 use crate::index::Contents;
 use crate::schema::Definition;
 use node::Node;
@@ -56,6 +56,13 @@ impl<'a> Matcher<'a> {
         statistics: &'a Statistics,
         wide: &'a WidePatterns,
     ) -> Self {
+        // A star before KNN does not score.
+        let is_bare_knn = matches!(filter.root, Clause::All) && filter.nearest().is_some();
+        let ranking = if is_bare_knn {
+            Ranking::default()
+        } else {
+            ranking
+        };
         let scoring = Scoring::new(ranking, definition, statistics);
         let mut shared = Shared {
             filter,
@@ -67,10 +74,9 @@ impl<'a> Matcher<'a> {
             work: 0,
             positions: Vec::new(),
         };
-        let usual_score = match filter.root {
-            // A star before KNN does not score.
-            Clause::All if filter.nearest().is_some() => Some(0.0),
-            _ => definition.score_field.is_none().then_some(definition.score),
+        let usual_score = match is_bare_knn {
+            true => Some(0.0),
+            false => definition.score_field.is_none().then_some(definition.score),
         };
         Matcher {
             root: Node::new(&filter.root, &mut shared),
@@ -113,6 +119,24 @@ impl<'a> Matcher<'a> {
                 from = terms.read_window(from, shared, batch);
                 continue;
             }
+            if let (Node::All, None) = (&root, among) {
+                let word = from as usize / 64;
+                let mut bits = all
+                    .words()
+                    .get(word)
+                    .map_or(0, |bits| bits & u64::MAX << (from % 64));
+                while bits != 0 {
+                    let id = word as u32 * 64 + bits.trailing_zeros();
+                    batch.push(Match {
+                        id,
+                        score: scoring.term(1.0, 1.0, contents, id),
+                    });
+                    shared.work += 8;
+                    bits &= bits - 1;
+                }
+                from = all.next((word as u32 + 1) * 64).unwrap_or(END);
+                continue;
+            }
             let id = among
                 .unwrap_or(all)
                 .next(from)
@@ -130,6 +154,9 @@ impl<'a> Matcher<'a> {
                 }
                 batch.push(Match { id, score });
             }
+        }
+        if scoring.scorer == Scorer::Bm25Std && *usual_score == Some(1.0) {
+            return from;
         }
         for Match { id, score } in batch {
             let own =

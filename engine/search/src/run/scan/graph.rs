@@ -99,10 +99,21 @@ impl Candidates {
             let accepts = |id| {
                 (!is_filtered || matcher.accepts(id)) && scan.visibility.shows(scan.contents, id)
             };
-            if walking
-                .walk
-                .step(graph, &vectors.points, &target.probe.point, BATCH, accepts)
-            {
+            let point = &target.probe.point;
+            let has_ended = match target.reach {
+                Reach::Nearest(_) => {
+                    walking
+                        .walk
+                        .step(graph, &vectors.points.sketches(), point, BATCH, accepts)
+                }
+                // A sketch could put a vector on the wrong side of the radius.
+                Reach::Within(_) => {
+                    walking
+                        .walk
+                        .step(graph, &vectors.points, point, BATCH, accepts)
+                }
+            };
+            if has_ended {
                 let mut found = walking.walk.take_found();
                 found.retain(|near| vectors.points.get(near.id()).is_some());
                 let mut ids = IdSet::with_room(graph.end());
