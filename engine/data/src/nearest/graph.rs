@@ -252,7 +252,11 @@ impl Graph {
 
     /// Continues an insertion for about `nodes` distances. Returns true if the node is linked.
     pub fn insert<S: Space>(&mut self, insertion: &mut Insertion, space: &S, nodes: usize) -> bool {
-        self.choose_neighbours(insertion, space, nodes) && self.finish_insertion(insertion)
+        if insertion.has_neighbours() {
+            return self.finish_insertion(insertion);
+        }
+        self.choose_neighbours(insertion, space, nodes);
+        false
     }
 
     /// Continues the search of an insertion for about `nodes` distances. Returns true at its end.
