@@ -215,7 +215,7 @@ pub(super) const WARNINGS: &[Warning] = &[
         name: "memory_withheld",
         severity: Severity::Warning,
         problem: "Keys are evicted early, as memory is fragmented",
-        remedy: "Set memory-compaction to yes. If it is, create the search indexes anew, or restart the server.",
+        remedy: "Set memory-compaction to yes. If it is, restart the server.",
         applies: |facts| facts.report.memory.withheld > 0,
     },
     Warning {
