@@ -18,7 +18,7 @@ pub(crate) fn scene<'a>(shard: &'a Shard, access: Access<'a>, now: UnixMillis) -
         now,
         steady: (indexes.host.clock)(),
         stamp: indexes.next_stamp(),
-        slots: indexes.slots.as_ref(),
+        cluster: indexes.slots.as_ref().map(|_| &*indexes.registry),
     }
 }
 

@@ -46,7 +46,7 @@ pub enum EntryPosition {
 pub struct ShardLog {
     /// True if the log has a reader.
     pub is_read: bool,
-    /// True if the server has subscribers, who get messages in the order of the log.
+    /// True if the server has subscribers, who get messages in the order of the log, or search indexes, which get their updates so.
     pub has_subscribers: bool,
     /// True if clients wait until their writes are durable. Then a reply may leave only after all shards have recorded
     /// the command's writes.

@@ -89,6 +89,11 @@ impl LogPosition {
         self.stamp
     }
 
+    /// The timestamp, and two nanoseconds for each earlier operation in its lane. So it grows from each command of a client to the next.
+    pub fn nanos(self) -> u64 {
+        self.stamp.0 + self.turn
+    }
+
     /// The earliest time for which [`LogPosition::after_all_local`] comes after this position.
     pub fn horizon(self) -> Stamp {
         Stamp(self.stamp.0 + u64::from(self.lane >= MESSAGES))

@@ -39,7 +39,6 @@ impl Now {
 impl Participant {
     /// Begins a tick at this logical time.
     pub(super) fn begin_tick(&mut self, logical: Stamp) {
-        self.shard.indexes.position = logical;
         self.shard.indexes.tick = logical;
         if logical != self.now.logical {
             let after_own = self.behind_own();

@@ -51,9 +51,6 @@ const MIN_NOTED_GROWTH: u64 = 4 << 10;
 /// First id of holders that are no transactions: operations that wait for a lock but do not keep it.
 pub(super) const PASSING: u64 = 1 << 63;
 
-/// Nanoseconds between the commands of one flush, for the order of writes in search results.
-const STAMPS_OF_A_COMMAND: u64 = 4;
-
 /// Circumstances in which operations run.
 #[derive(Clone, Copy)]
 pub(super) struct Turn {
@@ -214,13 +211,11 @@ impl Participant {
         let mut lookahead = self.lookahead.take().unwrap_or_default();
         lookahead.restart();
         let own_work = std::mem::take(&mut self.shard.heavy_work);
-        let (mut index, own_position) = (0, self.shard.indexes.position);
+        let mut index = 0;
         while index < block.ops.len() {
             let known = lookahead.keys_of(&self.shard, block, index);
             let op = &block.ops[index];
             self.at(first.after(op.submission));
-            self.shard.indexes.position.0 =
-                first.stamp().0 + u64::from(op.submission) * STAMPS_OF_A_COMMAND;
             let count = match op.kind {
                 OpKind::Run(command)
                     if self.is_unhindered()
@@ -237,7 +232,6 @@ impl Participant {
             index += count;
         }
         self.lookahead = Some(lookahead);
-        self.shard.indexes.position = own_position;
         let batch = (self.shard.limits.search.step * block.ops.len())
             .checked_div(std::mem::replace(&mut self.shard.heavy_work, own_work));
         block.heavy_batch = batch.and_then(|it| u16::try_from(it + 1).ok()?.try_into().ok());
@@ -423,6 +417,12 @@ impl Participant {
             false => Scope::Keys(keys),
         };
         let holder = Holder(transaction.0);
+        if self.shard.indexes.is_active() {
+            self.shard
+                .indexes
+                .registry
+                .note_locks(self.message_position().horizon().0);
+        }
         if group.is_undoable {
             let twice = self.script_states.insert(holder, Box::default());
             debug_assert!(twice.is_none(), "a transaction locks a shard once");

@@ -45,6 +45,8 @@ const MAX_BRIEF_QUERIES: usize = 16;
 
 /// The name of a query's index is among this many first words.
 const INDEX_WITHIN: usize = 4;
+/// Most times that an outdated query begins again.
+const MAX_RESTARTS: usize = 3;
 /// The least work of a task.
 const TASK_WORK: usize = 500;
 
@@ -77,6 +79,8 @@ struct Running {
     state: State,
     /// Number of its operations that are under way.
     missing: usize,
+    /// Number of times that it was parsed again.
+    restarts: usize,
     /// Time of all its work, in the meter's unit.
     took: u64,
 }
@@ -103,6 +107,7 @@ impl Running {
             args: OwnedArgs::new(),
             state: State::Away,
             missing: 0,
+            restarts: 0,
             took: 0,
         }
     }
@@ -392,6 +397,12 @@ impl Core {
                 patience,
             };
             match query.advance(&scene(self.shard_ref(), access, now), budget) {
+                // For example, its alias has got another index, or SWAPDB has replaced the contents.
+                Next::Finish if query.is_outdated() && running.restarts < MAX_RESTARTS => {
+                    running.restarts += 1;
+                    self.send_step(self.placement.nearest(self.me()), id, running, args);
+                    return None;
+                }
                 Next::Finish => return Some(query),
                 Next::Ask { question, asks_all } => {
                     let words = [b"_FT.PART", &question[..]]

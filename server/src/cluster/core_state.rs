@@ -115,6 +115,7 @@ impl CoreCluster {
 impl CoreCluster {
     fn spread_view(&mut self, context: &mut CoreContext, view: Arc<View>) {
         self.spreading += 1;
+        crate::search::announce_view(context, &view);
         let take = move |core: &mut ServerCore| take_view(core, view.clone());
         context.ask_each(take, |core, _| {
             node(&mut core.cluster).spreading -= 1;

@@ -158,7 +158,9 @@ impl ServerCore {
         context.outgoing.is_paused = context.process.balance.is_paused();
         context.engine.begin_tick(logical);
         context.engine.shard().log.is_awaited = holds_replies(context);
-        context.engine.shard().log.has_subscribers = context.process.pubsub.has_listeners();
+        let shard = context.engine.shard();
+        shard.log.has_subscribers =
+            context.process.pubsub.has_listeners() || shard.indexes.is_active();
         refresh_monitored(self);
         if self.context.clock.tick_began.is_none() {
             self.context.clock.tick_began = Some(self.context.engine.shard_ref().meter.now());

@@ -269,8 +269,19 @@ pub(super) fn run_periodic(core: &mut ServerCore) {
 
 /// Tells the shard for which slots it answers.
 pub(crate) fn take_view(core: &mut ServerCore, view: &View) {
+    core.context.engine.shard().indexes.slots = Some(slots_of(view));
+}
+
+/// Tells the queries of all cores, before any core has taken the view.
+pub(crate) fn announce_view(context: &CoreContext, view: &View) {
+    context.process.ledger.indexes.set_slots(slots_of(view));
+}
+
+fn slots_of(view: &View) -> Arc<Slots> {
+    // While the claim to a slot is being saved, the view has neither its import nor an owner for it.
+    let unsaved = view.claiming.difference(&view.paused);
     let mut slots = Slots {
-        in_cluster: view.owned(),
+        in_cluster: view.owned() + unsaved.iter().count(),
         owners: view.digest_of_owners(),
         ..Slots::default()
     };
@@ -290,9 +301,9 @@ pub(crate) fn take_view(core: &mut ServerCore, view: &View) {
             slots.vouched.insert(number);
         }
     }
-    for slot in view.importing.keys() {
+    for slot in view.importing.keys().copied().chain(unsaved.iter()) {
         slots.with_keys.insert(slot.index() as u32);
         slots.vouched.insert(slot.index() as u32);
     }
-    core.context.engine.shard().indexes.slots = Some(Arc::new(slots));
+    Arc::new(slots)
 }

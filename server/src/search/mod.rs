@@ -9,7 +9,7 @@ mod temporary;
 use crate::core::ServerCore;
 use crate::core::modules::Module;
 use acl::check::may_use_prefix;
-pub(crate) use core_state::{CoreSearch, take_view};
+pub(crate) use core_state::{CoreSearch, announce_view, take_view};
 use engine::order::Stamp;
 use engine::search::Cursors;
 use engine::shard::indexes::Host;

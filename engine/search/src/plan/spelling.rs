@@ -41,6 +41,29 @@ fn list_words(filter: &Filter, clause: &Clause, edits: usize, words: &mut Vec<Ch
     }
 }
 
+/// True if a dictionary has a word of small letters, or the same with some capitals.
+fn has_in_any_case(list: &WordList, word: &[u8]) -> bool {
+    let Ok(word) = str::from_utf8(word) else {
+        return list.contains(word);
+    };
+    let mut starts = vec![String::new()];
+    for letter in word.chars() {
+        let longer = starts.iter().flat_map(|start| {
+            [
+                format!("{start}{letter}"),
+                format!("{start}{}", letter.to_uppercase()),
+            ]
+        });
+        let is_listed = |start: &String| {
+            list.first_from(start.as_bytes())
+                .is_some_and(|next| next.starts_with(start.as_bytes()))
+        };
+        starts = longer.filter(is_listed).collect();
+        starts.dedup();
+    }
+    starts.iter().any(|whole| list.contains(whole.as_bytes()))
+}
+
 pub(super) fn plan<'a>(
     mut builder: Builder<'a>,
     arguments: &mut Arguments<'a>,
@@ -86,7 +109,11 @@ pub(super) fn plan<'a>(
     let filter = builder.filter(text)?;
     let mut words = Vec::new();
     list_words(&filter, &filter.root, edits, &mut words);
-    words.retain(|word| !excluded.iter().any(|list| list.contains(word.typos.word())));
+    words.retain(|word| {
+        !excluded
+            .iter()
+            .any(|list| has_in_any_case(list, word.typos.word()))
+    });
     let reducers = vec![Reducer {
         column: Some(2),
         reduction: Reduction::Sum,

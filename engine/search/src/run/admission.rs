@@ -6,7 +6,7 @@ use super::task::{Task, Work};
 use super::{DROPPED, Job, Progress, Readiness, Scene};
 use crate::error::Result;
 use crate::plan::Output;
-use crate::shared::{Delay, Reading};
+use crate::shared::{Delay, EarlierLocks, Reading};
 use crate::{Budget, Patience};
 
 const STARVED: &str = "OOM The index is incomplete, as memory is full. Raise maxmemory, delete keys, or drop an index";
@@ -17,6 +17,8 @@ const REFRESHED_KEYS: usize = 64;
 enum Stage {
     #[default]
     Start,
+    /// Commands that were answered already may have yet to write.
+    Settling(EarlierLocks),
     /// The index has to apply the updates up to a position.
     Updating {
         position: u64,
@@ -63,7 +65,17 @@ impl Admission {
             Output::Info => Vec::new(),
             _ => shared.awaited_scans(&plan.searched_fields()),
         };
+        let wait = match scene.access.patience {
+            Patience::Brief => Progress::Pause,
+            Patience::None | Patience::Transaction => Progress::Yield,
+        };
         if self.stage == Stage::Start {
+            self.stage = Stage::Settling(shared.locks().so_far());
+        }
+        if let Stage::Settling(earlier) = self.stage {
+            if !shared.locks().have_ended(earlier, scene.access) {
+                return Ok(Err(wait));
+            }
             // A scan ends after it has sent its last update, so the position is read second.
             self.is_early = shared.is_scanning() && !awaited_scans().is_empty();
             self.scanned_share = shared
@@ -76,7 +88,7 @@ impl Admission {
         }
         let position = match self.stage {
             Stage::Updating { position } => position,
-            Stage::Start | Stage::Admitted => 0,
+            Stage::Start | Stage::Settling(_) | Stage::Admitted => 0,
             Stage::Resting => {
                 self.stage = Stage::Start;
                 return Ok(Err(Progress::Pause));
@@ -86,8 +98,7 @@ impl Admission {
             Ok(reading) => reading,
             Err(Delay::Dropped) => return Err(DROPPED.into()),
             Err(Delay::Spent) => return Ok(Err(Progress::Made)),
-            Err(_) if scene.access.patience != Patience::Brief => return Ok(Err(Progress::Yield)),
-            Err(Delay::Locked | Delay::Unsettled) => return Ok(Err(Progress::Pause)),
+            Err(Delay::Locked | Delay::Unsettled) => return Ok(Err(wait)),
         };
         if self.stage == Stage::Admitted {
             return Ok(Ok(reading));

@@ -54,7 +54,7 @@ use crate::filter::Statistics;
 use crate::pipeline::{Row, Sort, Step};
 use crate::plan::{Leg, Output, Plan};
 use crate::schema::Serial;
-use crate::{Access, Budget, Error, SharedIndex};
+use crate::{Access, Budget, Error, Registry, SharedIndex};
 pub use cursors::Cursors;
 pub use query::{Next, Query, Start};
 pub use task::Task;
@@ -72,8 +72,8 @@ pub struct Scene<'a> {
     pub steady: Duration,
     /// About the [stamp](crate::Write::stamp) of a present write.
     pub stamp: u64,
-    /// In a cluster, the slots of this node.
-    pub slots: Option<&'a Arc<Slots>>,
+    /// In a cluster, the registry that has the [slots](Registry::slots) of this node.
+    pub cluster: Option<&'a Registry>,
 }
 
 /// The shard on which a [`Task`] runs.
@@ -133,7 +133,7 @@ pub struct Slots {
     pub served: IdSet,
     /// The same without those that move key by key, of which another node may have a part.
     pub stable: IdSet,
-    /// The served slots, and those that it imports key by key.
+    /// The served slots, and those that it imports key by key or is about to serve.
     pub with_keys: IdSet,
     /// The same without those that move to a node which might not be asked.
     pub vouched: IdSet,

@@ -12,12 +12,12 @@ use super::query::SLOTS_MOVE;
 use super::scan::{Collector, Position, Scan, Visibility};
 use super::terms::TermListing;
 use super::{Aim, Job, Partial, Progress, Scene, Slots};
-use crate::Budget;
 use crate::error::Result;
 use crate::filter::{PatternProgress, Statistics};
 use crate::pipeline::{Pipeline, Role, Row, Sort, Step};
 use crate::plan::Output;
 use crate::shared::Reading;
+use crate::{Budget, Registry};
 
 /// Number of times that a scan of one step is repeated only because a row was lost. The write that took it may have
 /// brought another one, and a page from one moment has one of the two.
@@ -148,6 +148,9 @@ impl Pass {
             return Ok(Progress::Made);
         }
         if let Some(loaded) = self.batch.take_loaded(&self.job, budget)? {
+            if let Loaded::Lost = loaded {
+                self.check_slots(scene)?;
+            }
             self.take_loaded(loaded, budget)?;
             return Ok(Progress::Made);
         }
@@ -186,6 +189,10 @@ impl Pass {
         budget: &mut Budget,
     ) -> Result<Progress> {
         let job = &self.job.clone();
+        // The admission then waits for the keys that have arrived in these slots.
+        if self.slots.is_none() {
+            self.slots = scene.cluster.and_then(Registry::slots);
+        }
         let reading = match admission.read(job, scene, budget)? {
             Ok(reading) => reading,
             Err(progress) => return Ok(progress),
@@ -196,7 +203,6 @@ impl Pass {
         let filter = &job.leg().filter;
         self.reads += 1;
         if self.reads == 1 {
-            self.slots = scene.slots.cloned();
             self.batch.demand.arrivals = job.shared.arrivals_in(&reading);
         }
         let has_ended = match (&job.plan.output, job.round.aim) {
@@ -234,33 +240,38 @@ impl Pass {
         Ok(Progress::Made)
     }
 
+    /// Fails if keys for which it answers may have moved to another node since its start.
+    fn check_slots(&self, scene: &Scene<'_>) -> Result {
+        let (Some(first), Some(present)) = (&self.slots, scene.cluster.and_then(Registry::slots))
+        else {
+            return Ok(());
+        };
+        // The second question finds the strays that move during the first.
+        if self.job.round.aim == Aim::Strays || first.stable.words() == present.stable.words() {
+            return Ok(());
+        }
+        Err(SLOTS_MOVE.into())
+    }
+
     fn scan(
         &mut self,
         reading: &Reading<'_>,
         scene: &Scene<'_>,
         budget: &mut Budget,
     ) -> Result<bool> {
-        let round = &self.job.round;
-        let strays = |slots: &Slots| intersection(&round.slots, &slots.with_keys);
-        let mut visibility = Visibility {
-            now: scene.now,
-            slots: None,
-        };
+        self.check_slots(scene)?;
         let stray_slots;
-        if let Some((first, present)) = self.slots.as_ref().zip(scene.slots) {
-            stray_slots = strays(first);
-            let (shown, are_same) = match round.aim {
-                Aim::Strays => (&stray_slots, stray_slots.words() == strays(present).words()),
-                _ => (
-                    &first.stable,
-                    first.stable.words() == present.stable.words(),
-                ),
-            };
-            if !are_same {
-                return Err(SLOTS_MOVE.into());
+        let slots = match &self.slots {
+            Some(slots) if self.job.round.aim == Aim::Strays => {
+                stray_slots = intersection(&self.job.round.slots, &slots.with_keys);
+                Some(&stray_slots)
             }
-            visibility.slots = Some(shown);
-        }
+            slots => slots.as_ref().map(|slots| &slots.stable),
+        };
+        let visibility = Visibility {
+            now: scene.now,
+            slots,
+        };
         let collector = Collector {
             job: &self.job,
             pipeline: &mut self.pipeline,

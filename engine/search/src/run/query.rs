@@ -288,6 +288,12 @@ impl Query {
         Ok(())
     }
 
+    /// True if it has failed as its index or the slots have changed, so that the same command may succeed now.
+    pub fn is_outdated(&self) -> bool {
+        self.cursor.is_none()
+            && matches!(&self.stage, Stage::Failed(Error(line)) if [super::DROPPED, SLOTS_MOVE].contains(&&line[..]))
+    }
+
     /// Ends it with an error.
     pub fn fail(&mut self, error: Error) {
         self.stage = Stage::Failed(error);
@@ -357,7 +363,8 @@ impl Query {
         let ask = |round: &Round| {
             Ok(Some(Next::Ask {
                 question: wire::question(round, plan),
-                asks_all: round.aim == Aim::Strays,
+                asks_all: round.aim == Aim::Strays
+                    || matches!(plan.output, Output::Tags(_) | Output::Spelling(_)),
             }))
         };
         match &self.stage {

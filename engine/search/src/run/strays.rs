@@ -38,6 +38,8 @@ impl Strays {
         for slot in (0..u32::from(Slot::COUNT)).filter(|slot| !covered.contains(*slot)) {
             round.slots.insert(slot);
         }
+        // The statistics may lack terms that only strays have, so each node expands the patterns itself.
+        round.statistics.patterns.fill(None);
         let role = Role {
             is_partial: true,
             starts_at_page: round.first.is_some(),

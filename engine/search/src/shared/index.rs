@@ -13,7 +13,7 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use super::inbox::{Inbox, Pending};
 use super::linker::Linker;
 use super::scans::Scans;
-use super::totals::{Chore, Counts, Garbage, Totals};
+use super::totals::{Chore, Counts, Garbage, Locks, Totals};
 use crate::Budget;
 use crate::index::{Contents, Scratch};
 use crate::schema::Index;
@@ -197,6 +197,10 @@ impl SharedIndex {
     /// The stamp of the last query or write.
     pub fn last_use(&self) -> u64 {
         self.last_use.load(Relaxed)
+    }
+
+    pub(crate) fn locks(&self) -> &Locks {
+        &self.totals.locks
     }
 
     pub(crate) fn queries(&self) -> u64 {

@@ -29,3 +29,4 @@ pub use index::{Access, KeysToDelete, Patience, SharedIndex};
 pub(crate) use index::{Delay, Reading};
 pub use registry::{DefragPass, Edition, GraphExport, Registry};
 pub use totals::Counts;
+pub(crate) use totals::EarlierLocks;

@@ -15,9 +15,9 @@ use parking_lot::{Mutex, RwLock};
 use super::index::{Access, Delay, Patience, SharedIndex};
 use super::linker::Saved;
 use super::totals::{Chore, Counts, Queue, Totals};
-use crate::Budget;
 use crate::index::saved_graph::{self, Chunk, Restoration};
 use crate::schema::{Catalog, Index, Serial};
+use crate::{Budget, Slots};
 
 /// Number of entries of garbage that are freed at once, and the work of that.
 const GARBAGE_SLICE: usize = 256;
@@ -93,6 +93,7 @@ pub struct Registry {
     pub(super) totals: Arc<Totals>,
     /// The edition of the first partition, for cores that hold none.
     current: RwLock<Arc<Edition>>,
+    slots: RwLock<Option<Arc<Slots>>>,
     proposals: Mutex<Vec<Proposal>>,
     /// Parts of saved graphs, until the data is loaded.
     offered: Queue<Chunk>,
@@ -139,6 +140,21 @@ impl Registry {
     /// Number of those that have come from a saved graph.
     pub fn restored(&self) -> usize {
         self.totals.restored.load(Relaxed)
+    }
+
+    /// Notes that a command at this position has asked a shard for locks.
+    pub fn note_locks(&self, position: u64) {
+        self.totals.locks.note(position);
+    }
+
+    /// In a cluster, the newest slots of this node. An index may already show the moves of keys that a core's own view does not explain.
+    pub fn slots(&self) -> Option<Arc<Slots>> {
+        self.slots.read().clone()
+    }
+
+    /// Sets them, before any core acts on them.
+    pub fn set_slots(&self, slots: Arc<Slots>) {
+        *self.slots.write() = Some(slots);
     }
 
     /// True if any index [is congested](SharedIndex::is_congested).

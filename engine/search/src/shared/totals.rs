@@ -2,13 +2,13 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use super::SharedIndex;
 use super::feed::Member;
+use super::{Access, Patience, SharedIndex};
 use crate::index::{Contents, Sorted};
 
 /// Figures of one index or of several.
@@ -72,6 +72,49 @@ impl<T> Queue<T> {
     }
 }
 
+/// Commands with locks, such as RENAME, are answered while their last writes are still on the way to the shards. So a
+/// query has to wait until their positions are settled, although no inbox shows them.
+#[derive(Default)]
+pub(crate) struct Locks {
+    last_position: AtomicU64,
+    requests: AtomicU64,
+    /// Number of the requests that are known to have ended.
+    ended: AtomicU64,
+}
+
+/// The requests for locks up to some moment.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct EarlierLocks {
+    requests: u64,
+    position: u64,
+}
+
+impl Locks {
+    pub(super) fn note(&self, position: u64) {
+        self.last_position.fetch_max(position, SeqCst);
+        self.requests.fetch_add(1, SeqCst);
+    }
+
+    pub(crate) fn so_far(&self) -> EarlierLocks {
+        EarlierLocks {
+            requests: self.requests.load(SeqCst),
+            position: self.last_position.load(SeqCst),
+        }
+    }
+
+    pub(crate) fn have_ended(&self, earlier: EarlierLocks, access: Access<'_>) -> bool {
+        // A transaction has got all locks, so only its own are left.
+        if access.patience == Patience::Transaction || self.ended.load(SeqCst) >= earlier.requests {
+            return true;
+        }
+        let are_settled = (access.settled)() >= earlier.position;
+        if are_settled {
+            self.ended.fetch_max(earlier.requests, SeqCst);
+        }
+        are_settled
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Totals {
     pub sums: Counts<AtomicI64>,
@@ -83,6 +126,7 @@ pub(super) struct Totals {
     pub linked: AtomicUsize,
     /// Number of those that have come from a saved graph.
     pub restored: AtomicUsize,
+    pub locks: Locks,
     pub garbage: Queue<Garbage>,
 }
 

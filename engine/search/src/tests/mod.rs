@@ -82,7 +82,6 @@ struct Data {
     stamp: u64,
     /// The position of a transaction that is under way, which all writes get.
     open_position: Option<u64>,
-    slots: Option<Arc<Slots>>,
     /// Number of the documents that queries have read.
     loaded: std::cell::Cell<usize>,
     cursors: Cursors,
@@ -189,7 +188,7 @@ impl Data {
             now: UnixMillis(0),
             steady: Duration::from_millis(millis as u64),
             stamp: self.stamp,
-            slots: self.slots.as_ref(),
+            cluster: Some(&self.registry),
         };
         query.advance(&scene, &mut Budget::new(units))
     }

@@ -162,10 +162,9 @@ fn a_key_that_moves_between_any_two_answers_is_found_once() {
         slots.stable.insert(slot(own));
         slots.with_keys.insert(slot(b"1"));
         slots.vouched.insert(slot(b"1"));
-        Data {
-            slots: Some(slots.into()),
-            ..Data::with(0)
-        }
+        let data = Data::with(0);
+        data.registry.set_slots(slots.into());
+        data
     };
     for (moment, order) in (0..7).flat_map(|moment| [(moment, [0, 1]), (moment, [1, 0])]) {
         let mut nodes = [node(b"0"), node(b"2")];

@@ -18,6 +18,7 @@ use search::{Cursors, Edition, Feed, Fetch, Registry, Slots, Write};
 use super::caller::{Caller, UserTicket};
 use super::{DbIndex, Shard};
 use crate::effect::log_form::EntryPosition;
+use crate::effect::log_position::LogPosition;
 use crate::key::partition::Partition;
 use crate::key::placement::ShardId;
 use crate::keyspace::cold::Extent;
@@ -113,8 +114,6 @@ pub struct Indexes {
     pub denials: Vec<Denial>,
     /// For each index whose documents are being deleted, the cursor of the next batch.
     pub(crate) deletions: OrderedMap<Serial, u32>,
-    /// The position of the running command in the order among cores.
-    pub(crate) position: Stamp,
     /// The logical time of the tick.
     pub(crate) tick: Stamp,
     /// The horizon of the last write that an index has got.
@@ -171,12 +170,13 @@ impl Indexes {
         self.has_work = true;
     }
 
-    /// The stamp that a write would get now.
+    /// About the stamp that a write would get now.
     pub(crate) fn next_stamp(&self) -> u64 {
-        self.position
-            .0
-            .wrapping_add(self.host.epoch)
-            .max(self.last_stamp + 1)
+        self.stamp_at(self.tick.0)
+    }
+
+    fn stamp_at(&self, nanos: u64) -> u64 {
+        nanos.wrapping_add(self.host.epoch).max(self.last_stamp + 1)
     }
 
     fn change<T>(&mut self, partition: Partition, change: impl FnOnce(&mut Feed) -> T) -> T {
@@ -302,6 +302,8 @@ impl Shard {
         for partition in self.partitions() {
             self.adopt_in(partition, &catalog, None);
         }
+        // The writes of this very tick need their positions already.
+        self.log.has_subscribers = true;
         self.indexes.recount();
     }
 
@@ -377,15 +379,20 @@ impl Shard {
             Cause::Load | Cause::Undo => self.read_blocking(INDEXED, key).unwrap_or_default(),
         };
         let indexes = &mut self.indexes;
-        let horizon = match (cause, self.log.position) {
-            (Cause::Undo, _) => Stamp(0),
-            (
-                Cause::Write,
-                EntryPosition::Unit(unit, _)
-                | EntryPosition::Within(unit, _)
-                | EntryPosition::Behind(unit, _),
-            ) => unit.horizon(),
-            (Cause::Load, _) | (_, EntryPosition::Unknown) => indexes.tick,
+        let position = match self.log.position {
+            EntryPosition::Unit(unit, _)
+            | EntryPosition::Within(unit, _)
+            | EntryPosition::Behind(unit, _)
+                if cause == Cause::Write =>
+            {
+                unit
+            }
+            _ => LogPosition::of_local(indexes.tick, self.owned_slots.me(), 0),
+        };
+        let horizon = if cause == Cause::Undo {
+            Stamp(0)
+        } else {
+            position.horizon()
         };
         let entry = self.databases[0].get(key);
         let write = Write {
@@ -396,7 +403,7 @@ impl Shard {
                 .or(read.as_ref().map(Value::as_ref)),
             expiry: entry.and_then(|entry| entry.expiry()),
             stamp: if cause == Cause::Write {
-                indexes.next_stamp()
+                indexes.stamp_at(position.nanos())
             } else {
                 0
             },
