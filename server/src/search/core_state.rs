@@ -22,9 +22,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Work that waits for a disk or for another core pauses this long, and an eighth of the time that it has waited already.
-const FIRST_PAUSE: Duration = Duration::from_micros(40);
-const LONGEST_PAUSE: Duration = Duration::from_millis(2);
+/// Least pause of a query that waits for a disk or for another core.
+const QUERY_PAUSE: Duration = Duration::from_micros(40);
+/// The same for indexing. It is longer, as each core that has written looks at the work that another one is doing.
+const INDEXING_PAUSE: Duration = Duration::from_micros(200);
+/// A pause grows by an eighth of the time that the work has waited already, up to this much.
+const LONGEST_BACKOFF: Duration = Duration::from_millis(2);
 /// Pause of an index that waits for memory.
 const MEMORY_PAUSE: Duration = Duration::from_millis(5);
 
@@ -82,6 +85,7 @@ pub(super) fn apply_updates(core: &mut ServerCore) {
         && work_for_share(context, |engine, budget| engine.update_indexes(budget));
     if search.holds_writers && !context.process.ledger.indexes.has_congestion() {
         search.holds_writers = false;
+        search.waited = Duration::ZERO;
         core.sessions.turns.release(context);
     }
     if std::mem::take(&mut search.is_indexing) || is_updating {
@@ -91,7 +95,7 @@ pub(super) fn apply_updates(core: &mut ServerCore) {
     } else if context.engine.shard_ref().lacks_room_for_scans() {
         search.begin_pause(MEMORY_PAUSE);
     } else {
-        search.begin_pause(FIRST_PAUSE);
+        search.begin_pause(INDEXING_PAUSE);
     }
 }
 
@@ -154,8 +158,8 @@ impl CoreSearch {
 
     /// Begins a pause, or shortens the present one.
     fn begin_pause(&mut self, least: Duration) {
-        let length = least + (self.waited / 8).min(LONGEST_PAUSE);
-        if self.pause.is_none() && least == FIRST_PAUSE {
+        let length = least + (self.waited / 8).min(LONGEST_BACKOFF);
+        if self.pause.is_none() && least < MEMORY_PAUSE {
             self.waited += length;
         }
         self.pause = crate::core::modules::earlier(self.pause, Some(Instant::now() + length));
@@ -232,7 +236,7 @@ pub(super) fn continue_queries(core: &mut ServerCore) {
         );
     }
     if core.context.engine.queries.are_resting() {
-        core.search.begin_pause(FIRST_PAUSE);
+        core.search.begin_pause(QUERY_PAUSE);
     } else if !asks {
         core.search.waited = Duration::ZERO;
     }
