@@ -99,7 +99,9 @@ static FUNCTIONS: &[Function] = &[
 
 impl Function {
     pub(super) fn named(name: &[u8]) -> Option<&'static Function> {
-        FUNCTIONS.iter().find(|it| it.0.as_bytes() == name)
+        FUNCTIONS
+            .iter()
+            .find(|Function(own, ..)| own.as_bytes() == name)
     }
 
     pub(super) fn takes(&self, count: usize) -> bool {

@@ -33,6 +33,13 @@ pub(crate) enum Expression {
     Call(&'static functions::Function, Vec<Expression>),
 }
 
+/// An expression on a document, with the names of its variables.
+#[derive(Clone, Debug)]
+pub(crate) struct Condition {
+    pub expression: Expression,
+    pub names: Vec<Vec<u8>>,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Operator {
     Or,
@@ -69,14 +76,14 @@ impl Scope<'_> {
 }
 
 impl Expression {
-    /// Parses an expression, and numbers its variables by the returned names.
-    pub(crate) fn with_names(text: &[u8], syntax: Syntax) -> Result<(Expression, Vec<Vec<u8>>)> {
+    /// Parses an expression whose variables are not known in advance.
+    pub(crate) fn with_names(text: &[u8], syntax: Syntax) -> Result<Condition> {
         let mut names = Vec::new();
         let expression = Expression::parse(text, syntax, &mut |name| {
             names.push(name.to_vec());
             Ok(names.len() - 1)
         })?;
-        Ok((expression, names))
+        Ok(Condition { expression, names })
     }
 
     /// The form for the FILTER of an index, which has nobody to report an error to. An operand of
@@ -224,8 +231,8 @@ impl AttributeFilter {
     /// # Errors
     /// The reply of VSIM.
     pub fn parse(text: &[u8]) -> Result<AttributeFilter> {
-        let (expression, names) =
-            Expression::with_names(text, Syntax::Attributes).map_err(|_| {
+        let Condition { expression, names } = Expression::with_names(text, Syntax::Attributes)
+            .map_err(|_| {
                 error!(
                     "ERR syntax error in FILTER expression near: {}",
                     shown(text)
@@ -241,7 +248,9 @@ impl AttributeFilter {
         };
         let value = |json: Json<'_>| match json.kind() {
             Kind::Object => None,
-            Kind::Array => Some(Value::List(json.children().map(|it| it.1.into()).collect())),
+            Kind::Array => Some(Value::List(
+                json.children().map(|(_, element)| element.into()).collect(),
+            )),
             _ => Some(json.into()),
         };
         let row: Option<Vec<_>> = self

@@ -124,7 +124,7 @@ impl<'a> Parser<'a, '_> {
         let (first, mut others, syntax) = (self.operand()?, Vec::new(), self.syntax as usize);
         while let Some((_, levels, operator)) = OPERATORS
             .iter()
-            .find(|it| it.1[syntax] >= lowest && self.take(it.0))
+            .find(|(sign, levels, _)| levels[syntax] >= lowest && self.take(sign))
         {
             // Powers apply from right to left.
             others.push((*operator, self.chain((levels[syntax] + 1).min(POWER))?));

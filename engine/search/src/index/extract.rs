@@ -7,7 +7,7 @@ use data::table::size_class::buffer_bytes;
 
 use crate::document::{Document, Found};
 use crate::error::{Error, Result, error, shown};
-use crate::expression::{Value, ordered_bits, position};
+use crate::expression::{Condition, Value, ordered_bits, position};
 use crate::schema::{Field, Flag, Index, Kind};
 use crate::text::Language;
 
@@ -56,7 +56,7 @@ pub(super) fn wrong_type(field: &Field) -> Error {
 }
 
 fn passes_filter(index: &Index, key: &[u8], document: Document<'_>) -> bool {
-    let Some((filter, names)) = &index.filter else {
+    let Some(Condition { expression, names }) = &index.filter else {
         return true;
     };
     let value = |name: &Vec<u8>| match index.definition.field(name) {
@@ -65,7 +65,7 @@ fn passes_filter(index: &Index, key: &[u8], document: Document<'_>) -> bool {
         None => document.value(name),
     };
     let row: Result<Vec<_>> = names.iter().map(value).collect();
-    row.and_then(|row| filter.holds(&row)) == Ok(true)
+    row.and_then(|row| expression.holds(&row)) == Ok(true)
 }
 
 impl Extract {

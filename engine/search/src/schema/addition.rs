@@ -9,11 +9,8 @@ use data::value::hash::Hash;
 use super::{Definition, Index};
 use crate::arguments::{Arguments, float};
 use crate::error::{Error, Result, error, shown};
-use crate::expression::{Expression, Syntax, Value};
+use crate::expression::{Condition, Expression, Syntax, Value};
 use crate::text::Language;
-
-/// An expression with the names of its variables.
-type Condition = (Expression, Vec<Vec<u8>>);
 
 /// A parsed FT.ADD.
 pub struct Addition<'a> {
@@ -90,7 +87,7 @@ impl<'a> Addition<'a> {
         hash: &Hash,
         now: UnixMillis,
     ) -> Result<bool> {
-        let Some(condition @ (_, names)) = &self.condition else {
+        let Some(condition @ Condition { names, .. }) = &self.condition else {
             return Ok(true);
         };
         match names.iter().find(|name| definition.field(name).is_none()) {
@@ -142,7 +139,7 @@ fn needs_field(option: &str) -> Error {
 }
 
 fn holds(
-    (expression, names): &Condition,
+    Condition { expression, names }: &Condition,
     definition: &Definition,
     key: &[u8],
     hash: &Hash,

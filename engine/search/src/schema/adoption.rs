@@ -32,7 +32,7 @@ impl Catalog {
     /// The words from which another node makes the same catalog.
     pub fn dump(&self) -> OwnedArgs {
         let definitions = Vec::from_iter(self.all().map(|index| index.definition.clone()));
-        let (encoding, items) = stored::write(&definitions);
+        let stored::Encoded { encoding, items } = stored::write(&definitions);
         let mut words = OwnedArgs::new();
         words.push(self.version().to_string().as_bytes());
         words.push(encoding.to_string().as_bytes());

@@ -10,7 +10,7 @@ use super::change::drop_digest;
 use super::version::digest;
 use super::{Definition, Version, WordList, WordLists};
 use crate::error::{Result, error, shown};
-use crate::expression::{Expression, Syntax};
+use crate::expression::{Condition, Expression, Syntax};
 
 const MAX_FIELDS: usize = 1024;
 /// A query has a bit for each.
@@ -33,8 +33,8 @@ pub struct Index {
     pub ended_at: Option<u64>,
     /// Grows whenever existing keys have to be read for it.
     pub(crate) scans: u32,
-    /// FILTER, with the names of its variables.
-    pub(crate) filter: Option<(Expression, Vec<Vec<u8>>)>,
+    /// The parsed FILTER.
+    pub(crate) filter: Option<Condition>,
 }
 
 impl Index {
@@ -72,7 +72,10 @@ impl Index {
             .as_ref()
             .map(|text| Expression::with_names(text, Syntax::Search))
             .transpose()?
-            .map(|(filter, names)| (filter.into_lenient(), names));
+            .map(|filter| Condition {
+                expression: filter.expression.into_lenient(),
+                ..filter
+            });
         Ok(Index {
             serial,
             definition,

@@ -98,7 +98,7 @@ impl<'a> Change<'a> {
         };
         let action = match verb {
             Verb::Create => {
-                let (definition, scans) = syntax::definition(name, words)?;
+                let syntax::Creation { definition, scans } = syntax::definition(name, words)?;
                 let definition = Box::new(Index::new(Serial::default(), definition, 0)?.definition);
                 Action::Create { definition, scans }
             }

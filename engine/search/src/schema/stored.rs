@@ -49,8 +49,16 @@ const HAS_STOP_WORDS: u64 = 8;
 const HAS_SYNONYMS: u64 = 0x100;
 const IS_TEMPORARY: u64 = 0x200;
 
-/// The oldest encoding that can hold these definitions, and their items in it.
-pub fn write(definitions: &[Definition]) -> (u64, Vec<Item>) {
+/// Definitions as a file has them.
+pub struct Encoded {
+    /// The oldest encoding that can hold them.
+    pub encoding: u64,
+    /// Their items in that encoding.
+    pub items: Vec<Item>,
+}
+
+/// Encodes definitions.
+pub fn write(definitions: &[Definition]) -> Encoded {
     let mut fields = definitions.iter().flat_map(|it| &it.fields);
     let has_vamana = fields
         .any(|it| matches!(it.kind, Kind::Vector(shape) if shape.algorithm == Algorithm::Vamana));
@@ -60,7 +68,10 @@ pub fn write(definitions: &[Definition]) -> (u64, Vec<Item>) {
     };
     writer.numbers([definitions.len()]);
     definitions.iter().for_each(|it| writer.index(it));
-    (writer.encoding, writer.items)
+    Encoded {
+        encoding: writer.encoding,
+        items: writer.items,
+    }
 }
 
 /// Reads and checks the definitions of a record.
@@ -150,12 +161,12 @@ fn flags_of(index: &Definition) -> u64 {
     ];
     let hints = HINT_FLAGS
         .iter()
-        .filter(|it| index.hints.contains(&it.0))
-        .fold(USUAL_FLAGS, |flags, it| flags ^ it.1);
+        .filter(|(hint, _)| index.hints.contains(hint))
+        .fold(USUAL_FLAGS, |flags, (_, bit)| flags ^ bit);
     features
         .iter()
-        .filter(|it| it.0)
-        .fold(hints, |flags, it| flags | it.1)
+        .filter(|(is_used, _)| *is_used)
+        .fold(hints, |flags, (_, bit)| flags | bit)
 }
 
 impl Writer {
@@ -353,8 +364,8 @@ impl Reader<'_> {
         let (name, flags) = (self.name()?, self.number()?);
         let hints = HINT_FLAGS
             .iter()
-            .filter(|it| (flags ^ USUAL_FLAGS) & it.1 != 0)
-            .map(|it| it.0)
+            .filter(|(_, bit)| (flags ^ USUAL_FLAGS) & bit != 0)
+            .map(|(hint, _)| *hint)
             .collect();
         let (fields, is_json, prefixes) = (
             self.list(Self::field)?,

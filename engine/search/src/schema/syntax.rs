@@ -7,8 +7,14 @@ use crate::arguments::{Arguments, name_of, named};
 use crate::error::{Result, error, shown};
 use crate::text::folded;
 
-/// Parses what follows the name in FT.CREATE. Also returns false after SKIPINITIALSCAN.
-pub(super) fn definition(name: &[u8], words: &mut Arguments<'_>) -> Result<(Definition, bool)> {
+pub(super) struct Creation {
+    pub definition: Definition,
+    /// False with SKIPINITIALSCAN.
+    pub scans: bool,
+}
+
+/// Parses what follows the name in FT.CREATE.
+pub(super) fn definition(name: &[u8], words: &mut Arguments<'_>) -> Result<Creation> {
     let (mut new, mut scans) = (
         Definition {
             name: name.into(),
@@ -48,7 +54,10 @@ pub(super) fn definition(name: &[u8], words: &mut Arguments<'_>) -> Result<(Defi
         new.prefixes.push(Vec::new());
     }
     new.fields = fields(words, new.is_json)?;
-    Ok((new, scans))
+    Ok(Creation {
+        definition: new,
+        scans,
+    })
 }
 
 /// Parses all remaining words as fields.

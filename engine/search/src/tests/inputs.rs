@@ -99,7 +99,7 @@ proptest! {
             copy.define(verb, &String::from_iter(command.as_args().iter().map(|it| format!("`{}` ", it.escape_ascii())))).unwrap();
         }
         prop_assert_eq!(definitions(&copy), definitions(&data));
-        let (encoding, mut items) = stored::write(&definitions(&data));
+        let stored::Encoded { encoding, mut items } = stored::write(&definitions(&data));
         prop_assert_eq!(stored::read(encoding, &items), Ok(definitions(&data)));
         prop_assert!(stored::read(encoding, &items[..place.index(items.len())]).is_err());
         *place.get_mut(&mut items) = Item::Number(number);

@@ -117,7 +117,7 @@ impl Decoration {
             };
             for ((place, _), [open, close]) in words[fragment]
                 .iter()
-                .filter(|it| it.1)
+                .filter(|(_, is_match)| *is_match)
                 .zip(tags.into_iter().cycle())
             {
                 out.extend([&text[at..place.start], open, &text[place.clone()], close].concat());
@@ -126,7 +126,7 @@ impl Decoration {
             out.extend_from_slice(&text[at..end]);
             out.extend(
                 summary
-                    .filter(|_| words.iter().any(|it| it.1))
+                    .filter(|_| words.iter().any(|(_, is_match)| *is_match))
                     .into_iter()
                     .flat_map(|it| &it.separator),
             );
@@ -139,13 +139,19 @@ impl Summary {
     /// The runs of words with the most matches, in the order of the text. Without a match, the first words.
     fn choose(&self, words: &[(Range<usize>, bool)]) -> Vec<Range<usize>> {
         let (mut fragments, mut end) = (Vec::new(), 0);
-        while let Some(found) = words[end..].iter().position(|it| it.1) {
+        while let Some(found) = words[end..].iter().position(|(_, is_match)| *is_match) {
             let start = end + found.saturating_sub(self.words / 2);
             end = words.len().min(start + self.words);
             fragments.push(start..end);
         }
-        fragments
-            .sort_by_cached_key(|it| Reverse(words[it.clone()].iter().filter(|it| it.1).count()));
+        fragments.sort_by_cached_key(|it| {
+            Reverse(
+                words[it.clone()]
+                    .iter()
+                    .filter(|(_, is_match)| *is_match)
+                    .count(),
+            )
+        });
         fragments.truncate(self.fragments);
         fragments.cold_sort_by_key(|it| it.start);
         if fragments.is_empty() {

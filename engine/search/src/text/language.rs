@@ -49,7 +49,7 @@ impl Language {
     pub(crate) fn named(name: &[u8]) -> Option<Language> {
         LANGUAGES
             .iter()
-            .position(|it| it.0.as_bytes().eq_ignore_ascii_case(name))
+            .position(|(own, ..)| own.as_bytes().eq_ignore_ascii_case(name))
             .map(|it| Language(it as u8))
     }
 

@@ -26,7 +26,7 @@ pub(crate) fn write(definitions: &[Definition], writer: &mut Writer<'_>) {
     if definitions.is_empty() {
         return;
     }
-    let (encoding, items) = stored::write(definitions);
+    let stored::Encoded { encoding, items } = stored::write(definitions);
     write_record(TYPE | encoding, BEFORE_KEYS, items, writer);
 }
 
