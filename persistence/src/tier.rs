@@ -67,6 +67,7 @@ fn encode(value: ValueRef<'_>, out: &mut Vec<u8>) {
         | ValueRef::Json(_)
         | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
+        | ValueRef::Paged(_)
         | ValueRef::Suggestions(_) => {}
     }
     let mut flags = match value.encoding() {
@@ -76,6 +77,7 @@ fn encode(value: ValueRef<'_>, out: &mut Vec<u8>) {
         | Encoding::Listpack
         | Encoding::ListpackEx
         | Encoding::Intset
+        | Encoding::SlicedArray
         | Encoding::Stream => 0,
     };
     if let extra @ 1.. = (out.len() - end) as u32 {

@@ -143,10 +143,31 @@ bitflags::bitflags! {
         const SEARCH = 1 << 23;
         /// Vector set commands.
         const VECTORSET = 1 << 24;
+        /// Cuckoo filter commands.
+        const CUCKOO = 1 << 25;
+        /// Count-min sketch commands.
+        const CMS = 1 << 26;
+        /// Top-k commands.
+        const TOPK = 1 << 27;
+        /// T-digest commands.
+        const TDIGEST = 1 << 28;
+        /// Time series commands.
+        const TIMESERIES = 1 << 29;
+        /// Array commands.
+        const ARRAY = 1 << 30;
     }
 }
 
 impl Acl {
+    /// The categories of RedisBloom's commands.
+    pub const fn of_bloom_module() -> Acl {
+        Acl::BLOOM
+            .union(Acl::CUCKOO)
+            .union(Acl::CMS)
+            .union(Acl::TOPK)
+            .union(Acl::TDIGEST)
+    }
+
     /// All categories of a command that declares `own` and has `flags`.
     pub fn of(own: Acl, flags: Flags) -> Acl {
         let mut all = own;

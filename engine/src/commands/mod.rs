@@ -1,6 +1,7 @@
 //! Commands that run on shards, by family. The `FAMILY` list in each family's `mod.rs` names its commands.
 
 pub mod arguments;
+mod array;
 mod bitmap;
 mod bloom;
 #[cfg(test)]
@@ -19,11 +20,14 @@ mod lending;
 mod list;
 mod pieces;
 pub mod search;
+mod series;
 mod set;
+mod sketches;
 pub mod sorted_set;
 mod stored_result;
 mod stream;
 mod string;
+mod throttle;
 pub(crate) mod vector_set;
 
 pub(crate) use pieces::{may_touch_pieces, wanted_pieces};
@@ -46,6 +50,10 @@ pub fn families() -> impl Iterator<Item = &'static Command> {
         list::FAMILY,
         json::FAMILY,
         bloom::FAMILY,
+        array::FAMILY,
+        sketches::FAMILY,
+        series::FAMILY,
+        throttle::FAMILY,
         search::FAMILY,
         vector_set::FAMILY,
         keyspace_admin::FAMILY,

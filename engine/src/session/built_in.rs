@@ -8,7 +8,7 @@ pub struct BuiltIn {
     pub name: &'static str,
     /// The version whose replies its commands give.
     pub version: i64,
-    /// The category of its commands.
+    /// The categories of its commands.
     pub commands: Acl,
     /// Usual names of its file, without `lib` and from the first dot on.
     files: &'static [&'static str],
@@ -25,7 +25,7 @@ pub const BUILT_IN: &[BuiltIn] = &[
     BuiltIn {
         name: "bf",
         version: 80800,
-        commands: Acl::BLOOM,
+        commands: Acl::of_bloom_module(),
         files: &["redisbloom", "rebloom"],
     },
     BuiltIn {
@@ -33,6 +33,12 @@ pub const BUILT_IN: &[BuiltIn] = &[
         version: 80600,
         commands: Acl::SEARCH,
         files: &["redisearch", "search", "valkey-search"],
+    },
+    BuiltIn {
+        name: "timeseries",
+        version: 80600,
+        commands: Acl::TIMESERIES,
+        files: &["redistimeseries"],
     },
     BuiltIn {
         name: "vectorset",

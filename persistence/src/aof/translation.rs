@@ -240,6 +240,7 @@ impl Script {
             ValueRef::Stream(_)
             | ValueRef::Bloom(_)
             | ValueRef::VectorSet(_)
+            | ValueRef::Paged(_)
             | ValueRef::Suggestions(_) => {
                 // Servers that read the snapshot must read this file, too.
                 let payload = match version_for(value.as_ref(), self.version) > self.version {

@@ -48,6 +48,11 @@ fn rows(value: ValueRef<'_>) -> Option<Vec<Row>> {
             });
             rows.cold_sort();
         }
+        ValueRef::Paged(paged) => paged
+            .contents
+            .common()
+            .describe(&mut |part| rows.push(vec![part.to_vec()]))
+            .ok()?,
         ValueRef::Stream(stream) => return stream_rows(stream),
         ValueRef::VectorSet(set) => rows.extend(set.from(Bound::Unbounded).map(|member| {
             vec![

@@ -29,6 +29,8 @@ pub struct Target {
     pub has_json: bool,
     /// True if it has RedisBloom.
     pub has_bloom: bool,
+    /// True if it has RedisTimeSeries.
+    pub has_time_series: bool,
     /// True if it has RediSearch.
     pub has_search: bool,
     is_redis_8: bool,
@@ -39,6 +41,8 @@ impl Target {
         match origin {
             Origin::Redis7 => true,
             Origin::Redis8 => self.is_redis_8,
+            Origin::Redis8_8 => self.is_redis_8 && self.version >= Version::V14,
+            Origin::TimeSeriesModule => self.has_time_series,
             Origin::JsonModule => self.has_json,
             Origin::BloomModule => self.has_bloom,
             Origin::SearchModule => self.has_search,
@@ -80,6 +84,7 @@ impl FromStr for Target {
             is_valkey,
             has_json: has_modules,
             has_bloom: has_modules,
+            has_time_series: has_modules,
             has_search: has_modules,
             is_redis_8: has_modules,
         })
@@ -204,6 +209,12 @@ impl Conversion<'_> {
             Type::VectorSet if is_lost => return lose("vector sets"),
             Type::Suggestions if is_lost => return lose("suggestions"),
             Type::Bloom if is_lost => return lose("Bloom filters"),
+            Type::Cuckoo if is_lost => return lose("cuckoo filters"),
+            Type::CountMin if is_lost => return lose("count-min sketches"),
+            Type::TopK if is_lost => return lose("top-k lists"),
+            Type::TDigest if is_lost => return lose("t-digests"),
+            Type::Series if is_lost => return lose("time series"),
+            Type::Array if is_lost => return lose("arrays"),
             _ if is_lost => return lose(value_type.name()),
             Type::Json if values::stored_rounding(&raw.key, raw.layout, raw.value).is_some() => {
                 lose("the last digits of long numbers in JSON documents")
@@ -223,7 +234,13 @@ impl Conversion<'_> {
             | Type::Json
             | Type::Bloom
             | Type::VectorSet
-            | Type::Suggestions => {}
+            | Type::Suggestions
+            | Type::Cuckoo
+            | Type::CountMin
+            | Type::TopK
+            | Type::TDigest
+            | Type::Series
+            | Type::Array => {}
         }
         if let Value::Hash(hash) = &mut value
             && needed > target.version

@@ -31,6 +31,7 @@ const REDIS_JSON: Witness = "json.numpowby";
 const REDIS_BLOOM: Witness = "bf.loadchunk";
 /// valkey-search lacks it, and refuses many definitions.
 const REDIS_SEARCH: Witness = "ft.sugadd";
+const REDIS_TIME_SERIES: Witness = "ts.add";
 /// For writes that only Darter is known to run correctly.
 const DARTER: Witness = "mc.store";
 
@@ -59,7 +60,8 @@ fn of_command(id: CommandId) -> Option<String> {
         .map(|number| number.parse().unwrap_or(0_u32));
     match (since.next()?, since.next()?) {
         _ if row.acl.contains(Acl::SEARCH) => Some(REDIS_SEARCH.to_owned()),
-        _ if row.acl.contains(Acl::BLOOM) => Some(REDIS_BLOOM.to_owned()),
+        _ if row.acl.contains(Acl::TIMESERIES) => Some(REDIS_TIME_SERIES.to_owned()),
+        _ if row.acl.intersects(Acl::of_bloom_module()) => Some(REDIS_BLOOM.to_owned()),
         _ if matches!(row.requires(), Some(Requires::Always(_))) => None,
         (..7, _) => None,
         (7, 0) => Some(REDIS_7_0.to_owned()),
@@ -133,6 +135,8 @@ fn of_value(payload: &[u8]) -> Option<Witness> {
     match values::module_type(value)?.origin() {
         Origin::Redis7 => None,
         Origin::Redis8 => Some("vadd"),
+        Origin::Redis8_8 => Some(REDIS_8_8),
+        Origin::TimeSeriesModule => Some(REDIS_TIME_SERIES),
         Origin::JsonModule => Some("json.set"),
         Origin::BloomModule => Some(REDIS_BLOOM),
         Origin::SearchModule => Some(REDIS_SEARCH),

@@ -14,8 +14,8 @@ pub(super) struct TargetArguments {
     /// Writes the snapshot for this server, such as redis-7.2, redis-8.8 or valkey-9.1, and lists what it can't hold
     #[arg(long, value_name = "SERVER", conflicts_with_all = ["files", "seconds"])]
     for_version: Option<Target>,
-    /// Modules of that server. The default is json,bloom,search for Redis 8, else none. valkey-bloom and valkey-search do not count
-    #[arg(long, value_name = "LIST", requires = "for_version", value_delimiter = ',', value_parser = ["json", "bloom", "search", "none"])]
+    /// Modules of that server. The default is json,bloom,search,timeseries for Redis 8, else none. valkey-bloom and valkey-search do not count
+    #[arg(long, value_name = "LIST", requires = "for_version", value_delimiter = ',', value_parser = ["json", "bloom", "search", "timeseries", "none"])]
     modules: Option<Vec<String>>,
 }
 
@@ -23,8 +23,13 @@ impl TargetArguments {
     pub(super) fn target(&self) -> Option<Target> {
         let mut target = self.for_version?;
         if let Some(modules) = &self.modules {
-            [target.has_json, target.has_bloom, target.has_search] =
-                ["json", "bloom", "search"].map(|name| modules.iter().any(|module| module == name));
+            [
+                target.has_json,
+                target.has_bloom,
+                target.has_search,
+                target.has_time_series,
+            ] = ["json", "bloom", "search", "timeseries"]
+                .map(|name| modules.iter().any(|module| module == name));
         }
         Some(target)
     }

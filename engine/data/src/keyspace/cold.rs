@@ -18,8 +18,8 @@ const UNIT_BITS: u32 = 11;
 const PARTITION_BITS: u32 = 12;
 const HAS_ALARM: u64 = 1 << 63;
 const _: () = assert!(
-    Type::ALL.len() <= 16 && Encoding::ALL.len() <= 16,
-    "each has four bits"
+    Type::ALL.len() * Encoding::ALL.len() <= 256,
+    "they share a byte"
 );
 
 /// Location of a cold value. The keyspace only stores and compares it.
@@ -48,7 +48,8 @@ impl Outline {
     /// Invariant: the length fits 32 bits.
     pub(super) fn to_bytes(self) -> [u8; OUTLINE_BYTES] {
         let len = u32::try_from(self.len).expect("longer values stay as they are");
-        let mut bytes = [(self.value_type as u8) << 4 | self.encoding as u8; OUTLINE_BYTES];
+        let shape = self.value_type as usize * Encoding::ALL.len() + self.encoding as usize;
+        let mut bytes = [shape as u8; OUTLINE_BYTES];
         bytes[1..].copy_from_slice(&len.to_le_bytes());
         bytes
     }
@@ -59,8 +60,8 @@ impl Outline {
             .first_chunk::<OUTLINE_BYTES>()
             .expect("an outline was written");
         Outline {
-            value_type: Type::ALL[usize::from(shape >> 4)],
-            encoding: Encoding::ALL[usize::from(shape & 15)],
+            value_type: Type::ALL[usize::from(shape) / Encoding::ALL.len()],
+            encoding: Encoding::ALL[usize::from(shape) % Encoding::ALL.len()],
             len: u32::from_le_bytes(len) as usize,
         }
     }

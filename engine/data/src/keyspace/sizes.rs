@@ -55,7 +55,17 @@ impl SizeClass {
             Type::Set => SizedType::Set,
             Type::SortedSet => SizedType::SortedSet,
             Type::Hash => of_hash(entry.cold().is_some_and(|cold| cold.alarm.is_some())),
-            Type::Stream | Type::Json | Type::Bloom | Type::VectorSet | Type::Suggestions => {
+            Type::Stream
+            | Type::Json
+            | Type::Bloom
+            | Type::VectorSet
+            | Type::Suggestions
+            | Type::Cuckoo
+            | Type::CountMin
+            | Type::TopK
+            | Type::TDigest
+            | Type::Series
+            | Type::Array => {
                 return SizeClass::new(SizedType::Other, 0);
             }
         };

@@ -31,4 +31,5 @@ encodings! {
     Intset = "intset",
     Skiplist = "skiplist",
     Stream = "stream",
+    SlicedArray = "sliced-array",
 }

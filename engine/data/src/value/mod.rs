@@ -1,14 +1,18 @@
 //! Types of values: owned, borrowed from the keyspace, and about to be stored.
 
+pub mod array;
 pub mod bloom;
 pub mod collection;
 mod encoding;
 pub mod hash;
 pub mod json;
 pub mod list;
+pub mod paged;
 pub mod past;
 pub mod piece;
+pub mod series;
 pub mod set;
+pub mod sketches;
 pub mod sorted_set;
 pub mod stream;
 pub mod string;
@@ -18,7 +22,7 @@ pub mod vector_set;
 
 pub use encoding::Encoding;
 pub(crate) use types::with_collections;
-pub use types::{Origin, Type, Value, ValueMut, ValueRef};
+pub use types::{Contents, Origin, Type, Value, ValueMut, ValueRef};
 
 /// Value that is about to be stored in the keyspace. Borrowed bytes are copied once, directly into the entry.
 #[derive(Debug)]

@@ -3,66 +3,37 @@
 //! Strings are written out, because an entry stores them in several ways. Every other type is a [`Collection`].
 
 use super::collection::{Collection, Variant};
+use super::paged::{Paged, PagedType};
 use super::string::long::LongString;
 use super::string::{StringRef, StringValue};
 use crate::defrag::Mover;
 use crate::table::past::PastReads;
 use crate::value::Encoding;
 
-/// Calls a macro with the list of all collections: `value_enums` below, and `kinds` in `keyspace/entry/kind.rs`.
-///
-/// A row has the variant with its type, the name that TYPE reports, the form in an entry's header, and the [`Origin`]. Forms are
-/// consecutive, and no file contains them.
-macro_rules! with_collections {
-    ($define:ident) => {
-        $define! {
-            List($crate::value::list::List), "list", 3, Redis7;
-            Hash($crate::value::hash::Hash), "hash", 4, Redis7;
-            Set($crate::value::set::Set), "set", 5, Redis7;
-            SortedSet($crate::value::sorted_set::SortedSet), "zset", 6, Redis7;
-            Stream($crate::value::stream::Stream), "stream", 7, Redis7;
-            Json($crate::value::json::Document), "ReJSON-RL", 8, JsonModule;
-            Bloom($crate::value::bloom::Bloom), "MBbloom--", 9, BloomModule;
-            VectorSet($crate::value::vector_set::VectorSet), "vectorset", 10, Redis8;
-            Suggestions($crate::value::suggestions::Suggestions), "trietype0", 11, SearchModule;
-        }
-    };
-}
-pub(crate) use with_collections;
-
-/// The release or module that another server needs to hold a type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
-    /// Every Redis from 7.0 on, and every Valkey.
-    Redis7,
-    /// Every Redis from 8.0 on, even without modules. Valkey lacks the type.
-    Redis8,
-    /// RedisJSON or valkey-json.
-    JsonModule,
-    /// RedisBloom.
-    BloomModule,
-    /// RediSearch.
-    SearchModule,
-}
-
-macro_rules! value_enums {
-    ($($variant:ident($type:ty), $name:literal, $form:literal, $origin:ident;)*) => {
+/// Defines [`Type`] and [`Contents`], and the macro `with_collections`. That one calls a macro with the variants of [`Value`]:
+/// `value_enums` below, and `kinds` in `keyspace/entry/kind.rs`.
+macro_rules! types {
+    (
+        own forms { $($variant:ident($type:ty), $name:literal, $form:literal, $origin:ident;)* }
+        paged $paged_form:literal { $($paged:ident($paged_type:ty), $paged_name:literal, $paged_origin:ident;)* }
+    ) => {
         /// Type of a value.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Type {
             /// A string.
             String,
-            $(#[doc = concat!("A ", $name, ".")] $variant,)*
+            $(#[doc = concat!("`", $name, "`.")] $variant,)*
+            $(#[doc = concat!("`", $paged_name, "`.")] $paged,)*
         }
 
         impl Type {
             /// All types, in the order of the variants.
-            pub const ALL: &[Type] = &[Type::String, $(Type::$variant),*];
+            pub const ALL: &[Type] = &[Type::String, $(Type::$variant,)* $(Type::$paged),*];
 
             /// The name that TYPE reports.
             #[inline]
             pub fn name(self) -> &'static str {
-                ["string", $($name),*][self as usize]
+                ["string", $($name,)* $($paged_name),*][self as usize]
             }
 
             /// The type that TYPE reports by this name.
@@ -72,10 +43,124 @@ macro_rules! value_enums {
 
             /// The release or module that another server needs for this type.
             pub fn origin(self) -> Origin {
-                [Origin::Redis7, $(Origin::$origin),*][self as usize]
+                [Origin::Redis7, $(Origin::$origin,)* $(Origin::$paged_origin),*][self as usize]
             }
         }
 
+        impl ValueRef<'_> {
+            /// Type of the value.
+            #[inline]
+            pub fn value_type(&self) -> Type {
+                match self {
+                    ValueRef::String(_) => Type::String,
+                    $(ValueRef::$variant(_) => Type::$variant,)*
+                    ValueRef::Paged(paged) => match paged.contents {
+                        $(Contents::$paged(_) => Type::$paged,)*
+                    },
+                }
+            }
+        }
+
+        /// What a [`Paged`] value holds.
+        #[derive(Clone, Debug)]
+        pub enum Contents {
+            $(#[doc = concat!("`", $paged_name, "`.")] $paged($paged_type),)*
+        }
+
+        impl Contents {
+            /// The operations that all paged types have.
+            pub fn common(&self) -> &dyn PagedType {
+                match self {
+                    $(Contents::$paged(value) => value,)*
+                }
+            }
+
+            pub(super) fn common_mut(&mut self) -> &mut dyn PagedType {
+                match self {
+                    $(Contents::$paged(value) => value,)*
+                }
+            }
+        }
+
+        $(impl Variant for $paged_type {
+            #[inline]
+            fn of(value: ValueRef<'_>) -> Option<&Self> {
+                match &Paged::of(value)?.contents {
+                    Contents::$paged(this) => Some(this),
+                    _ => None,
+                }
+            }
+
+            #[inline]
+            fn of_mut(value: ValueMut<'_>) -> Option<&mut Self> {
+                match &mut Paged::of_mut(value)?.contents {
+                    Contents::$paged(this) => Some(this),
+                    _ => None,
+                }
+            }
+
+            fn into_value(self: Box<Self>) -> Value {
+                Contents::$paged(*self).into()
+            }
+        })*
+
+        macro_rules! with_collections {
+            ($define:ident) => {
+                $define! {
+                    $($variant($type), $name, $form;)*
+                    Paged($crate::value::paged::Paged), "value in shared pages", $paged_form;
+                }
+            };
+        }
+        pub(crate) use with_collections;
+    };
+}
+
+// A row has the variant with its type, the name that TYPE reports, the form in an entry's header, and the `Origin`. Forms are
+// consecutive, and no file contains them. All paged types share one form.
+types! {
+    own forms {
+        List(crate::value::list::List), "list", 3, Redis7;
+        Hash(crate::value::hash::Hash), "hash", 4, Redis7;
+        Set(crate::value::set::Set), "set", 5, Redis7;
+        SortedSet(crate::value::sorted_set::SortedSet), "zset", 6, Redis7;
+        Stream(crate::value::stream::Stream), "stream", 7, Redis7;
+        Json(crate::value::json::Document), "ReJSON-RL", 8, JsonModule;
+        Bloom(crate::value::bloom::Bloom), "MBbloom--", 9, BloomModule;
+        VectorSet(crate::value::vector_set::VectorSet), "vectorset", 10, Redis8;
+        Suggestions(crate::value::suggestions::Suggestions), "trietype0", 11, SearchModule;
+    }
+    paged 12 {
+        Cuckoo(sketches::Cuckoo), "MBbloomCF", BloomModule;
+        CountMin(sketches::CountMin), "CMSk-TYPE", BloomModule;
+        TopK(sketches::TopK), "TopK-TYPE", BloomModule;
+        TDigest(sketches::TDigest), "TDIS-TYPE", BloomModule;
+        Series(crate::value::series::Series), "TSDB-TYPE", TimeSeriesModule;
+        Array(crate::value::array::Array), "array", Redis8_8;
+    }
+}
+
+/// The release or module that another server needs to hold a type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// Every Redis from 7.0 on, and every Valkey.
+    Redis7,
+    /// Every Redis from 8.0 on, even without modules. Valkey lacks the type.
+    Redis8,
+    /// Every Redis from 8.8 on.
+    Redis8_8,
+    /// RedisJSON or valkey-json.
+    JsonModule,
+    /// RedisBloom.
+    BloomModule,
+    /// RedisTimeSeries.
+    TimeSeriesModule,
+    /// RediSearch.
+    SearchModule,
+}
+
+macro_rules! value_enums {
+    ($($variant:ident($type:ty), $name:literal, $form:literal;)*) => {
         /// Value that is owned by the caller.
         #[derive(Debug, Clone)]
         pub enum Value {
@@ -128,15 +213,6 @@ macro_rules! value_enums {
         }
 
         impl<'a> ValueRef<'a> {
-            /// Type of the value.
-            #[inline]
-            pub fn value_type(&self) -> Type {
-                match self {
-                    ValueRef::String(_) => Type::String,
-                    $(ValueRef::$variant(_) => Type::$variant,)*
-                }
-            }
-
             /// Encoding as OBJECT ENCODING reports it.
             pub fn encoding(&self) -> Encoding {
                 match self {

@@ -57,6 +57,7 @@ fn listpack(value: ValueRef<'_>) -> Option<&Listpack> {
         | ValueRef::Json(_)
         | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
+        | ValueRef::Paged(_)
         | ValueRef::Suggestions(_) => None,
     }
 }

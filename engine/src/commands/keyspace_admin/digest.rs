@@ -112,6 +112,13 @@ impl Digest {
                     self.mix(&[it.text, &it.score.to_le_bytes(), it.payload].concat())
                 });
             }
+            ValueRef::Paged(paged) => {
+                self.mix_type(TYPE_MODULE);
+                paged
+                    .contents
+                    .common()
+                    .describe(&mut |part| self.mix(part))?;
+            }
             ValueRef::Bloom(bloom) => {
                 self.mix_type(TYPE_MODULE);
                 self.mix(&bloom.header());

@@ -20,7 +20,7 @@ impl Filter<'_> {
         match self {
             Filter::Everything => true,
             Filter::Module(name) => built_in::named(name)
-                .is_some_and(|module| table().row(id).acl.contains(module.commands)),
+                .is_some_and(|module| table().row(id).acl.intersects(module.commands)),
             Filter::Category(category) => table()
                 .row(id)
                 .acl()

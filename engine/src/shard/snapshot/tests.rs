@@ -73,6 +73,7 @@ impl Open {
             ValueRef::Json(_)
             | ValueRef::Bloom(_)
             | ValueRef::VectorSet(_)
+            | ValueRef::Paged(_)
             | ValueRef::Suggestions(_) => entry.value().to_owned(),
         };
         Open {
@@ -155,6 +156,7 @@ impl Sink for Camera {
             ValueRef::Json(_)
                 | ValueRef::Bloom(_)
                 | ValueRef::VectorSet(_)
+                | ValueRef::Paged(_)
                 | ValueRef::Suggestions(_)
         );
         entry.can_keep_past()

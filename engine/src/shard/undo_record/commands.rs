@@ -19,6 +19,7 @@ pub(crate) fn is_too_large(value: ValueRef<'_>) -> bool {
         ValueRef::String(string) => string.len() > MOST_BYTES,
         // A copy shares its memory with the original.
         ValueRef::Json(_) => false,
+        ValueRef::Paged(_) => value.may_have_pieces(),
         _ => value.elements() > MOST_ELEMENTS || value.may_have_pieces(),
     }
 }

@@ -135,6 +135,11 @@ fn describe(value: ValueRef<'_>) -> String {
                 .map(|it| format!("{:?}", (it.name, it.element, it.links))),
         ),
         ValueRef::Suggestions(all) => parts.extend(all.iter().map(|it| format!("{it:?}"))),
+        ValueRef::Paged(paged) => paged
+            .contents
+            .common()
+            .describe(&mut |part| parts.push(format!("{part:?}")))
+            .expect("no part is cold"),
         ValueRef::Bloom(bloom) => parts.extend(
             bloom
                 .filters()

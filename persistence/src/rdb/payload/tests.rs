@@ -76,7 +76,11 @@ fn content(value: &Value) -> String {
             format!("{:?}", members.collect::<Vec<_>>())
         }
         Value::Stream(stream) => stream_content(stream),
-        Value::Json(_) | Value::Bloom(_) | Value::VectorSet(_) | Value::Suggestions(_) => {
+        Value::Paged(_)
+        | Value::Json(_)
+        | Value::Bloom(_)
+        | Value::VectorSet(_)
+        | Value::Suggestions(_) => {
             unreachable!("`values/module` tests these")
         }
     }

@@ -1,10 +1,12 @@
 //! Values in the RDB format. There is a file for each type, with its layouts, their encoder and decoder.
 
 mod active_times;
+mod array;
 mod hash;
 pub(crate) mod hash_template;
 mod list;
 pub(crate) mod module;
+mod paged;
 pub(crate) mod parts;
 pub mod pieces;
 mod producers;
@@ -80,6 +82,7 @@ pub fn version_for(value: ValueRef<'_>, requested: Version) -> Version {
         | ValueRef::Json(_)
         | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
+        | ValueRef::Paged(_)
         | ValueRef::Suggestions(_) => false,
     };
     requested.where_fields_expire(expires)
@@ -92,6 +95,7 @@ pub fn layout(value: ValueRef<'_>, version: Version) -> ValueType {
         ValueRef::Json(_)
         | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
+        | ValueRef::Paged(_)
         | ValueRef::Suggestions(_) => ValueType::Module,
         ValueRef::List(_) => ValueType::ListQuicklist2,
         ValueRef::Hash(hash) => hash::layout(hash, version),
@@ -108,6 +112,7 @@ pub fn write(value: ValueRef<'_>, writer: &mut Writer<'_>) {
         ValueRef::Json(document) => module::json::write(document, writer),
         ValueRef::VectorSet(set) => module::vector_set::write(set, writer),
         ValueRef::Suggestions(all) => module::suggestions::write(all, writer),
+        ValueRef::Paged(value) => paged::write(&value.contents, writer),
         ValueRef::Bloom(bloom) => module::bloom::write(bloom, writer),
         ValueRef::List(list) => list::write(list, writer),
         ValueRef::Hash(hash) => hash::write(hash, writer),

@@ -76,6 +76,7 @@ impl Pieces {
             | ValueRef::Json(_)
             | ValueRef::Bloom(_)
             | ValueRef::VectorSet(_)
+            | ValueRef::Paged(_)
             | ValueRef::Suggestions(_) => layout(entry.value(), version),
         }
     }
@@ -93,6 +94,7 @@ impl Pieces {
             ValueRef::Json(_)
             | ValueRef::Bloom(_)
             | ValueRef::VectorSet(_)
+            | ValueRef::Paged(_)
             | ValueRef::Suggestions(_) => return Pieces::default(),
         };
         writer.number(entry.past_read_left().unwrap_or(0) as u64);
@@ -175,6 +177,7 @@ fn write_some(value: &mut ValueMut<'_>, pieces: &mut Pieces, writer: &mut Writer
         ValueMut::Json(document) => module::json::write_some(document, writer),
         ValueMut::VectorSet(set) => module::vector_set::write_some(set, writer),
         ValueMut::Suggestions(all) => module::suggestions::write_some(all, writer),
+        ValueMut::Paged(value) => super::paged::write_some(value, writer),
         ValueMut::Bloom(bloom) => module::bloom::write_some(bloom, writer),
         ValueMut::List(list) => list.read_past(&mut |node| list::write_node(node, writer)),
         ValueMut::Hash(hash) => hash.read_past(&mut hash::field_writer(least, writer)),

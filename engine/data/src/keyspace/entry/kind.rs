@@ -11,7 +11,7 @@ use crate::value::string::long::LongString;
 use crate::value::{Value, ValueMut, ValueRef, with_collections};
 
 macro_rules! kinds {
-    ($($variant:ident($type:ty), $name:literal, $form:literal, $origin:ident;)*) => {
+    ($($variant:ident($type:ty), $name:literal, $form:literal;)*) => {
         /// Storage form of the value.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[repr(u8)]

@@ -57,6 +57,7 @@ pub(super) fn elements(
         | ValueRef::Json(_)
         | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
+        | ValueRef::Paged(_)
         | ValueRef::Suggestions(_) => {
             return Err(CommandError::WRONG_TYPE);
         }

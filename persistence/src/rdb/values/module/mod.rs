@@ -1,4 +1,4 @@
-//! Values that are modules' types in Redis: JSON documents, Bloom filters, vector sets and suggestions.
+//! Values that are modules' types in Redis: JSON documents, Bloom filters, sketches, time series, vector sets and suggestions.
 //!
 //! ```text
 //! value  id, as a length | field .. | 0
@@ -10,12 +10,14 @@ pub(super) mod bloom;
 mod cbor;
 pub(crate) mod indexes;
 pub(crate) mod json;
+pub(super) mod series;
+pub(super) mod sketches;
 pub(super) mod suggestions;
 #[cfg(test)]
 mod tests;
 pub(super) mod vector_set;
 
-use engine::value::Type;
+use engine::value::{Contents, Type};
 use std::borrow::Cow;
 
 use engine::value::json::rounding_warning;
@@ -39,11 +41,22 @@ pub(crate) fn name(id: u64) -> String {
 /// The id of a type without an encoding, if Redis stores it as the type of a module.
 fn id_of(value_type: Type) -> Option<u64> {
     match value_type {
+        Type::Cuckoo => Some(sketches::CUCKOO),
+        Type::CountMin => Some(sketches::COUNT_MIN),
+        Type::TopK => Some(sketches::TOP_K),
+        Type::TDigest => Some(sketches::T_DIGEST),
+        Type::Series => Some(series::TYPE),
         Type::Json => Some(json::TYPE),
         Type::Bloom => Some(bloom::TYPE),
         Type::VectorSet => Some(vector_set::TYPE),
         Type::Suggestions => Some(suggestions::TYPE),
-        Type::String | Type::List | Type::Hash | Type::Set | Type::SortedSet | Type::Stream => None,
+        Type::String
+        | Type::List
+        | Type::Hash
+        | Type::Set
+        | Type::SortedSet
+        | Type::Stream
+        | Type::Array => None,
     }
 }
 
@@ -64,11 +77,19 @@ pub(crate) fn read_id(reader: &mut Reader<'_>) -> Result<u64, Fault> {
     let encoding = id & ENCODING;
     let is_supported = match built_in(id) {
         Some(Type::Json) => (2..=4).contains(&encoding),
-        Some(Type::VectorSet) => encoding == 0,
+        Some(Type::VectorSet | Type::CountMin | Type::TopK | Type::TDigest) => encoding == 0,
+        Some(Type::Cuckoo) => encoding == 4,
+        Some(Type::Series) => (8..=9).contains(&encoding),
         Some(Type::Suggestions) => encoding <= 1,
         Some(Type::Bloom) => encoding == 4 && !bloom::has_old_options(reader.clone()),
         Some(
-            Type::String | Type::List | Type::Hash | Type::Set | Type::SortedSet | Type::Stream,
+            Type::String
+            | Type::List
+            | Type::Hash
+            | Type::Set
+            | Type::SortedSet
+            | Type::Stream
+            | Type::Array,
         )
         | None => false,
     };
@@ -86,9 +107,20 @@ pub(super) fn read(reader: &mut Reader<'_>, maker: &Maker<'_>) -> Result<Value, 
         Some(Type::Suggestions) => {
             Value::Suggestions(Box::new(suggestions::read(id & ENCODING, reader)?))
         }
+        Some(Type::Cuckoo) => Contents::Cuckoo(sketches::read_cuckoo(reader)?).into(),
+        Some(Type::CountMin) => Contents::CountMin(sketches::read_count_min(reader)?).into(),
+        Some(Type::TopK) => Contents::TopK(sketches::read_top_k(reader)?).into(),
+        Some(Type::TDigest) => Contents::TDigest(sketches::read_t_digest(reader)?).into(),
+        Some(Type::Series) => Contents::Series(series::read(id & ENCODING, reader)?).into(),
         Some(Type::Bloom) => Value::Bloom(Box::new(bloom::read(reader)?)),
         Some(
-            Type::String | Type::List | Type::Hash | Type::Set | Type::SortedSet | Type::Stream,
+            Type::String
+            | Type::List
+            | Type::Hash
+            | Type::Set
+            | Type::SortedSet
+            | Type::Stream
+            | Type::Array,
         )
         | None => return Err(reader.fault(FaultKind::ModuleType(id))),
     };

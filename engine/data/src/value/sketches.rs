@@ -1,0 +1,75 @@
+//! Sketches as values of keys.
+
+pub use sketches::*;
+
+impl super::paged::PagedType for Cuckoo {
+    fn parts(&self) -> usize {
+        0
+    }
+    fn heap_bytes(&self) -> usize {
+        0
+    }
+    fn release_parts(&mut self, _: usize) -> bool {
+        true
+    }
+    fn move_parts(&mut self, _: u64, _: &mut crate::defrag::Mover<'_>) -> u64 {
+        0
+    }
+    fn describe(&self, _: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+impl super::paged::PagedType for CountMin {
+    fn parts(&self) -> usize {
+        0
+    }
+    fn heap_bytes(&self) -> usize {
+        0
+    }
+    fn release_parts(&mut self, _: usize) -> bool {
+        true
+    }
+    fn move_parts(&mut self, _: u64, _: &mut crate::defrag::Mover<'_>) -> u64 {
+        0
+    }
+    fn describe(&self, _: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+impl super::paged::PagedType for TopK {
+    fn parts(&self) -> usize {
+        0
+    }
+    fn heap_bytes(&self) -> usize {
+        0
+    }
+    fn release_parts(&mut self, _: usize) -> bool {
+        true
+    }
+    fn move_parts(&mut self, _: u64, _: &mut crate::defrag::Mover<'_>) -> u64 {
+        0
+    }
+    fn describe(&self, _: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+impl super::paged::PagedType for TDigest {
+    fn parts(&self) -> usize {
+        0
+    }
+    fn heap_bytes(&self) -> usize {
+        0
+    }
+    fn release_parts(&mut self, _: usize) -> bool {
+        true
+    }
+    fn move_parts(&mut self, _: u64, _: &mut crate::defrag::Mover<'_>) -> u64 {
+        0
+    }
+    fn describe(&self, _: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,5 @@
+//! To come.
+
+use crate::command::spec::Command;
+
+pub(super) const FAMILY: &[&Command] = &[];

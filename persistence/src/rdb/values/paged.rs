@@ -1,0 +1,38 @@
+//! Writes the types whose clones share their pages. Each has one function, which writes the part at a cursor and returns the next cursor.
+//! The first one is 0, and a part has a few KiB.
+
+use engine::value::Contents;
+use engine::value::paged::Paged;
+
+use super::module::{series, sketches};
+use super::{Writer, array};
+
+fn write_part(contents: &Contents, cursor: u64, writer: &mut Writer<'_>) -> Option<u64> {
+    match contents {
+        Contents::Cuckoo(filter) => sketches::write_cuckoo(filter, cursor, writer),
+        Contents::CountMin(sketch) => sketches::write_count_min(sketch, cursor, writer),
+        Contents::TopK(top) => sketches::write_top_k(top, cursor, writer),
+        Contents::TDigest(digest) => sketches::write_t_digest(digest, cursor, writer),
+        Contents::Series(series) => series::write_part(series, cursor, writer),
+        Contents::Array(array) => array::write_part(array, cursor, writer),
+    }
+}
+
+pub(super) fn write(contents: &Contents, writer: &mut Writer<'_>) {
+    let mut cursor = 0;
+    while let Some(next) = write_part(contents, cursor, writer) {
+        cursor = next;
+    }
+}
+
+/// Writes the next part of the point-in-time read. Returns true if more follow.
+pub(super) fn write_some(value: &mut Paged, writer: &mut Writer<'_>) -> bool {
+    let Some(past) = value.past() else {
+        return false;
+    };
+    let Some(next) = write_part(&past.contents, past.cursor, writer) else {
+        return false;
+    };
+    past.cursor = next;
+    true
+}
