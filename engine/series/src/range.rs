@@ -1,0 +1,415 @@
+//! Reads a range of one series, a chunk in each step.
+//!
+//! A bucket is always summed from its oldest sample on, so a reversed range has the same values.
+
+use crate::aggregate::{Aggregator, Grid, Totals, interpolated};
+use crate::cursor::{Chunks, Cursor, Detail, StoredChunk};
+use crate::{Done, Error, MAX_TIME, Sample, Span};
+
+/// Most values for empty buckets in one reply. No data bounds their number.
+pub const MAX_EMPTY_VALUES: usize = 4 << 20;
+const TOO_MANY_EMPTY: Error = Error(
+    "ERR TSDB: EMPTY would report more than 4194304 values: choose a longer bucketDuration, a shorter range, or COUNT",
+);
+/// Number of empty buckets in a step.
+const GAP_STEP: usize = 256;
+
+/// The order of a reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// The oldest sample comes first.
+    Forward,
+    /// The newest sample comes first.
+    Reverse,
+}
+
+impl Direction {
+    fn start_of(self, span: Span) -> u64 {
+        if self == Direction::Forward {
+            span.from
+        } else {
+            span.to
+        }
+    }
+
+    /// The part of `span` that comes after `passed` in this order.
+    fn beyond(self, span: Span, passed: Span) -> Span {
+        if self == Direction::Forward {
+            span.after(passed.to)
+        } else {
+            span.before(passed.from)
+        }
+    }
+
+    /// The part of `span` that comes before `next` in this order.
+    fn short_of(self, span: Span, next: Span) -> Span {
+        if self == Direction::Forward {
+            span.before(next.from)
+        } else {
+            span.after(next.to)
+        }
+    }
+
+    fn next_chunk(self, chunks: &dyn Chunks, span: Span) -> Option<&dyn StoredChunk> {
+        let chunk = if self == Direction::Forward {
+            chunks.chunk_from(span.from)
+        } else {
+            chunks.chunk_until(span.to)
+        };
+        chunk.filter(|chunk| !span.within(chunk.head().span()).is_empty())
+    }
+}
+
+/// The option AGGREGATION, with those that belong to it.
+#[derive(Clone, Debug)]
+pub struct Aggregation {
+    /// One for each value of a bucket.
+    pub aggregators: Vec<Aggregator>,
+    /// The buckets.
+    pub grid: Grid,
+    /// Time from the start of a bucket to its reported timestamp.
+    pub reported_offset: u64,
+    /// True with EMPTY.
+    pub reports_empty: bool,
+}
+
+/// What TS.RANGE asks of a series.
+#[derive(Clone, Debug)]
+pub struct Range {
+    /// The times of the samples.
+    pub span: Span,
+    /// The order of the reply.
+    pub direction: Direction,
+    /// FILTER_BY_TS, in ascending order; empty without it.
+    pub times: Vec<u64>,
+    /// FILTER_BY_VALUE.
+    pub values: Option<std::ops::RangeInclusive<f64>>,
+    /// Most samples or buckets.
+    pub count: usize,
+    /// AGGREGATION.
+    pub aggregation: Option<Aggregation>,
+}
+
+impl Range {
+    /// The aggregators; none for raw samples.
+    pub fn aggregators(&self) -> &[Aggregator] {
+        self.aggregation
+            .as_ref()
+            .map_or(&[], |aggregation| &aggregation.aggregators)
+    }
+
+    fn has_filter(&self) -> bool {
+        self.values.is_some() || !self.times.is_empty()
+    }
+
+    fn admits(&self, sample: &Sample) -> bool {
+        self.values
+            .as_ref()
+            .is_none_or(|values| values.contains(&sample.value))
+            && (self.times.is_empty() || self.times.binary_search(&sample.time).is_ok())
+    }
+
+    fn needs_samples(&self) -> bool {
+        self.has_filter()
+            || self
+                .aggregators()
+                .iter()
+                .any(|aggregator| aggregator.needs_samples())
+    }
+
+    fn span_in(&self, chunks: &dyn Chunks) -> Span {
+        let listed = Span {
+            from: self.times.first().copied().unwrap_or(0),
+            to: self.times.last().copied().unwrap_or(MAX_TIME),
+        };
+        self.span.within(chunks.retained()).within(listed)
+    }
+
+    /// True if a [`Reader`] may pass more than so many samples and empty buckets. Looks at no more than that.
+    pub fn may_exceed(&self, chunks: &dyn Chunks, limit: usize) -> bool {
+        let span = self.span_in(chunks);
+        let with_empty = self
+            .aggregation
+            .as_ref()
+            .filter(|aggregation| aggregation.reports_empty);
+        let mut passed = with_empty.map_or(0, |aggregation| {
+            (span.to.saturating_sub(span.from) / aggregation.grid.duration) as usize
+        });
+        passed > limit
+            || self.passed_chunks(chunks).any(|chunk| {
+                passed += chunk.head().count as usize;
+                passed > limit
+            })
+    }
+
+    fn passed_chunks<'a>(
+        &'a self,
+        chunks: &'a dyn Chunks,
+    ) -> impl Iterator<Item = &'a dyn StoredChunk> {
+        let span = self.span_in(chunks);
+        let direction = self.direction;
+        let mut wanted = self.count;
+        std::iter::successors(direction.next_chunk(chunks, span), move |passed| {
+            if self.aggregation.is_none() && !self.has_filter() && span.covers(passed.head().span())
+            {
+                wanted = wanted.saturating_sub(passed.head().count as usize);
+            }
+            direction
+                .next_chunk(chunks, direction.beyond(span, passed.head().span()))
+                .filter(|_| wanted > 0)
+        })
+    }
+
+    /// The chunks that a [`Reader`] may decode.
+    pub fn decoded_chunks<'a>(
+        &'a self,
+        chunks: &'a dyn Chunks,
+    ) -> impl Iterator<Item = &'a dyn StoredChunk> {
+        let span = self.span_in(chunks);
+        self.passed_chunks(chunks).filter(move |chunk| {
+            let own = chunk.head().span();
+            let is_in_one_bucket = self.aggregation.as_ref().is_some_and(|aggregation| {
+                aggregation.grid.bucket(own.from).within(span).covers(own)
+            });
+            !is_in_one_bucket || chunk.summary().is_none() || self.needs_samples()
+        })
+    }
+}
+
+/// Samples or buckets of a reply.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Table {
+    /// Their timestamps.
+    pub times: Vec<u64>,
+    /// Equally many values for each timestamp.
+    pub values: Vec<f64>,
+}
+
+impl Table {
+    /// Adds a timestamp with one value.
+    pub fn push(&mut self, sample: Sample) {
+        self.times.push(sample.time);
+        self.values.push(sample.value);
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Bucket {
+    span: Span,
+    /// The times that the totals still lack.
+    unread: Span,
+    totals: Totals,
+}
+
+/// The progress through a range.
+#[derive(Debug)]
+pub struct Reader {
+    cursor: Cursor,
+    /// The times for which no bucket has been begun.
+    unread: Span,
+    /// The times beyond the last reported bucket.
+    unreported: Span,
+    bucket: Option<Bucket>,
+    /// The newest sample of the last reported bucket that had any.
+    carried: Option<Sample>,
+    /// Number of values for empty buckets that it may still report.
+    pub empty_room: usize,
+    /// The result so far.
+    pub table: Table,
+}
+
+impl Reader {
+    /// Begins to read. Invariant: all steps get the same range and chunks.
+    pub fn new(range: &Range, chunks: &dyn Chunks, empty_room: usize) -> Reader {
+        let span = range.span_in(chunks);
+        Reader {
+            cursor: Cursor::default(),
+            unread: span,
+            unreported: span,
+            bucket: None,
+            carried: None,
+            empty_room,
+            table: Table::default(),
+        }
+    }
+
+    /// Takes a step, and returns about its nanoseconds. None at the end.
+    pub fn step(&mut self, range: &Range, chunks: &dyn Chunks) -> Done<Option<usize>> {
+        let has_more = match &range.aggregation {
+            _ if self.table.times.len() >= range.count => false,
+            Some(aggregation) => self.aggregate_some(range, aggregation, chunks)?,
+            None => self.copy_chunk(range, chunks)?,
+        };
+        Ok(has_more.then(|| std::mem::take(&mut self.cursor.work)))
+    }
+
+    fn copy_chunk(&mut self, range: &Range, chunks: &dyn Chunks) -> Done<bool> {
+        let Some(chunk) = range.direction.next_chunk(chunks, self.unread) else {
+            return Ok(false);
+        };
+        let mut samples = self.cursor.samples(chunk, self.unread)?.iter();
+        while self.table.times.len() < range.count
+            && let Some(sample) = if range.direction == Direction::Forward {
+                samples.next()
+            } else {
+                samples.next_back()
+            }
+        {
+            if range.admits(sample) {
+                self.table.push(*sample);
+            }
+        }
+        self.unread = range.direction.beyond(self.unread, chunk.head().span());
+        Ok(true)
+    }
+
+    fn begin_bucket(&mut self, direction: Direction, grid: Grid, chunks: &dyn Chunks) -> Done {
+        let next = match direction {
+            Direction::Forward => self.cursor.first_in(chunks, self.unread)?,
+            Direction::Reverse => self.cursor.last_in(chunks, self.unread)?,
+        };
+        if let Some(sample) = next {
+            let span = grid.bucket(sample.time);
+            self.bucket = Some(Bucket {
+                span,
+                unread: span.within(self.unread),
+                totals: Totals::default(),
+            });
+            self.unread = direction.beyond(self.unread, span);
+        }
+        Ok(())
+    }
+
+    fn aggregate_some(
+        &mut self,
+        range: &Range,
+        aggregation: &Aggregation,
+        chunks: &dyn Chunks,
+    ) -> Done<bool> {
+        let Aggregation {
+            aggregators,
+            reports_empty,
+            ..
+        } = aggregation;
+        // Only `twa` has values before the first bucket with samples, and after the last.
+        let interpolates = aggregators.contains(&Aggregator::Twa);
+        if self.bucket.is_none() {
+            self.begin_bucket(range.direction, aggregation.grid, chunks)?;
+        }
+        let Some(bucket) = &mut self.bucket else {
+            return Ok(*reports_empty
+                && interpolates
+                && self.report_gap(self.unreported, range, aggregation, chunks)?);
+        };
+        if !bucket.unread.is_empty() {
+            let admits = |sample: &Sample| range.admits(sample);
+            let detail = if range.has_filter() {
+                Detail::Only(&admits)
+            } else if range.needs_samples() {
+                Detail::Samples
+            } else {
+                Detail::Summaries
+            };
+            bucket.unread =
+                self.cursor
+                    .fold_chunk(chunks, bucket.unread, detail, &mut bucket.totals)?;
+            return Ok(true);
+        }
+        let Bucket { span, totals, .. } = *bucket;
+        let is_counted = |aggregator: &Aggregator| totals.counted_by(*aggregator) > 0;
+        if aggregators.iter().any(is_counted) || *reports_empty && is_counted(&Aggregator::CountAll)
+        {
+            let gap = range.direction.short_of(self.unreported, span);
+            if *reports_empty
+                && (interpolates || !self.table.times.is_empty())
+                && self.report_gap(gap, range, aggregation, chunks)?
+            {
+                return Ok(true);
+            }
+            self.report_time(span, range.direction, aggregation);
+            self.carried = Some(totals.last).filter(|_| totals.count > 0);
+            for aggregator in aggregators {
+                let mut totals = totals;
+                if *aggregator == Aggregator::Twa {
+                    let read = span.within(range.span);
+                    totals.extend_back(
+                        self.cursor
+                            .last_in(chunks, chunks.retained().before(read.from))?,
+                        read.from,
+                    );
+                    totals.extend_forward(
+                        self.cursor.first_in(chunks, Span::ALL.after(read.to))?,
+                        (span.to + 1).min(range.span.to),
+                    );
+                }
+                self.table.values.push(totals.value(*aggregator));
+            }
+        }
+        self.bucket = None;
+        Ok(true)
+    }
+
+    fn report_time(&mut self, bucket: Span, direction: Direction, aggregation: &Aggregation) {
+        self.table
+            .times
+            .push((bucket.from + aggregation.reported_offset).min(MAX_TIME));
+        self.unreported = direction.beyond(self.unreported, bucket);
+        self.cursor.work += 30 * aggregation.aggregators.len();
+    }
+
+    /// Reports the first buckets of a span without samples. Returns false if it has none.
+    fn report_gap(
+        &mut self,
+        mut gap: Span,
+        range: &Range,
+        aggregation: &Aggregation,
+        chunks: &dyn Chunks,
+    ) -> Done<bool> {
+        if gap.is_empty() {
+            return Ok(false);
+        }
+        let Aggregation {
+            grid, aggregators, ..
+        } = aggregation;
+        let buckets =
+            (grid.bucket(gap.to).from - grid.bucket(gap.from).from).div_ceil(grid.duration) + 1;
+        let buckets = (buckets as usize).min(range.count - self.table.times.len());
+        if buckets > self.empty_room / aggregators.len() {
+            return Err(TOO_MANY_EMPTY);
+        }
+        let before = self
+            .cursor
+            .last_in(chunks, chunks.retained().before(gap.from))?;
+        let after = self.cursor.first_in(chunks, Span::ALL.after(gap.to))?;
+        let carried = match range.direction {
+            Direction::Forward => self.carried,
+            Direction::Reverse => self
+                .bucket
+                .filter(|older| older.totals.count > 0)
+                .map(|older| older.totals.last),
+        };
+        for _ in 0..buckets.min(GAP_STEP) {
+            let bucket = grid.bucket(range.direction.start_of(gap));
+            gap = range.direction.beyond(gap, bucket);
+            self.report_time(bucket, range.direction, aggregation);
+            self.empty_room -= aggregators.len();
+            for aggregator in aggregators {
+                self.table
+                    .values
+                    .push(match (aggregator, before.zip(after)) {
+                        (Aggregator::Last, _) => {
+                            carried.or(before).map_or(f64::NAN, |sample| sample.value)
+                        }
+                        (Aggregator::Twa, Some((before, after))) => {
+                            let at = |time| interpolated(before, after, time).value;
+                            (at(bucket.from.max(range.span.from))
+                                + at((bucket.to + 1).min(range.span.to)))
+                                / 2.0
+                        }
+                        _ => Totals::default().value(*aggregator),
+                    });
+            }
+        }
+        Ok(true)
+    }
+}
