@@ -17,7 +17,7 @@ pub mod tier;
 
 pub use data::{
     appender, defrag, geo, hyperloglog, key, keyspace, memory, nearest, ordered, packed, random,
-    ranked, resp, spares, table, time, value,
+    ranked, resp, series, spares, table, time, value,
 };
 /// The layer below, under the paths of this crate: whoever runs commands needs both.
 pub use search;

@@ -19,6 +19,7 @@ pub mod packed;
 pub mod random;
 pub mod ranked;
 pub mod resp;
+pub use series;
 pub mod shared_map;
 pub mod spares;
 pub mod table;

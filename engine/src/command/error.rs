@@ -74,3 +74,9 @@ impl From<search::Error> for CommandError {
         CommandError::with(error.0)
     }
 }
+
+impl From<crate::series::Error> for CommandError {
+    fn from(crate::series::Error(line): crate::series::Error) -> Self {
+        CommandError::new(line)
+    }
+}

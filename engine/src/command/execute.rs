@@ -105,7 +105,7 @@ fn execute_any(
     let mut reply = ReplyWriter::bounded(out, protocol, bound);
     let start = reply.position();
     let result = match command.run {
-        Run::OneShard(handler) => handler(context, args, &mut reply),
+        Run::OneShard(handler) | Run::Joint(handler, _) => handler(context, args, &mut reply),
         Run::Walk(walk) => (walk.step)(context, args, &mut reply),
         Run::PerKey { part, width, .. } => {
             context.with_prefetched(args, (first_key_word(command), width), |context| {
@@ -133,6 +133,9 @@ fn execute_any(
         }
         Run::Query(begin) => begin(context, args)
             .map(|query| super::query::run_at_once(query, context, reply.buffer())),
+        Run::Select(parse) => parse(args).and_then(|selected| {
+            crate::commands::series::selection::run_at_once(selected, context, args, &mut reply)
+        }),
         Run::Publish(scope) => {
             let db = context.db();
             reply.count(context.shard().publish_message(scope, db, caller, args));

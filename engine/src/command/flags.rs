@@ -54,6 +54,8 @@ bitflags::bitflags! {
         const MOVABLE_KEYS = 1 << 24;
         /// Changes the definition of a search index, which all nodes of a cluster have.
         const DEFINES_INDEX = 1 << 25;
+        /// May tie keys together by a rule of a time series, which all cores have to know before.
+        const RELATES_KEYS = 1 << 26;
     }
 }
 

@@ -9,6 +9,7 @@ use super::args::Args;
 use super::flags::{Acl, Flags};
 pub use super::id::Known;
 use super::name::Name;
+use super::relation::Relation;
 pub use super::route::{Merge, Route};
 use super::spec::{Command, Run};
 use super::syntax::Check;
@@ -119,6 +120,7 @@ pub struct Head {
     channels: Option<Channels>,
     databases: Option<Databases>,
     find_keys: Option<FindKeys>,
+    relation: Option<Relation>,
     requires: Option<Requires>,
     secrets: Option<Secrets>,
 }
@@ -146,6 +148,7 @@ impl Head {
             channels: None,
             databases: None,
             find_keys: None,
+            relation: None,
             requires: None,
             secrets: None,
         }
@@ -204,6 +207,12 @@ impl Head {
     /// Declares that the version in the row's documentation may be too old to run the command.
     pub const fn requires(mut self, requires: Requires) -> Head {
         self.requires = Some(requires);
+        self
+    }
+
+    /// Declares that the command concerns keys which rules of time series tie to its own.
+    pub const fn relating(mut self, relation: Relation) -> Head {
+        self.relation = Some(relation);
         self
     }
 
@@ -284,6 +293,12 @@ impl Command {
         self.head.requires
     }
 
+    /// See [`Head::relating`].
+    #[inline]
+    pub const fn relation(&self) -> Option<Relation> {
+        self.head.relation
+    }
+
     /// The arguments that may be secret.
     pub const fn secrets(&self) -> Option<Secrets> {
         self.head.secrets
@@ -348,7 +363,11 @@ const fn check_row(row: &Command) {
             !row.acl.intersects(Acl::LIST.union(Acl::STREAM)),
             "a command on lists or streams must name the pieces that it needs"
         ),
-        Needs::Outline | Needs::List(_) | Needs::Stream(_) | Needs::Everything => {}
+        Needs::Outline
+        | Needs::List(_)
+        | Needs::Stream(_)
+        | Needs::Series(_)
+        | Needs::Everything => {}
     }
 }
 

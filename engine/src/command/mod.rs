@@ -20,6 +20,7 @@ pub mod name;
 pub mod number;
 pub mod payload;
 pub(crate) mod query;
+pub mod relation;
 pub mod route;
 pub mod row;
 pub mod spec;

@@ -83,6 +83,12 @@ pub enum Payload {
     Query(Box<search::Query>),
     /// A task of a query, before or after one of its steps.
     Task(Box<search::Task>),
+    /// Read: a copy of a time series, if the key has one. Decision: store it.
+    Series(Box<crate::commands::series::related::Copied>),
+    /// A query over time series that has just been parsed.
+    Selection(Box<crate::commands::series::selection::Selection>),
+    /// A task of such a query, before or after it has run.
+    SeriesTask(Box<crate::commands::series::task::Task>),
     /// A VSIM between two steps.
     Pausing(Box<crate::commands::vector_set::similar::Pausing>),
     /// A task of the server, see [`crate::order::block::OpKind::ShardTask`].

@@ -274,6 +274,15 @@ pub enum HandlerKind {
 pub type BeginQuery =
     fn(&mut ShardContext<'_>, &Args<'_>) -> Result<Box<search::Query>, CommandError>;
 
+/// A parsed query over time series.
+#[derive(Debug)]
+pub struct Selected {
+    /// What it asks.
+    pub request: crate::series::options::Request,
+    /// True if another node of the cluster asks, which then makes the reply.
+    pub is_for_node: bool,
+}
+
 /// Checks the arguments before the command is sent to any shard.
 pub type Validate = fn(&Args<'_>) -> Result<(), CommandError>;
 
@@ -365,6 +374,8 @@ pub enum Run {
     },
     /// Reads all keys before it writes any.
     ReadThenWrite(&'static Steps),
+    /// Like `ReadThenWrite`, but if one shard has all keys, the handler runs instead of the steps.
+    Joint(Handler, &'static Steps),
     /// Like `ReadThenWrite`, and also looks up keys that the gathered data names.
     Follow(&'static Following),
     /// Like `ReadThenWrite`, and blocks the client if there is nothing to return, except in MULTI.
@@ -373,6 +384,8 @@ pub enum Run {
     Walk(&'static Walk),
     /// Reads a search index on the client's core, in steps; see [`crate::order::queries`].
     Query(BeginQuery),
+    /// Finds time series by their labels, and reads them on the client's core, in steps; see [`crate::order::selections`].
+    Select(fn(&Args<'_>) -> Result<Selected, CommandError>),
     /// Publishes a message, on the shard of the client's core or of its transaction; see [`crate::effect::message`].
     Publish(Scope),
     /// A script or function, whose accesses are not known in advance; see [`crate::order::script`].
@@ -387,7 +400,7 @@ impl Run {
     /// The steps of a command that has them.
     pub fn steps(&self) -> Option<&'static Steps> {
         match self {
-            Run::ReadThenWrite(steps) => Some(steps),
+            Run::ReadThenWrite(steps) | Run::Joint(_, steps) => Some(steps),
             Run::Follow(following) => Some(&following.steps),
             Run::Blocking(waits) => Some(&waits.steps),
             _ => None,
@@ -405,7 +418,9 @@ impl Run {
     /// Keys that the command can access in addition to those it names.
     pub fn reach(&self, args: &Args<'_>) -> Reach {
         match self {
-            Run::EveryShard { .. } | Run::Walk(_) | Run::Query(_) => Reach::Anywhere,
+            Run::EveryShard { .. } | Run::Walk(_) | Run::Query(_) | Run::Select(_) => {
+                Reach::Anywhere
+            }
             Run::Follow(following) => (following.reach)(args),
             _ => Reach::Nowhere,
         }

@@ -17,6 +17,7 @@ use super::id::Known;
 use super::keys::{Begin, KeySpec};
 use super::name::Name;
 use super::spec::{Arity, Command, Handler, Run};
+use crate::commands::series::related::Wide;
 
 /// A command of the table, with the facts that follow from its row and that each request needs.
 pub struct Registered {
@@ -102,6 +103,7 @@ pub enum RenameError {
 pub struct CommandTable {
     /// All top-level rows, including those that the mode lacks.
     in_any_mode: Vec<&'static Command>,
+    /// The rows of all commands, and then those of [`Wide`], which nobody can call or list.
     rows: Vec<Registered>,
     /// Rows by the name that clients use, hashed by [`hash_name`].
     by_name: HashTable<CommandId>,
@@ -194,7 +196,19 @@ impl CommandTable {
                 );
             }
         }
+        for wide in Wide::ALL {
+            let row = wide.row();
+            table.add(row, row.name().0.into(), None);
+            table
+                .rename(row.name().0.as_bytes(), b"")
+                .expect("it was just added");
+        }
         table
+    }
+
+    /// The number of a row that stands for a command with further keys.
+    pub(crate) fn wide(&self, wide: Wide) -> CommandId {
+        CommandId(self.len() as u16 + wide as u16)
     }
 
     fn add(
@@ -225,7 +239,10 @@ impl CommandTable {
             id,
             row: command,
             keyed_handler: match command.run {
-                Run::OneShard(handler) if !command.has(super::traits::Traits::MAY_PAUSE) => {
+                Run::OneShard(handler)
+                    if !command.has(super::traits::Traits::MAY_PAUSE)
+                        && command.relation().is_none() =>
+                {
                     first_key.and_then(KeySpec::only_index).and(Some(handler))
                 }
                 _ => None,
@@ -415,17 +432,17 @@ impl CommandTable {
 
     /// Number of rows, subcommands included.
     pub fn len(&self) -> usize {
-        self.rows.len()
+        self.rows.len() - Wide::ALL.len()
     }
 
     /// True if there are no rows.
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty()
+        self.len() == 0
     }
 
     /// All numbers, subcommands included.
     pub fn ids(&self) -> impl Iterator<Item = CommandId> + use<> {
-        (0..self.rows.len() as u16).map(CommandId)
+        (0..self.len() as u16).map(CommandId)
     }
 
     /// Numbers of the commands that clients can call, without subcommands.

@@ -10,6 +10,7 @@ use super::keys::{KeyFlags, KeySpec};
 use super::spec::Command;
 use crate::value::list::List;
 use crate::value::piece::Wants;
+use crate::value::series::Series;
 use crate::value::stream::Stream;
 
 /// The data that must be in memory when a handler runs. The value of a key that the command
@@ -30,6 +31,8 @@ pub enum Needs {
     List(WantPieces<List>),
     /// As `Value`, and the pieces of a stream that the function names.
     Stream(WantPieces<Stream>),
+    /// As `Value`, and the pieces of a time series that the function names.
+    Series(WantPieces<Series>),
     /// The values with all their pieces. This is right for any command with keys.
     Everything,
 }
@@ -56,6 +59,10 @@ pub fn needs_value(row: &Command, spec: &KeySpec, args: &Args<'_>) -> bool {
         && match row.needs() {
             Needs::Nothing | Needs::KeyNames | Needs::Outline => false,
             Needs::ValueIf(is_needed) => is_needed(args),
-            Needs::Value | Needs::List(_) | Needs::Stream(_) | Needs::Everything => true,
+            Needs::Value
+            | Needs::List(_)
+            | Needs::Stream(_)
+            | Needs::Series(_)
+            | Needs::Everything => true,
         }
 }

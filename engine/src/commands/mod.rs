@@ -20,7 +20,7 @@ mod lending;
 mod list;
 mod pieces;
 pub mod search;
-mod series;
+pub(crate) mod series;
 mod set;
 mod sketches;
 pub mod sorted_set;

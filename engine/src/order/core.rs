@@ -28,6 +28,7 @@ use super::transaction::{Outcome, Stage, Transaction, Unit};
 use super::turns::Linked;
 use super::undo::REFUSED;
 use super::waits::Wait;
+use super::widening::widen;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::error::CommandError;
 use crate::command::payload::Payload;
@@ -172,6 +173,7 @@ impl Core {
         links: Arc<LinkDirectory>,
     ) -> Self {
         shard.set_owned_slots(OwnedSlots::new(me, placement.clone()));
+        shard.related_keys = links.related_keys.clone();
         let cores = placement.partitioning().count();
         Core {
             me,
@@ -445,16 +447,25 @@ impl Core {
     /// Plans the commands of a queue.
     pub(super) fn units_of(&self, queue: Vec<Queued>) -> Vec<Unit> {
         let (here, shards) = (self.me, self.placement.shards());
-        let units = queue.into_iter().map(|queued| {
-            let Some(command) = queued.command else {
+        let units = queue.into_iter().map(|mut queued| {
+            let Some(mut command) = queued.command else {
                 return Unit::session(queued.db, here);
             };
+            let mut registrations = Vec::new();
+            if let Some(widened) = widen(self.shard_ref(), command, &queued.args.as_args()) {
+                command = widened.command;
+                queued.args = widened.args;
+                registrations = widened.registrations;
+            }
             match plan_on(
                 self.shard_ref(),
                 table().row(command),
                 &queued.args.as_args(),
             ) {
-                Ok(plan) => Unit::new(command, queued.db, queued.args, plan, shards),
+                Ok(plan) => Unit {
+                    registrations,
+                    ..Unit::new(command, queued.db, queued.args, plan, shards)
+                },
                 Err(error) => {
                     let mut unit = Unit::new(
                         command,
@@ -655,6 +666,11 @@ impl Core {
                         query.put_task(*task);
                     }
                 }
+                (_, _, Payload::SeriesTask(task)) => {
+                    if let Payload::Selection(selection) = &mut unit.payloads[0] {
+                        selection.put_task(*task);
+                    }
+                }
                 (_, Some(lookups), Payload::Found(found)) => {
                     lookups.take((part - LOOKED_UP) as usize, found)
                 }
@@ -752,6 +768,7 @@ impl Core {
                 None => return,
             }
         }
+        self.narrow(&mut transaction);
         self.note_units(&transaction);
         if transaction.is_exclusive && transaction.clean {
             return self.hand_over(transaction);

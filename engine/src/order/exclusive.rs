@@ -18,7 +18,7 @@ use super::block::{OpKind, ReplyTo, TransactionId};
 use super::core::{Core, Queued, Request, Watching};
 use super::lock_table::Holder;
 use super::stamp::ShardId;
-use super::transaction::{Outcome, Stage, Transaction};
+use super::transaction::{Outcome, Stage, Transaction, Unit};
 use super::undo::meets_other_databases;
 use crate::command::args::Args;
 use crate::command::execute::key_positions;
@@ -132,6 +132,16 @@ impl Core {
     /// Invariant: no command submitted earlier under the locks is unfinished.
     pub fn run_under(&mut self, exclusive: Exclusive, queue: Vec<Queued>) {
         let units = self.units_of(queue);
+        // The caller could only check the keys that the commands name.
+        let lacks_locks = |unit: &Unit| {
+            unit.is_wide()
+                && unit
+                    .command
+                    .is_some_and(|command| !self.covers(exclusive, command, &unit.args.as_args()))
+        };
+        if units.iter().any(lacks_locks) {
+            return self.give_up(exclusive);
+        }
         let Some(mut transaction) = self.transactions.remove(&exclusive.0) else {
             debug_assert!(false, "commands need locks that are still held");
             return;

@@ -333,6 +333,7 @@ impl Core {
         let (caller, number) = (transaction.caller_of(index), transaction.number(index));
         let id = transaction.id;
         let is_awaited = transaction.is_exclusive
+            || !transaction.units[index].registrations.is_empty()
             || self.participant.shard.log.is_awaited
             || self.publishes_events();
         let unit = &mut transaction.units[index];

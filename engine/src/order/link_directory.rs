@@ -31,6 +31,8 @@ pub struct LinkDirectory {
     /// See [`MOST_FOLLOWED_LINKS`].
     most_followed: usize,
     graph: RwLock<Graph>,
+    /// The other reason for which a write needs further keys, see [`super::widening`].
+    pub(super) related_keys: Arc<crate::series::directory::Directory>,
 }
 
 /// The alignment keeps the lock out of the cache lines that every write reads.
@@ -100,6 +102,7 @@ impl LinkDirectory {
             filter: OnceLock::new(),
             partitioning,
             graph: RwLock::default(),
+            related_keys: Arc::default(),
         })
     }
 

@@ -66,10 +66,13 @@ impl LocalExec {
         let changes = participant.shard.changes;
         participant.shard.log.position = EntryPosition::Unit(participant.now.unit(), self.ran);
         self.ran += 1;
+        let widened = super::widening::widen(&participant.shard, command, args);
         execute_in(
             &mut ShardContext::new(&mut participant.shard, db, now, caller),
-            table().row(command),
-            args,
+            table().row(widened.as_ref().map_or(command, |widened| widened.command)),
+            &widened
+                .as_ref()
+                .map_or(*args, |widened| widened.args.as_args()),
             out,
         );
         participant.record(changes, db, args);

@@ -36,6 +36,7 @@ pub mod reassignment;
 mod requests;
 mod scattered;
 pub mod script;
+pub mod selections;
 mod serving;
 mod short_lifetimes;
 pub mod slow;
@@ -49,6 +50,7 @@ mod undo;
 mod waits;
 mod walk;
 mod watches;
+pub mod widening;
 
 pub use crate::effect::log_position::LogPosition;
 pub use crate::shard::shard_task::ShardTask;

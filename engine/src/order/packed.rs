@@ -51,7 +51,7 @@ impl Packable {
     #[inline(always)]
     pub fn of(command: CommandId, args: &Args<'_>, len: usize) -> Option<Packable> {
         let row = table().row(command);
-        if len >= LONG || !matches!(row.run, Run::OneShard(_)) {
+        if len >= LONG || !matches!(row.run, Run::OneShard(_)) || row.relation().is_some() {
             return None;
         }
         Some(Packable {

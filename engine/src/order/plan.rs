@@ -73,7 +73,7 @@ pub fn plan(
             validate(args)?;
             Ok(Plan::Everywhere)
         }
-        Run::ReadThenWrite(_) => Ok(steps(command, args, placement, here)),
+        Run::ReadThenWrite(_) | Run::Joint(..) => Ok(steps(command, args, placement, here)),
         Run::Follow(following) => {
             let plan = steps(command, args, placement, here);
             let reach = (following.reach)(args);
@@ -99,9 +99,9 @@ pub fn plan(
                 None => Plan::One(placement.holder(first)),
             })
         }
-        Run::Query(_) if placement.shards() == 1 => Ok(Plan::One(here)),
+        Run::Query(_) | Run::Select(_) if placement.shards() == 1 => Ok(Plan::One(here)),
         // It is parsed where another command would gather its first key.
-        Run::Query(_) => Ok(Plan::Steps(vec![(1, here)])),
+        Run::Query(_) | Run::Select(_) => Ok(Plan::Steps(vec![(1, here)])),
         Run::Publish(_) => Ok(Plan::One(here)),
         Run::Script => Ok(steps(command, args, placement, here)),
         Run::Session(_) => Err(CommandError::new("ERR this command needs a connection")),

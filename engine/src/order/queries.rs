@@ -1,4 +1,4 @@
-//! Reads in steps: queries of search indexes, and long searches in vector sets.
+//! Reads in steps: queries of search indexes, long searches in vector sets, and [those of time series](super::selections).
 //!
 //! ```text
 //!   the client's core parses a query, and reads the index ──> tasks ──> shards load the rows ──> reply
@@ -29,6 +29,7 @@ use crate::command::payload::Payload;
 use crate::command::query::{LOCKED_STEP, finish, next_task, scene};
 use crate::command::spec::Run;
 use crate::command::table::table;
+use crate::commands::series::selection::Selection;
 use crate::commands::vector_set::similar::Pausing;
 use crate::key::placement::ShardId;
 use crate::resp::args::{Args, OwnedArgs};
@@ -54,12 +55,13 @@ const TASK_WORK: usize = 500;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QueryId(pub u64);
 
-enum State {
+pub(super) enum State {
     /// A shard has all there is.
     Away,
     Query(Box<Query>),
     /// VSIM, which takes all its steps on the shard of its key.
     Pausing(Box<Pausing>),
+    Selection(Box<Selection>),
 }
 
 /// A command for the primaries of the cluster, see [`Core::take_replies_of_nodes`].
@@ -72,35 +74,35 @@ pub struct Question {
     pub asks_all: bool,
 }
 
-struct Running {
-    request: Request,
-    command: CommandId,
-    args: OwnedArgs,
-    state: State,
+pub(super) struct Running {
+    pub request: Request,
+    pub command: CommandId,
+    pub args: OwnedArgs,
+    pub state: State,
     /// Number of its operations that are under way.
-    missing: usize,
+    pub missing: usize,
     /// Number of times that it was parsed again.
     restarts: usize,
     /// Time of all its work, in the meter's unit.
-    took: u64,
+    pub took: u64,
 }
 
 /// The queries that a core coordinates outside transactions.
 #[derive(Default)]
 pub struct Queries {
-    running: OrderedMap<QueryId, Running>,
+    pub(super) running: OrderedMap<QueryId, Running>,
     last: QueryId,
-    under_way: usize,
+    pub(super) under_way: usize,
     /// Those that can advance, in turns.
-    ready: VecDeque<QueryId>,
+    pub(super) ready: VecDeque<QueryId>,
     /// Those that wait for a disk, for another core, or for slots to settle.
-    resting: Vec<QueryId>,
+    pub(super) resting: Vec<QueryId>,
     /// The server sends these.
     pub questions: Vec<Question>,
 }
 
 impl Running {
-    fn new(request: Request, command: CommandId) -> Running {
+    pub(super) fn new(request: Request, command: CommandId) -> Running {
         Running {
             request,
             command,
@@ -114,7 +116,7 @@ impl Running {
 }
 
 impl Queries {
-    fn next_id(&mut self) -> QueryId {
+    pub(super) fn next_id(&mut self) -> QueryId {
         self.last.0 += 1;
         self.last
     }
@@ -130,6 +132,7 @@ impl Queries {
     pub(super) fn are_brief(&self) -> bool {
         let is_brief = |running: &Running| match &running.state {
             State::Query(query) => !query.is_long(),
+            State::Selection(selection) => !selection.is_long(),
             State::Away | State::Pausing(_) => is_query(running.command),
         };
         self.running.len() <= MAX_BRIEF_QUERIES && self.running.values().all(is_brief)
@@ -164,7 +167,7 @@ impl Queries {
 }
 
 pub(super) fn is_query(command: CommandId) -> bool {
-    matches!(table().row(command).run, Run::Query(_))
+    matches!(table().row(command).run, Run::Query(_) | Run::Select(_))
 }
 
 fn parse(
@@ -212,12 +215,28 @@ impl Participant {
                 pausing.reply = reply;
                 Payload::Pausing(pausing)
             }
-            _ => parse(
-                command,
-                &mut ShardContext::new(shard, op.db, now, op.caller),
-                &block.args(op),
-            )
-            .map_or_else(Payload::Refused, Payload::Query),
+            Payload::SeriesTask(mut task) => {
+                let units = if is_alone {
+                    shard.limits.search.step
+                } else {
+                    LOCKED_STEP
+                };
+                task.run(&mut ShardContext::new(shard, op.db, now, op.caller), units);
+                Payload::SeriesTask(task)
+            }
+            _ => match table().row(command).run {
+                Run::Select(parse) => parse(&block.args(op))
+                    .and_then(|selected| {
+                        Selection::in_transaction(selected, shard, op.db, op.caller)
+                    })
+                    .map_or_else(Payload::Refused, Payload::Selection),
+                _ => parse(
+                    command,
+                    &mut ShardContext::new(shard, op.db, now, op.caller),
+                    &block.args(op),
+                )
+                .map_or_else(Payload::Refused, Payload::Query),
+            },
         };
         block.set_payload(index, payload);
         block.done_mut(index).took = shard.meter.now().wrapping_sub(began);
@@ -329,13 +348,21 @@ impl Core {
             let args = std::mem::take(&mut running.args);
             let began = self.shard_ref().meter.now();
             running.request.now = now;
-            let ended =
-                self.advance_query(id, &mut running, &args.as_args(), Patience::Brief, budget);
+            let ended = match running.state {
+                State::Selection(_) => {
+                    self.advance_selection(id, &mut running, &args.as_args(), budget)
+                }
+                _ => self
+                    .advance_query(id, &mut running, &args.as_args(), Patience::Brief, budget)
+                    .map(|query| {
+                        let mut reply = Vec::new();
+                        finish(query, self.shard_ref(), &mut reply);
+                        reply
+                    }),
+            };
             running.args = args;
             running.took += self.shard_ref().meter.now().wrapping_sub(began);
-            if let Some(query) = ended {
-                let mut reply = Vec::new();
-                finish(query, self.shard_ref(), &mut reply);
+            if let Some(reply) = ended {
                 self.end_query(running, reply);
             } else {
                 self.queries.running.insert(id, running);
@@ -385,7 +412,9 @@ impl Core {
                 budget.spend(budget.left());
                 return None;
             }
-            State::Away => unreachable!("a ready query has returned"),
+            State::Away | State::Selection(_) => {
+                unreachable!("a ready query of an index has returned")
+            }
         };
         let now = running.request.now;
         let holds_all = self.placement.shards() == 1
@@ -481,6 +510,7 @@ impl Core {
         match (payload, &mut running.state) {
             (Payload::Query(parsed), state) => *state = State::Query(parsed),
             (Payload::Task(task), State::Query(query)) => query.put_task(*task),
+            (Payload::SeriesTask(task), State::Selection(selection)) => selection.put_task(*task),
             (Payload::Pausing(pausing), state) if pausing.reply.is_empty() => {
                 *state = State::Pausing(pausing)
             }
@@ -497,6 +527,14 @@ impl Core {
     /// Takes the joined replies to one of [`Queries::questions`]. It is asked again while slots move
     /// or a node catches up on the definitions, unless the index has changed here.
     pub fn take_replies_of_nodes(&mut self, id: QueryId, reply: &[u8]) {
+        if let Some(Running {
+            state: State::Selection(selection),
+            ..
+        }) = self.queries.running.get_mut(&id)
+        {
+            selection.take_replies_of_nodes(reply, &self.participant.shard);
+            return self.queries.ready.push_back(id);
+        }
         let shard = &self.participant.shard;
         let catalog = shard.catalog();
         let indexes = &self.participant.shard.indexes;
@@ -534,7 +572,15 @@ impl Core {
     /// Ends the queries whose time has passed while they wait for other nodes.
     pub fn time_out_questions(&mut self) {
         let now = (self.shard_ref().indexes.host.clock)();
-        let late = self.queries.running.iter().filter(|(_, running)| matches!(&running.state, State::Query(query) if query.is_asking() && query.is_late(now)));
+        let late = self
+            .queries
+            .running
+            .iter()
+            .filter(|(_, running)| match &running.state {
+                State::Query(query) => query.is_asking() && query.is_late(now),
+                State::Selection(selection) => selection.is_late(now),
+                State::Away | State::Pausing(_) => false,
+            });
         for id in Vec::from_iter(late.map(|(id, _)| *id)) {
             self.fail_query(
                 id,
@@ -585,6 +631,9 @@ impl Core {
             unit: transaction.number(index),
             part: LOOKED_UP,
         };
+        if matches!(transaction.units[index].payloads[0], Payload::Selection(_)) {
+            return self.settle_selection(transaction, index, reply_to);
+        }
         let unit = &mut transaction.units[index];
         let command = unit.command.expect("a query has a command");
         if let Payload::Query(query) = &mut unit.payloads[0]

@@ -194,6 +194,20 @@ impl<'a> ScriptShard<'a> {
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Called {
+        if let Some(widened) = super::widening::widen(self.shard, command, args) {
+            return self.call_as_planned(widened.command, db, caller, &widened.args.as_args(), out);
+        }
+        self.call_as_planned(command, db, caller, args, out)
+    }
+
+    fn call_as_planned(
+        &mut self,
+        command: CommandId,
+        db: DbIndex,
+        caller: Caller,
+        args: &Args<'_>,
+        out: &mut Vec<u8>,
+    ) -> Called {
         let row = table().row(command);
         if matches!(row.run, Run::Session(_)) {
             return Called::Elsewhere;

@@ -133,6 +133,12 @@ impl Core {
         if is_script(row) {
             return self.submit_script(request, command, args, out);
         }
+        if let Some(widened) = super::widening::widen(self.shard_ref(), command, args) {
+            return self.submit_widened(request, widened, out);
+        }
+        if let Run::Select(parse) = row.run {
+            return self.submit_selection(request, command, parse(args), args, out);
+        }
         let plan = match plan_on(self.shard_ref(), row, args) {
             Ok(plan) => plan,
             Err(error) => return answer_error(&error, out),
@@ -143,6 +149,9 @@ impl Core {
         match plan {
             Plan::Walk(_) => self.begin_walk(request, command, args, plan),
             plan if self.is_linked(row, args) => self.begin_single(request, command, args, plan),
+            Plan::One(shard) if row.has(Traits::MAY_PAUSE) && row.relation().is_some() => {
+                self.submit_range(shard, request, command, args, out)
+            }
             Plan::One(shard) if row.has(Traits::MAY_PAUSE) && may_take_long(args) => {
                 self.submit_pausing(shard, request, command, args)
             }
@@ -223,6 +232,42 @@ impl Core {
         shard != self.me()
             || request.must_travel
             || !self.participant.may_run(row, request.db, args)
+    }
+
+    /// True if nothing keeps a command for `shard` from [running now](Core::run_now).
+    pub(super) fn runs_at_once(
+        &self,
+        shard: ShardId,
+        request: Request,
+        row: &Command,
+        args: &Args<'_>,
+    ) -> bool {
+        let lacks_values = || {
+            self.shard_ref().tier.is_some()
+                && needs_cold(
+                    self.shard_ref(),
+                    row,
+                    request.db,
+                    args,
+                    request.now,
+                    &mut None,
+                )
+        };
+        !(self.must_send(shard, request, row, args) || self.is_linked(row, args) || lacks_values())
+    }
+
+    pub(super) fn run_now(
+        &mut self,
+        request: Request,
+        row: &Command,
+        args: &Args<'_>,
+        out: &mut Vec<u8>,
+    ) -> Submitted {
+        let changes = self.shard_ref().changes;
+        execute_in(&mut self.begin_at_once(request, &[]), row, args, out);
+        self.participant.record(changes, request.db, args);
+        self.serve_after(request.now);
+        Submitted::Done
     }
 
     /// Begins a transaction of one command.

@@ -78,7 +78,7 @@ pub(super) struct Unit {
     pub db: DbIndex,
     pub args: OwnedArgs,
     /// The same words for all blocks, if copies would exceed [`MAX_COPIED_BYTES`].
-    shared_args: Option<Arc<OwnedArgs>>,
+    pub shared_args: Option<Arc<OwnedArgs>>,
     pub plan: Plan,
     /// False if the command is known to name no key twice.
     pub may_repeat_keys: bool,
@@ -100,6 +100,8 @@ pub(super) struct Unit {
     pub caller: Option<Caller>,
     /// Set if it does not get one of its cold values.
     pub unavailable: Option<Unavailable>,
+    /// See [`super::widening::Widened::registrations`].
+    pub registrations: Vec<crate::series::directory::Registration>,
 }
 
 impl Unit {
@@ -142,6 +144,7 @@ impl Unit {
             waits: None,
             caller: None,
             unavailable: None,
+            registrations: Vec::new(),
         }
     }
 
@@ -163,6 +166,7 @@ impl Unit {
             waits: None,
             caller: None,
             unavailable: None,
+            registrations: Vec::new(),
         }
     }
 
@@ -231,14 +235,17 @@ impl Unit {
         let Some(row) = self.row() else { return };
         let Some(steps) = row.run.steps() else { return };
         debug_assert!(self.reply.is_empty(), "a command is decided once");
+        let is_wide = self.is_wide();
         let mut reply = ReplyWriter::bounded(&mut self.reply, caller.protocol, caller.bound);
         if let Some(why) = self.unavailable {
-            // Only loans have to return. RENAME, which also moves its value out, reads no other.
-            let others = self
-                .payloads
-                .iter_mut()
-                .filter(|payload| !matches!(payload, Payload::Lent(_)));
-            others.for_each(|payload| *payload = Payload::Nothing);
+            // Loans have to return, and so does the value of a RENAME that reads related keys. No other RENAME reads a second value.
+            for payload in &mut self.payloads {
+                *payload = match payload.take() {
+                    Payload::Value(parcel) if is_wide => Payload::Return(parcel),
+                    lent @ Payload::Lent(_) => lent,
+                    _ => Payload::Nothing,
+                };
+            }
             return reply.error(why.error().line());
         }
         if let Err(error) = (steps.decide)(&self.args.as_args(), &mut self.payloads, &mut reply) {

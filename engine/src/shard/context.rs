@@ -804,7 +804,16 @@ impl<'a> ShardContext<'a> {
     }
 
     /// Sets `key` to a value from another key or shard.
-    pub fn install(&mut self, key: &[u8], parcel: Parcel, event: Event) {
+    pub fn install(&mut self, key: &[u8], mut parcel: Parcel, event: Event) {
+        let series = super::series::series_in(&mut parcel.value);
+        let is_series = series.is_some();
+        if let Some(series) = series {
+            // A copy, or a series in another database, has no rules. RENAME has set the key already.
+            if *series.settings().key != *key || !matches!(event.name, "rename_to" | "restore") {
+                series.forget_all();
+            }
+            series.set_key(key);
+        }
         let ttl = parcel.expiry.map_or(Ttl::Clear, Ttl::At);
         let value = NewValue::Owned(parcel.value);
         let earlier = self.shard.notices_len();
@@ -814,6 +823,9 @@ impl<'a> ShardContext<'a> {
             self.also(key, Event::NEW);
         }
         self.put_with_access(key, value, ttl, parcel.access, event);
+        if is_series {
+            self.shard.index_series(self.db, key);
+        }
         if is_new_key {
             self.shard.rank_move(earlier, MoveEnd::Target);
         }

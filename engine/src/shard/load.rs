@@ -12,15 +12,21 @@ impl Shard {
         &mut self,
         db: u32,
         key: &[u8],
-        value: Value,
+        mut value: Value,
         expiry: Option<UnixMillis>,
         access: u32,
     ) -> bool {
         let (db, key) = (DbIndex(db), Key::new(key, self.seed));
+        let is_series = super::series::series_in(&mut value)
+            .map(|series| series.set_key(key.bytes()))
+            .is_some();
         let value = NewValue::Owned(value);
         let was_there = self.database_mut(db).put(key, value, expiry, access);
         self.collect_discarded(db);
         self.index_key(db, key, super::indexes::Cause::Load);
+        if is_series {
+            self.index_series(db, key.bytes());
+        }
         self.offload_loaded(db, key);
         self.compress(db, key);
         was_there

@@ -21,6 +21,7 @@ pub mod own_expiries;
 pub mod owned_slots;
 pub mod parcel;
 mod reassignment;
+mod series;
 pub mod shard_task;
 pub mod snapshot;
 pub mod stage;
@@ -87,6 +88,8 @@ pub struct Shard {
     pub tracking: TrackTable,
     /// Search indexes over database 0.
     pub indexes: indexes::Indexes,
+    /// The keys that rules of time series tie together. All shards have the same directory.
+    pub(crate) related_keys: std::sync::Arc<crate::series::directory::Directory>,
     /// Work of indexing, queries and vector sets, in the units of [`search::Budget`]. A long pipeline of
     /// such commands has to pause, or it would delay other clients by milliseconds.
     pub heavy_work: usize,
@@ -158,6 +161,7 @@ impl Shard {
             waiting: WaitTable::default(),
             tracking: TrackTable::default(),
             indexes: Default::default(),
+            related_keys: Default::default(),
             heavy_work: 0,
             pausing: None,
             log: ShardLog::default(),

@@ -83,6 +83,7 @@ impl Shard {
             owned_slots: _,
             // These are the core's own.
             seed: _,
+            related_keys: _,
             shared_reply: _,
             heavy_work: _,
             pausing: _,

@@ -10,6 +10,9 @@ use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
+use engine::value::collection::Variant;
+use engine::value::series::Series;
+use engine::value::{Contents, Value};
 
 pub(super) const DUMP: Command = Command {
     head: Head::read("dump", Needs::Everything, Route::ByKey),
@@ -35,11 +38,20 @@ fn dump(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let limits = *context.limits();
+    // As in Redis, a client gets a time series without its rules. MIGRATE and slot moves keep them.
+    let keeps_rules = context.caller().origin().is_none();
     match context.read(args.at(1)) {
         Some(entry) => {
+            let unrelated = Series::of(entry.value())
+                .filter(|_| !keeps_rules)
+                .cloned()
+                .map(|mut series| {
+                    series.forget_all();
+                    Value::from(Contents::Series(series))
+                });
             let version = Version(limits.rdb_version);
             reply.bulk(&payload::dump(
-                entry.value(),
+                unrelated.as_ref().map_or(entry.value(), Value::as_ref),
                 version,
                 limits.rdb_compression,
             ));

@@ -7,12 +7,14 @@ use crate::rdb::payload::{self, Check};
 use crate::rdb::reader::Reader;
 use crate::rdb::values::Maker;
 use crate::rdb::values::module;
+use crate::rdb::values::module::series::related_keys;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::number::integer;
+use engine::command::relation::Relation;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::traits::Requires;
 use engine::effect::event::Event;
@@ -29,6 +31,8 @@ use engine::time::UnixMillis;
 use engine::value::Value;
 
 const EFFECT: WriteEffect = WriteEffect::by_copy(Some(check));
+
+const RELATION: Relation = Relation::Restores(|args| related_keys(args.at(3)).unwrap_or_default());
 
 const BUSY_KEY: CommandError = CommandError::new("BUSYKEY Target key name already exists.");
 const BAD_PAYLOAD: CommandError =
@@ -67,7 +71,8 @@ const COMPLEXITY: &str = "O(N) with N bytes of the value; O(N*log(N)) for a sort
 pub(super) const RESTORE: Command = Command {
     head: Head::write("restore", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
-        .requires(Requires::ForPayload(3)),
+        .requires(Requires::ForPayload(3))
+        .relating(RELATION),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::KEYSPACE.union(Acl::DANGEROUS),
@@ -88,7 +93,8 @@ pub(super) const RESTORE: Command = Command {
 pub(super) const RESTORE_ASKING: Command = Command {
     head: Head::write("restore-asking", Needs::Outline, Route::Refused)
         .effect(EFFECT)
-        .requires(Requires::ForPayload(3)),
+        .requires(Requires::ForPayload(3))
+        .relating(RELATION),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::ASKING),
     docs: Docs::new(
         "server",

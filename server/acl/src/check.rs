@@ -168,6 +168,21 @@ pub fn admit(
 /// True if `user` may read, or with `writes` also change, every key of database 0 that begins with
 /// `prefix`. A selector counts only if it allows the command `args`.
 pub fn may_use_prefix(user: &User, args: &Args<'_>, prefix: &[u8], writes: bool) -> bool {
+    has_selector(user, args, |selector| {
+        selector.permits_prefix(prefix, writes)
+    })
+}
+
+/// True if `user` may read a key that the command `args` has found, but does not name.
+pub fn may_read_key(user: &User, args: &Args<'_>, db: DbIndex, key: &[u8]) -> bool {
+    has_selector(user, args, |selector| selector.permits_reading(db, key))
+}
+
+fn has_selector(
+    user: &User,
+    args: &Args<'_>,
+    permits: impl Fn(&crate::selector::Selector) -> bool,
+) -> bool {
     let Some(command) = table()
         .resolve(args)
         .ok()
@@ -176,7 +191,7 @@ pub fn may_use_prefix(user: &User, args: &Args<'_>, prefix: &[u8], writes: bool)
         return false;
     };
     user.selectors()
-        .any(|it| it.commands().allow(command, args) && it.permits_prefix(prefix, writes))
+        .any(|selector| selector.commands().allow(command, args) && permits(selector))
 }
 
 /// Option with which SORT reads keys that are not among its arguments, if `user` may not read all keys. None if SORT is

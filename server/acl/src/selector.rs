@@ -171,6 +171,21 @@ impl Selector {
         self.keys.permit_reading_all()
     }
 
+    /// See [`crate::check::may_read_key`].
+    pub(super) fn permits_reading(&self, db: engine::shard::DbIndex, key: &[u8]) -> bool {
+        let needed = Permission {
+            read: true,
+            write: false,
+        };
+        self.databases.has(db.0.into())
+            && match &self.keys {
+                Keys::All => true,
+                Keys::Of(patterns, _) => {
+                    patterns.iter().any(|pattern| pattern.permits(key, needed))
+                }
+            }
+    }
+
     /// See [`crate::check::may_use_prefix`].
     pub(super) fn permits_prefix(&self, prefix: &[u8], write: bool) -> bool {
         let needed = Permission { read: true, write };

@@ -41,6 +41,7 @@ pub(crate) struct CoreSearch {
     is_indexing: bool,
     /// True while clients wait for a congested index.
     pub(super) holds_writers: bool,
+    pub(super) new_rules: super::new_rules::NewRules,
     /// On core 0: true while all cores count their work for the indexes, see [`crate::pubsub::progress`].
     needs_horizon: bool,
     pub(super) changes: Changes,
@@ -246,6 +247,7 @@ pub(super) fn continue_queries(core: &mut ServerCore) {
 /// Ends the queries, cursors and temporary indexes whose time is over, and saves graphs.
 pub(super) fn run_periodic(core: &mut ServerCore) {
     core.context.engine.shard().indexes.look_for_work();
+    core.search.new_rules.forget_old(core.context.steady);
     if core.cluster.is_some() {
         core.context.engine.time_out_questions();
         core.take_finished();

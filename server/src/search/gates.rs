@@ -45,10 +45,16 @@ pub(crate) const CONGESTED_INDEX: Gate = Gate {
 };
 
 /// Takes over the changes of definitions that one step on the shards can't make: they delete documents in batches, or concern
-/// other nodes of a cluster. So it comes last.
+/// other nodes of a cluster. So it comes last. It also holds [new rules of time series](super::new_rules).
 pub(crate) const DEFINITION: Gate = Gate {
-    when: When::Command(Flags::DEFINES_INDEX),
-    check,
+    when: When::Command(Flags::DEFINES_INDEX.union(Flags::RELATES_KEYS)),
+    check: |candidate| {
+        if candidate.row().flags.contains(Flags::RELATES_KEYS) {
+            super::new_rules::check(candidate)
+        } else {
+            check(candidate)
+        }
+    },
 };
 
 const PRIMARY_DOWN: CommandError =

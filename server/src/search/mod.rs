@@ -1,15 +1,17 @@
-//! The adapter of search: gives queries and indexing their time in a tick, and connects them with
+//! The adapter of search and of time series: gives queries and indexing their time in a tick, and connects them with
 //! users and with the other nodes of a cluster. The rest is in [`engine::search`].
 
 mod changes;
 mod core_state;
 pub(crate) mod gates;
+mod new_rules;
 mod temporary;
 
 use crate::core::ServerCore;
 use crate::core::modules::Module;
-use acl::check::may_use_prefix;
+use acl::check::{may_read_key, may_use_prefix};
 pub(crate) use core_state::{CoreSearch, announce_view, take_view};
+use engine::command::args::Args;
 use engine::order::Stamp;
 use engine::search::Cursors;
 use engine::shard::indexes::Host;
@@ -89,6 +91,16 @@ impl Default for Shared {
 
 fn connect_shard(core: &mut ServerCore) {
     let (process, settings) = (core.context.process.clone(), core.context.settings.clone());
+    let permits_key = {
+        let process = process.clone();
+        let settings = settings.clone();
+        move |ticket, args: &Args<'_>, db, key: &[u8]| {
+            let users = process.acl.users(&settings).newest().users;
+            users
+                .of_ticket(ticket)
+                .is_some_and(|user| may_read_key(user, args, db, key))
+        }
+    };
     let with_horizon = process.clone();
     core.context.engine.shard().indexes.host = Host {
         cursors: process.search.cursors.clone(),
@@ -102,6 +114,7 @@ fn connect_shard(core: &mut ServerCore) {
                 .horizon
                 .passed_among(holders.into(), me, past)
         }),
+        permits_key: Box::new(permits_key),
         permits: Box::new(move |ticket, args, prefix, writes| {
             let users = process.acl.users(&settings).newest().users;
             users

@@ -54,7 +54,7 @@ impl ServerCore {
         let id = prepared.command.id;
         let row = prepared.command.row;
         let is_session = matches!(row.run, Run::Session(_));
-        if matches!(row.run, Run::Session(_) | Run::Query(_))
+        if matches!(row.run, Run::Session(_) | Run::Query(_) | Run::Select(_))
             && let Some(reason) = self.wait_for_turn(connection, id)
         {
             return hold_back(connection, id, args, muted, reason);

@@ -63,8 +63,8 @@ impl ServerCore {
         if subscribes && !self.pubsub.listen(&mut self.context) {
             return Some(self.sessions.turns.hold(connection));
         }
-        // A query reads its index on this core, and has to find the client's earlier writes there.
-        if matches!(row.run, Run::Query(_)) {
+        // A query reads its index on this core or asks other nodes, and has to find the client's earlier writes there.
+        if matches!(row.run, Run::Query(_) | Run::Select(_)) {
             return connection
                 .pipeline
                 .unanswered()

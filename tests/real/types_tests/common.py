@@ -8,6 +8,7 @@ import plain_nodes
 from cluster_nodes import DARTER, TARGET, Node, until
 
 plain_nodes.FIRST_PORTS = itertools.count(13300, 10)
+SPREAD = "--cores 16 --holding-cores 16 --serving-cores 16"
 
 
 def restart(node: Node) -> None:
@@ -23,9 +24,17 @@ def catch_up(replica: Node, primary: Node) -> None:
     until("the last write", lambda: replica.ask("GET", "catch-up") == mark)
 
 
+class ExactNode(plain_nodes.PlainNode):
+    """A server that keeps the number of cores in its options."""
+
+    def arguments(self) -> list[str]:
+        return [*super().arguments(), *self.options] if "--cores" in self.options else super().arguments()
+
+
 class WithServers(unittest.TestCase):
     def setUp(self) -> None:
         self.servers = self.enterContext(plain_nodes.Servers(TARGET / "real/types" / self.id()))
+        self.servers.node_type = ExactNode
 
     def server(self, options: str = "", program: str = DARTER) -> Any:
         return self.servers.server(program, ["--enable-debug-command", "yes", *options.split()])

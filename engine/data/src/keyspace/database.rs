@@ -755,7 +755,15 @@ impl Database {
             "a database with a running snapshot is emptied by set_aside"
         );
         let bytes = self.allocated();
-        let large_keys = self.take_count().settled().large.take_records();
+        let mut count = self.take_count();
+        let large_keys = count.settled().large.take_records();
+        let series = count
+            .settled()
+            .series
+            .values_mut()
+            .iter_mut()
+            .map(std::mem::take)
+            .collect();
         self.len = 0;
         self.expiring = 0;
         self.field_wheel = FieldWheel::new(self.partitioning());
@@ -765,6 +773,7 @@ impl Database {
             std::mem::take(&mut self.chunks),
             self.wheel.take(),
             large_keys,
+            series,
             bytes,
         )
     }

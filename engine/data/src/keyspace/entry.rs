@@ -302,7 +302,10 @@ impl<'a> Entry<'a> {
     /// True for a list or stream in memory that may have cold nodes.
     #[inline]
     pub fn may_have_pieces(&self) -> bool {
-        matches!(self.header().kind(), Kind::List | Kind::Stream) && self.value().may_have_pieces()
+        matches!(
+            self.header().kind(),
+            Kind::List | Kind::Stream | Kind::Paged
+        ) && self.value().may_have_pieces()
     }
 
     /// Type, encoding and length of the value, wherever it is.

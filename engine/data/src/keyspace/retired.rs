@@ -18,6 +18,7 @@ pub struct Retired {
     slots: Vec<SlotTable>,
     wheel: Wheels,
     large_keys: Vec<Records>,
+    series: Vec<series::index::Index>,
     /// Large values, which are freed first.
     values: Vec<LargeValue>,
     /// Estimate of the memory that is left, in bytes.
@@ -54,6 +55,7 @@ impl Retired {
         chunks: Vec<Chunk>,
         wheel: Wheels,
         large_keys: Vec<Records>,
+        series: Vec<series::index::Index>,
         bytes: usize,
     ) -> Retired {
         Retired {
@@ -62,6 +64,7 @@ impl Retired {
             slots: Vec::new(),
             wheel,
             large_keys,
+            series,
             values: Vec::new(),
             freed: 0,
             extents: Vec::new(),
@@ -71,7 +74,13 @@ impl Retired {
     /// Wraps a large value that was removed from its key.
     pub fn of_value(value: Value) -> Retired {
         let value = LargeValue::new(value);
-        let mut retired = Retired::new(Vec::new(), Wheels::default(), Vec::new(), value.bytes);
+        let mut retired = Retired::new(
+            Vec::new(),
+            Wheels::default(),
+            Vec::new(),
+            Vec::new(),
+            value.bytes,
+        );
         retired.values.push(value);
         retired
     }
@@ -141,6 +150,11 @@ impl Retired {
                 match records.pop_last() {
                     Some(_) => freed += 1,
                     None => _ = self.large_keys.pop(),
+                }
+            } else if let Some(index) = self.series.last_mut() {
+                freed += 1;
+                if !index.release_one() {
+                    self.series.pop();
                 }
             } else {
                 self.bytes = 0;

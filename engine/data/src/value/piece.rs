@@ -1,4 +1,4 @@
-//! Pieces: runs of nodes of a long list or stream whose contents are on a disk.
+//! Pieces: runs of nodes of a long list, stream or time series whose contents are on a disk.
 //!
 //! A cold node keeps its place and its number of elements, and refers to its piece. So copies, undo
 //! records and point-in-time reads treat it like any node, and the last reference frees the disk.
@@ -10,7 +10,7 @@
 //! Invariants:
 //! - A piece never changes. A node that is about to change takes a copy of its contents.
 //! - A loaded piece stays loaded. To free its memory, a value exchanges it for an unloaded twin.
-//! - The first and the last node of a value are in memory.
+//! - The first and the last node of a list or stream are in memory, and the open chunk of a series.
 
 mod preview;
 mod shed;
@@ -27,7 +27,9 @@ pub use shed::{Middle, Progress, Shedder};
 pub(super) use shed::{Sheddable, WINDOW};
 pub use wants::{Want, Wants};
 
+use super::collection::Variant;
 use super::list::NodeRef;
+use super::series::Series;
 use super::{ValueMut, ValueRef};
 use crate::packed::element::Wanted;
 use crate::packed::listpack::Listpack;
@@ -224,6 +226,10 @@ impl ColdNode {
         loaded.expect("the piece was loaded before")[self.index as usize].as_ref()
     }
 
+    pub(super) fn load_blocking(&self) -> io::Result<()> {
+        self.piece.load_blocking()
+    }
+
     pub(super) fn elements(&self) -> usize {
         self.elements as usize
     }
@@ -260,13 +266,13 @@ impl ColdNode {
 }
 
 impl ValueRef<'_> {
-    /// True for a list or stream that has or has had cold nodes.
+    /// True for a value that has or has had cold nodes.
     #[inline]
     pub fn may_have_pieces(&self) -> bool {
         match self {
             ValueRef::List(list) => list.may_have_pieces(),
             ValueRef::Stream(stream) => stream.may_have_pieces(),
-            _ => false,
+            other => Series::of(*other).is_some_and(Series::may_have_pieces),
         }
     }
 
@@ -275,7 +281,7 @@ impl ValueRef<'_> {
         match self {
             ValueRef::List(list) => list.middle(largest),
             ValueRef::Stream(stream) => stream.middle(largest),
-            _ => Middle::Hot(0),
+            other => Series::of(*other).map_or(Middle::Hot(0), |series| series.middle(largest)),
         }
     }
 }
@@ -287,6 +293,8 @@ impl ValueMut<'_> {
         match self {
             ValueMut::List(list) => list.shed(&mut progress.node, shedder),
             ValueMut::Stream(stream) => stream.shed(&mut progress.id, shedder),
+            ValueMut::Paged(paged) => Series::of_mut(ValueMut::Paged(paged))
+                .is_some_and(|series| series.shed(&mut progress.time, shedder)),
             _ => false,
         }
     }

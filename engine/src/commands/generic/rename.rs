@@ -8,7 +8,9 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
+use crate::command::relation::Relation;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::commands::series::{NEW_RULE, related::would_lose_rules};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -22,9 +24,11 @@ const ARGUMENTS: &[Argument] = &[
 ];
 
 pub(super) const RENAME: Command = Command {
-    head: Head::write("rename", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
+    head: Head::write("rename", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::by_copy(None))
+        .relating(Relation::Renames),
     arity: Arity::Exactly(3),
-    flags: Flags::WRITE,
+    flags: Flags::WRITE.union(Flags::RELATES_KEYS),
     acl: Acl::KEYSPACE,
     keys: &[SOURCE_KEY, KeySpec::at(TARGET, KeyFlags::OW_UPDATE)],
     tips: &[],
@@ -44,9 +48,11 @@ pub(super) const RENAME: Command = Command {
 };
 
 pub(super) const RENAMENX: Command = Command {
-    head: Head::write("renamenx", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
+    head: Head::write("renamenx", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::by_copy(None))
+        .relating(Relation::Renames),
     arity: Arity::Exactly(3),
-    flags: Flags::WRITE.union(Flags::FAST),
+    flags: Flags::WRITE.union(Flags::RELATES_KEYS).union(Flags::FAST),
     keys: &[
         SOURCE_KEY,
         KeySpec::at(TARGET, KeyFlags::OW.union(KeyFlags::INSERT)),
@@ -112,6 +118,10 @@ fn decide(
         return Err(CommandError::NO_SUCH_KEY);
     };
     let moves = args.at(SOURCE) != args.at(TARGET) && may_move(&present);
+    if moves && would_lose_rules(&parcel.value, args.at(TARGET)) {
+        *source = Payload::Return(parcel);
+        return Err(NEW_RULE);
+    }
     if moves {
         *source = Payload::Present;
         *target = Payload::Value(parcel);

@@ -138,7 +138,10 @@ fn check_access(
     };
     let caller = context.caller();
     if purpose == Use::Query || context.shard().first_partition() == Some(Partition(0)) {
-        context.shard().indexes.note_denial(caller, prefix);
+        context
+            .shard()
+            .indexes
+            .note_denial(caller, [prefix, &b"*"[..]].concat());
     }
     Err(CommandError::new(match purpose {
         Use::Deletion => {

@@ -35,6 +35,7 @@ pub(crate) const INDEXED: DbIndex = DbIndex(0);
 /// Most denials that are logged in one tick. A script could cause any number.
 const MAX_DENIALS: usize = 1024;
 
+type PermitsKey = dyn Fn(UserTicket, &Args<'_>, DbIndex, &[u8]) -> bool + Send + Sync;
 type Permits = dyn Fn(UserTicket, &Args<'_>, &[u8], bool) -> bool + Send + Sync;
 
 /// What search needs from the server.
@@ -47,6 +48,8 @@ pub struct Host {
     pub epoch: u64,
     /// True if a user's command may read all keys with a prefix, or with true, also change them.
     pub permits: Box<Permits>,
+    /// True if a user's command may read a key that it does not name.
+    pub permits_key: Box<PermitsKey>,
     /// The latest horizon that the first so many shards have passed, without the one that asks.
     pub passed_by_others: Box<dyn Fn(u16, ShardId) -> Stamp + Send + Sync>,
 }
@@ -57,6 +60,7 @@ impl Default for Host {
             cursors: Arc::default(),
             clock: Duration::default,
             epoch: 0,
+            permits_key: Box::new(|_, _, _, _| false),
             permits: Box::new(|_, _, _, _| false),
             passed_by_others: Box::new(|_, _| Stamp(u64::MAX)),
         }
@@ -104,6 +108,10 @@ pub struct Indexes {
     served: Feeds,
     /// Those of data that is being loaded, see [`Shard::on_stage`].
     staged: Feeds,
+    /// True once this shard has had a time series with labels or rules.
+    has_series: bool,
+    /// True with such series or with an index. Other writes check only this.
+    reports_keys: bool,
     /// True while the two have changed places.
     is_on_stage: bool,
     /// Memory of both.
@@ -160,12 +168,9 @@ impl Indexes {
             .is_some_and(|it| it.served.len() < it.in_cluster)
     }
 
-    pub(crate) fn note_denial(&mut self, caller: Caller, prefix: &[u8]) {
+    pub(crate) fn note_denial(&mut self, caller: Caller, pattern: Vec<u8>) {
         if self.denials.len() < MAX_DENIALS {
-            self.denials.push(Denial {
-                caller,
-                pattern: [prefix, b"*"].concat(),
-            });
+            self.denials.push(Denial { caller, pattern });
         }
         self.has_work = true;
     }
@@ -207,6 +212,13 @@ impl Indexes {
             self.registry.set_current(first.edition().clone());
         }
         self.deletions.clear();
+        self.reports_keys = self.has_series || self.served.is_active;
+    }
+
+    /// From now on any write may concern the index of time series.
+    pub(super) fn report_all_keys(&mut self) {
+        self.has_series = true;
+        self.reports_keys = true;
     }
 
     /// Drops all indexes with their definitions.
@@ -231,6 +243,7 @@ impl Indexes {
     pub(super) fn swap_stage(&mut self) {
         std::mem::swap(&mut self.served, &mut self.staged);
         self.is_on_stage = !self.is_on_stage;
+        self.reports_keys = self.has_series || self.served.is_active;
     }
 
     pub(super) fn clear_stage(&mut self) {
@@ -254,6 +267,7 @@ impl Indexes {
                     .extract_if(.., |awaited| awaited.extent.partition == partition),
             );
         }
+        other.has_series |= self.has_series;
         other.last_stamp = other.last_stamp.max(self.last_stamp);
         self.recount();
         other.recount();
@@ -355,12 +369,21 @@ impl Shard {
     /// Reports the state of a key.
     #[inline]
     pub(super) fn index_key(&mut self, db: DbIndex, key: Key<'_>, cause: Cause) {
+        if self.indexes.reports_keys {
+            self.report_key(db, key, cause);
+        }
+    }
+
+    #[inline(never)]
+    fn report_key(&mut self, db: DbIndex, key: Key<'_>, cause: Cause) {
+        if self.indexes.has_series {
+            self.report_to_series(db, key, cause);
+        }
         if self.indexes.served.is_active && db == INDEXED {
             self.report_to_indexes(key, cause);
         }
     }
 
-    #[inline(never)]
     fn report_to_indexes(&mut self, key: Key<'_>, cause: Cause) {
         let partition = self.partition_of(key);
         let feed = self.indexes.served.by_partition.get(&partition);

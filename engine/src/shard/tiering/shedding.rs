@@ -10,8 +10,9 @@ use crate::keyspace::{Database, DbIndex, Entry, Key};
 use crate::ordered::OrderedMap;
 use crate::shard::Shard;
 use crate::tier::LARGE;
+use crate::value::Type;
 use crate::value::piece::{Middle, Progress, Shedder};
-use crate::value::{Value, ValueMut, ValueRef};
+use crate::value::{Value, ValueMut};
 
 /// Number of nodes in a piece with `tier-always`, so that the short values of tests have several.
 const FEW_NODES: usize = 3;
@@ -52,7 +53,10 @@ impl Tier {
 
     /// True if the entry's value leaves in pieces, and not as a whole.
     pub(super) fn goes_in_pieces(&self, entry: Entry<'_>) -> bool {
-        let Some(value @ (ValueRef::List(_) | ValueRef::Stream(_))) = entry.hot_value() else {
+        let Some(value) = entry
+            .hot_value()
+            .filter(|value| matches!(value.value_type(), Type::List | Type::Stream | Type::Series))
+        else {
             return false;
         };
         let (bytes, policy) = (value.collection_bytes(), self.policy);

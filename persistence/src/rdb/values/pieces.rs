@@ -61,6 +61,8 @@ pub struct Pieces {
     pub(crate) cold: Preview,
     /// Their first ids, in a stream.
     first_ids: VecDeque<StreamId>,
+    /// Their heads, in a time series.
+    heads: VecDeque<engine::series::chunk::Head>,
 }
 
 impl Pieces {
@@ -114,6 +116,11 @@ impl Pieces {
                     self.first_ids.push_back(first);
                     self.cold.push(&node);
                 }
+                ValueMut::Paged(paged) => {
+                    let chunk = module::series::take_cold(paged.past()?)?;
+                    self.heads.push_back(chunk.head);
+                    self.cold.push(chunk.node);
+                }
                 _ => break,
             }
         }
@@ -125,6 +132,10 @@ impl Pieces {
         let Some(node) = self.cold.pop()? else {
             return Ok(false);
         };
+        if let Some(head) = self.heads.pop_front() {
+            module::series::write_chunk(&head, node.contents().bytes(), writer);
+            return Ok(true);
+        }
         match self.first_ids.pop_front() {
             Some(first) => {
                 stream::write_part(Part::Node(first, &node.into()), &mut self.tail, writer)

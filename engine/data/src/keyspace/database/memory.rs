@@ -1,5 +1,7 @@
 //! The memory of a database's keys, values and tables: the only memory that causes eviction.
 
+use series::index::Index;
+
 use super::Database;
 use crate::key::partition::{ByPartition, Partition, Partitioning};
 use crate::key::slot::Slot;
@@ -35,6 +37,8 @@ pub(super) struct Sums {
     /// The parts of `sizes`.
     sizes_by_partition: ByPartition<SizeCounts>,
     pub(super) large: LargeKeys,
+    /// The labels and rules of time series. Their bytes are a part of `tables`.
+    pub(super) series: ByPartition<Index>,
 }
 
 impl Sums {
@@ -91,6 +95,10 @@ impl Sums {
     /// Moves the bytes of a partition's entries.
     pub(super) fn move_to(&mut self, partition: Partition, other: &mut Sums) {
         self.large.move_to(partition, &mut other.large);
+        if let Some(index) = self.series.move_to(partition, &mut other.series) {
+            self.tables -= index.bytes();
+            other.tables += index.bytes();
+        }
         if let Some(bytes) = self
             .by_partition
             .move_to(partition, &mut other.by_partition)
@@ -115,6 +123,7 @@ impl ByteCount {
     pub(super) fn new(seed: HashSeed, partitioning: Partitioning) -> Self {
         let sums = Sums {
             large: LargeKeys::new(seed, partitioning),
+            series: ByPartition::new(partitioning),
             tables: 0,
             entries: 0,
             by_partition: ByPartition::new(partitioning),
@@ -208,6 +217,24 @@ impl Database {
             + (self.wheel.len() + self.field_wheel.len()) * POSITION_BYTES
     }
 
+    /// The index of the time series in a partition. The shard keeps it up to date.
+    pub fn series_index(&self, partition: Partition) -> Option<&Index> {
+        self.bytes
+            .sums
+            .series
+            .get(partition)
+            .filter(|index| index.bytes() > 0)
+    }
+
+    /// Changes that index.
+    pub fn change_series_index(&mut self, partition: Partition, change: impl FnOnce(&mut Index)) {
+        let sums = &mut self.bytes.sums;
+        let index = sums.series.at(partition);
+        sums.tables -= index.bytes();
+        change(index);
+        sums.tables += index.bytes();
+    }
+
     /// The numbers of keys by type and size.
     pub fn sizes(&mut self) -> &SizeCounts {
         &self.bytes.settled().sizes
@@ -217,6 +244,14 @@ impl Database {
     pub(super) fn take_count(&mut self) -> ByteCount {
         if cfg!(debug_assertions) && !std::thread::panicking() {
             let mut measured: usize = self.chunks.iter().map(Chunk::bytes).sum();
+            measured += self
+                .bytes
+                .sums
+                .series
+                .values()
+                .iter()
+                .map(Index::bytes)
+                .sum::<usize>();
             self.for_each(&mut |entry| measured += entry.own_bytes());
             assert_eq!(self.bytes.total(), measured, "every change is counted");
             let mut sizes = self.sizes().clone();

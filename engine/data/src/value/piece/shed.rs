@@ -62,11 +62,12 @@ impl Middle {
     }
 }
 
-/// Position of a pass in a list or stream.
+/// Position of a pass in a list, stream or time series.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Progress {
     pub(super) node: usize,
     pub(super) id: StreamId,
+    pub(super) time: u64,
 }
 
 /// The destination of nodes.

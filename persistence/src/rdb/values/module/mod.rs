@@ -10,7 +10,7 @@ pub(super) mod bloom;
 mod cbor;
 pub(crate) mod indexes;
 pub(crate) mod json;
-pub(super) mod series;
+pub(crate) mod series;
 pub(super) mod sketches;
 pub(super) mod suggestions;
 #[cfg(test)]

@@ -1,0 +1,255 @@
+//! TS.GET, TS.RANGE, TS.REVRANGE and TS.INFO: reads of one series.
+
+use super::define::form_name;
+use super::output::{write_labels, write_newest, write_samples};
+use super::*;
+use crate::command::head::{Needs, Route};
+use crate::command::relation::{Relation, SeriesHandler};
+use crate::command::traits::Traits;
+use crate::keyspace::key::Key;
+use crate::resp::reply::ReplyWriter;
+use crate::series::Span;
+use crate::series::cursor::{Chunks, Cursor};
+use crate::series::options::{self, Shown};
+use crate::series::range::{Direction, MAX_EMPTY_VALUES, Range, Reader};
+use crate::series::rule::Rule;
+use crate::shard::{DbIndex, Shard};
+use crate::value::collection::{Collection, Variant};
+
+/// Most samples in the chunks of a range that runs without a pause.
+const SHORT_RANGE: usize = 4096;
+
+pub(super) const GET: Command = row(
+    Head::read("ts.get", Needs::Value, Route::ByKey).relating(Relation::UsesForLatest(get)),
+    Arity::AtLeast(2),
+    Flags::READONLY.union(Flags::FAST),
+    alone!(get),
+    docs(
+        "O(1)",
+        "Returns the newest sample of a time series",
+        &[KEY, Argument::word("latest", "LATEST").optional()],
+    ),
+);
+
+pub(super) const INFO: Command = row(
+    Head::read("ts.info", Needs::Series(pieces::described), Route::ByKey)
+        .relating(Relation::Uses(info)),
+    Arity::AtLeast(2),
+    Flags::READONLY.union(Flags::FAST),
+    alone!(info),
+    docs(
+        "O(1); with DEBUG O(N) for N chunks",
+        "Describes a time series",
+        &[KEY, Argument::word("debug", "DEBUG").optional()],
+    ),
+);
+
+const FORWARD: SeriesHandler = |store, args, reply| range(store, args, reply, Direction::Forward);
+const REVERSE: SeriesHandler = |store, args, reply| range(store, args, reply, Direction::Reverse);
+
+pub(super) const RANGE: Command = row(
+    Head::read(
+        "ts.range",
+        Needs::Series(|series, key, wants| {
+            pieces::in_range(series, key, Direction::Forward, wants)
+        }),
+        Route::ByKey,
+    )
+    .relating(Relation::UsesForLatest(FORWARD))
+    .with(Traits::MAY_PAUSE),
+    Arity::AtLeast(4),
+    Flags::READONLY,
+    alone!(FORWARD),
+    docs(
+        "O(N) for N samples, in steps",
+        "Returns or aggregates a range of a time series",
+        &[KEY, FROM, TO, OPTIONS],
+    ),
+);
+
+pub(super) const REVRANGE: Command = row(
+    Head::read(
+        "ts.revrange",
+        Needs::Series(|series, key, wants| {
+            pieces::in_range(series, key, Direction::Reverse, wants)
+        }),
+        Route::ByKey,
+    )
+    .relating(Relation::UsesForLatest(REVERSE))
+    .with(Traits::MAY_PAUSE.union(Traits::REVERSES)),
+    Arity::AtLeast(4),
+    Flags::READONLY,
+    alone!(REVERSE),
+    docs(
+        "O(N) for N samples, in steps",
+        "Returns or aggregates a range of a time series, newest first",
+        &[KEY, FROM, TO, OPTIONS],
+    ),
+);
+
+/// Parses TS.RANGE or TS.REVRANGE. Returns None if the shard is at hand, and shows that the command is short.
+pub(crate) fn long_range(
+    row: &Command,
+    args: &Args<'_>,
+    shard: Option<&Shard>,
+    db: DbIndex,
+) -> Done<Option<Range>> {
+    let direction = if row.has(Traits::REVERSES) {
+        Direction::Reverse
+    } else {
+        Direction::Forward
+    };
+    let range = options::range(&words_from(args, 2), direction)?;
+    let Some(shard) = shard else {
+        return Ok(Some(range));
+    };
+    let entry = shard.database(db).get(Key::new(args.at(1), shard.seed()));
+    let is_long = entry
+        .and_then(|entry| Series::of(entry.hot_value()?))
+        .is_some_and(|series| range.may_exceed(series, SHORT_RANGE));
+    Ok(is_long.then_some(range))
+}
+
+/// A clone of the command's series. With LATEST it ends with the open bucket of its source's rule.
+fn read_series(store: &mut dyn Store, args: &Args<'_>) -> Done<Series> {
+    let series = store.read(args.at(1))?.ok_or(MISSING)?.clone();
+    match series.settings().source() {
+        Some(source) if (2..args.len()).any(|at| args.is(at, "latest")) => Ok(series.with_latest(
+            related_series(store, source)?.and_then(|source| source.latest_for(args.at(1))),
+        )),
+        _ => Ok(series),
+    }
+}
+
+fn get(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let newest = match args.len() {
+        2 => store.read(args.at(1))?.ok_or(MISSING)?.newest(),
+        3 if args.is(2, "latest") => read_series(store, args)?.newest(),
+        3 => return Err(CommandError::new("ERR TSDB: wrong 3rd argument")),
+        _ => return Err(CommandError::arity("ts.get")),
+    };
+    write_newest(newest, reply);
+    Ok(())
+}
+
+fn range(
+    store: &mut dyn Store,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+    direction: Direction,
+) -> Done {
+    let range = options::range(&words_from(args, 2), direction)?;
+    let series = read_series(store, args)?;
+    let mut reader = Reader::new(&range, &series, MAX_EMPTY_VALUES);
+    while reader.step(&range, &series)?.is_some() {}
+    reply.array(reader.table.times.len());
+    write_samples(&reader.table, 0..reader.table.times.len(), reply);
+    Ok(())
+}
+
+fn write_figures(figures: &[(&str, u64)], reply: &mut ReplyWriter<'_>) {
+    for (name, figure) in figures {
+        reply.simple(name);
+        reply.integer(*figure as i64);
+    }
+}
+
+fn info(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    if args.len() > 3 {
+        return Err(CommandError::arity("ts.info"));
+    }
+    store.read(args.at(1))?;
+    let series = pruned(store, args.at(1))?;
+    let settings = series.settings();
+    let tuning = settings.tuning;
+    reply.map(if args.is(2, "debug") { 16 } else { 14 });
+    write_figures(
+        &[
+            ("totalSamples", series.retained_samples()?),
+            ("memoryUsage", series.allocated() as u64),
+            (
+                "firstTimestamp",
+                Cursor::default()
+                    .first_in(&series, series.retained())?
+                    .unwrap_or_default()
+                    .time,
+            ),
+            ("lastTimestamp", series.newest().unwrap_or_default().time),
+            ("retentionTime", tuning.retention),
+            ("chunkCount", series.len() as u64),
+            ("chunkSize", tuning.chunk_size.into()),
+        ],
+        reply,
+    );
+    reply.simple("chunkType");
+    reply.simple(form_name(tuning.form));
+    reply.simple("duplicatePolicy");
+    reply.simple(tuning.policy_with(&store.circumstances().defaults).name());
+    reply.simple("labels");
+    write_labels(&settings.labels, &Shown::All, reply);
+    reply.simple("sourceKey");
+    match settings.source() {
+        Some(source) => reply.bulk(source),
+        None => reply.null(),
+    }
+    reply.simple("rules");
+    write_rules(settings.rules(), reply);
+    write_figures(&[("ignoreMaxTimeDiff", tuning.ignored_time)], reply);
+    reply.simple("ignoreMaxValDiff");
+    reply.double(tuning.ignored_value);
+    if args.is(2, "debug") {
+        reply.simple("keySelfName");
+        reply.bulk(&settings.key);
+        reply.simple("Chunks");
+        write_chunks(&series, reply);
+    }
+    Ok(())
+}
+
+fn write_rules(rules: &[Rule], reply: &mut ReplyWriter<'_>) {
+    output::begin_entries(rules.len(), reply);
+    for rule in rules {
+        output::begin_entry(&rule.target, 3, reply);
+        reply.integer(rule.grid.duration as i64);
+        reply.simple(&rule.aggregator.name().to_ascii_uppercase());
+        reply.integer(rule.grid.alignment as i64);
+    }
+}
+
+/// As in Redis, the open chunk is reported with its full size, and an empty series has one whose times are -1.
+fn write_chunks(series: &Series, reply: &mut ReplyWriter<'_>) {
+    reply.array(series.len());
+    let mut write = |span: Span, samples: u32, size: usize| {
+        reply.map(5);
+        write_figures(
+            &[
+                ("startTimestamp", span.from),
+                ("endTimestamp", span.to),
+                ("samples", samples.into()),
+                ("size", size as u64),
+            ],
+            reply,
+        );
+        reply.simple("bytesPerSample");
+        reply.double(if samples == 0 {
+            0.0
+        } else {
+            (size as f32 / samples as f32).into()
+        });
+    };
+    let full_size = series.settings().tuning.chunk_size as usize;
+    if series.newest().is_none() {
+        write(Span::at(u64::MAX), 0, full_size);
+    }
+    for head in series.chunks(Span::ALL).map(|chunk| chunk.head()) {
+        write(
+            head.span(),
+            head.count,
+            if series.is_newest(head.last.time + 1) {
+                full_size
+            } else {
+                head.used_bytes()
+            },
+        );
+    }
+}

@@ -1,0 +1,466 @@
+//! Wide commands: those that run on the related keys of a command, too; see [`crate::order::widening`].
+//!
+//! ```text
+//! number of the client's command | number of keys | all keys, in ascending order | the words of the client's command
+//! ```
+//!
+//! On one shard the handler works on the keys themselves. Across shards it works on clones, which cost next to nothing, and those that it
+//! has changed go back.
+
+use std::sync::Arc;
+
+use super::*;
+use crate::command::args::OwnedArgs;
+use crate::command::head::{Needs, Route, WriteEffect};
+use crate::command::keys::{KeyFlags, KeySpec};
+use crate::command::payload::Payload;
+use crate::command::relation::{Circumstances, Relation, SeriesHandler};
+use crate::command::spec::{Run, Steps};
+use crate::command::table::{CommandId, table};
+use crate::effect::event::Event;
+use crate::resp::reply::ReplyWriter;
+use crate::shard::context::ShardContext;
+use crate::value::Value;
+use crate::value::collection::Variant;
+
+/// The kinds of wide commands.
+#[derive(Clone, Copy)]
+pub(crate) enum Wide {
+    Read,
+    Write,
+    Rename,
+}
+
+pub(super) const STEPS: Steps = Steps {
+    gather,
+    decide,
+    apply,
+};
+
+const READ: Command = Command {
+    head: Head::read("wide read", Needs::Series(pieces::of_wide), Route::Refused),
+    arity: Arity::AtLeast(4),
+    flags: Flags::READONLY,
+    acl: Acl::empty(),
+    keys: &[KeySpec::counted(1, KeyFlags::RO_ACCESS)],
+    tips: &[],
+    docs: docs("", "", &[]).internal(),
+    run: Run::Joint(run_on_shard, &STEPS),
+    subcommands: &[],
+};
+
+const WRITE: Command = Command {
+    head: Head::write("wide write", Needs::Series(pieces::of_wide), Route::Refused)
+        .effect(WriteEffect::keeps_key_in_place(None)),
+    flags: Flags::WRITE,
+    keys: &[KeySpec::counted(1, KeyFlags::RW_ACCESS_UPDATE)],
+    ..READ
+};
+
+const RENAME: Command = Command {
+    head: Head::write("wide rename", Needs::Value, Route::Refused)
+        .effect(WriteEffect::by_copy(None)),
+    acl: Acl::KEYSPACE,
+    keys: &[KeySpec::counted(1, KeyFlags::RW_ACCESS_DELETE)],
+    run: Run::ReadThenWrite(&Steps {
+        gather: gather_renamed,
+        decide: decide_rename,
+        apply: apply_renamed,
+    }),
+    ..WRITE
+};
+
+impl Wide {
+    pub(crate) const ALL: [Wide; 3] = [Wide::Read, Wide::Write, Wide::Rename];
+
+    pub(crate) fn row(self) -> &'static Command {
+        [&READ, &WRITE, &RENAME][self as usize]
+    }
+}
+
+/// The parts of a wide command.
+pub(crate) struct WideCall<'a> {
+    pub command: CommandId,
+    keys: Args<'a>,
+    pub args: Args<'a>,
+}
+
+impl<'a> WideCall<'a> {
+    pub(crate) fn words(command: CommandId, mut keys: Vec<&[u8]>, args: &Args<'_>) -> OwnedArgs {
+        keys.sort_unstable();
+        keys.dedup();
+        let number = (command.index() as u16).to_le_bytes();
+        let count = keys.len().to_string();
+        let all = || {
+            [&number[..], count.as_bytes()]
+                .into_iter()
+                .chain(keys.iter().copied())
+                .chain(args.iter())
+        };
+        let mut words = OwnedArgs::with_capacity(all().count(), all().map(<[u8]>::len).sum());
+        all().for_each(|word| words.push(word));
+        words
+    }
+
+    /// Invariant: the words are from [`WideCall::words`].
+    pub(crate) fn of(wide: &Args<'a>) -> WideCall<'a> {
+        let number = wide.at(0).try_into().expect("it begins with a command");
+        let count =
+            crate::command::number::integer(wide.at(1)).expect("it counts its keys") as usize;
+        WideCall {
+            command: CommandId::from_index(u16::from_le_bytes(number)),
+            keys: wide.few(2, count),
+            args: wide.skip(2 + count),
+        }
+    }
+
+    fn handler(&self) -> SeriesHandler {
+        match table().row(self.command).relation() {
+            Some(
+                Relation::Uses(handler)
+                | Relation::UsesForLatest(handler)
+                | Relation::Creates(handler),
+            ) => handler,
+            _ => unreachable!("other commands are widened in other ways"),
+        }
+    }
+
+    fn steps(&self) -> &'static Steps {
+        table()
+            .row(self.command)
+            .run
+            .steps()
+            .expect("RENAME has steps")
+    }
+}
+
+/// The index of a key. Invariant: more than two are in ascending order.
+fn position(keys: &Args<'_>, key: &[u8]) -> Option<usize> {
+    let mut range = 0..keys.len();
+    while range.len() > 2 {
+        let middle = range.start.midpoint(range.end);
+        range = if key < keys.at(middle) {
+            range.start..middle
+        } else {
+            middle..range.end
+        };
+    }
+    range.find(|at| keys.at(*at) == key)
+}
+
+/// The series of one shard.
+pub(super) struct OnShard<'a, 's> {
+    context: &'a mut ShardContext<'s>,
+    /// The keys that the command may use as related ones.
+    keys: Args<'a>,
+    has_changed: bool,
+    has_logged: bool,
+}
+
+impl<'a, 's> OnShard<'a, 's> {
+    pub(super) fn alone(context: &'a mut ShardContext<'s>) -> Self {
+        OnShard::with(context, Args::new(&[], &[]))
+    }
+
+    pub(super) fn with(context: &'a mut ShardContext<'s>, keys: Args<'a>) -> Self {
+        OnShard {
+            context,
+            keys,
+            has_changed: false,
+            has_logged: false,
+        }
+    }
+}
+
+impl Store for OnShard<'_, '_> {
+    fn circumstances(&mut self) -> Circumstances {
+        Circumstances {
+            now: self.context.now().0.max(0) as u64,
+            defaults: crate::series::settings::Tuning::USUAL,
+            is_logged: self.context.log().is_read,
+        }
+    }
+
+    fn has_key(&self, key: &[u8]) -> bool {
+        position(&self.keys, key).is_some()
+    }
+
+    fn get(&mut self, key: &[u8]) -> Done<Option<&Series>> {
+        self.context
+            .peek(key)
+            .map(|entry| Series::of(entry.value()).ok_or(WRONG_TYPE))
+            .transpose()
+    }
+
+    fn read(&mut self, key: &[u8]) -> Done<Option<&Series>> {
+        self.context.read_as(key).map_err(|_| WRONG_TYPE)
+    }
+
+    fn change(
+        &mut self,
+        key: &[u8],
+        event: Event,
+        change: &mut dyn FnMut(&mut Series) -> crate::series::Done,
+    ) -> Done {
+        let mut series = self.context.edit_or_create::<Series>(key)?;
+        let settings = series.settings().clone();
+        if let Err(error) = change(&mut series) {
+            series.leave();
+            return Err(error.into());
+        }
+        let has_new_settings = !Arc::ptr_eq(&settings, series.settings());
+        series.commit(event);
+        self.has_changed = true;
+        if has_new_settings {
+            let db = self.context.db();
+            self.context.shard().index_series(db, key);
+        }
+        Ok(())
+    }
+
+    fn log(&mut self, words: &[&[u8]]) {
+        self.has_logged = true;
+        if self.has_changed {
+            self.context.log().instead(words);
+        }
+    }
+}
+
+fn run_on_shard(
+    context: &mut ShardContext<'_>,
+    wide: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Done {
+    let call = WideCall::of(wide);
+    let mut store = OnShard::with(context, call.keys);
+    let result = call.handler()(&mut store, &call.args, reply);
+    if !store.has_logged && store.context.log().is_read {
+        store.log(&words_from(&call.args, 0));
+    }
+    result
+}
+
+/// A key of a wide command on its way between the shards.
+#[derive(Debug)]
+pub struct Copied {
+    series: Done<Option<Series>>,
+    circumstances: Circumstances,
+    /// One for each change.
+    events: Vec<Event>,
+    /// The first changed key carries the command's entries for the log.
+    logged: Vec<OwnedArgs>,
+}
+
+/// The clones from several shards.
+struct Gathered<'a> {
+    keys: Args<'a>,
+    payloads: &'a mut [Payload],
+    logged: Vec<OwnedArgs>,
+}
+
+impl Gathered<'_> {
+    fn copy_of(&mut self, key: &[u8]) -> Done<&mut Copied> {
+        match position(&self.keys, key).map(|at| &mut self.payloads[at]) {
+            Some(Payload::Series(copied)) => Ok(copied),
+            _ => Err(WRONG_TYPE),
+        }
+    }
+
+    /// Leaves only the changed clones.
+    fn finish(mut self) {
+        for payload in self.payloads {
+            match payload {
+                Payload::Series(copied) if copied.events.is_empty() => *payload = Payload::Nothing,
+                Payload::Series(copied) => copied.logged = std::mem::take(&mut self.logged),
+                _ => {}
+            }
+        }
+    }
+}
+
+impl Store for Gathered<'_> {
+    fn circumstances(&mut self) -> Circumstances {
+        self.copy_of(self.keys.at(0))
+            .expect("each key was copied")
+            .circumstances
+    }
+
+    fn has_key(&self, key: &[u8]) -> bool {
+        position(&self.keys, key).is_some()
+    }
+
+    fn get(&mut self, key: &[u8]) -> Done<Option<&Series>> {
+        self.copy_of(key)?
+            .series
+            .as_ref()
+            .map(Option::as_ref)
+            .map_err(Clone::clone)
+    }
+
+    fn change(
+        &mut self,
+        key: &[u8],
+        event: Event,
+        change: &mut dyn FnMut(&mut Series) -> crate::series::Done,
+    ) -> Done {
+        let copied = self.copy_of(key)?;
+        change(
+            copied
+                .series
+                .as_mut()
+                .map_err(|error| error.clone())?
+                .get_or_insert_default(),
+        )?;
+        copied.events.push(event);
+        Ok(())
+    }
+
+    fn log(&mut self, words: &[&[u8]]) {
+        self.logged.push(words.iter().copied().collect());
+    }
+}
+
+fn gather(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize) -> Payload {
+    let call = WideCall::of(wide);
+    let mut store = OnShard::alone(context);
+    // The log may get a reader before the decision is applied.
+    let circumstances = Circumstances {
+        is_logged: true,
+        ..store.circumstances()
+    };
+    let is_read = table().row(call.command).effect().is_none() && wide.at(key) == call.args.at(1);
+    let series = if is_read {
+        store.read(wide.at(key))
+    } else {
+        store.get(wide.at(key))
+    };
+    Payload::Series(Box::new(Copied {
+        series: series.map(|series| series.cloned()),
+        circumstances,
+        events: Vec::new(),
+        logged: Vec::new(),
+    }))
+}
+
+fn decide(wide: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -> Done {
+    let call = WideCall::of(wide);
+    let mut store = Gathered {
+        keys: call.keys,
+        payloads,
+        logged: Vec::new(),
+    };
+    let result = call.handler()(&mut store, &call.args, reply);
+    if store.logged.is_empty() {
+        store.logged.push(OwnedArgs::copy(&call.args));
+    }
+    store.finish();
+    result
+}
+
+fn apply(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize, payload: Payload) {
+    let Payload::Series(copied) = payload else {
+        return;
+    };
+    let Copied {
+        series: Ok(Some(mut series)),
+        events,
+        logged,
+        ..
+    } = *copied
+    else {
+        unreachable!("only changed series return")
+    };
+    let mut store = OnShard::alone(context);
+    let stored = store.change(wide.at(key), events[0], &mut |stored| {
+        std::mem::swap(stored, &mut series);
+        Ok(())
+    });
+    stored.expect("the lock has kept the key's type");
+    logged
+        .iter()
+        .for_each(|words| store.log(&words_from(&words.as_args(), 0)));
+    context.log().nothing();
+    events[1..]
+        .iter()
+        .for_each(|event| context.also(wide.at(key), *event));
+}
+
+/// True if the value has rules whose other keys don't know that it is about to get this name.
+pub(crate) fn would_lose_rules(value: &Value, new_key: &[u8]) -> bool {
+    Series::of(value.as_ref())
+        .map(Series::settings)
+        .is_some_and(|settings| *settings.key != *new_key && settings.related().next().is_some())
+}
+
+fn gather_renamed(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize) -> Payload {
+    let call = WideCall::of(wide);
+    match position(&call.args.skip(1), wide.at(key)) {
+        Some(at) => (call.steps().gather)(context, &call.args, at + 1),
+        None => gather(context, wide, key),
+    }
+}
+
+fn moved_series(payload: &mut Payload) -> Option<&mut Series> {
+    match payload {
+        Payload::Value(parcel) | Payload::Return(parcel) => {
+            Series::of_mut(parcel.value.collection_mut()?)
+        }
+        _ => None,
+    }
+}
+
+fn decide_rename(wide: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -> Done {
+    let call = WideCall::of(wide);
+    let [old, new] = [call.args.at(1), call.args.at(2)];
+    let places = [old, new].map(|key| position(&call.keys, key).expect("it has the named keys"));
+    let mut named = places.map(|at| payloads[at].take());
+    let mut store = Gathered {
+        keys: call.keys,
+        payloads,
+        logged: Vec::new(),
+    };
+    let before = moved_series(&mut named[0]).map(|series| {
+        let before = series.clone();
+        if before.settings().related().all(|key| store.has_key(key)) {
+            series.set_key(new);
+        }
+        before
+    });
+    let result = (call.steps().decide)(&call.args, &mut named, reply);
+    match (before, moved_series(&mut named[0])) {
+        (Some(before), Some(returned)) => *returned = before,
+        (Some(before), None) => {
+            for key in before.settings().related() {
+                if let Ok(Copied {
+                    series: Ok(Some(other)),
+                    events,
+                    ..
+                }) = store.copy_of(key)
+                    && other.settings().related().any(|key| key == old)
+                {
+                    other.follow_rename(old, new);
+                    events.push(Event::module("ts.alter"));
+                }
+            }
+        }
+        (None, _) => {}
+    }
+    store.finish();
+    places
+        .into_iter()
+        .zip(named)
+        .for_each(|(at, payload)| payloads[at] = payload);
+    result
+}
+
+fn apply_renamed(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize, payload: Payload) {
+    let call = WideCall::of(wide);
+    let Some(at) = position(&call.args.skip(1), wide.at(key)) else {
+        return apply(context, wide, key, payload);
+    };
+    match payload {
+        Payload::Value(_) => context.log().instead(&words_from(&call.args, 0)),
+        _ => context.log().nothing(),
+    }
+    (call.steps().apply)(context, &call.args, at + 1, payload);
+}
