@@ -10,7 +10,7 @@ use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, St
 use crate::command::timeout::seconds;
 use crate::command::waits::{BlockingKind, Waits, same_words};
 
-const TIMEOUT: Argument = Argument::new("timeout", ArgumentKind::Double);
+pub(super) const TIMEOUT: Argument = Argument::new("timeout", ArgumentKind::Double);
 
 const WAITS: Waits = Waits {
     steps: Steps {

@@ -30,6 +30,14 @@ pub(crate) const fn popping(end: End) -> &'static [u8] {
     }
 }
 
+/// Name of the command that pushes at `end`, for log entries.
+pub(super) const fn pushing(end: End) -> &'static [u8] {
+    match end {
+        End::Front => b"LPUSH",
+        End::Back => b"RPUSH",
+    }
+}
+
 /// Keyspace event of a push at `end`.
 pub(crate) const fn pushed(end: End) -> Event {
     match end {

@@ -16,6 +16,7 @@ mod push;
 mod range;
 mod remove;
 pub(crate) mod transfer;
+mod transfer_many;
 
 use crate::command::spec::Command;
 
@@ -42,6 +43,8 @@ pub(super) const FAMILY: &[&Command] = &[
     &blocking_pop::BLMPOP,
     &blocking_transfer::BLMOVE,
     &blocking_transfer::BRPOPLPUSH,
+    &transfer_many::LMOVEM,
+    &transfer_many::BLMOVEM,
 ];
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use super::direction::end;
 use super::pop_many::PopMany;
 use super::position::Search;
 use super::range::Span;
+use super::transfer_many::Move;
 use super::{index, remove};
 use crate::command::args::Args;
 use crate::command::bounded_number::non_negative;
@@ -73,6 +74,20 @@ pub(super) fn pop_many<const NUMKEYS_AT: usize>(
 ) -> Done {
     let pop = PopMany::parse(key.args, NUMKEYS_AT)?;
     list.want_pop(pop.end, pop.count, wants);
+    Ok(())
+}
+
+pub(super) fn moved<const OPTIONS_AT: usize>(
+    list: &List,
+    key: &KeyUse<'_>,
+    wants: &mut Wants,
+) -> Done {
+    let request = Move::parse(key.args, OPTIONS_AT)?;
+    if is_source(key)
+        && let Some(count) = request.count_from(list)
+    {
+        list.want_pop(request.ends.from, count, wants);
+    }
     Ok(())
 }
 

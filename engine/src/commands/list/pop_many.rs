@@ -57,7 +57,7 @@ pub(super) const LMPOP: Command = Command {
 };
 
 const NO_KEYS: CommandError = CommandError::new("ERR numkeys should be greater than 0");
-const NO_COUNT: CommandError = CommandError::new("ERR count should be greater than 0");
+pub(super) const NO_COUNT: CommandError = CommandError::new("ERR count should be greater than 0");
 
 /// Arguments of LMPOP and BLMPOP from `numkeys` on.
 #[derive(Clone, Copy, Debug)]

@@ -22,8 +22,8 @@ use crate::shard::context::ShardContext;
 use crate::value::collection::Variant;
 use crate::value::list::{End, List, NodeLimit};
 
-const SOURCE: usize = 1;
-const DESTINATION: usize = 2;
+pub(super) const SOURCE: usize = 1;
+pub(super) const DESTINATION: usize = 2;
 pub(crate) const KEYS: &[KeySpec] = &[
     KeySpec::at(SOURCE, KeyFlags::RW_ACCESS_DELETE),
     KeySpec::at(DESTINATION, KeyFlags::RW.union(KeyFlags::INSERT)),
@@ -94,8 +94,8 @@ pub(crate) const BACK_TO_FRONT: Steps = Steps {
 /// End of the source to pop from, and end of the destination to push to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ends {
-    from: End,
-    to: End,
+    pub(super) from: End,
+    pub(super) to: End,
 }
 
 impl Ends {
