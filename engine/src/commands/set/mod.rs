@@ -1,5 +1,6 @@
 //! Set commands.
 
+mod cardinality;
 mod combine;
 mod difference;
 mod intersection;
@@ -27,11 +28,13 @@ pub(super) const FAMILY: &[&Command] = &[
     &random_member::SRANDMEMBER,
     &move_member::SMOVE,
     &intersection::SINTER,
-    &intersection::SINTERCARD,
+    &cardinality::SINTERCARD,
     &intersection::SINTERSTORE,
     &union::SUNION,
+    &cardinality::SUNIONCARD,
     &union::SUNIONSTORE,
     &difference::SDIFF,
+    &cardinality::SDIFFCARD,
     &difference::SDIFFSTORE,
     &scan::SSCAN,
 ];

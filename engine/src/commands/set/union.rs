@@ -11,7 +11,7 @@ use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::value::set::union;
 
-const COST: &str = "O(N) for N members of all sets";
+pub(super) const COST: &str = "O(N) for N members of all sets";
 
 pub(super) const SUNION: Command = answering(
     Head::read("sunion", Needs::Value, Route::ByKey),
