@@ -19,6 +19,7 @@ pub(super) mod pieces;
 mod propagation;
 mod range;
 mod read;
+mod read_caps;
 mod read_group;
 mod read_options;
 mod references;

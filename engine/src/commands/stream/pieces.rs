@@ -1,6 +1,7 @@
 //! The pieces of a stream that commands touch. Each row names one of these functions.
 
 use super::id_argument::{end, id, start};
+use super::read_caps::{count_to_gather, history};
 use super::read_options::{Position, ReadOptions, Reader};
 use super::trim_option::{Options, Purpose};
 use super::{auto_claim, info, range};
@@ -9,6 +10,7 @@ use crate::command::error::CommandError;
 use crate::command::value_use::KeyUse;
 use crate::value::piece::Wants;
 use crate::value::stream::Stream;
+use crate::value::stream::group::Group;
 use crate::value::stream::id::StreamId;
 
 type Done = Result<(), CommandError>;
@@ -69,7 +71,8 @@ pub(super) fn read(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done
     if options.keys().contains(&key.at)
         && let Position::After(id) = options.position(key.args, key.at, Reader::Anybody)?
     {
-        stream.want_after(id, options.most, wants);
+        let want = |most, wants: &mut Wants| stream.want_after(id, most, wants);
+        want_gathered(&options, stream, None, Position::After(id), &want, wants);
     }
     Ok(())
 }
@@ -83,27 +86,51 @@ pub(super) fn read_by_group(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants
     else {
         return Ok(());
     };
-    if let Position::After(id) = options.position(args, at, Reader::Member)? {
-        if let (Some(number), Some(first)) = (group.consumers().find(options.consumer), id.next()) {
-            let pending = group.consumers().at(number).pending.iter_from(first);
-            pending
-                .take(options.most)
-                .for_each(|(id, ())| stream.want_entry(id, wants));
+    let position = options.position(args, at, Reader::Member)?;
+    let want = |most: usize, wants: &mut Wants| {
+        if let Position::After(id) = position {
+            let pending = history(group, options.consumer, id).take(most);
+            return pending.for_each(|id| stream.want_entry(id, wants));
         }
-        return Ok(());
-    }
-    // Each mention of a key continues where the one before it has ended.
-    let mentions = (options.first_key..=at).filter(|other| args.at(*other) == args.at(at));
-    let most = options.most.saturating_mul(mentions.count());
-    if options.claim.is_some() {
-        let idle = group
-            .longest_idle()
-            .filter(|(id, _)| stream.may_have_entry(*id));
-        idle.take(most)
-            .for_each(|(id, _)| stream.want_entry(id, wants));
-    }
-    stream.want_after(group.last_delivered, most, wants);
+        // Each mention of a key continues where the one before it has ended.
+        let mentions = (options.first_key..=at).filter(|other| args.at(*other) == args.at(at));
+        let most = most.saturating_mul(mentions.count());
+        if options.claim.is_some() {
+            let idle = group
+                .longest_idle()
+                .filter(|(id, _)| stream.may_have_entry(*id));
+            idle.take(most)
+                .for_each(|(id, _)| stream.want_entry(id, wants));
+        }
+        stream.want_after(group.last_delivered, most, wants);
+    };
+    want_gathered(&options, stream, Some(group), position, &want, wants);
     Ok(())
+}
+
+/// Calls `want` with the number of entries that a read gathers. With `MAXSIZE` only the entries can tell that number, so it
+/// is doubled while they are in memory and too few. The tier asks again when it has read the pieces that were lacking.
+fn want_gathered(
+    options: &ReadOptions<'_>,
+    stream: &Stream,
+    group: Option<&Group>,
+    position: Position,
+    want: &dyn Fn(usize, &mut Wants),
+    wants: &mut Wants,
+) {
+    let mut trial = *options;
+    if options.caps.bytes.is_some() {
+        trial.most = 1;
+    }
+    want(trial.most, wants);
+    while trial.most < options.most
+        && wants.needed.is_empty()
+        && count_to_gather(&trial, stream, group, position) == trial.most
+    {
+        trial.most = options.most.min(trial.most * 2);
+        wants.ahead.clear();
+        want(trial.most, wants);
+    }
 }
 
 /// A number or name that looks like an id costs a needless read at worst.

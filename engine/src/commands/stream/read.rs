@@ -2,6 +2,7 @@
 
 use super::entry_reply::write_entries;
 use super::pieces;
+use super::read_caps::{MAXCOUNT, MAXSIZE, count_to_gather, cut};
 use super::read_options::{BLOCK, Position, ReadOptions, Reader, STREAMS, streams_behind};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::error::CommandError;
@@ -33,7 +34,7 @@ pub(super) const XREAD: Command = Command {
         "O(N) for N entries returned from each stream",
         "Returns entries after given ids from streams, and can wait for new ones",
     )
-    .arguments(&[COUNT, BLOCK, STREAMS]),
+    .arguments(&[COUNT, MAXCOUNT, MAXSIZE, BLOCK, STREAMS]),
     run: Run::Blocking(&WAITS),
     ..super::range::XRANGE
 };
@@ -82,7 +83,8 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
             let mut bytes = Vec::new();
             let mut reply = ReplyWriter::new(&mut bytes, protocol);
             write_head(args.at(key), &mut reply);
-            write_entries(stream.range(first, StreamId::MAX), options.most, &mut reply);
+            let most = count_to_gather(&options, stream, None, Position::After(after));
+            write_entries(stream.range(first, StreamId::MAX), most, &mut reply);
             Payload::Bytes(bytes)
         }
     }
@@ -126,6 +128,9 @@ fn decide(
             return Err(error);
         }
         options.position(args, key, Reader::Anybody)?;
+    }
+    if options.caps.any() {
+        cut(options.caps, payloads, reply.protocol());
     }
     let found = payloads.iter().filter_map(|payload| match payload {
         Payload::Bytes(bytes) => Some(bytes.as_slice()),

@@ -8,6 +8,7 @@ use super::entry_reply::{write_array, write_claimed, write_entry, write_id};
 use super::pieces;
 use super::propagation::GroupName;
 use super::read::{write_head, write_streams};
+use super::read_caps::{Caps, MAXCOUNT, MAXSIZE, count_to_gather, cut};
 use super::read_options::{BLOCK, Position, ReadOptions, Reader, STREAMS, streams_behind};
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
@@ -59,6 +60,8 @@ pub(super) const XREADGROUP: Command = Command {
         )
         .token("GROUP"),
         COUNT,
+        MAXCOUNT,
+        MAXSIZE,
         BLOCK,
         Argument::new("min-idle-time", ArgumentKind::Integer)
             .token("CLAIM")
@@ -100,7 +103,7 @@ fn no_group(key: &[u8], group: &[u8]) -> CommandError {
 }
 
 fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {
-    let Ok(options) = ReadOptions::parse(args, Reader::Member) else {
+    let Ok(mut options) = ReadOptions::parse(args, Reader::Member) else {
         return Payload::Nothing;
     };
     let (protocol, now) = (context.caller().protocol, context.now());
@@ -114,6 +117,10 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
     let Some(group) = stream.group(options.group) else {
         return Payload::Refused(no_group(name, options.group));
     };
+    let Ok(position) = options.position(args, key, Reader::Member) else {
+        return Payload::Nothing;
+    };
+    options.most = count_to_gather(&options, stream, Some(group), position);
     let mut bytes = Vec::new();
     let mut reply = ReplyWriter::new(&mut bytes, protocol);
     let reader_of_group = GroupReader {
@@ -126,13 +133,13 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
         true => reader_of_group.start(args, key),
         false => (0, group.last_delivered),
     };
-    let delivery = match options.position(args, key, Reader::Member) {
-        Ok(Position::After(id)) => {
+    let delivery = match position {
+        Position::After(id) => {
             write_head(name, &mut reply);
             let ids = reader_of_group.write_history(id, &mut reply);
             Delivery::new(Kind::Again, ids, bytes)
         }
-        Ok(_) if options.claim.is_some() => {
+        _ if options.claim.is_some() => {
             write_head(name, &mut reply);
             let (claimed, ids) = reader_of_group.write_idle_and_new(start(), &mut reply);
             if claimed.is_empty() && ids.is_empty() {
@@ -142,7 +149,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
             delivery.claimed = claimed;
             delivery
         }
-        Ok(_) => {
+        _ => {
             let (_, after) = start();
             let ids = match after.next().filter(|_| stream.has_entries_after(after)) {
                 Some(first) => {
@@ -153,7 +160,6 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
             };
             Delivery::new(Kind::New, ids, bytes)
         }
-        Err(_) => return Payload::Nothing,
     };
     Payload::Delivery(Box::new(delivery))
 }
@@ -288,7 +294,10 @@ fn decide(
     if result.is_err() {
         payloads.iter_mut().for_each(|payload| drop(payload.take()));
     }
-    result?;
+    let caps = result?;
+    if caps.any() {
+        cut(caps, payloads, reply.protocol());
+    }
     let found = payloads.iter().filter_map(|payload| match payload {
         Payload::Delivery(delivery) => delivery.reply(),
         _ => None,
@@ -297,8 +306,8 @@ fn decide(
     Ok(())
 }
 
-/// Returns the first error of a key or its id.
-fn check(args: &Args<'_>, payloads: &mut [Payload]) -> Result<(), CommandError> {
+/// Returns the first error of a key or its id, or else the caps of the reply.
+fn check(args: &Args<'_>, payloads: &mut [Payload]) -> Result<Caps, CommandError> {
     let options = ReadOptions::parse(args, Reader::Member)?;
     for (key, payload) in options.keys().zip(payloads) {
         if let Payload::Refused(_) = payload
@@ -308,7 +317,7 @@ fn check(args: &Args<'_>, payloads: &mut [Payload]) -> Result<(), CommandError> 
         }
         options.position(args, key, Reader::Member)?;
     }
-    Ok(())
+    Ok(options.caps)
 }
 
 /// Delivers the gathered entries. Creates the consumer if it is new, even if there are no entries for it.

@@ -1,6 +1,7 @@
 //! Arguments of XREAD and XREADGROUP.
 
 use super::id_argument::id;
+use super::read_caps::Caps;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::keys::{Begin, Find, KeyFlags, KeySpec};
@@ -88,8 +89,9 @@ pub(super) enum Position {
 /// Parsed arguments.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadOptions<'a> {
-    /// `COUNT`: maximum number of entries of each stream.
+    /// `COUNT`: maximum number of entries of each stream. It is not above `MAXCOUNT`.
     pub most: usize,
+    pub caps: Caps,
     pub timeout: Timeout,
     pub group: &'a [u8],
     pub consumer: &'a [u8],
@@ -110,6 +112,7 @@ impl<'a> ReadOptions<'a> {
         let is_member = reader == Reader::Member;
         let mut options = ReadOptions {
             most: usize::MAX,
+            caps: Caps::default(),
             timeout: Timeout::None,
             group: &[],
             consumer: &[],
@@ -154,7 +157,8 @@ impl<'a> ReadOptions<'a> {
                     Ok(idle) => idle,
                 });
             } else {
-                return Err(CommandError::SYNTAX);
+                options.caps.parse_option(args, at)?;
+                at += 1;
             }
             at += 1;
         }
@@ -164,6 +168,7 @@ impl<'a> ReadOptions<'a> {
         if is_member && !has_group {
             return Err(NO_GROUP);
         }
+        options.most = options.caps.limit_count(options.most)?;
         Ok(options)
     }
 
