@@ -20,6 +20,8 @@ const ADDED: &[&str] = &[
     ", count pure-token token=COUNT since=8.8.0",
     ", noscores pure-token token=NOSCORES flags=[optional]",
     ", min-idle-time integer token=CLAIM since=8.4.0 flags=[optional]",
+    ", maxcount integer token=MAXCOUNT since=8.10.0 flags=[optional]",
+    ", maxsize integer token=MAXSIZE since=8.10.0 flags=[optional]",
     ", polygon block (num-vertices integer token=BYPOLYGON, vertices block flags=[multiple] (longitude double, latitude double))",
     ", condition oneof since=8.2.0 flags=[optional] (keepref pure-token token=KEEPREF, delref pure-token token=DELREF, acked pure-token token=ACKED)",
     ", idmp oneof since=8.6.0 flags=[optional] (pid string token=IDMPAUTO, idmp-block block token=IDMP (pid string, iid string))",
