@@ -12,7 +12,6 @@ pub mod key;
 pub mod keyspace;
 pub mod limits;
 pub mod memory;
-mod murmur;
 pub mod nearest;
 pub mod ordered;
 pub mod packed;

@@ -6,7 +6,7 @@
 //! ```
 
 use super::REGISTERS;
-use crate::murmur::murmur;
+use sketches::murmur;
 
 const SEED: u64 = 0xadc8_3b19;
 const INDEX_BITS: u32 = REGISTERS.trailing_zeros();

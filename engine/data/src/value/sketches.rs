@@ -2,74 +2,51 @@
 
 pub use sketches::*;
 
-impl super::paged::PagedType for Cuckoo {
-    fn parts(&self) -> usize {
+use super::paged::PagedType;
+use crate::defrag::Mover;
+
+/// Pages that one step of defragmentation examines.
+const PAGES_PER_STEP: usize = 16;
+
+fn move_pages(cells: &mut Pages<u8>, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+    let end = (cursor as usize).saturating_add(PAGES_PER_STEP);
+    for number in cursor as usize..end.min(cells.page_count()) {
+        if let Some(page) = cells.own_page(number) {
+            mover.slice(page);
+        }
+    }
+    if end < cells.page_count() {
+        end as u64
+    } else {
         0
-    }
-    fn heap_bytes(&self) -> usize {
-        0
-    }
-    fn release_parts(&mut self, _: usize) -> bool {
-        true
-    }
-    fn move_parts(&mut self, _: u64, _: &mut crate::defrag::Mover<'_>) -> u64 {
-        0
-    }
-    fn describe(&self, _: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
-        Ok(())
     }
 }
 
-impl super::paged::PagedType for CountMin {
-    fn parts(&self) -> usize {
-        0
-    }
-    fn heap_bytes(&self) -> usize {
-        0
-    }
-    fn release_parts(&mut self, _: usize) -> bool {
-        true
-    }
-    fn move_parts(&mut self, _: u64, _: &mut crate::defrag::Mover<'_>) -> u64 {
-        0
-    }
-    fn describe(&self, _: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
-        Ok(())
-    }
+macro_rules! paged_types {
+    ($($sketch:ty),*) => {$(
+        impl PagedType for $sketch {
+            fn parts(&self) -> usize {
+                self.allocations().max(1)
+            }
+
+            fn heap_bytes(&self) -> usize {
+                self.reserved_bytes()
+            }
+
+            fn release_parts(&mut self, count: usize) -> bool {
+                self.release(count)
+            }
+
+            fn move_parts(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+                move_pages(self.cells_mut(), cursor, mover)
+            }
+
+            fn describe(&self, show: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
+                self.show(show);
+                Ok(())
+            }
+        }
+    )*};
 }
 
-impl super::paged::PagedType for TopK {
-    fn parts(&self) -> usize {
-        0
-    }
-    fn heap_bytes(&self) -> usize {
-        0
-    }
-    fn release_parts(&mut self, _: usize) -> bool {
-        true
-    }
-    fn move_parts(&mut self, _: u64, _: &mut crate::defrag::Mover<'_>) -> u64 {
-        0
-    }
-    fn describe(&self, _: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
-        Ok(())
-    }
-}
-
-impl super::paged::PagedType for TDigest {
-    fn parts(&self) -> usize {
-        0
-    }
-    fn heap_bytes(&self) -> usize {
-        0
-    }
-    fn release_parts(&mut self, _: usize) -> bool {
-        true
-    }
-    fn move_parts(&mut self, _: u64, _: &mut crate::defrag::Mover<'_>) -> u64 {
-        0
-    }
-    fn describe(&self, _: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
-        Ok(())
-    }
-}
+paged_types!(Cuckoo, CountMin, TopK, TDigest);

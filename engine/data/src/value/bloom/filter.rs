@@ -3,8 +3,8 @@
 use std::alloc::{Layout, alloc_zeroed};
 
 use super::MOST_BYTES;
-use crate::murmur::murmur;
 use crate::value::string::long::LongString;
+use sketches::murmur;
 
 // RedisBloom's values of ln(2) and its square have 15 digits. More would change the size of some filters.
 #[expect(clippy::approx_constant)]

@@ -1,0 +1,269 @@
+//! An array in the leaves of a radix tree, whose clones share all nodes but the root.
+//!
+//! Elements that a node lacks are blank. So an array of any length is created at once, and a page is allocated by its first write.
+//! An array of one page is a single allocation, and a write to it needs no atomic instruction.
+//!
+//! Invariant: no node holds elements beyond the length of the array.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+/// An inner node has up to 2 to the power of this many children.
+const CHILD_BITS: u32 = if cfg!(test) { 2 } else { 6 };
+/// Bytes that the tree takes for each page: its node with the counts of the `Arc`, and the pointer to it.
+const PAGE_OVERHEAD: usize = 56;
+
+/// An element of [`Pages`].
+pub trait Element: Clone + Default + 'static {
+    /// Elements of a page, a power of two.
+    const PER_PAGE: usize;
+
+    /// A page of default elements.
+    fn blank_page() -> &'static [Self];
+}
+
+impl Element for u8 {
+    const PER_PAGE: usize = if cfg!(test) { 32 } else { 4096 };
+
+    fn blank_page() -> &'static [u8] {
+        &[0; Self::PER_PAGE]
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Node<T> {
+    Page(Box<[T]>),
+    Inner {
+        /// Each child covers 2 to the power of this many elements.
+        shift: u32,
+        children: Box<[Option<Arc<Node<T>>>]>,
+    },
+}
+
+impl<T> Default for Node<T> {
+    fn default() -> Self {
+        Node::Page(Box::default())
+    }
+}
+
+#[cold]
+fn set_len<T: Clone + Default>(slice: &mut Box<[T]>, len: usize) {
+    let mut elements = std::mem::take(slice).into_vec();
+    elements.reserve_exact(len.saturating_sub(elements.len()));
+    elements.resize(len, T::default());
+    *slice = elements.into();
+}
+
+impl<T: Element> Node<T> {
+    /// An empty node for 2 to the power of `bits` elements.
+    fn covering(bits: u32) -> Self {
+        match bits == T::PER_PAGE.ilog2() {
+            true => Node::default(),
+            false => Node::Inner {
+                shift: bits - CHILD_BITS,
+                children: Box::default(),
+            },
+        }
+    }
+
+    fn covered_bits(&self) -> u32 {
+        match self {
+            Node::Page(_) => T::PER_PAGE.ilog2(),
+            Node::Inner { shift, .. } => shift + CHILD_BITS,
+        }
+    }
+
+    fn truncate(&mut self, len: usize) {
+        match self {
+            Node::Page(page) => set_len(page, len.min(page.len())),
+            Node::Inner { shift, children } => {
+                let span = 1 << *shift;
+                set_len(children, len.div_ceil(span).min(children.len()));
+                if let Some(Some(last)) = children.get_mut(len / span) {
+                    Arc::make_mut(last).truncate(len % span);
+                }
+            }
+        }
+    }
+}
+
+fn child_index(at: usize, shift: u32) -> usize {
+    (at >> shift) % (1 << CHILD_BITS)
+}
+
+/// The array.
+#[derive(Clone, Debug, Default)]
+pub struct Pages<T> {
+    root: Node<T>,
+    len: usize,
+}
+
+impl<T: Element> Pages<T> {
+    pub(crate) fn blank(len: usize) -> Self {
+        let mut pages = Self::default();
+        pages.resize(len);
+        pages
+    }
+
+    /// Number of elements.
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    /// True if there are no elements.
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// Number of pages, allocated or not.
+    pub fn page_count(&self) -> usize {
+        self.len.div_ceil(T::PER_PAGE)
+    }
+
+    pub(crate) fn reserved_bytes(&self) -> usize {
+        self.len * size_of::<T>() + self.len / T::PER_PAGE * PAGE_OVERHEAD
+    }
+
+    pub(crate) fn resize(&mut self, len: usize) {
+        if len < self.len {
+            self.root.truncate(len);
+        }
+        while len > 1 << self.root.covered_bits() {
+            self.root = Node::Inner {
+                shift: self.root.covered_bits(),
+                children: Box::new([Some(Arc::new(std::mem::take(&mut self.root)))]),
+            };
+        }
+        self.len = len;
+    }
+
+    /// Cuts off `count` pages. Returns true if nothing is left.
+    pub(crate) fn release(&mut self, count: usize) -> bool {
+        self.resize(self.page_count().saturating_sub(count.max(1)) * T::PER_PAGE);
+        self.is_empty()
+    }
+
+    /// The elements from `at` on that are adjacent in memory: at least one. Blank ones may reach beyond the array.
+    pub(crate) fn run(&self, at: usize) -> &[T] {
+        debug_assert!(at < self.len);
+        let offset = at % T::PER_PAGE;
+        let mut node = &self.root;
+        while let Node::Inner { shift, children } = node
+            && let Some(Some(child)) = children.get(child_index(at, *shift))
+        {
+            node = child;
+        }
+        match node {
+            Node::Page(page) if offset < page.len() => &page[offset..],
+            _ => &T::blank_page()[offset..],
+        }
+    }
+
+    /// The elements from `at` to the end of their page, which is allocated or copied if necessary.
+    pub(crate) fn run_mut(&mut self, at: usize) -> &mut [T] {
+        assert!(at < self.len);
+        let mut node = &mut self.root;
+        loop {
+            match node {
+                Node::Page(page) => {
+                    let offset = at % T::PER_PAGE;
+                    let len = T::PER_PAGE.min(self.len - (at - offset));
+                    if page.len() < len {
+                        set_len(page, len);
+                    }
+                    return &mut page[offset..];
+                }
+                Node::Inner { shift, children } => {
+                    let index = child_index(at, *shift);
+                    if children.len() <= index {
+                        set_len(children, index + 1);
+                    }
+                    let child =
+                        children[index].get_or_insert_with(|| Arc::new(Node::covering(*shift)));
+                    node = Arc::make_mut(child);
+                }
+            }
+        }
+    }
+
+    /// The elements of a range, in slices whose borders depend on the history of the array.
+    pub(crate) fn runs(&self, mut range: Range<usize>) -> impl Iterator<Item = &[T]> {
+        std::iter::from_fn(move || {
+            if range.is_empty() {
+                return None;
+            }
+            let run = self.run(range.start);
+            let run = &run[..run.len().min(range.len())];
+            range.start += run.len();
+            Some(run)
+        })
+    }
+
+    /// The index of the first element in a range that `is_wanted`.
+    pub(crate) fn find(
+        &self,
+        range: Range<usize>,
+        is_wanted: impl Fn(&T) -> bool,
+    ) -> Option<usize> {
+        let mut start = range.start;
+        for run in self.runs(range) {
+            if let Some(offset) = run.iter().position(&is_wanted) {
+                return Some(start + offset);
+            }
+            start += run.len();
+        }
+        None
+    }
+}
+
+impl Pages<u8> {
+    /// A copy of a range, which must be within the array.
+    pub fn read(&self, range: Range<usize>) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(range.len());
+        self.runs(range)
+            .for_each(|run| bytes.extend_from_slice(run));
+        bytes
+    }
+
+    /// Overwrites bytes, which must be within the array. Pages that don't change are neither allocated nor copied.
+    pub fn write(&mut self, mut at: usize, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            let part;
+            (part, bytes) = bytes.split_at(bytes.len().min(u8::PER_PAGE - at % u8::PER_PAGE));
+            if !self.run(at).starts_with(part) {
+                self.run_mut(at)[..part.len()].copy_from_slice(part);
+            }
+            at += part.len();
+        }
+    }
+
+    /// The allocation of a page, for defragmentation. None if it is missing or shared.
+    pub fn own_page(&mut self, number: usize) -> Option<&mut Box<[u8]>> {
+        let mut node = &mut self.root;
+        loop {
+            match node {
+                Node::Page(page) => return Some(page),
+                Node::Inner { shift, children } => {
+                    let child = children.get_mut(child_index(number * u8::PER_PAGE, *shift))?;
+                    node = Arc::get_mut(child.as_mut()?)?;
+                }
+            }
+        }
+    }
+
+    /// Shows each page that is not blank, followed by its position.
+    pub(crate) fn show(&self, show: &mut dyn FnMut(&[u8])) {
+        for start in (0..self.len).step_by(u8::PER_PAGE) {
+            if !u8::blank_page().starts_with(self.run(start)) {
+                let mut page = self.read(start..self.len.min(start + u8::PER_PAGE));
+                page.extend_from_slice(&start.to_le_bytes());
+                show(&page);
+            }
+        }
+    }
+}
+
+/// The bytes of the number at the start of a run. Numbers are aligned, so none lies in two pages.
+pub(crate) fn leading<const N: usize>(run: &[u8]) -> [u8; N] {
+    *run.first_chunk().expect("the run has a whole number")
+}
