@@ -101,6 +101,8 @@ pub struct Limits {
     pub answers_as_redis_7: bool,
     /// The `bf-*` parameters.
     pub bloom: BloomDefaults,
+    /// The `cf-*` parameters.
+    pub cuckoo: CuckooSettings,
     /// The `search-*` parameters.
     pub search: search::Settings,
     /// True if OBJECT REFCOUNT reports small integers as shared. False if `maxmemory` is set with a policy that tracks
@@ -140,6 +142,21 @@ pub struct BloomDefaults {
     pub expansion: i64,
 }
 
+/// Properties of a new cuckoo filter whose command names none, and the limit for all filters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CuckooSettings {
+    /// Number of items.
+    pub capacity: i64,
+    /// Slots of a bucket.
+    pub bucket_size: u8,
+    /// Most fingerprints that an insertion displaces.
+    pub iterations: u16,
+    /// Size of a new table in relation to the one before it; 0 if the filter does not grow.
+    pub expansion: u16,
+    /// Number of tables from which on a filter refuses items.
+    pub most_tables: u32,
+}
+
 impl Default for Limits {
     fn default() -> Self {
         Limits {
@@ -159,6 +176,13 @@ impl Default for Limits {
                 error_rate: 0.01,
                 capacity: 100,
                 expansion: 2,
+            },
+            cuckoo: CuckooSettings {
+                capacity: 1024,
+                bucket_size: 2,
+                iterations: 20,
+                expansion: 1,
+                most_tables: 32,
             },
             search: search::Settings::default(),
             shared_integers: true,

@@ -2,7 +2,7 @@
 
 use config::Settings;
 use config::topic::memory::EvictionPolicy;
-use engine::limits::{AccessPolicy, BloomDefaults, Compress, Limits};
+use engine::limits::{AccessPolicy, BloomDefaults, Compress, CuckooSettings, Limits};
 use engine::shard::eviction::{Among, Policy};
 use engine::value::stream::producers::Retention;
 
@@ -37,6 +37,13 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
             error_rate: sizes.bf_error_rate.0,
             capacity: sizes.bf_initial_size,
             expansion: sizes.bf_expansion_factor,
+        },
+        cuckoo: CuckooSettings {
+            capacity: sizes.cf_initial_size,
+            bucket_size: sizes.cf_bucket_size,
+            iterations: sizes.cf_max_iterations,
+            expansion: sizes.cf_expansion_factor,
+            most_tables: sizes.cf_max_expansions,
         },
         search: search(settings),
         shared_integers: settings.memory.maxmemory.bytes() == 0 || !policy.looks_at_use(),

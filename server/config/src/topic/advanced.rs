@@ -41,6 +41,16 @@ topic! {
         bf_initial_size: i64 = 100, "bf-initial-size", Kind::Integer(1, 1 << 30), [OWN];
         /// Expansion of a Bloom filter whose command names none; 0 for one that does not grow.
         bf_expansion_factor: i64 = 2, "bf-expansion-factor", Kind::Integer(0, 1 << 15), [OWN];
+        /// Capacity of a cuckoo filter whose command names none. It is raised to two buckets.
+        cf_initial_size: i64 = 1024, "cf-initial-size", Kind::Integer(1, 1 << 30), [OWN];
+        /// Bucket size of a cuckoo filter whose command names none.
+        cf_bucket_size: u8 = 2, "cf-bucket-size", Kind::Integer(1, 255), [OWN];
+        /// Most items that an insertion displaces, for a cuckoo filter whose command names no number.
+        cf_max_iterations: u16 = 20, "cf-max-iterations", Kind::Integer(1, 65_535), [OWN];
+        /// Expansion of a cuckoo filter whose command names none; 0 for one that does not grow.
+        cf_expansion_factor: u16 = 1, "cf-expansion-factor", Kind::Integer(0, 1 << 15), [OWN];
+        /// Number of tables from which on a cuckoo filter refuses items.
+        cf_max_expansions: u32 = 32, "cf-max-expansions", Kind::Integer(1, 65_536), [OWN];
         /// Uses idle time to resize hash tables.
         activerehashing: bool = true, "activerehashing", Kind::Switch, ignored "hash tables are resized in small steps while they are used";
         /// Frequency of background tasks per second, from 1 to 500.
