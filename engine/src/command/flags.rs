@@ -194,7 +194,7 @@ impl Acl {
 
     /// Names without the `@`, in Redis's order.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
-        const NAMES: [&str; 25] = [
+        const NAMES: [&str; 31] = [
             "keyspace",
             "read",
             "write",
@@ -220,6 +220,12 @@ impl Acl {
             "bloom",
             "search",
             "vectorset",
+            "cuckoo",
+            "cms",
+            "topk",
+            "tdigest",
+            "timeseries",
+            "array",
         ];
         NAMES
             .into_iter()

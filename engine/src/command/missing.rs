@@ -1,7 +1,7 @@
 //! Features of Redis 8 and Valkey 9 that this server lacks, by the names of their commands and ACL categories.
 
 /// Each feature with its names. A name that ends with a dot stands for all that begin with it.
-const FEATURES: [(&str, &str); 9] = [
+const FEATURES: [(&str, &str); 5] = [
     (
         "arrays",
         "@array arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop \
@@ -16,10 +16,6 @@ const FEATURES: [(&str, &str); 9] = [
         "ft.debug _ft. search.",
     ),
     ("time series", "@timeseries ts. timeseries."),
-    ("cuckoo filters", "@cuckoo cf."),
-    ("count-min sketches", "@cms cms."),
-    ("top-k lists", "@topk topk."),
-    ("t-digests", "@tdigest tdigest."),
     (
         "atomic slot moves with Redis or Valkey",
         "cluster|migration cluster|syncslots",

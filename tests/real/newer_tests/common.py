@@ -94,7 +94,7 @@ def value(link: Link, key: str) -> Any:
             return link.ask("XRANGE", key, "-", "+"), groups, pending
         case "ReJSON-RL":
             return json.loads(link.ask("JSON.GET", key))
-        case "MBbloom--" | "trietype0":
+        case "MBbloom--" | "MBbloomCF" | "CMSk-TYPE" | "TopK-TYPE" | "TDIS-TYPE" | "trietype0":
             return link.ask("DUMP", key)
         case "vectorset":
             return link.ask("VDIM", key), {name: link.ask("VGETATTR", key, name) for name in link.ask("VRANGE", key, "-", "+")}

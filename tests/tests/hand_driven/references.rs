@@ -97,6 +97,10 @@ fn the_reference_of_commands_is_current() {
                 .map_or(table().row(id).docs.group, |it| it.0)
             {
                 "bf" => "Bloom filter".to_owned(),
+                "cf" => "Cuckoo filter".to_owned(),
+                "cms" => "Count-min sketch".to_owned(),
+                "topk" => "Top-k".to_owned(),
+                "tdigest" => "T-digest".to_owned(),
                 "json" => "JSON".to_owned(),
                 "generic" => "Keys".to_owned(),
                 "pubsub" => "Pub/sub".to_owned(),

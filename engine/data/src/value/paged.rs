@@ -69,6 +69,11 @@ impl Paged {
     pub fn past(&mut self) -> Option<&mut Past> {
         self.past.as_deref_mut()
     }
+
+    /// Ends the point-in-time read. Until then, a snapshot asks for further parts.
+    pub fn drop_past(&mut self) {
+        self.past = None;
+    }
 }
 
 impl From<Contents> for Value {
@@ -91,6 +96,10 @@ impl Default for Paged {
 
 impl PastReads for Paged {
     fn begin_past_read(&mut self) {
+        // Each write and each piece of a snapshot calls this.
+        if self.past.is_some() {
+            return;
+        }
         self.past = Some(Box::new(Past {
             contents: self.contents.clone(),
             cursor: 0,

@@ -31,6 +31,7 @@ pub(super) fn write_some(value: &mut Paged, writer: &mut Writer<'_>) -> bool {
         return false;
     };
     let Some(next) = write_part(&past.contents, past.cursor, writer) else {
+        value.drop_past();
         return false;
     };
     past.cursor = next;

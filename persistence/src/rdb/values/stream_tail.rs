@@ -76,6 +76,7 @@ pub(crate) fn skip_appendices(layout: ValueType, reader: &mut Reader<'_>) -> Res
     match layout {
         ValueType::StreamListpacks2 => active_times::skip(reader)?,
         ValueType::StreamListpacks3 | ValueType::StreamListpacks4 => {}
+        ValueType::Module => return super::module::sketches::skip_appendix(reader),
         _ => return Ok(()),
     }
     for head in [RELEASED, PRODUCERS] {

@@ -74,13 +74,6 @@ unread! {
     "vector sets run on the cores" => {
         vset_force_single_threaded_execution: "vset-force-single-threaded-execution" = "no",
     }
-    "there are no cuckoo filters" => {
-        cf_bucket_size: "cf-bucket-size" = "2",
-        cf_expansion_factor: "cf-expansion-factor" = "1",
-        cf_initial_size: "cf-initial-size" = "1024",
-        cf_max_expansions: "cf-max-expansions" = "32",
-        cf_max_iterations: "cf-max-iterations" = "20",
-    }
     "atomic slot moves have other limits here" => {
         cluster_slot_migration_handoff_max_lag_bytes: "cluster-slot-migration-handoff-max-lag-bytes" = "1048576",
         cluster_slot_migration_log_max_len: "cluster-slot-migration-log-max-len" = "1000",

@@ -33,8 +33,9 @@ pub(super) fn changes_any_key(name: &str) -> bool {
 
 /// True for the writes of modules that send no events.
 pub(super) fn has_no_event(name: &str) -> bool {
-    name.starts_with("bf.")
-        || name.starts_with("ft.sug")
+    ["bf.", "cf.", "cms.", "topk.", "tdigest.", "ft.sug"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
         || matches!(name, "vadd" | "vrem" | "vsetattr")
 }
 

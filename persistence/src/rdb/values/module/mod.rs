@@ -110,7 +110,9 @@ pub(super) fn read(reader: &mut Reader<'_>, maker: &Maker<'_>) -> Result<Value, 
         Some(Type::Cuckoo) => Contents::Cuckoo(sketches::read_cuckoo(reader)?).into(),
         Some(Type::CountMin) => Contents::CountMin(sketches::read_count_min(reader)?).into(),
         Some(Type::TopK) => Contents::TopK(sketches::read_top_k(reader)?).into(),
-        Some(Type::TDigest) => Contents::TDigest(sketches::read_t_digest(reader)?).into(),
+        Some(Type::TDigest) => {
+            return Ok(Contents::TDigest(sketches::read_t_digest(reader)?).into());
+        }
         Some(Type::Series) => Contents::Series(series::read(id & ENCODING, reader)?).into(),
         Some(Type::Bloom) => Value::Bloom(Box::new(bloom::read(reader)?)),
         Some(
