@@ -1,12 +1,7 @@
 //! Features of Redis 8 and Valkey 9 that this server lacks, by the names of their commands and ACL categories.
 
 /// Each feature with its names. A name that ends with a dot stands for all that begin with it.
-const FEATURES: [(&str, &str); 5] = [
-    (
-        "arrays",
-        "@array arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop \
-         arring arscan arseek arset",
-    ),
+const FEATURES: [(&str, &str); 4] = [
     (
         "some commands of RediSearch 1",
         "ft.safeadd ft.mget ft.synadd",
@@ -15,7 +10,7 @@ const FEATURES: [(&str, &str); 5] = [
         "the internal commands of RediSearch",
         "ft.debug _ft. search.",
     ),
-    ("time series", "@timeseries ts. timeseries."),
+    ("the internal commands of RedisTimeSeries", "timeseries."),
     (
         "atomic slot moves with Redis or Valkey",
         "cluster|migration cluster|syncslots",

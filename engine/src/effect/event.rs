@@ -21,7 +21,9 @@ pub enum EventClass {
     Evicted,
     /// `t`
     Stream,
-    /// `d`: JSON documents and Bloom filters, which are modules' types in Redis.
+    /// `a`
+    Array,
+    /// `d`: JSON documents, sketches and all else that has a module's type in Redis.
     Module,
     /// `m`: a read missed. Not part of `A`.
     KeyMiss,
@@ -144,6 +146,14 @@ impl Event {
     pub const fn sorted_set(name: &'static str) -> Event {
         Event {
             class: EventClass::SortedSet,
+            name,
+        }
+    }
+
+    /// An event of class `a`.
+    pub const fn array(name: &'static str) -> Event {
+        Event {
+            class: EventClass::Array,
             name,
         }
     }

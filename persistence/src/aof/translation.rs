@@ -15,9 +15,11 @@ use engine::effect::stream::encode;
 use engine::resp::double::precise_text;
 use engine::search::schema;
 use engine::time::UnixMillis;
+use engine::value::array::{Array, MAX_INDEX};
 use engine::value::hash::Hash;
 use engine::value::list::End;
-use engine::value::{Value, ValueRef};
+use engine::value::paged::Paged;
+use engine::value::{Contents, Value, ValueRef};
 
 use crate::disk::{Disk, DiskFile};
 use crate::rdb::format::Version;
@@ -234,6 +236,10 @@ impl Script {
                 );
             }
             ValueRef::Hash(hash) => self.hash(key, hash),
+            ValueRef::Paged(Paged {
+                contents: Contents::Array(array),
+                ..
+            }) => self.array(key, array),
             ValueRef::Json(document) => {
                 self.command(&[b"JSON.SET", key, b"$", &document.root.view().to_text()])
             }
@@ -249,6 +255,17 @@ impl Script {
                 };
                 self.command(&[b"RESTORE", key, b"0", &payload]);
             }
+        }
+    }
+
+    fn array(&mut self, key: &[u8], array: &Array) {
+        let elements = array.elements(0, MAX_INDEX);
+        self.add(
+            [b"ARMSET", key],
+            elements.map(|found| [found.index.to_string().into_bytes(), found.element.to_vec()]),
+        );
+        if array.cursor > 0 {
+            self.command(&[b"ARSEEK", key, array.cursor.to_string().as_bytes()]);
         }
     }
 

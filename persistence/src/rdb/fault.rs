@@ -48,9 +48,10 @@ pub enum FaultKind {
     Group,
     /// A consumer occurs twice.
     Consumer,
-
     /// Two consumers own the same pending entry.
     SharedEntry,
+    /// An array has an impossible index, or an unknown kind of element.
+    Array,
     /// A module's data is damaged.
     Module,
     /// A value has the type of a module, or a form of it, that is not supported. Contains its id.
@@ -72,9 +73,6 @@ impl fmt::Display for FaultKind {
             FaultKind::Length => "impossible length",
             FaultKind::StringEncoding => "unknown string encoding",
             FaultKind::Compression => "broken compressed string",
-            FaultKind::ValueType(28) => {
-                "arrays (value type 28), which this server does not support"
-            }
             FaultKind::ValueType(23) => {
                 "Valkey's path hashes (value type 23), which this server does not support"
             }
@@ -98,6 +96,7 @@ impl fmt::Display for FaultKind {
             FaultKind::Group => "inconsistent consumer group",
             FaultKind::Consumer => "Duplicate stream consumer detected",
             FaultKind::SharedEntry => "Stream consumer PEL entry already has a consumer assigned",
+            FaultKind::Array => "broken array",
             FaultKind::Module => "broken module data",
             FaultKind::ModuleType(id) => {
                 let name = super::values::module::name(*id);

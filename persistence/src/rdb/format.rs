@@ -184,6 +184,8 @@ value_types! {
     StreamListpacks4 = 26,
     /// A stream with entries that consumers returned, since version 14.
     StreamListpacks5 = 27,
+    /// Elements with their indexes, since version 14.
+    Array = 28,
     /// The names of a template, then its values as a listpack, since version 15.
     HashTemplateListpack = 29,
     /// The names of a template, then its values as strings, since version 15.
@@ -204,6 +206,7 @@ impl ValueType {
         match self {
             ValueType::String => "String",
             ValueType::Module => "Module",
+            ValueType::Array => "Array",
             ValueType::List
             | ValueType::ListZiplist
             | ValueType::ListQuicklist
@@ -231,7 +234,7 @@ impl ValueType {
             | ValueType::HashMetadata
             | ValueType::HashListpackEx => Version::V12,
             ValueType::StreamListpacks4 => Version::V13,
-            ValueType::StreamListpacks5 => Version::V14,
+            ValueType::StreamListpacks5 | ValueType::Array => Version::V14,
             ValueType::HashTemplateListpack | ValueType::HashTemplate => Version(15),
             ValueType::HashValkey => Version::VALKEY,
             _ => Version::V10,
@@ -249,7 +252,7 @@ mod tests {
             assert_eq!(ValueType::from_code(value_type.code()), Some(*value_type));
         }
         // Modules use the numbers in between.
-        for code in [6, 8, 28, 255] {
+        for code in [6, 8, 255] {
             assert_eq!(ValueType::from_code(code), None, "{code}");
         }
     }

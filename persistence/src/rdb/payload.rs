@@ -21,13 +21,18 @@ pub fn dump(value: ValueRef<'_>, version: Version, compresses: bool) -> Vec<u8> 
     seal(payload, version)
 }
 
-/// Encodes a value in the oldest version that is written. The expiries of a hash's fields are left out.
+/// Encodes a value in the oldest version that is written and has its type. The expiries of a hash's fields are left out.
 pub fn dump_portably(value: ValueRef<'_>) -> Vec<u8> {
     let mut payload = vec![0];
     let layout =
         values::write_within_version(value, &mut Writer::new(&mut payload, Version::V10, true));
     payload[0] = layout.code();
-    seal(payload, Version::V10)
+    let version = if layout == ValueType::Array {
+        layout.since()
+    } else {
+        Version::V10
+    };
+    seal(payload, version)
 }
 
 /// Appends the footer.

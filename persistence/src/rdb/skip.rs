@@ -32,6 +32,7 @@ pub fn skip(layout: ValueType, reader: &mut Reader<'_>) -> Result<(), Fault> {
             super::values::module::read_id(reader)?;
             skip_module(reader)
         }
+        ValueType::Array => super::values::array::skip(reader),
         ValueType::Hash => each(reader, pair),
         ValueType::HashTemplateListpack | ValueType::HashTemplate => {
             super::values::hash_template::columns(layout, reader).map(drop)
@@ -159,17 +160,4 @@ pub fn skip_module(reader: &mut Reader<'_>) -> Result<(), Fault> {
             _ => return Err(fault),
         }
     }
-}
-
-/// Skips an array of Redis 8.8: count | 0, or 1 and the last index inserted | index | kind | element | ..
-pub fn skip_array(reader: &mut Reader<'_>) -> Result<(), Fault> {
-    let count = reader.number()?;
-    if reader.number()? != 0 {
-        reader.number()?;
-    }
-    (0..count).try_for_each(|_| match (reader.number()?, reader.number()?) {
-        (_, 0 | 3) => reader.skip_string(),
-        (_, 1 | 2) => reader.bytes(8).map(drop),
-        _ => Err(reader.fault(FaultKind::StringEncoding)),
-    })
 }

@@ -12,6 +12,7 @@ use super::chunk::{Chunk, Part};
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
 use crate::rdb::skip::skip;
+use crate::rdb::values::array::{StoredElement, read_cursor};
 use crate::rdb::values::stream::read_node;
 use crate::rdb::values::stream_tail::skip_appendices;
 use crate::rdb::{Fault, FaultKind, payload};
@@ -166,6 +167,8 @@ struct LongValue {
     expiring: Vec<(Vec<u8>, i64)>,
     /// Number of a stream's nodes that are not converted. None until the stream is created.
     nodes_left: Option<u64>,
+    /// The cursor of an array, or 0.
+    cursor: u64,
 }
 
 impl LongValue {
@@ -178,6 +181,7 @@ impl LongValue {
             size: 0,
             expiring: Vec::new(),
             nodes_left: None,
+            cursor: 0,
         }
     }
 
@@ -188,6 +192,7 @@ impl LongValue {
             ValueType::String if is_plain() => Some(b"APPEND"),
             ValueType::Hash | ValueType::HashMetadata => Some(b"HSET"),
             ValueType::Set => Some(b"SADD"),
+            ValueType::Array => Some(b"ARMSET"),
             ValueType::SortedSet2 => Some(b"ZADD"),
             ValueType::ListQuicklist2 => Some(b"RPUSH"),
             _ => None,
@@ -231,6 +236,13 @@ impl LongValue {
         self.rest = rest;
         self.rest.drain(..used);
         if is_last {
+            if self.cursor > 0 {
+                out.put(&[
+                    b"ARSEEK",
+                    &self.head.key,
+                    self.cursor.to_string().as_bytes(),
+                ]);
+            }
             self.head.expire(out);
         }
         Ok(())
@@ -241,7 +253,12 @@ impl LongValue {
         let is_timed = self.head.layout == ValueType::HashMetadata;
         let Some(least) = self.least else {
             let least = if is_timed { reader.millis()? } else { 0 };
-            return reader.number().map(|_| self.least = Some(least));
+            reader.number()?;
+            if self.head.layout == ValueType::Array {
+                self.cursor = read_cursor(reader)?;
+            }
+            self.least = Some(least);
+            return Ok(());
         };
         let start = reader.offset();
         match self.head.layout {
@@ -249,6 +266,11 @@ impl LongValue {
                 .words
                 .push(reader.bytes(reader.left().min(LONG))?.to_vec()),
             ValueType::Set => self.words.push(reader.string()?.into_owned()),
+            ValueType::Array => {
+                let index = reader.number()?.to_string().into_bytes();
+                self.words
+                    .extend([index, StoredElement::read(reader)?.element().to_vec()]);
+            }
             ValueType::SortedSet2 => {
                 let (member, score) = (reader.string()?, f64::from_le_bytes(reader.array()?));
                 self.words
@@ -446,7 +468,7 @@ mod tests {
                 .for_each(|word| Writer::new(&mut bytes, Version::V10, true).string(word));
             assert_eq!(convert(&bytes, &mut random).ok(), Some(words));
             let at = random.below(bytes.len() as u64) as usize;
-            (bytes[0], bytes[at]) = (random.below(28) as u8, random.next_u64() as u8);
+            (bytes[0], bytes[at]) = (random.below(29) as u8, random.next_u64() as u8);
             let _ = convert(&bytes, &mut random);
         }
     }

@@ -21,7 +21,7 @@ use crate::rdb::dragonfly::{self, Translated};
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::payload::seal;
 use crate::rdb::reader::Reader;
-use crate::rdb::skip::{skip, skip_array, skip_module};
+use crate::rdb::skip::{skip, skip_module};
 use crate::rdb::values::module::indexes::{self, Content};
 use crate::rdb::values::{module, parts, stream_tail};
 use crate::rdb::writer::Writer;
@@ -38,8 +38,6 @@ const MAGIC: usize = 9;
 const NAMES: [&[u8; 5]; 2] = [b"REDIS", b"VALKE"];
 /// First version with a checksum.
 const CHECKSUM_SINCE: u16 = 5;
-/// Value type of the arrays of Redis 8.8.
-const ARRAY: u8 = 28;
 /// Value types of modules.
 const MODULES: [u8; 2] = [6, 7];
 
@@ -244,7 +242,7 @@ impl<R: Read> SnapshotReader<R> {
         Ok(reader)
     }
 
-    /// Reports arrays, the values of unknown modules and unreadable search indexes as dropped, instead of refusing the file.
+    /// Reports the values of unknown modules and unreadable search indexes as dropped, instead of refusing the file.
     pub fn drop_missing_types(&mut self) {
         self.drops_missing_types = true;
     }
@@ -579,14 +577,6 @@ impl RecordContext<'_> {
                     layout,
                     Bytes::Unpacked(value),
                     Portion::Whole,
-                ))
-            }
-            ARRAY if self.drops_missing_types && !self.version.is_valkey() => {
-                let name = reader.string()?.into_owned();
-                skip_array(reader)?;
-                Ok(Parsed::DroppedKey(
-                    "arrays, which Darter lacks".to_owned(),
-                    name,
                 ))
             }
             code => self.key(code, reader),

@@ -131,6 +131,10 @@ fn of_format(payload: &[u8], ends: Ends) -> Option<Witness> {
 }
 
 fn of_value(payload: &[u8]) -> Option<Witness> {
+    // A payload may name a lower version than its type needs.
+    if payload.starts_with(&[ValueType::Array.code()]) {
+        return Some(REDIS_8_8);
+    }
     let value = payload.strip_prefix(&[ValueType::Module.code()])?;
     match values::module_type(value)?.origin() {
         Origin::Redis7 => None,
@@ -190,6 +194,8 @@ mod tests {
             ("XADD k KEEPREF IDMP p 1 2-2 f v", Source::Darter, "xcfgset"),
             ("HSETEX k FIELDS 1 nx xx", Source::Darter, "hsetex"),
             ("HSETEX k NX FIELDS 1 f v", Source::Darter, "hsetex delifeq"),
+            ("ARSET k 0 v", Source::Darter, "arset"),
+            ("RESTORE k 0 \x1c\x09\0checksum", Source::Darter, "xnack"),
             ("JSON.DEL k $.a", Source::Darter, "json.del"),
             (r#"JSON.DEL k $["\n"]"#, Source::Darter, "json.del mc.store"),
             ("JSON.DEL k $.a", Source::ValkeyJson, "json.del delifeq"),

@@ -753,10 +753,7 @@ mod tests {
                 "start it with --sentinel",
             ),
             ("loadmodule /m.so a b", "can't load modules"),
-            (
-                "loadmodule /rejson/redistimeseries.so",
-                "can't load modules",
-            ),
+            ("loadmodule /rejson/redisgraph.so", "can't load modules"),
             ("loadmodule redisbloom.so ERROR_RATE 0.1", "no arguments"),
             ("m.level 3", "can't load modules"),
             ("rdma-port 6380", "only '0' is accepted"),

@@ -11,6 +11,7 @@
 //!   sorted set = for each member add the digest of: mix the member, mix its score
 //!   hash       = for each field add the digest of: mix the field, mix its value
 //!   stream     = for each entry: mix "ms.seq", mix each field and value; groups do not count
+//!   array      = mix each element, and "(null)" for each index without one; the cursor does not count
 //!   JSON       = mix the text                          Redis ignores the contents of these two
 //!   Bloom      = mix the header and each bitmap
 //! key      = mix the key, then its value as above
@@ -27,7 +28,8 @@ use crate::keyspace::entry::Entry;
 use crate::packed::element::Element;
 use crate::resp::double::precise_text;
 use crate::shard::tiering::UNREADABLE;
-use crate::value::ValueRef;
+use crate::value::array::{Array, MAX_INDEX};
+use crate::value::{Contents, ValueRef};
 
 const TYPE_STRING: u32 = 0;
 const TYPE_LIST: u32 = 1;
@@ -36,6 +38,10 @@ const TYPE_SORTED_SET: u32 = 3;
 const TYPE_HASH: u32 = 4;
 const TYPE_MODULE: u32 = 5;
 const TYPE_STREAM: u32 = 6;
+const TYPE_ARRAY: u32 = 7;
+
+/// Most indexes without an element that count one by one in an array. Redis has no limit, and so may never finish.
+const MAX_MIXED_GAPS: u64 = 1 << 16;
 
 /// A digest under construction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -112,13 +118,7 @@ impl Digest {
                     self.mix(&[it.text, &it.score.to_le_bytes(), it.payload].concat())
                 });
             }
-            ValueRef::Paged(paged) => {
-                self.mix_type(TYPE_MODULE);
-                paged
-                    .contents
-                    .common()
-                    .describe(&mut |part| self.mix(part))?;
-            }
+            ValueRef::Paged(paged) => self.mix_paged(&paged.contents)?,
             ValueRef::Bloom(bloom) => {
                 self.mix_type(TYPE_MODULE);
                 self.mix(&bloom.header());
@@ -138,6 +138,29 @@ impl Digest {
             self.add(b"!!expire!!");
         }
         Ok(())
+    }
+
+    fn mix_paged(&mut self, contents: &Contents) -> std::io::Result<()> {
+        match contents {
+            Contents::Array(array) if array.end() - array.count() as u64 <= MAX_MIXED_GAPS => {
+                self.mix_array(array);
+                Ok(())
+            }
+            _ => {
+                self.mix_type(TYPE_MODULE);
+                contents.common().describe(&mut |part| self.mix(part))
+            }
+        }
+    }
+
+    fn mix_array(&mut self, array: &Array) {
+        self.mix_type(TYPE_ARRAY);
+        let mut next = 0;
+        for found in array.elements(0, MAX_INDEX) {
+            (next..found.index).for_each(|_| self.mix(b"(null)"));
+            self.mix_element(found.element);
+            next = found.index + 1;
+        }
     }
 
     fn mix_type(&mut self, number: u32) {

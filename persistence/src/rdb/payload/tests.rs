@@ -427,7 +427,11 @@ fn faults_have_their_own_kinds() {
     for (body, kind) in [
         (vec![], FaultKind::Truncated),
         (vec![6, 0], FaultKind::ValueType(6)),
-        (vec![28, 0], FaultKind::ValueType(28)),
+        (vec![60, 0], FaultKind::ValueType(60)),
+        (vec![28, 0, 0], FaultKind::Empty),
+        (vec![28, 1, 2], FaultKind::Array),
+        (vec![28, 1, 0, 0, 4], FaultKind::Array),
+        (vec![28, 2, 0, 5, 3, 0, 5, 3, 0], FaultKind::Duplicate),
         (vec![1, 0], FaultKind::Empty),
         (vec![2, 0], FaultKind::Empty),
         (vec![4, 0], FaultKind::Empty),

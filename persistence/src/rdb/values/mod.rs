@@ -1,7 +1,7 @@
 //! Values in the RDB format. There is a file for each type, with its layouts, their encoder and decoder.
 
 mod active_times;
-mod array;
+pub(crate) mod array;
 mod hash;
 pub(crate) mod hash_template;
 mod list;
@@ -29,7 +29,7 @@ use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::collection::Collection;
 use engine::value::hash::Rules;
-use engine::value::{Value, ValueRef};
+use engine::value::{Type, Value, ValueRef};
 
 /// Parameters for building values.
 pub struct Maker<'a> {
@@ -73,6 +73,7 @@ pub fn version_for(value: ValueRef<'_>, requested: Version) -> Version {
         return needed;
     }
     let expires = match value {
+        ValueRef::Paged(_) if value.value_type() == Type::Array => return ValueType::Array.since(),
         ValueRef::Hash(hash) => hash.has_expiries(),
         ValueRef::String(_)
         | ValueRef::List(_)
@@ -92,6 +93,7 @@ pub fn version_for(value: ValueRef<'_>, requested: Version) -> Version {
 pub fn layout(value: ValueRef<'_>, version: Version) -> ValueType {
     match value {
         ValueRef::String(_) => ValueType::String,
+        ValueRef::Paged(_) if value.value_type() == Type::Array => ValueType::Array,
         ValueRef::Json(_)
         | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
@@ -148,6 +150,7 @@ pub fn read(
     match layout {
         ValueType::String => string::read(reader),
         ValueType::Module => module::read(reader, maker),
+        ValueType::Array => kept(array::read(reader)?, empty),
         ValueType::List
         | ValueType::ListZiplist
         | ValueType::ListQuicklist

@@ -80,7 +80,7 @@ impl EventClasses {
     pub(crate) const OVERWRITTEN: Self = Self(1 << 14);
     /// Values that are replaced by another type; not part of `A`.
     pub(crate) const TYPE_CHANGED: Self = Self(1 << 15);
-    /// Redis's arrays, which this server lacks. The letter has no effect.
+    /// Array commands.
     pub(crate) const ARRAY: Self = Self(1 << 16);
     /// Publishes changed fields to the channel of their key.
     pub const SUBKEYSPACE: Self = Self(1 << 17);
@@ -101,7 +101,8 @@ impl EventClasses {
             | Self::EXPIRED.0
             | Self::EVICTED.0
             | Self::STREAM.0
-            | Self::MODULE.0,
+            | Self::MODULE.0
+            | Self::ARRAY.0,
     );
 
     /// Events that shards must report; none if they would be published to no channel.
@@ -117,6 +118,7 @@ impl EventClasses {
             (EventClasses::EVICTED, EventClass::Evicted),
             (EventClasses::MODULE, EventClass::Module),
             (EventClasses::STREAM, EventClass::Stream),
+            (EventClasses::ARRAY, EventClass::Array),
             (EventClasses::MISS, EventClass::KeyMiss),
             (EventClasses::NEW, EventClass::New),
             (EventClasses::OVERWRITTEN, EventClass::Overwritten),
@@ -163,9 +165,7 @@ impl Value for EventClasses {
 
     fn show(&self) -> Vec<u8> {
         let all = self.has(Self::ALL);
-        let inside_all = |class: EventClasses| {
-            Self::ALL.has(class) || class == Self::NEW || class == Self::ARRAY
-        };
+        let inside_all = |class: EventClasses| Self::ALL.has(class) || class == Self::NEW;
         let letters = LETTERS
             .iter()
             .filter(|(_, class)| self.has(*class) && !(all && inside_all(*class)));

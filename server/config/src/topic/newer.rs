@@ -66,7 +66,7 @@ unread! {
         repl_rdb_channel: "repl-rdb-channel" = "yes",
         replica_full_sync_buffer_limit: "replica-full-sync-buffer-limit" = "0",
     }
-    "there are no arrays" => {
+    "the pages of an array adapt to its elements" => {
         array_slice_size: "array-slice-size" = "4096",
         array_sparse_kmax: "array-sparse-kmax" = "10",
         array_sparse_kmin: "array-sparse-kmin" = "5",

@@ -10,13 +10,14 @@ use runtime::clock::{Instant, unix_now};
 use std::time::Duration;
 
 /// A write for each class of events, without its key. The event has the name of the command.
-const PROBES: [&str; 7] = [
+const PROBES: [&str; 8] = [
     "set 1",
     "lpush 1",
     "sadd 1",
     "hset 1 1",
     "zadd 1 1",
     "xadd * 1 1",
+    "arset 1 1",
     "json.set $ 1",
 ];
 const PATIENCE: Duration = Duration::from_secs(1);

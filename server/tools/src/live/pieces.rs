@@ -7,6 +7,7 @@ use super::stream_head::{StreamHead, id_text, parse_id};
 use super::{Key, Result, Trouble, dump};
 use data::resp::value::Value;
 use engine::table::HashSeed;
+use engine::value::array::MAX_INDEX;
 use engine::value::json;
 
 /// The size that pieces aim at, in bytes.
@@ -22,6 +23,7 @@ pub(crate) enum Kind {
     Hash,
     Stream,
     Json,
+    Array,
 }
 
 /// An element, as the words with which a command adds it.
@@ -53,6 +55,7 @@ impl Kind {
             b"zset" => Kind::SortedSet,
             b"hash" => Kind::Hash,
             b"stream" => Kind::Stream,
+            b"array" => Kind::Array,
             b"ReJSON-RL" | b"json" => Kind::Json,
             _ => return None,
         })
@@ -66,6 +69,7 @@ impl Kind {
             Kind::SortedSet => b"ZCARD",
             Kind::Hash => b"HLEN",
             Kind::Stream => b"XLEN",
+            Kind::Array => b"ARCOUNT",
             Kind::Json => b"EXISTS",
         }
     }
@@ -78,6 +82,7 @@ impl Kind {
             Kind::SortedSet => b"ZADD",
             Kind::Hash => b"HSET",
             Kind::Stream => b"XADD",
+            Kind::Array => b"ARMSET",
             Kind::Json => b"JSON.SET",
         }
     }
@@ -113,6 +118,16 @@ impl Kind {
                     ])
                 })
                 .collect(),
+            Kind::Array => elements(reply)?
+                .into_iter()
+                .map(|pair| {
+                    let [index, element] = fixed(pair)?;
+                    Ok(vec![
+                        array_index(index)?.to_string().into_bytes(),
+                        bytes(element)?,
+                    ])
+                })
+                .collect(),
             Kind::Stream => elements(reply)?
                 .into_iter()
                 .map(|entry| {
@@ -121,6 +136,20 @@ impl Kind {
                 })
                 .collect(),
         }
+    }
+}
+
+fn array_index(reply: Value) -> Result<u64> {
+    let text = bytes(reply)?;
+    String::from_utf8_lossy(&text)
+        .parse()
+        .map_err(|_| unexpected(&Value::bulk(&text)))
+}
+
+fn array_cursor(side: &mut Side, key: &Key) -> Result<u64> {
+    match side.ask(key, &[b"ARNEXT", &key.name])? {
+        Value::Null => Ok(MAX_INDEX + 1),
+        reply => array_index(reply),
     }
 }
 
@@ -174,6 +203,7 @@ impl<'k> Pieces<'k> {
             (Kind::SortedSet, _) => format!("ZRANGE {start} {} WITHSCORES", end - 1),
             (Kind::Set, _) => format!("SSCAN {start} COUNT {count}"),
             (Kind::Hash, _) => format!("HSCAN {start} COUNT {count}"),
+            (Kind::Array, _) => format!("ARSCAN {start} {MAX_INDEX} LIMIT {count}"),
             _ => "JSON.GET".to_owned(),
         };
         let mut request: Row = request.split(' ').map(Vec::from).collect();
@@ -192,6 +222,10 @@ impl<'k> Pieces<'k> {
             Kind::String if size == count => self.position = Some(end.to_string()),
             Kind::List | Kind::SortedSet if rows.len() == count => {
                 self.position = Some(end.to_string())
+            }
+            Kind::Array if rows.len() == count => {
+                let last = array_index(Value::bulk(&rows[count - 1][0]))?;
+                self.position = (last < MAX_INDEX).then(|| (last + 1).to_string());
             }
             Kind::Stream if rows.len() == count => {
                 self.position = parse_id(&rows[count - 1][0])?.checked_add(1).map(id_text)
@@ -251,15 +285,21 @@ impl<'k> Pieces<'k> {
             }
             target.flush()?;
         }
+        if self.kind == Kind::Array {
+            let cursor = array_cursor(source, key)?.to_string();
+            target.write(key, &[b"ARSEEK", &key.name, cursor.as_bytes()])?;
+        }
         self.stream.map_or(Ok(()), |head| head.finish(target, key))
     }
 
-    /// True if the target has a value of this kind and length, and a stream there has the same counters and groups.
+    /// True if the target has a value of this kind and length, with the same counters, groups or cursor.
     pub(crate) fn has_equal_outline(&self, source: &mut Side, target: &mut Side) -> Result<bool> {
         let length = [self.kind.length_command(), &self.key.name];
         Ok(Pieces::open(target, self.key)?
             .is_some_and(|other| other.kind == self.kind && other.stream == self.stream)
-            && source.ask(self.key, &length)? == target.ask(self.key, &length)?)
+            && source.ask(self.key, &length)? == target.ask(self.key, &length)?
+            && (self.kind != Kind::Array
+                || array_cursor(source, self.key)? == array_cursor(target, self.key)?))
     }
 
     /// True if the target has the same value.

@@ -1,0 +1,133 @@
+//! The predicates of ARGREP, whose work is charged to a budget.
+
+use super::posix;
+use crate::key::glob::{self, Case};
+use crate::value::json::path::Pattern;
+pub use crate::value::json::path::{Budget, TooCostly};
+
+/// Number of bytes that a predicate may look at for one step of the budget.
+const BYTES_PER_STEP: usize = 4;
+
+/// The way in which a predicate compares an element with its text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Comparison {
+    /// They are equal.
+    Exact,
+    /// The element contains the text.
+    Substring,
+    /// The text is a glob pattern for the whole element.
+    Glob,
+    /// The text is a regular expression for a part of the element.
+    Expression,
+}
+
+/// Reason why a regular expression is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// It has no bytes.
+    Empty,
+    /// It refers to what a group has matched.
+    Backreference,
+    /// It has this error, in Redis's words.
+    Invalid(&'static str),
+    /// Its compilation has used up the budget.
+    TooCostly,
+}
+
+enum Test<'a> {
+    Exact(&'a [u8]),
+    Substring(&'a [u8]),
+    Glob {
+        pattern: &'a [u8],
+        /// Number of the pattern's bytes that may be read for each byte of an element.
+        retried: usize,
+    },
+    Expression(Box<Pattern>),
+}
+
+/// A test of elements.
+pub struct Predicate<'a> {
+    test: Test<'a>,
+    case: Case,
+}
+
+impl<'a> Predicate<'a> {
+    /// Prepares a test.
+    pub fn new(
+        comparison: Comparison,
+        text: &'a [u8],
+        case: Case,
+        budget: &mut Budget,
+    ) -> Result<Self, Refusal> {
+        let test = match comparison {
+            Comparison::Exact => Test::Exact(text),
+            Comparison::Substring => Test::Substring(text),
+            Comparison::Glob => Test::Glob {
+                pattern: text,
+                retried: text.iter().skip_while(|byte| **byte != b'*').count(),
+            },
+            Comparison::Expression => {
+                let pattern = Pattern::of_rust_syntax(&posix::translate(text, case)?, budget)
+                    .map_err(|_| Refusal::TooCostly)?;
+                Test::Expression(Box::new(pattern.ok_or(posix::INVALID)?))
+            }
+        };
+        Ok(Predicate { test, case })
+    }
+
+    /// True if an element passes the test.
+    pub fn holds(&mut self, element: &[u8], budget: &mut Budget) -> Result<bool, TooCostly> {
+        budget.spend(1)?;
+        match &mut self.test {
+            Test::Exact(text) => {
+                Ok(text.len() == element.len() && begins_with(element, text, self.case, budget)?)
+            }
+            Test::Substring(text) => contains(element, text, self.case, budget),
+            Test::Glob { pattern, retried } => {
+                budget.spend(
+                    retried.saturating_mul(element.len()).max(pattern.len()) / BYTES_PER_STEP,
+                )?;
+                Ok(glob::matches(pattern, element, self.case))
+            }
+            Test::Expression(pattern) => {
+                budget.spend(element.len() / BYTES_PER_STEP)?;
+                pattern.is_match(element, budget)
+            }
+        }
+    }
+}
+
+fn begins_with(
+    element: &[u8],
+    text: &[u8],
+    case: Case,
+    budget: &mut Budget,
+) -> Result<bool, TooCostly> {
+    let is_same = |(one, other): &(&u8, &u8)| {
+        one == other || case == Case::Ignore && one.eq_ignore_ascii_case(other)
+    };
+    let same = element.iter().zip(text).take_while(is_same).count();
+    budget.spend(same / BYTES_PER_STEP)?;
+    Ok(same == text.len())
+}
+
+fn contains(
+    element: &[u8],
+    text: &[u8],
+    case: Case,
+    budget: &mut Budget,
+) -> Result<bool, TooCostly> {
+    /// The bit in which the cases of a letter differ.
+    const CASE_BIT: u8 = 0x20;
+    let Some(last) = text.len().checked_sub(1) else {
+        return Ok(true);
+    };
+    budget.spend(element.len() / BYTES_PER_STEP)?;
+    for window in element.windows(text.len()) {
+        let ends_differ = ((window[0] ^ text[0]) | (window[last] ^ text[last])) & !CASE_BIT != 0;
+        if !ends_differ && begins_with(window, text, case, budget)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,199 @@
+//! ARGREP: finds the elements of an array that pass tests of their text.
+
+use super::arguments::{LIMIT, docs, parse_index, parse_limit, reply_index, reply_indexed};
+use crate::command::args::Args;
+use crate::command::error::CommandError;
+use crate::command::head::{Head, Needs, Route};
+use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Run};
+use crate::key::glob::Case;
+use crate::resp::reply::ReplyWriter;
+use crate::shard::context::ShardContext;
+use crate::value::array::Array;
+use crate::value::array::filter::{Budget, Comparison, Predicate, Refusal, TooCostly};
+use crate::value::paged::PagedType;
+
+const STRING: Argument = Argument::new("string", ArgumentKind::String);
+const PATTERN: Argument = Argument::new("pattern", ArgumentKind::String);
+const PREDICATES: &[Argument] = &[
+    Argument::new(
+        "exact",
+        ArgumentKind::Block(&[Argument::word("exact", "EXACT"), STRING]),
+    ),
+    Argument::new(
+        "match",
+        ArgumentKind::Block(&[Argument::word("match", "MATCH"), STRING]),
+    ),
+    Argument::new(
+        "glob",
+        ArgumentKind::Block(&[Argument::word("glob", "GLOB"), PATTERN]),
+    ),
+    Argument::new(
+        "re",
+        ArgumentKind::Block(&[Argument::word("re", "RE"), PATTERN]),
+    ),
+];
+const OPTIONS: &[Argument] = &[
+    Argument::word("and", "AND"),
+    Argument::word("or", "OR"),
+    LIMIT,
+    Argument::word("withvalues", "WITHVALUES"),
+    Argument::word("nocase", "NOCASE"),
+];
+
+pub(super) const ARGREP: Command = Command {
+    head: Head::read("argrep", Needs::Value, Route::ByKey),
+    arity: Arity::AtLeast(6),
+    docs: docs(
+        "O(N*M) for N bytes in the range and M predicates",
+        "Finds elements of an array by their text, a part of it or a pattern",
+    )
+    .arguments(&[
+        Argument::key(),
+        Argument::new("start", ArgumentKind::String),
+        Argument::new("end", ArgumentKind::String),
+        Argument::new("predicate", ArgumentKind::OneOf(PREDICATES)).multiple(),
+        Argument::new("options", ArgumentKind::OneOf(OPTIONS))
+            .optional()
+            .multiple(),
+    ]),
+    run: Run::OneShard(argrep),
+    ..super::get::ARSCAN
+};
+
+const MAX_PREDICATES: usize = 250;
+const MAX_EXPRESSION_BYTES: usize = 2048;
+const TOO_COSTLY: CommandError = CommandError::new("ERR the predicates take too many steps");
+const COMPARISONS: [(&str, Comparison); 4] = [
+    ("exact", Comparison::Exact),
+    ("match", Comparison::Substring),
+    ("glob", Comparison::Glob),
+    ("re", Comparison::Expression),
+];
+
+struct Search<'a> {
+    predicates: Vec<Predicate<'a>>,
+    /// False if one predicate suffices.
+    needs_all: bool,
+    limit: usize,
+    with_values: bool,
+}
+
+impl<'a> Search<'a> {
+    fn parse(options: &Args<'a>) -> Result<Self, CommandError> {
+        let mut search = Search {
+            predicates: Vec::new(),
+            needs_all: false,
+            limit: usize::MAX,
+            with_values: false,
+        };
+        let mut case = Case::Exact;
+        let mut tests = Vec::new();
+        let mut words = options.iter();
+        while let Some(word) = words.next() {
+            let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+            if let Some(&(_, comparison)) = COMPARISONS.iter().find(|(name, _)| is(name)) {
+                let text = words.next().ok_or(CommandError::SYNTAX)?;
+                if tests.len() == MAX_PREDICATES {
+                    return Err(CommandError::with(format!(
+                        "ERR too many predicates, maximum is {MAX_PREDICATES}"
+                    )));
+                }
+                if comparison == Comparison::Expression && text.len() > MAX_EXPRESSION_BYTES {
+                    return Err(CommandError::with(format!(
+                        "ERR regular expression is too long, maximum is {MAX_EXPRESSION_BYTES} bytes"
+                    )));
+                }
+                tests.push((comparison, text));
+            } else if is("and") || is("or") {
+                search.needs_all = is("and");
+            } else if is("limit") {
+                search.limit = parse_limit(words.next().ok_or(CommandError::SYNTAX)?)?;
+            } else if is("withvalues") {
+                search.with_values = true;
+            } else if is("nocase") {
+                case = Case::Ignore;
+            } else {
+                return Err(CommandError::SYNTAX);
+            }
+        }
+        if tests.is_empty() {
+            return Err(CommandError::SYNTAX);
+        }
+        let budget = &mut Budget::of_bytes(0);
+        for (comparison, text) in tests {
+            search
+                .predicates
+                .push(Predicate::new(comparison, text, case, budget).map_err(error_of)?);
+        }
+        Ok(search)
+    }
+
+    fn accepts(&mut self, element: &[u8], budget: &mut Budget) -> Result<bool, TooCostly> {
+        for predicate in &mut self.predicates {
+            if predicate.holds(element, budget)? != self.needs_all {
+                return Ok(!self.needs_all);
+            }
+        }
+        Ok(self.needs_all)
+    }
+}
+
+fn error_of(refusal: Refusal) -> CommandError {
+    match refusal {
+        Refusal::Empty => CommandError::new("ERR regular expression is empty"),
+        Refusal::Backreference => {
+            CommandError::new("ERR regular expression backreferences are not supported")
+        }
+        Refusal::Invalid(why) => {
+            CommandError::with(format!("ERR invalid regular expression: {why}"))
+        }
+        Refusal::TooCostly => TOO_COSTLY,
+    }
+}
+
+/// None stands for the index of the last element.
+fn parse_bound(word: &[u8]) -> Result<Option<u64>, CommandError> {
+    match word {
+        b"-" => Ok(Some(0)),
+        b"+" => Ok(None),
+        _ => parse_index(word).map(Some),
+    }
+}
+
+fn argrep(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<(), CommandError> {
+    let start = parse_bound(args.at(2))?;
+    let end = parse_bound(args.at(3))?;
+    let mut search = Search::parse(&args.skip(4))?;
+    let Some(array) = context.read_as::<Array>(args.at(1))? else {
+        reply.array(0);
+        return Ok(());
+    };
+    let last = array.end() - 1;
+    let budget = &mut Budget::of_bytes(PagedType::heap_bytes(array));
+    let position = reply.position();
+    let mut count = 0;
+    for found in array.elements(start.unwrap_or(last), end.unwrap_or(last)) {
+        match found
+            .element
+            .with_bytes(|text| search.accepts(text, budget))
+        {
+            Ok(false) => continue,
+            Ok(true) if search.with_values => reply_indexed(reply, found),
+            Ok(true) => reply_index(reply, found.index),
+            Err(TooCostly) => {
+                reply.truncate(position);
+                return Err(TOO_COSTLY);
+            }
+        }
+        count += 1;
+        if count == search.limit {
+            break;
+        }
+    }
+    reply.array_at(position, count);
+    Ok(())
+}
