@@ -31,7 +31,7 @@ pub fn reports_redis_8() -> bool {
 
 /// Version of Redis that the server reports. Clients choose features by it.
 pub fn redis_version() -> &'static str {
-    RedisVersion::WORDS[*REPORTED.get().unwrap_or(&RedisVersion::V8) as usize]
+    RedisVersion::WORDS[*REPORTED.get().unwrap_or(&RedisVersion::V8_8) as usize]
 }
 
 #[cfg(test)]

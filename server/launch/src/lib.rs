@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn the_version_is_one_line() {
-        assert!(version_line().starts_with("Redis server v=8.6."));
+        assert!(version_line().starts_with("Redis server v=8.8."));
         assert!(version_line().ends_with(&format!("(Darter {VERSION})")));
         assert_eq!(version_line().lines().count(), 1);
     }

@@ -50,7 +50,9 @@ choice! {
     /// Version of Redis that the server reports.
     pub enum RedisVersion {
         /// The newest whose commands on data all exist here.
-        V8 = "8.6.0",
+        V8_8 = "8.8.0",
+        /// For programs that would use what the modules of Redis 8.8 have added.
+        V8_6 = "8.6.0",
         /// For programs that fail with a later one.
         V7 = "7.2.4",
     }
@@ -148,8 +150,8 @@ topic! {
             Kind::Choice(SignalShutdown::WORDS), [MULTI];
         /// Time in seconds that a shutdown waits for a failover and for replicas.
         shutdown_timeout: u32 = 10, "shutdown-timeout", NATURAL;
-        /// Version of Redis that HELLO, INFO and scripts report. All commands exist with either.
-        redis_version: RedisVersion = RedisVersion::V8, "redis-version", Kind::Choice(RedisVersion::WORDS), [IMMUTABLE | DARTER];
+        /// Version of Redis that HELLO, INFO and scripts report. All commands exist with each.
+        redis_version: RedisVersion = RedisVersion::V8_8, "redis-version", Kind::Choice(RedisVersion::WORDS), [IMMUTABLE | DARTER];
         /// Zone that INFO and HELLO report, so that clients can prefer a replica near them.
         availability_zone: Option<Text> = None, "availability-zone", Kind::Checked(one_line), [OWN];
         /// Locale for comparing text in SORT; empty for that of the environment.
