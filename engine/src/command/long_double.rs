@@ -1,4 +1,4 @@
-//! Arithmetic of INCRBYFLOAT and HINCRBYFLOAT: emulates x86's 80-bit `long double`, so that results have the same digits as in
+//! Arithmetic of INCRBYFLOAT, HINCRBYFLOAT and AROP: emulates x86's 80-bit `long double`, so that results have the same digits as in
 //! Redis, on any processor.
 //!
 //! ```text
@@ -55,6 +55,8 @@ impl LongDouble {
         };
         let size = if text.eq_ignore_ascii_case(b"inf") || text.eq_ignore_ascii_case(b"infinity") {
             Size::Infinite
+        } else if let Some(size) = short_decimal(text) {
+            size
         } else {
             let literal = match text {
                 [b'0', b'x' | b'X', rest @ ..] => Literal::parse(rest, 16)?,
@@ -123,6 +125,19 @@ impl LongDouble {
         if x < y {
             return other.checked_add(self);
         }
+        // Most sums fit 128 bits, and need no allocation.
+        if x - y < 63 && (-16_000..16_000).contains(&x) {
+            let low = if self.negative == other.negative {
+                i128::from(b)
+            } else {
+                -i128::from(b)
+            };
+            let sum = (i128::from(a) << (x - y)) + low;
+            return Some(LongDouble {
+                negative: sum != 0 && self.negative != (sum < 0),
+                size: round_short(sum.unsigned_abs(), y),
+            });
+        }
         // A number this much smaller only affects rounding, so any tiny value has the same effect.
         let (distance, low) = if x - y > 130 {
             (130, 1)
@@ -142,6 +157,86 @@ impl LongDouble {
         }
         let size = round(sum, x - distance as i32, false)?;
         Some(LongDouble { negative, size })
+    }
+
+    /// The sum, with the infinities and signed zeros of IEEE 754. None if it is not a number.
+    pub fn plus(self, other: Self) -> Option<Self> {
+        if self == other.negated() {
+            return self.is_finite().then_some(Self::ZERO);
+        }
+        let negative = if self.is_finite() {
+            other.negative
+        } else {
+            self.negative
+        };
+        Some(self.checked_add(other).unwrap_or(LongDouble {
+            negative,
+            size: Size::Infinite,
+        }))
+    }
+
+    /// Converts a number for which [`f64::is_normal`] holds.
+    pub fn of_normal(number: f64) -> Self {
+        let bits = number.abs().to_bits();
+        LongDouble {
+            negative: number < 0.0,
+            size: Size::Finite {
+                mantissa: bits << 11 | 1 << 63,
+                exponent: (bits >> 52) as i32 - 1023 - 63,
+            },
+        }
+    }
+
+    /// The number without its fraction. None if it is beyond the range of the result.
+    pub fn truncated(self) -> Option<i64> {
+        let range = Self::from(i64::MIN).rank()..=Self::from(i64::MAX).rank();
+        match self.size {
+            Size::Finite { mantissa, exponent } if range.contains(&self.rank()) => {
+                let whole = mantissa.unbounded_shr(exponent.unsigned_abs()) as i64;
+                Some(if self.negative {
+                    whole.wrapping_neg()
+                } else {
+                    whole
+                })
+            }
+            _ => None,
+        }
+    }
+
+    /// Formats the number as C's `%.17Lg`.
+    pub fn general_text(self) -> String {
+        let sign = if self.negative { "-" } else { "" };
+        let (mantissa, exponent) = match self.size {
+            Size::Infinite => return self.text(),
+            Size::Finite { mantissa: 0, .. } => return format!("{sign}0"),
+            Size::Finite { mantissa, exponent } => (mantissa, exponent),
+        };
+        // Dividing by two is multiplying by five and moving the point.
+        let factor = BigUint::from(if exponent < 0 { 5_u32 } else { 2 });
+        let exact = (factor.pow(exponent.unsigned_abs()) * mantissa).to_string();
+        let (kept, rest) = exact.split_at(DECIMALS);
+        let mut kept: u64 = kept.parse().expect("17 digits fit");
+        let dropped = rest.trim_end_matches('0');
+        if dropped > "5" || dropped == "5" && kept % 2 == 1 {
+            kept += 1;
+        }
+        let mut digits = kept.to_string();
+        let power = (digits.len() + rest.len() - 1) as i32 + exponent.min(0);
+        let mut suffix = String::new();
+        match power {
+            0..17 => digits.insert(power as usize + 1, '.'),
+            -4..0 => digits.insert_str(0, &"0.000"[..(1 - power) as usize]),
+            _ => {
+                digits.insert(1, '.');
+                suffix = format!("e{power:+03}");
+            }
+        }
+        [
+            sign,
+            digits.trim_end_matches('0').trim_end_matches('.'),
+            &suffix,
+        ]
+        .concat()
     }
 
     /// Formats the number as C's `%.17Lf`, without trailing zeros. `0` for numbers that round to it.
@@ -164,6 +259,59 @@ impl LongDouble {
             text.insert(0, '-');
         }
         text
+    }
+}
+
+impl From<i64> for LongDouble {
+    fn from(number: i64) -> Self {
+        LongDouble {
+            negative: number < 0,
+            size: round_short(number.unsigned_abs().into(), 0),
+        }
+    }
+}
+
+/// Parses up to 19 bytes of digits with an optional point, without an allocation. None for any other text, and for zero.
+fn short_decimal(text: &[u8]) -> Option<Size> {
+    if text.len() > 19 {
+        return None;
+    }
+    let mut digits = 0_u64;
+    let mut decimals = None;
+    for (at, byte) in text.iter().enumerate() {
+        match byte {
+            b'0'..=b'9' => digits = digits * 10 + u64::from(byte - b'0'),
+            b'.' if decimals.is_none() => decimals = Some(text.len() - at - 1),
+            _ => return None,
+        }
+    }
+    let shift = 127 - digits.checked_ilog2()?;
+    let numerator = u128::from(digits) << shift;
+    let divisor = u128::from(10_u64.pow(decimals.unwrap_or(0) as u32));
+    let mut quotient = numerator / divisor;
+    // The quotient has at least 68 bits, so its last one can stand for the remainder, which breaks a tie.
+    if quotient * divisor != numerator {
+        quotient |= 1;
+    }
+    Some(round_short(quotient, -(shift as i32)))
+}
+
+/// As [`round`], for a result that is known to be in range.
+fn round_short(value: u128, exponent: i32) -> Size {
+    const HIGHEST_BIT: u64 = 1 << 63;
+    if value == 0 {
+        return LongDouble::ZERO.size;
+    }
+    let exponent = exponent + 64 - value.leading_zeros() as i32;
+    let value = value << value.leading_zeros();
+    let mantissa = (value >> 64) as u64;
+    let rounds_up = (value as u64 | (mantissa & 1)) > HIGHEST_BIT;
+    match mantissa.checked_add(rounds_up.into()) {
+        Some(mantissa) => Size::Finite { mantissa, exponent },
+        None => Size::Finite {
+            mantissa: HIGHEST_BIT,
+            exponent: exponent + 1,
+        },
     }
 }
 

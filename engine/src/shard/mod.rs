@@ -231,6 +231,13 @@ impl Shard {
             .any(Database::has_expiring_fields)
     }
 
+    /// True if a key of any database holds an array.
+    pub fn has_arrays(&mut self) -> bool {
+        self.databases
+            .in_use_mut()
+            .any(|database| database.sizes().has_arrays())
+    }
+
     /// See [`Database::sizes`].
     pub fn sizes(&mut self, db: DbIndex) -> &SizeCounts {
         self.database_mut(db).sizes()

@@ -96,6 +96,8 @@ def value(link: Link, key: str) -> Any:
             return json.loads(link.ask("JSON.GET", key))
         case "MBbloom--" | "MBbloomCF" | "CMSk-TYPE" | "TopK-TYPE" | "TDIS-TYPE" | "trietype0":
             return link.ask("DUMP", key)
+        case "array":
+            return link.ask("ARSCAN", key, 0, 2**64 - 2), link.ask("ARNEXT", key)
         case "vectorset":
             return link.ask("VDIM", key), {name: link.ask("VGETATTR", key, name) for name in link.ask("VRANGE", key, "-", "+")}
         case other:

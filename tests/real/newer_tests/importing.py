@@ -1,5 +1,6 @@
 """Sources that behave like managed services, their writers, and a running `darter import`."""
 
+import base64
 import contextlib
 import itertools
 import pathlib
@@ -159,6 +160,24 @@ class ImportTest(NewerTest):
         expected, found = content(sources), content(targets)
         self.assertEqual([key for key in expected | found if expected.get(key) != found.get(key)][:10], [])
         self.assert_import(0, sources[0], targets[0], "--verify")
+
+    def with_unknown_module(self, server: Node) -> str:
+        """The address of a server like this one, where the key `odd` has the type of an unknown module, and missing commands have run."""
+
+        def answer(link: BinaryLink, words: list[str]) -> Any:
+            match words:
+                case ["TYPE", "odd"]:
+                    return "graphdata"
+                case ["DUMP", "odd"]:
+                    # The id of the type, no fields, version 10 and no checksum.
+                    return (b"\x07\x81" + base64.b64decode("graphdataAA=") + b"\0\x0a" + bytes(9)).decode("latin-1")
+                case ["INFO", "commandstats"]:
+                    return link.ask(*words) + "cmdstat_graph.query:calls=1,usec=1\r\ncmdstat_ft.mget:calls=1,usec=1\r\n"
+                case ["HELLO" | "PSUBSCRIBE", *_]:
+                    raise ReplyError("ERR unknown command")
+            return link.ask(*words)
+
+        return self.proxy(server, answer)
 
     def proxy(self, server: Node, answer: Callable[[BinaryLink, list[str]], Any]) -> str:
         """The address of a server whose replies come from `answer`, which gets a link to the real one."""

@@ -178,9 +178,10 @@ class Values(ImportTest):
 
     def test_unknown_types_are_named_first_and_stop_nothing(self) -> None:
         source, target = self.pair()
-        run(source, "ARSET odd 0 x; SET a 1; VADD v VALUES 2 1 2 a")
-        self.assertRegex(self.assert_import(3, source, target, "--once"), 'Can\'t bring values of the type array: 1 key, "odd"\nCopying')
-        self.assertEqual(self.assert_import(3, source, target, "--verify"), 'only on the source: "odd"\nDifferences: 1\n')
+        run(source, "SET odd x; ARSET a 0 x; VADD v VALUES 2 1 2 a")
+        words = ["import", self.with_unknown_module(source), "--to", target.address]
+        self.assertRegex(self.assert_tool(3, *words, "--once"), 'Can\'t bring values of the type graphdata: 1 key, "odd"\n(.*\n)*Copying')
+        self.assertEqual(self.assert_tool(3, *words, "--verify"), 'only on the source: "odd"\nDifferences: 1\n')
 
     def test_verify_lists_each_difference(self) -> None:
         source, target = self.pair()

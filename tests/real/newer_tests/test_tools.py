@@ -2,6 +2,7 @@
 
 from cluster_nodes import DARTER, Node
 from common import LATE, REDIS8, VALKEY, NewerTest, by_name, data, run, tool
+from importing import ImportTest
 
 DATA = f"SET s v PXAT {LATE}; HSET h a 1 b 2; HPEXPIREAT h {LATE} FIELDS 1 a; XADD x 1-1 a b; SELECT 1; SADD t a"
 LIBRARY = "#!lua name=mine\nserver.register_function('read', function(keys) return server.call('get', keys[1]) end)"
@@ -22,7 +23,7 @@ class Backups(NewerTest):
             status, text, server = self.move(server, program, "--for-version", version)
             self.assertEqual((status, data(server)), (0, expected), text)
 
-    def test_types_that_darter_lacks_are_listed(self) -> None:
+    def test_types_that_valkey_lacks_are_listed(self) -> None:
         source = self.cluster.server(REDIS8)
         run(source, "VADD v VALUES 1 1 a; ARSET a 0 x 1.5 -3 a-longer-text; ARINSERT a y; EXPIRE a 99; EXPIRE v 99; MSET k 1 l 2 m 3")
         status, text, valkey = self.move(source, VALKEY, "--for-version", "valkey-9.1")
@@ -44,7 +45,7 @@ class Backups(NewerTest):
         self.assertEqual(run(darter, "JSON.GET j; BF.EXISTS f a"), ["[1]", 1])
 
 
-class Checks(NewerTest):
+class Checks(ImportTest):
     def check(self, server: Node) -> tuple[int, str]:
         return tool("check", "--from", f"127.0.0.1:{server.port}")
 
@@ -57,11 +58,11 @@ class Checks(NewerTest):
 
     def test_types_commands_and_settings_are_named(self) -> None:
         server = self.cluster.server(REDIS8)
-        run(self.connect(server), "DEBUG POPULATE 5000; VADD v VALUES 1 1 a; SELECT 3; ARSET a 0 x")
-        status, text = self.check(server)
-        for line in ('array: 1 key, "a" in database 3', "ARSET (arrays)"):
+        run(self.connect(server), "DEBUG POPULATE 5000; VADD v VALUES 1 1 a; SELECT 3; ARSET a 0 x; SET odd x")
+        status, text = tool("check", "--from", self.with_unknown_module(server))
+        for line in ('graphdata: 1 key, "odd" in database 3', "GRAPH.QUERY", "FT.MGET (some commands of RediSearch 1)"):
             self.assertIn(f"LACKING {line}", text)
-        self.assertNotRegex(text, "LACKING (vectorset|VADD)")
+        self.assertNotRegex(text, "LACKING (vectorset|VADD|array|ARSET)")
         self.assertEqual(status, 1)
         self.assertIn("LACKING cluster-databases", self.check(self.cluster.server(VALKEY, ["--cluster-databases", "2"]))[1])
 

@@ -9,7 +9,7 @@ from resp_link import Link
 from server_process import free_port
 
 # Redis 8.8 stands for 7.4 without these commands, unless REDIS74_SERVER names a real one.
-AFTER_7_4 = "HSETEX HGETEX HGETDEL XDELEX XACKDEL DELEX MSETEX XCFGSET XIDMPRECORD XNACK INCREX"
+AFTER_7_4 = "HSETEX HGETEX HGETDEL XDELEX XACKDEL DELEX MSETEX XCFGSET XIDMPRECORD XNACK INCREX ARSET ARMSET ARINSERT ARRING ARSEEK ARDEL ARDELRANGE"
 AS_7_4 = [word for name in AFTER_7_4.split() for word in ("--rename-command", name, "")]
 # Each replica with the features that it has.
 REPLICAS = [
@@ -69,6 +69,7 @@ XADD x IDMP p 1 * f v
 XADD x IDMPAUTO p * f v
 XCFGSET x IDMP-DURATION|IDMP-MAXSIZE 50
 XIDMPRECORD x p 1 1-0
+ARSET|ARMSET|ARINSERT|ARRING array 3 a; ARSEEK|ARDEL array 1; ARDELRANGE array 0 0
 XNACK x g SILENT|FAIL|FATAL IDS 1 1 RETRYCOUNT 2 FORCE
 EVAL redis.call('incr','s')redis.call('xadd','x','idmp','p',1,'*','f','v') 0
 """,

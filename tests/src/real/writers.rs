@@ -50,7 +50,7 @@ fn is_newer(words: &[Vec<u8>]) -> bool {
     let name = String::from_utf8_lossy(&name).into_owned();
     name.starts_with('h') && (name.contains("expire") || name.contains("persist"))
         // The commands of modules: JSON.SET, FT.CREATE, VADD and their like.
-        || ["json.", "bf.", "cf.", "cms.", "topk.", "tdigest.", "ft.", "_ft.", "v"].iter().any(|it| name.starts_with(it))
+        || ["json.", "bf.", "cf.", "cms.", "topk.", "tdigest.", "ts.", "ar", "ft.", "_ft.", "v"].iter().any(|it| name.starts_with(it))
         || ["hsetex", "hgetex", "xnack", "xcfgset", "xidmprecord"].contains(&&*name)
         || name == "xadd"
             && words

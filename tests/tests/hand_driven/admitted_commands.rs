@@ -25,7 +25,10 @@ fn verdict(line: &str, db: u32) -> String {
 
 #[test]
 fn writes_of_later_versions_are_refused() {
-    assert_eq!(verdict("TS.ADD t 1 2", 0), "Unknown command 'TS.ADD'");
+    assert_eq!(
+        verdict("GRAPH.DELETE g", 0),
+        "Unknown command 'GRAPH.DELETE'"
+    );
     assert_eq!(
         verdict("XGROUP NEW k\r\n", 0),
         "Unknown command 'XGROUP NEW'"
@@ -47,7 +50,9 @@ fn writes_of_later_versions_are_refused() {
         "XACKDEL s g LATER IDS 1 1",
         "XNACK s g FAIL IDS 1 1 LATER",
         "XCFGSET s LATER 1",
-        "RESTORE k 0 \x1c\0\x0e\0checksum",
+        "ARSET a LATER v",
+        "ARRING a LATER v",
+        "RESTORE k 0 \x3c\0\x0e\0checksum",
         "RESTORE k 0 \x22\0\x11\0checksum",
         "FUNCTION LOAD nonsense",
         "GETDEL k NEW",

@@ -102,6 +102,7 @@ fn pipeline_of(id: CommandId) -> Case {
         "hash" => "<HSET @ 1 1;>",
         "sorted-set" | "geo" => "<ZADD @ 1 1;>",
         "stream" => "<XADD @ 1 1 1;XGROUP CREATE @ 1 0;>",
+        "array" => "<ARSET @ 1 1;>",
         "json" => "<JSON.SET @ $ [1];>",
         _ => "",
     };

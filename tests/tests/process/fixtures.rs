@@ -1,6 +1,7 @@
 //! Loads snapshots of other servers with the real binary. Those in `data/rdb/` were written by redis-server 8.0.6 and
 //! valkey-server 9.1.2 after the same commands: all types and encodings, expiries of keys and fields, and a library.
 //! redis-server 8.8.0 wrote the data of the first one, and a stream with producers.
+//! `unknown-type.rdb` is built by hand, with one key of the type 60.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -100,7 +101,8 @@ fn snapshots_of_newer_servers_are_loaded() {
 fn only_unsupported_contents_are_reported() {
     let folder = folder();
     for (name, is_sound, what) in [
-        ("redis-8.8.0-array.rdb", false, "arrays (value type 28)"),
+        ("redis-8.8.0-array.rdb", true, " key"),
+        ("unknown-type.rdb", false, "unknown value type 60"),
         ("redis-8.8.0-xnack.rdb", true, " key"),
     ] {
         let (status, verdict) = tool(&["check", &folder.join(name).display().to_string()]);
@@ -148,7 +150,7 @@ fn give(listener: &TcpListener, snapshot: &[u8]) {
 #[test]
 #[ignore = "starts the server"]
 fn a_snapshot_of_an_unknown_type_leaves_a_replica_its_data() {
-    let snapshot = fs::read(folder().join("redis-8.8.0-array.rdb")).expect("it is there");
+    let snapshot = fs::read(folder().join("unknown-type.rdb")).expect("it is there");
     let server = Server::start(2);
     let mut client = connect(server.address());
     assert!(ask(&mut client, "SET kept 1").is_ok());

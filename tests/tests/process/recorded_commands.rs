@@ -119,10 +119,10 @@ fn a_replica_stops_before_a_command_that_it_cannot_run() {
     let server = Server::start(3);
     let mut client = connect(server.address());
     let cases = [
-        ("TS.ADD t 1 2", "TS.ADD"),
+        ("GRAPH.DELETE g", "GRAPH.DELETE"),
         ("SET k new LATER old", "SET"),
         ("MULTI; SET k new; XADD s LATER p 1 5-0 f v; EXEC", "XADD"),
-        ("MULTI; SET k new; ARSET a 0 v; EXEC", "ARSET"),
+        ("MULTI; SET k new; LATERSET a 0 v; EXEC", "LATERSET"),
         ("MULTI; SET k new; SELECT 20; INCR n; EXEC", "INCR"),
         ("MOVE k 20", "MOVE"),
     ];

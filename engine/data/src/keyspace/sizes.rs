@@ -20,6 +20,8 @@ pub enum SizedType {
     Hash,
     /// Hashes with expiring fields.
     ExpiringHash,
+    /// Arrays, whose size counts as 0. The version of a snapshot depends on whether there are any.
+    Array,
     /// All other types, whose size counts as 0.
     Other,
 }
@@ -55,6 +57,7 @@ impl SizeClass {
             Type::Set => SizedType::Set,
             Type::SortedSet => SizedType::SortedSet,
             Type::Hash => of_hash(entry.cold().is_some_and(|cold| cold.alarm.is_some())),
+            Type::Array => return SizeClass::new(SizedType::Array, 0),
             Type::Stream
             | Type::Json
             | Type::Bloom
@@ -64,8 +67,7 @@ impl SizeClass {
             | Type::CountMin
             | Type::TopK
             | Type::TDigest
-            | Type::Series
-            | Type::Array => {
+            | Type::Series => {
                 return SizeClass::new(SizedType::Other, 0);
             }
         };
@@ -82,6 +84,7 @@ impl SizeClass {
             ValueRef::Set(set) => SizeClass::new(SizedType::Set, set.len()),
             ValueRef::SortedSet(set) => SizeClass::new(SizedType::SortedSet, set.len()),
             ValueRef::Hash(hash) => SizeClass::new(of_hash(hash.has_expiries()), hash.len()),
+            value if value.value_type() == Type::Array => SizeClass::new(SizedType::Array, 0),
             _ => SizeClass::new(SizedType::Other, 0),
         }
     }
@@ -122,6 +125,11 @@ impl SizeCounts {
         self.0
             .chunks(TYPES)
             .map(|counts| types.iter().filter_map(|it| counts.get(*it as usize)).sum())
+    }
+
+    /// True if a key holds an array.
+    pub fn has_arrays(&self) -> bool {
+        self.histogram(&[SizedType::Array]).any(|keys| keys > 0)
     }
 
     pub(super) fn is_zero(&self) -> bool {

@@ -18,7 +18,7 @@ const DB: DbIndex = DbIndex(0);
 
 /// Commands with placeholders: `L`, `H`, `S`, `Z`, `X` and `T` are keys that mostly hold a list, hash, set, sorted set,
 /// stream or string, and `K` is any of them. `E` is an element, `N` a small count, `I` a signed index, `D` a stream id, `W`
-/// an end of a list, `G` a group, `C` a consumer, `B` a Bloom filter and `J` a JSON document.
+/// an end of a list, `G` a group, `C` a consumer, `A` an array, `B` a Bloom filter and `J` a JSON document.
 #[rustfmt::skip]
 const COMMANDS: &[&str] = &[
     "RPUSH L E E E E E E", "LPUSH L E E E E", "LPUSHX L E", "RPUSHX L E E", "LPOP L", "RPOP L", "LPOP L N", "RPOP L N",
@@ -52,6 +52,7 @@ const COMMANDS: &[&str] = &[
     "CF.COMPACT cf", "CF.LOADCHUNK cf N E", "CMS.INITBYDIM cms 2000 2", "CMS.INITBYPROB cms 0.1 0.1", "CMS.INCRBY cms E N",
     "CMS.MERGE cms 2 cms cms", "TOPK.RESERVE top 3", "TOPK.ADD top E E", "TOPK.INCRBY top E N", "TDIGEST.CREATE td COMPRESSION 1",
     "TDIGEST.ADD td I I I I I I", "TDIGEST.MERGE td 1 td", "TDIGEST.RESET td",
+    "ARSET A N E E", "ARMSET A N E 900 E", "ARINSERT A E E", "ARRING A N E E", "ARSEEK A N", "ARDEL A N N", "ARDELRANGE A N 999",
     "VADD V VALUES 2 I I E", "VREM V E", "VSETATTR V E E", "FT.SUGADD U E N INCR", "FT.SUGDEL U E",
     "JSON.SET J $ [[1],2]", "JSON.ARRAPPEND J $ N [3]", "JSON.NUMINCRBY J $..* I", "JSON.DEL J $[0]", "JSON.MSET J $[0] N J $ []",
     "DEL K", "UNLINK K K", "EXPIRE K N", "PEXPIRE K 700", "EXPIREAT K 1711800009", "PEXPIREAT K 1", "PERSIST K", "EXISTS K",
@@ -81,7 +82,7 @@ fn fill(pattern: &str, random: &mut Random) -> String {
         "I" => (below(17) as i64 - 8).to_string(),
         "D" => format!("1-{}", below(16)),
         "W" => ["LEFT", "RIGHT"][below(2)].to_owned(),
-        "G" | "C" | "B" | "J" | "V" | "U" => format!("{word}{}", below(2)),
+        "A" | "G" | "C" | "B" | "J" | "V" | "U" => format!("{word}{}", below(2)),
         _ => word.to_owned(),
     };
     pattern.split(' ').map(word).collect::<Vec<_>>().join(" ")

@@ -39,6 +39,7 @@ pub struct Cut {
     pub changes: u64,
     /// True if any hash has fields that expire.
     fields_expire: bool,
+    has_arrays: bool,
     /// The definitions of the search indexes.
     pub catalog: Arc<engine::search::schema::Catalog>,
 }
@@ -59,8 +60,11 @@ impl Cut {
         self.sizes.values().map(|(keys, _)| keys).sum()
     }
 
-    /// Returns the format version to write if `requested` is requested. It depends on whether hashes have fields that expire.
+    /// Returns the format version to write if `requested` is requested. Arrays, and hash fields that expire, need a later one.
     pub fn version(&self, requested: Version) -> Version {
+        if self.has_arrays {
+            return Version::V14;
+        }
         requested.where_fields_expire(self.fields_expire)
     }
 
@@ -71,6 +75,7 @@ impl Cut {
             self.catalog = shard.catalog();
         }
         self.fields_expire = self.fields_expire || shard.has_expiring_fields();
+        self.has_arrays = self.has_arrays || shard.has_arrays();
         for (db, database) in shard.databases() {
             let (keys, expiring) = self.sizes.entry(db.0).or_default();
             *keys += database.len() as u64;

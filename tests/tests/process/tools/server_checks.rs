@@ -17,7 +17,7 @@ fn nothing_is_lacking_on_a_darter_with_every_type_and_index() {
     run(
         &mut client,
         "SET s v; RPUSH l a; SADD t a; ZADD z 1 a; HSET book:1 n 2; XADD x * a b; JSON.SET j $ [1]; BF.ADD b a; \
-         CF.ADD cf a; CMS.INITBYDIM cms 9 2; TOPK.RESERVE top 3; TDIGEST.CREATE td; \
+         CF.ADD cf a; CMS.INITBYDIM cms 9 2; TOPK.RESERVE top 3; TDIGEST.CREATE td; TS.ADD ts 1 1; ARSET a 0 x; \
          VADD v VALUES 1 1 a; FT.SUGADD g word 1; ACL SETUSER reader +@search +@json +@bloom +ft.search +vsim; \
          FT.CREATE books PREFIX 1 book: LANGUAGE german FILTER @n>1 SCHEMA title TEXT WEIGHT 2 SORTABLE t AS tags TAG n NUMERIC \
          g GEO v VECTOR HNSW 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC COSINE; \
@@ -25,7 +25,7 @@ fn nothing_is_lacking_on_a_darter_with_every_type_and_index() {
          FT.SEARCH books *; FT.CONFIG GET *; JSON.DEBUG MEMORY j",
     );
     let types = [
-        "s", "l", "t", "z", "book:1", "x", "j", "b", "cf", "cms", "top", "td", "v", "g",
+        "s", "l", "t", "z", "book:1", "x", "j", "b", "cf", "cms", "top", "td", "v", "g", "ts", "a",
     ]
     .map(|key| ask(&mut client, &format!("TYPE {key}")));
     for name in Type::ALL.iter().map(|known| known.name()) {

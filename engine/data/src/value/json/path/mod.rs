@@ -17,6 +17,7 @@ use std::borrow::Cow;
 
 pub use foreign::{Found, Unfollowed};
 pub use parse::SyntaxError;
+pub(crate) use pattern::Pattern;
 pub use select::{Budget, TooCostly};
 
 use super::Node;

@@ -19,7 +19,7 @@ const PARSE_STEPS: usize = 256;
 const CASE_FOLD_STEPS: usize = 128 << 10;
 
 /// A compiled regular expression.
-pub(super) struct Pattern {
+pub(crate) struct Pattern {
     dfa: (DFA, dfa::Cache),
     /// Decides `\b` in texts beyond ASCII, where the DFA gives up.
     fallback: (PikeVM, Option<pikevm::Cache>),
@@ -60,6 +60,14 @@ impl Pattern {
         budget.charge_client(usize::MAX).map(|()| None)
     }
 
+    /// As [`Pattern::compile`], for an expression that sets its own flags.
+    pub(crate) fn of_rust_syntax(
+        text: &str,
+        budget: &mut Budget,
+    ) -> Result<Option<Pattern>, TooCostly> {
+        Pattern::compile(text, Dialect::Operator, budget)
+    }
+
     fn new(nfa: NFA) -> Option<Pattern> {
         // Of the many states within a class of UTF-8 sequences, one at a time is active.
         let continues_letter = |byte: u8| byte & 0xc0 == 0x80;
@@ -90,7 +98,7 @@ impl Pattern {
     }
 
     /// True if a part of `text` matches. The caller has paid for reading the text once.
-    pub(super) fn is_match(&mut self, text: &[u8], budget: &mut Budget) -> Result<bool, TooCostly> {
+    pub(crate) fn is_match(&mut self, text: &[u8], budget: &mut Budget) -> Result<bool, TooCostly> {
         if let Some(verdict) = self.run_dfa(text, budget)? {
             return Ok(verdict);
         }

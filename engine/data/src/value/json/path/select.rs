@@ -21,8 +21,13 @@ pub struct Budget {
 impl Budget {
     /// Enough to visit and select every value of a document.
     pub fn of(root: Json<'_>) -> Budget {
+        Budget::of_bytes(root.memory())
+    }
+
+    /// The budget for a value that takes this much memory.
+    pub fn of_bytes(memory: usize) -> Budget {
         Budget {
-            steps: (16 << 20) + 32 * root.memory(),
+            steps: (16 << 20) + 32 * memory,
             is_recorded: false,
         }
     }
