@@ -101,6 +101,8 @@ pub struct Limits {
     pub answers_as_redis_7: bool,
     /// The `bf-*` parameters.
     pub bloom: BloomDefaults,
+    /// Properties of a new time series whose command names none.
+    pub series: crate::series::settings::Tuning,
     /// The `cf-*` parameters.
     pub cuckoo: CuckooSettings,
     /// The `search-*` parameters.
@@ -172,6 +174,7 @@ impl Default for Limits {
             lazy_server_del: false,
             lazy_user_flush: false,
             answers_as_redis_7: false,
+            series: Default::default(),
             bloom: BloomDefaults {
                 error_rate: 0.01,
                 capacity: 100,

@@ -53,10 +53,11 @@ pub fn number(word: &[u8]) -> Option<f64> {
     float(word).filter(|number| !number.is_nan())
 }
 
-/// The value of a sample: a finite number, or NaN.
+/// The value of a sample: a finite number, or NaN without a sign, which the log would lose.
 pub fn value(word: &[u8]) -> Done<f64> {
     float(word)
         .filter(|value| !value.is_infinite())
+        .map(|value| if value.is_nan() { f64::NAN } else { value })
         .ok_or(Error("ERR TSDB: invalid value"))
 }
 

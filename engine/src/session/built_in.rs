@@ -36,7 +36,7 @@ pub const BUILT_IN: &[BuiltIn] = &[
     },
     BuiltIn {
         name: "timeseries",
-        version: 80600,
+        version: 80800,
         commands: Acl::TIMESERIES,
         files: &["redistimeseries"],
     },

@@ -1,8 +1,11 @@
 //! The part of the configuration that the engine's commands use.
 
 use config::Settings;
+use config::topic::advanced::{DuplicatePolicy, SeriesEncoding};
 use config::topic::memory::EvictionPolicy;
 use engine::limits::{AccessPolicy, BloomDefaults, Compress, CuckooSettings, Limits};
+use engine::series::chunk::Form;
+use engine::series::settings::{self, Tuning};
 use engine::shard::eviction::{Among, Policy};
 use engine::value::stream::producers::Retention;
 
@@ -45,6 +48,7 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
             expansion: sizes.cf_expansion_factor,
             most_tables: sizes.cf_max_expansions,
         },
+        series: series(settings),
         search: search(settings),
         shared_integers: settings.memory.maxmemory.bytes() == 0 || !policy.looks_at_use(),
         max_memory: match is_spared {
@@ -91,6 +95,28 @@ fn compress(settings: &Settings) -> Compress {
         _ if settings.testing.compress_always => Compress::Always,
         limit @ 1.. if settings.memory.compression => Compress::Above(limit - limit / 16),
         _ => Compress::Never,
+    }
+}
+
+fn series(settings: &Settings) -> Tuning {
+    let given = &settings.advanced;
+    Tuning {
+        retention: given.ts_retention,
+        ignored_time: given.ts_ignored_time,
+        ignored_value: given.ts_ignored_value.0,
+        chunk_size: given.ts_chunk_size.next_multiple_of(8),
+        form: match given.ts_encoding {
+            SeriesEncoding::Compressed => Form::Compressed,
+            SeriesEncoding::Uncompressed => Form::Plain,
+        },
+        policy: Some(match given.ts_duplicate_policy {
+            DuplicatePolicy::Block => settings::Policy::Block,
+            DuplicatePolicy::Last => settings::Policy::Last,
+            DuplicatePolicy::First => settings::Policy::First,
+            DuplicatePolicy::Min => settings::Policy::Min,
+            DuplicatePolicy::Max => settings::Policy::Max,
+            DuplicatePolicy::Sum => settings::Policy::Sum,
+        }),
     }
 }
 

@@ -94,7 +94,7 @@ def value(link: Link, key: str) -> Any:
             return link.ask("XRANGE", key, "-", "+"), groups, pending
         case "ReJSON-RL":
             return json.loads(link.ask("JSON.GET", key))
-        case "MBbloom--" | "MBbloomCF" | "CMSk-TYPE" | "TopK-TYPE" | "TDIS-TYPE" | "trietype0":
+        case "MBbloom--" | "MBbloomCF" | "CMSk-TYPE" | "TopK-TYPE" | "TDIS-TYPE" | "TSDB-TYPE" | "trietype0":
             return link.ask("DUMP", key)
         case "array":
             return link.ask("ARSCAN", key, 0, 2**64 - 2), link.ask("ARNEXT", key)

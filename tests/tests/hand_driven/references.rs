@@ -101,6 +101,7 @@ fn the_reference_of_commands_is_current() {
                 "cms" => "Count-min sketch".to_owned(),
                 "topk" => "Top-k".to_owned(),
                 "tdigest" => "T-digest".to_owned(),
+                "timeseries" => "Time series".to_owned(),
                 "json" => "JSON".to_owned(),
                 "generic" => "Keys".to_owned(),
                 "pubsub" => "Pub/sub".to_owned(),

@@ -10,6 +10,7 @@ use crate::command::spec::{Join, Run};
 use crate::command::syntax::Check;
 use crate::command::value_use::WantPieces;
 use crate::effect::event::Event;
+use crate::resp::double::DoubleText;
 use crate::resp::reply::ReplyWriter;
 use crate::series::options::{self, Words};
 use crate::series::settings::Policy;
@@ -160,6 +161,25 @@ fn check_triples(args: &Args<'_>) -> Done {
     }
 }
 
+/// A sample as the log gets it: with a fixed time, and in the syntax of JSON, as RedisTimeSeries refuses numbers such as `.5`.
+struct Logged {
+    time: String,
+    value: DoubleText,
+}
+
+impl Logged {
+    fn of(sample: Sample) -> Logged {
+        Logged {
+            time: sample.time.to_string(),
+            value: DoubleText::new(sample.value),
+        }
+    }
+
+    fn words(&self) -> [&[u8]; 2] {
+        [self.time.as_bytes(), self.value.as_bytes()]
+    }
+}
+
 /// A sample on its way into a series.
 struct Addition<'a> {
     key: &'a [u8],
@@ -248,9 +268,9 @@ fn add(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> D
     };
     let added = addition.run(store)?;
     reply.integer(added.map_or_else(|| addition.create(store, &words), Ok)? as i64);
-    if circumstances.is_logged && (added.is_none() || args.at(2) == b"*") {
-        let time = addition.sample.time.to_string();
-        let mut logged = vec![b"TS.ADD", args.at(1), time.as_bytes(), args.at(3)];
+    if circumstances.is_logged {
+        let sample = Logged::of(addition.sample);
+        let mut logged = [[b"TS.ADD", args.at(1)], sample.words()].concat();
         if let Some(policy) = addition.policy {
             logged.extend([b"ON_DUPLICATE", policy.name().as_bytes()]);
         }
@@ -262,40 +282,34 @@ fn add(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> D
 fn add_many(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     check_triples(args)?;
     let circumstances = store.circumstances();
-    let now = circumstances.now.to_string();
-    let mut logged = vec![&b"TS.MADD"[..]];
+    let mut added = Vec::new();
     reply.array(args.len() / 3);
     for at in (1..args.len()).step_by(3) {
         let key = args.at(at);
         let add = |sample| {
-            Addition {
+            let addition = Addition {
                 key,
                 sample,
                 policy: None,
                 event: "ts.add",
+            };
+            let time = addition.run(store)?.ok_or(NOT_A_SERIES)?;
+            if circumstances.is_logged {
+                added.push((key, Logged::of(sample)));
             }
-            .run(store)?
-            .ok_or(NOT_A_SERIES)
+            Ok(time)
         };
         match parse_sample(args, at, circumstances.now).and_then(add) {
-            Ok(time) => {
-                reply.integer(time as i64);
-                if circumstances.is_logged {
-                    logged.extend([
-                        key,
-                        if args.at(at + 1) == b"*" {
-                            now.as_bytes()
-                        } else {
-                            args.at(at + 1)
-                        },
-                        args.at(at + 2),
-                    ]);
-                }
-            }
+            Ok(time) => reply.integer(time as i64),
             Err(error) => reply.error(error.line()),
         }
     }
-    if logged.len() > 1 {
+    if !added.is_empty() {
+        let mut logged = vec![&b"TS.MADD"[..]];
+        for (key, sample) in &added {
+            logged.push(key);
+            logged.extend(sample.words());
+        }
         store.log(&logged);
     }
     Ok(())

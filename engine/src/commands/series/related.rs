@@ -176,7 +176,7 @@ impl Store for OnShard<'_, '_> {
     fn circumstances(&mut self) -> Circumstances {
         Circumstances {
             now: self.context.now().0.max(0) as u64,
-            defaults: crate::series::settings::Tuning::USUAL,
+            defaults: self.context.limits().series,
             is_logged: self.context.log().is_read,
         }
     }

@@ -1,7 +1,35 @@
 //! Encodings of small values, and background tasks.
 
 use super::{NATURAL, SIZE, WIDE_NATURAL};
-use crate::value::{Kind, Reason, Value, single};
+use crate::value::{Kind, Reason, Value, choice, single};
+
+choice! {
+    /// What happens to a sample of a time series whose timestamp exists.
+    pub enum DuplicatePolicy {
+        /// It is refused.
+        Block = "block",
+        /// It replaces the old value.
+        Last = "last",
+        /// The old value stays.
+        First = "first",
+        /// The lesser value stays.
+        Min = "min",
+        /// The greater value stays.
+        Max = "max",
+        /// The values are added.
+        Sum = "sum",
+    }
+}
+
+choice! {
+    /// The form in which a time series stores its samples.
+    pub enum SeriesEncoding {
+        /// As differences.
+        Compressed = "compressed",
+        /// In 16 bytes each.
+        Uncompressed = "uncompressed",
+    }
+}
 
 topic! {
     /// Encodings of small values, and background tasks.
@@ -51,6 +79,22 @@ topic! {
         cf_expansion_factor: u16 = 1, "cf-expansion-factor", Kind::Integer(0, 1 << 15), [OWN];
         /// Number of tables from which on a cuckoo filter refuses items.
         cf_max_expansions: u32 = 32, "cf-max-expansions", Kind::Integer(1, 65_536), [OWN];
+        /// Retention in milliseconds of a new time series whose command names none; 0 keeps all samples.
+        ts_retention: u64 = 0, "ts-retention-policy", WIDE_NATURAL, [OWN];
+        /// Duplicate policy of such a series.
+        ts_duplicate_policy: DuplicatePolicy = DuplicatePolicy::Block, "ts-duplicate-policy", Kind::Choice(DuplicatePolicy::WORDS), [OWN];
+        /// Encoding of such a series.
+        ts_encoding: SeriesEncoding = SeriesEncoding::Compressed, "ts-encoding", Kind::Choice(SeriesEncoding::WORDS), [OWN];
+        /// Chunk size in bytes of such a series. It is rounded up to a multiple of 8.
+        ts_chunk_size: u32 = 4096, "ts-chunk-size-bytes", Kind::Integer(48, 1 << 20), [OWN];
+        /// The first argument of IGNORE for such a series, in milliseconds.
+        ts_ignored_time: u64 = 0, "ts-ignore-max-time-diff", WIDE_NATURAL, [OWN];
+        /// The second argument of IGNORE for such a series.
+        ts_ignored_value: Difference = Difference(0.0), "ts-ignore-max-val-diff", Kind::Special("number from 0 on"), [OWN];
+        /// Rules that each new time series gets. Only an empty value is accepted.
+        ts_compaction_policy: NoRules = NoRules, "ts-compaction-policy", Kind::Special("empty"), [OWN], ignored "rules are created by TS.CREATERULE";
+        /// Threads for queries over the time series of a cluster.
+        ts_threads: u8 = 3, "ts-num-threads", Kind::Integer(1, 16), [OWN], ignored "a query runs on the core of its client";
         /// Uses idle time to resize hash tables.
         activerehashing: bool = true, "activerehashing", Kind::Switch, ignored "hash tables are resized in small steps while they are used";
         /// Frequency of background tasks per second, from 1 to 500.
@@ -74,10 +118,7 @@ pub struct Probability(pub f64);
 
 impl Value for Probability {
     fn assign(&mut self, words: &[&[u8]], _: &Kind) -> Result<(), Reason> {
-        let number = str::from_utf8(single(words)?)
-            .ok()
-            .and_then(|text| text.parse().ok());
-        self.0 = number
+        self.0 = float(single(words)?)
             .filter(|it| *it > 0.0 && *it < 1.0)
             .ok_or("argument must be between 0 and 1 exclusive")?;
         Ok(())
@@ -85,5 +126,43 @@ impl Value for Probability {
 
     fn show(&self) -> Vec<u8> {
         self.0.to_string().into()
+    }
+}
+
+fn float(word: &[u8]) -> Option<f64> {
+    str::from_utf8(word).ok()?.parse().ok()
+}
+
+/// A number from 0 on.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Difference(pub f64);
+
+impl Value for Difference {
+    fn assign(&mut self, words: &[&[u8]], _: &Kind) -> Result<(), Reason> {
+        self.0 = float(single(words)?)
+            .filter(|number| *number >= 0.0)
+            .ok_or("argument must be a number from 0 on")?;
+        Ok(())
+    }
+
+    fn show(&self) -> Vec<u8> {
+        self.0.to_string().into()
+    }
+}
+
+/// An empty compaction policy. Ignoring another one would lose the series that it is meant to create.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct NoRules;
+
+impl Value for NoRules {
+    fn assign(&mut self, words: &[&[u8]], _: &Kind) -> Result<(), Reason> {
+        match single(words)? {
+            [] => Ok(()),
+            _ => Err("this server creates no rules by itself: use TS.CREATERULE".into()),
+        }
+    }
+
+    fn show(&self) -> Vec<u8> {
+        Vec::new()
     }
 }

@@ -31,9 +31,9 @@ pub(super) fn changes_any_key(name: &str) -> bool {
         || name.contains("ft._drop")
 }
 
-/// True for the writes of modules that send no events.
+/// True for the writes of modules that send no events. RedisTimeSeries sends none for a target that a late sample changes.
 pub(super) fn has_no_event(name: &str) -> bool {
-    ["bf.", "cf.", "cms.", "topk.", "tdigest.", "ft.sug"]
+    ["bf.", "cf.", "cms.", "topk.", "tdigest.", "ts.", "ft.sug"]
         .iter()
         .any(|prefix| name.starts_with(prefix))
         || matches!(name, "vadd" | "vrem" | "vsetattr")

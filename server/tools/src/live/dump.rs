@@ -2,6 +2,7 @@
 
 use super::pieces::Kind;
 use super::reply::{bytes, integer, printable};
+use super::series::with_rules;
 use super::side::Side;
 use super::{Key, Result};
 use data::resp::value::Value;
@@ -106,6 +107,7 @@ pub(crate) fn sort_by_size(side: &mut Side, keys: Vec<Key>) -> Result<Sorted> {
 /// Asks for values. [`receive`] then returns one after the other.
 pub(crate) fn request(side: &mut Side, keys: &[Key]) -> Result<()> {
     side.pace(keys.len());
+    side.rules.expect(keys);
     for key in keys {
         side.send(key, &[b"DUMP", &key.name]);
         request_life(side, key);
@@ -114,7 +116,14 @@ pub(crate) fn request(side: &mut Side, keys: &[Key]) -> Result<()> {
 }
 
 pub(crate) fn receive(side: &mut Side) -> Result<Dump> {
-    Ok(match (side.reply()?, receive_life(side)?) {
+    let dumped = side.reply()?;
+    let info = side.rules.info_for(&dumped, &side.endpoint)?;
+    let complete = |payload| match info {
+        Some(info) => with_rules(payload, info)
+            .ok_or_else(|| "time series whose rules TS.INFO does not tell".to_owned()),
+        None => Ok(payload),
+    };
+    Ok(match (dumped, receive_life(side)?) {
         (Value::Null, _) | (_, Life::Gone) => Dump::Missing,
         (Value::Error(why), _) => {
             // The rest of the error may name the key.
@@ -122,6 +131,7 @@ pub(crate) fn receive(side: &mut Side) -> Result<Dump> {
             Dump::Unreadable(format!("values whose DUMP fails with {}", printable(code)))
         }
         (reply, Life::Until(expiry)) => adopt(bytes(reply)?)
+            .and_then(complete)
             .map_or_else(Dump::Unreadable, |payload| Dump::Value { payload, expiry }),
     })
 }

@@ -7,6 +7,7 @@ pub(crate) mod losses;
 pub(crate) mod pieces;
 pub(crate) mod reply;
 pub(crate) mod scan;
+mod series;
 pub(crate) mod side;
 pub(crate) mod stream_head;
 

@@ -38,7 +38,8 @@ const BATCH_KEYS: usize = 2000;
 const TRIED_DATABASES: u32 = 256;
 
 pub(crate) struct Side {
-    endpoint: Endpoint,
+    pub(super) endpoint: Endpoint,
+    pub(super) rules: super::series::Rules,
     layout: Layout,
     nodes: Vec<Node>,
     awaited: VecDeque<Awaited>,
@@ -112,6 +113,7 @@ impl Side {
                 .collect::<Result<_>>()?,
             layout,
             awaited: VecDeque::new(),
+            rules: Default::default(),
             unsent: 0,
             writes: 0,
             rate: None,

@@ -252,11 +252,20 @@ impl PagedType for Series {
         0
     }
 
-    /// Leaves out the rules, which Redis's DUMP lacks, and the borders of chunks.
+    /// Leaves out the open buckets, which an import can't read, and the borders of chunks.
     fn describe(&self, show: &mut dyn FnMut(&[u8])) -> io::Result<()> {
         const BATCH_BYTES: usize = 4096;
-        show(format!("{:?}", self.settings.tuning).as_bytes());
-        show(&self.settings.labels.packed);
+        let settings = &self.settings;
+        show(
+            format!(
+                "{:?} {:?} {:?}",
+                settings.tuning,
+                settings.source(),
+                settings.rules()
+            )
+            .as_bytes(),
+        );
+        show(&settings.labels.packed);
         let mut batch = Vec::new();
         self.inspect(&mut |sample| {
             batch.extend([sample.time.to_le_bytes(), sample.value.to_le_bytes()].as_flattened());

@@ -2,7 +2,7 @@
 
 const TYPE_TINTS = { string: "teal", hash: "violet", list: "blue", set: "amber", zset: "green", stream: "red" };
 const typeName = type => ({ "ReJSON-RL": "JSON", "MBbloom--": "Bloom filter", MBbloomCF: "cuckoo filter",
-  "CMSk-TYPE": "count-min sketch", "TopK-TYPE": "top-k list", "TDIS-TYPE": "t-digest", zset: "sorted set" })[type] ?? type;
+  "CMSk-TYPE": "count-min sketch", "TopK-TYPE": "top-k list", "TDIS-TYPE": "t-digest", "TSDB-TYPE": "time series", zset: "sorted set" })[type] ?? type;
 const typeTint = type => TYPE_TINTS[type] ?? (type === "ReJSON-RL" ? "text" : "muted");
 const bySize = types => Object.entries(types).sort((one, other) => other[1] - one[1]);
 const code = text => element("code", {}, text);
