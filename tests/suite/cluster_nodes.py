@@ -41,7 +41,8 @@ class Node(ServerProcess):
 
     def arguments(self) -> list[str]:
         # Nodes of one cluster may have different numbers of shards.
-        shards = 1 + self.port % 3 if pathlib.Path(self.program).name.startswith("darter") else 0
+        is_free = pathlib.Path(self.program).name.startswith("darter") and {"--shards", "--cores"}.isdisjoint(self.options)
+        shards = 1 + self.port % 3 if is_free else 0
         fixed = ["--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0"]
         return [*fixed, *self.options, *own_options(self.program, shards)]
 

@@ -9,6 +9,7 @@ from cluster_nodes import DARTER, TARGET, Node, until
 
 plain_nodes.FIRST_PORTS = itertools.count(13300, 10)
 SPREAD = "--cores 16 --holding-cores 16 --serving-cores 16"
+TIER = "--cores 4 --holding-cores 4 --tier-dir . --tier-always yes"
 
 
 def restart(node: Node) -> None:
@@ -24,17 +25,9 @@ def catch_up(replica: Node, primary: Node) -> None:
     until("the last write", lambda: replica.ask("GET", "catch-up") == mark)
 
 
-class ExactNode(plain_nodes.PlainNode):
-    """A server that keeps the number of cores in its options."""
-
-    def arguments(self) -> list[str]:
-        return [*super().arguments(), *self.options] if "--cores" in self.options else super().arguments()
-
-
 class WithServers(unittest.TestCase):
     def setUp(self) -> None:
         self.servers = self.enterContext(plain_nodes.Servers(TARGET / "real/types" / self.id()))
-        self.servers.node_type = ExactNode
 
     def server(self, options: str = "", program: str = DARTER) -> Any:
-        return self.servers.server(program, ["--enable-debug-command", "yes", *options.split()])
+        return self.servers.server(program, options.split())

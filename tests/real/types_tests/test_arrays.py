@@ -8,10 +8,9 @@ import random
 import subprocess
 import unittest
 from typing import Any
-from unittest import mock
 
 from cluster_nodes import DARTER, PATIENCE, Node, until
-from common import WithServers, catch_up, restart
+from common import SPREAD, WithServers, catch_up, restart
 from resp_link import Link, slot_of
 
 REDIS8 = os.environ.get("REDIS8_SERVER", "")
@@ -159,11 +158,9 @@ class ArrayTest(WithServers):
 
 class Alone(ArrayTest):
     def check_all_copies(self, options: str) -> None:
-        # Only these options override the number of shards that the port implies.
-        self.enterContext(mock.patch.dict(os.environ, DARTER_OPTIONS=f"{os.environ.get('DARTER_OPTIONS', '')} {options}"))
-        primary = self.server("--appendonly yes")
+        primary = self.server(f"--appendonly yes {options}")
         self.write_at_random(primary, 200)
-        replica = self.server(f"--replicaof 127.0.0.1 {primary.port}")
+        replica = self.server(f"--replicaof 127.0.0.1 {primary.port} {options}")
         catch_up(replica, primary)
         primary.ask("BGREWRITEAOF")
         self.write_at_random(primary, 100)
@@ -186,7 +183,7 @@ class Alone(ArrayTest):
         self.check_all_copies("--shards 1")
 
     def test_many_shards_and_a_rewrite_as_commands(self) -> None:
-        self.check_all_copies("--shards 16 --aof-use-rdb-preamble no")
+        self.check_all_copies(f"{SPREAD} --aof-use-rdb-preamble no")
 
     def test_tier(self) -> None:
         self.check_all_copies("--tier-dir . --tier-always yes")

@@ -7,15 +7,13 @@ from collections import defaultdict
 from typing import Any
 
 from cluster_nodes import DARTER, PATIENCE, Node, until
-from common import WithServers, catch_up, restart
+from common import SPREAD, TIER, WithServers, catch_up, restart
 from resp_link import Link, ReplyError, slot_of
 
 SEED = os.environ.get("SEED", "1")
 # The first two keys of each type share a slot.
 LISTS, SETS, STREAMS, BUCKETS = ([f"{{{tag}}}{kind}{number}" for number, tag in enumerate("aabc")] for kind in "lsxt")
 ENDS = ["LEFT", "RIGHT"]
-SPREAD = "--cores 16 --holding-cores 16 --serving-cores 16"
-TIER = "--cores 4 --holding-cores 4 --tier-dir . --tier-always yes"
 SMALL_NODES = "--list-max-listpack-size 3 --stream-node-max-entries 2 --set-max-listpack-entries 8 --set-max-intset-entries 8"
 # Seconds in which a bucket regains a token: none returns during a test.
 PERIOD = 100_000
@@ -148,11 +146,7 @@ class Further(WithServers):
         return self.enterContext(contextlib.closing(Link(port, PATIENCE)))
 
     def primary(self, options: str) -> Node:
-        """A server whose options follow the number of cores that each node gets, and so replace it."""
-        node = self.server()
-        usual = node.arguments()
-        node.arguments = lambda: [*usual, *f"--appendonly yes --appendfsync always {SMALL_NODES} {options}".split()]
-        restart(node)
+        node = self.server(f"--appendonly yes --appendfsync always {SMALL_NODES} {options}")
         if options == SPREAD:
             until("16 holders", lambda: node.figure("darter_holding_cores") == 16)
         return node

@@ -11,12 +11,11 @@ from collections.abc import Iterable
 from typing import Any
 
 from cluster_nodes import DARTER, PATIENCE, Node, until
-from common import SPREAD, WithServers, catch_up, restart
+from common import SPREAD, TIER, WithServers, catch_up, restart
 from plain_nodes import run
 from resp_link import Link, ReplyError, slot_of
 
 SEED = os.environ.get("SEED", "1")
-TIER = "--cores 4 --holding-cores 4 --tier-dir . --tier-always yes"
 AGGREGATORS = {"min": min, "max": max, "sum": sum, "avg": statistics.fmean, "count": len, "var.p": statistics.pvariance}
 AGGREGATORS |= {"first": lambda values: values[0], "last": lambda values: values[-1], "range": lambda values: max(values) - min(values)}
 POLICIES = {"first": lambda old, _: old, "last": lambda _, new: new, "min": min, "max": max, "sum": lambda old, new: old + new}
@@ -324,8 +323,8 @@ class TimeSeries(WithServers):
     def test_an_import_keeps_the_rules_that_dump_leaves_out(self) -> None:
         source, target = self.server(), self.server(SPREAD)
         run(source.port, [*RULE, "SET other 1", "ACL SETUSER default -psync -sync"])
-        for options in ([], ["--verify"]):
-            subprocess.run([DARTER, "import", f"127.0.0.1:{source.port}", "--to", f"127.0.0.1:{target.port}", *options], check=True, capture_output=True)
+        for options in (["--once", "--watch", "0"], ["--verify"]):
+            subprocess.run([DARTER, "import", f"127.0.0.1:{source.port}", "--to", f"127.0.0.1:{target.port}", *options], check=True, capture_output=True, timeout=PATIENCE)
         self.assert_rule_goes_on(target.port)
         link = self.connect(target)
         link.encoding = "latin-1"

@@ -4,10 +4,9 @@ import bisect
 import contextlib
 import random
 from collections import Counter
-from typing import Any
 
 from cluster_nodes import DARTER, PATIENCE, Node, until
-from common import WithServers, catch_up, restart
+from common import SPREAD, WithServers, catch_up, restart
 from resp_link import Link, ReplyError, slot_of
 
 # Each type has a sketch that overflows, a small one, and one that is saved in parts.
@@ -102,16 +101,9 @@ class Sketches(WithServers):
         link.encoding = "latin-1"
         return link
 
-    def sharded(self, shards: int, options: str = "") -> Any:
-        node = self.server(options)
-        usual = node.arguments()
-        node.arguments = lambda: [*usual, "--shards", str(shards)]
-        restart(node)
-        return node
-
     def test_replica_and_files_equal_the_primary(self) -> None:
         for shards in (1, 16):
-            primary = self.sharded(shards, "--appendonly yes")
+            primary = self.server(f"--cores {shards} --holding-cores {shards} --appendonly yes")
             model = Model(self.connect(primary), shards)
             model.write(300)
             replica = self.server(f"--replicaof 127.0.0.1 {primary.port} --cf-max-expansions 1")
@@ -130,7 +122,7 @@ class Sketches(WithServers):
             model.check(self.connect(primary))
 
     def test_a_snapshot_holds_the_state_of_its_start(self) -> None:
-        node = self.sharded(16)
+        node = self.server(SPREAD)
         model = Model(self.connect(node), 2)
         model.write(200)
         state = model.state(model.link)
