@@ -242,7 +242,7 @@ mod tests {
         let mut model = BTreeMap::new();
         let mut clones = Vec::new();
         for step in 0..if cfg!(miri) { 300 } else { 6000 } {
-            let key = random.below(200) as u64;
+            let key = random.below(200);
             if step / 1000 % 2 == 1 || step % 4 == 0 {
                 assert_eq!(map.remove(key), model.remove(&key));
             } else if model.insert(key, step).is_none() {
@@ -250,7 +250,7 @@ mod tests {
             } else {
                 *map.floor_mut(key).unwrap().value = step;
             }
-            let key = random.below(200) as u64;
+            let key = random.below(200);
             assert_eq!(
                 map.floor(key).map(|slot| (&slot.key, &slot.value)),
                 model.range(..=key).next_back()

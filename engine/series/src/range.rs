@@ -50,6 +50,25 @@ impl Direction {
         }
     }
 
+    fn take<T>(self, ascending: &mut impl DoubleEndedIterator<Item = T>) -> Option<T> {
+        match self {
+            Direction::Forward => ascending.next(),
+            Direction::Reverse => ascending.next_back(),
+        }
+    }
+
+    fn first_in(
+        self,
+        cursor: &mut Cursor,
+        chunks: &dyn Chunks,
+        span: Span,
+    ) -> Done<Option<Sample>> {
+        match self {
+            Direction::Forward => cursor.first_in(chunks, span),
+            Direction::Reverse => cursor.last_in(chunks, span),
+        }
+    }
+
     fn next_chunk(self, chunks: &dyn Chunks, span: Span) -> Option<&dyn StoredChunk> {
         let chunk = if self == Direction::Forward {
             chunks.chunk_from(span.from)
@@ -201,6 +220,13 @@ struct Bucket {
     totals: Totals,
 }
 
+/// Two samples that pass the filters, without such a sample between them.
+#[derive(Clone, Copy, Debug)]
+struct Neighbours {
+    before: Option<Sample>,
+    after: Option<Sample>,
+}
+
 /// The progress through a range.
 #[derive(Debug)]
 pub struct Reader {
@@ -212,6 +238,8 @@ pub struct Reader {
     bucket: Option<Bucket>,
     /// The newest sample of the last reported bucket that had any.
     carried: Option<Sample>,
+    /// The last result of [`Reader::around`].
+    neighbours: Option<Neighbours>,
     /// Number of values for empty buckets that it may still report.
     pub empty_room: usize,
     /// The result so far.
@@ -228,6 +256,7 @@ impl Reader {
             unreported: span,
             bucket: None,
             carried: None,
+            neighbours: None,
             empty_room,
             table: Table::default(),
         }
@@ -249,11 +278,7 @@ impl Reader {
         };
         let mut samples = self.cursor.samples(chunk, self.unread)?.iter();
         while self.table.times.len() < range.count
-            && let Some(sample) = if range.direction == Direction::Forward {
-                samples.next()
-            } else {
-                samples.next_back()
-            }
+            && let Some(sample) = range.direction.take(&mut samples)
         {
             if range.admits(sample) {
                 self.table.push(*sample);
@@ -264,11 +289,7 @@ impl Reader {
     }
 
     fn begin_bucket(&mut self, direction: Direction, grid: Grid, chunks: &dyn Chunks) -> Done {
-        let next = match direction {
-            Direction::Forward => self.cursor.first_in(chunks, self.unread)?,
-            Direction::Reverse => self.cursor.last_in(chunks, self.unread)?,
-        };
-        if let Some(sample) = next {
+        if let Some(sample) = direction.first_in(&mut self.cursor, chunks, self.unread)? {
             let span = grid.bucket(sample.time);
             self.bucket = Some(Bucket {
                 span,
@@ -332,13 +353,9 @@ impl Reader {
                 let mut totals = totals;
                 if *aggregator == Aggregator::Twa {
                     let read = span.within(range.span);
-                    totals.extend_back(
-                        self.cursor
-                            .last_in(chunks, chunks.retained().before(read.from))?,
-                        read.from,
-                    );
+                    totals.extend_back(self.around(read.from, range, chunks)?.before, read.from);
                     totals.extend_forward(
-                        self.cursor.first_in(chunks, Span::ALL.after(read.to))?,
+                        self.around(read.to + 1, range, chunks)?.after,
                         (span.to + 1).min(range.span.to),
                     );
                 }
@@ -347,6 +364,62 @@ impl Reader {
         }
         self.bucket = None;
         Ok(true)
+    }
+
+    /// The last sample before `time`, and the first one from it on.
+    fn around(&mut self, time: u64, range: &Range, chunks: &dyn Chunks) -> Done<Neighbours> {
+        if let Some(known) = self.neighbours
+            && known.before.is_none_or(|sample| sample.time < time)
+            && known.after.is_none_or(|sample| sample.time >= time)
+        {
+            return Ok(known);
+        }
+        let found = Neighbours {
+            before: self.nearest(
+                Direction::Reverse,
+                chunks.retained().before(time),
+                range,
+                chunks,
+            )?,
+            after: self.nearest(
+                Direction::Forward,
+                Span {
+                    from: time,
+                    ..Span::ALL
+                }
+                .within(chunks.retained()),
+                range,
+                chunks,
+            )?,
+        };
+        Ok(*self.neighbours.insert(found))
+    }
+
+    /// The first sample of a span in this order that passes the filters. Outside the range only the nearest one counts.
+    fn nearest(
+        &mut self,
+        direction: Direction,
+        mut span: Span,
+        range: &Range,
+        chunks: &dyn Chunks,
+    ) -> Done<Option<Sample>> {
+        while range.has_filter()
+            && let inside = span.within(range.span_in(chunks))
+            && let Some(chunk) = direction.next_chunk(chunks, inside)
+        {
+            let mut admitted = self
+                .cursor
+                .samples(chunk, inside)?
+                .iter()
+                .filter(|sample| range.admits(sample));
+            if let Some(sample) = direction.take(&mut admitted) {
+                return Ok(Some(*sample));
+            }
+            span = direction.beyond(span, chunk.head().span().within(inside));
+        }
+        Ok(direction
+            .first_in(&mut self.cursor, chunks, span)?
+            .filter(|sample| range.admits(sample)))
     }
 
     fn report_time(&mut self, bucket: Span, direction: Direction, aggregation: &Aggregation) {
@@ -377,10 +450,6 @@ impl Reader {
         if buckets > self.empty_room / aggregators.len() {
             return Err(TOO_MANY_EMPTY);
         }
-        let before = self
-            .cursor
-            .last_in(chunks, chunks.retained().before(gap.from))?;
-        let after = self.cursor.first_in(chunks, Span::ALL.after(gap.to))?;
         let carried = match range.direction {
             Direction::Forward => self.carried,
             Direction::Reverse => self
@@ -389,25 +458,32 @@ impl Reader {
                 .map(|older| older.totals.last),
         };
         for _ in 0..buckets.min(GAP_STEP) {
-            let bucket = grid.bucket(range.direction.start_of(gap));
+            let start = range.direction.start_of(gap);
+            let bucket = grid.bucket(start);
             gap = range.direction.beyond(gap, bucket);
             self.report_time(bucket, range.direction, aggregation);
             self.empty_room -= aggregators.len();
             for aggregator in aggregators {
-                self.table
-                    .values
-                    .push(match (aggregator, before.zip(after)) {
-                        (Aggregator::Last, _) => {
-                            carried.or(before).map_or(f64::NAN, |sample| sample.value)
-                        }
-                        (Aggregator::Twa, Some((before, after))) => {
+                let value = match (aggregator, carried) {
+                    (Aggregator::Last, Some(sample)) => Some(sample.value),
+                    (Aggregator::Last, None) => self
+                        .around(start, range, chunks)?
+                        .before
+                        .map(|sample| sample.value),
+                    (Aggregator::Twa, _) => {
+                        let Neighbours { before, after } = self.around(start, range, chunks)?;
+                        before.zip(after).map(|(before, after)| {
                             let at = |time| interpolated(before, after, time).value;
                             (at(bucket.from.max(range.span.from))
                                 + at((bucket.to + 1).min(range.span.to)))
                                 / 2.0
-                        }
-                        _ => Totals::default().value(*aggregator),
-                    });
+                        })
+                    }
+                    _ => None,
+                };
+                self.table
+                    .values
+                    .push(value.unwrap_or_else(|| Totals::default().value(*aggregator)));
             }
         }
         Ok(true)

@@ -51,7 +51,7 @@ fn bits_of(samples: &[Sample]) -> Vec<[u64; 2]> {
 }
 
 fn samples() -> impl Strategy<Value = Vec<Sample>> {
-    let time = (0..=MAX_TIME, 0..64).prop_map(|(time, shift): (u64, u32)| time >> shift);
+    let time = (0..=MAX_TIME, 0..64).prop_map(|(time, shift)| time >> shift);
     let value = prop_oneof![
         (0..9).prop_map(f64::from),
         any::<u64>().prop_map(f64::from_bits),
@@ -185,6 +185,20 @@ proptest! {
             Some(rows.map(|row| format!("{row:?}")).collect::<Vec<_>>())
         });
         prop_assert_eq!(forward, reverse.map(|rows| rows.into_iter().rev().collect()));
+    }
+
+    #[test]
+    fn a_sample_that_is_filtered_out_has_no_weight(values in vec(0..9, 0..200), duration in 1..20, direction in select(&[Direction::Forward, Direction::Reverse])) {
+        let all = [&[1], &values[..], &[2]].concat().into_iter().zip(0..).map(|(value, time)| Sample { time, value: value.into() });
+        let line = format!("- + filter_by_value 1 2 aggregation twa,last {duration} empty");
+        let range = options::range(&words_of(&line), direction).unwrap();
+        let [filtered, without] = [0.0..9.0, 1.0..3.0].map(|stored| {
+            let chunks = packed(&Vec::from_iter(all.clone().filter(|sample| stored.contains(&sample.value))), Form::Plain);
+            let mut reader = Reader::new(&range, &chunks, 3000);
+            while reader.step(&range, &chunks).unwrap().is_some() {}
+            reader.table
+        });
+        prop_assert_eq!(filtered, without);
     }
 
     #[test]

@@ -20,16 +20,42 @@ pub struct DoubleText {
 }
 
 impl DoubleText {
+    const EMPTY: DoubleText = DoubleText {
+        bytes: [0; LONGEST],
+        len: 0,
+    };
+
     /// Formats `value`. NaN is `nan` regardless of its sign.
     #[inline]
     pub fn new(value: f64) -> DoubleText {
-        let mut text = DoubleText {
-            bytes: [0; LONGEST],
-            len: 0,
-        };
+        let mut text = DoubleText::EMPTY;
         match whole(value) {
             Some(number) => text.push(itoa::Buffer::new().format(number).as_bytes()),
             None => text.print(value),
+        }
+        text
+    }
+
+    /// Formats `value` as RedisTimeSeries does in RESP2: with an exponent below 1 and from 10^16 on, as in `1.25E-1`.
+    pub fn of_sample(value: f64) -> DoubleText {
+        let is_plain = (1.0..1e16).contains(&value.abs());
+        if value == 0.0 || value.is_infinite() || is_plain && whole(value).is_some() {
+            return DoubleText::new(value);
+        }
+        let mut text = DoubleText::EMPTY;
+        let mut buffer = Buffer::new();
+        if is_plain || value.is_nan() {
+            text.push(buffer.format(value).as_bytes());
+        } else {
+            let digits = Digits::of(buffer.format_finite(value.abs()).as_bytes());
+            text.push(if value < 0.0 { b"-" } else { b"" });
+            text.push_mantissa(&digits.bytes[..digits.count]);
+            text.push(b"E");
+            text.push(
+                itoa::Buffer::new()
+                    .format(digits.exponent + digits.count as i32 - 1)
+                    .as_bytes(),
+            );
         }
         text
     }
@@ -83,11 +109,7 @@ impl DoubleText {
                 self.push(&bytes[whole as usize..]);
             }
         } else {
-            self.push(&bytes[..1]);
-            if count > 1 {
-                self.push(b".");
-                self.push(&bytes[1..]);
-            }
+            self.push_mantissa(bytes);
             self.push(if first < 0 { b"e-" } else { b"e+" });
             self.push(itoa::Buffer::new().format(first.abs()).as_bytes());
         }
@@ -97,6 +119,14 @@ impl DoubleText {
     fn push(&mut self, bytes: &[u8]) {
         self.bytes[self.len..self.len + bytes.len()].copy_from_slice(bytes);
         self.len += bytes.len();
+    }
+
+    fn push_mantissa(&mut self, digits: &[u8]) {
+        self.push(&digits[..1]);
+        if digits.len() > 1 {
+            self.push(b".");
+            self.push(&digits[1..]);
+        }
     }
 
     fn push_zeros(&mut self, count: i32) {
@@ -275,6 +305,13 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_sample_has_an_exponent_only_below_one_or_if_huge(digits in 1..999_999_999_999_i64, power in -20..12, sign in "-?") {
+            let value: f64 = format!("{sign}{digits}e{power}").parse().unwrap();
+            let expected = if (1.0..1e16).contains(&value.abs()) { value.to_string() } else { format!("{value:E}") };
+            prop_assert_eq!(DoubleText::of_sample(value).as_bytes().to_vec(), expected.into_bytes());
+        }
+
         #[test]
         fn every_number_parses_back_from_its_text(value in prop::num::f64::NORMAL | prop::num::f64::SUBNORMAL | prop::num::f64::ZERO) {
             prop_assert_eq!(text(value).parse::<f64>().map(f64::to_bits), Ok(value.to_bits()));

@@ -1,7 +1,6 @@
 //! The replies of RedisTimeSeries. That of a [selection](super::selection) is sorted, grouped and written in steps.
 
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::sync::Arc;
 
 use search::Budget;
@@ -30,17 +29,13 @@ const DENIED: CommandError = CommandError::new(
     "NOPERM TSDB: current user doesn't have read permission to one or more keys that match the specified filter",
 );
 
-/// In RESP2 a value is a simple string, with an exponent below 1 and from 10^16 on.
+/// In RESP2 a value is a simple string.
 fn write_value(value: f64, reply: &mut ReplyWriter<'_>) {
     if reply.protocol() != Protocol::Resp2 {
         return reply.double(value);
     }
     reply.raw(b"+");
-    if value == 0.0 || (1.0..1e16).contains(&value.abs()) {
-        reply.raw(DoubleText::new(value).as_bytes());
-    } else {
-        write!(reply.buffer(), "{value:E}").expect("a vector takes all bytes");
-    }
+    reply.raw(DoubleText::of_sample(value).as_bytes());
     reply.raw(b"\r\n");
 }
 

@@ -47,7 +47,7 @@ impl Unavailable {
         match self {
             Unavailable::Unreadable => UNREADABLE,
             Unavailable::TooLarge => CommandError::new(
-                "OOM the command needs more of a cold list or stream than 'tier-max-load' allows. Ask for fewer elements, or raise it",
+                "OOM the command needs more of a cold list, stream or time series than 'tier-max-load' allows. Ask for fewer elements, or raise it",
             ),
         }
     }
