@@ -18,6 +18,7 @@ pub mod look;
 pub mod missing;
 pub mod name;
 pub mod number;
+pub(crate) mod pausing;
 pub mod payload;
 pub(crate) mod query;
 pub mod relation;

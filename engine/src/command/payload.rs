@@ -89,8 +89,8 @@ pub enum Payload {
     Selection(Box<crate::commands::series::selection::Selection>),
     /// A task of such a query, before or after it has run.
     SeriesTask(Box<crate::commands::series::task::Task>),
-    /// A VSIM between two steps.
-    Pausing(Box<crate::commands::vector_set::similar::Pausing>),
+    /// A read between two steps.
+    Pausing(Box<crate::command::pausing::Pausing>),
     /// A task of the server, see [`crate::order::block::OpKind::ShardTask`].
     ShardTask(ShardTask),
     /// The link of a blocked command, see [`crate::order::block::OpKind::Unlink`].

@@ -1,7 +1,7 @@
 //! Commands that run on shards, by family. The `FAMILY` list in each family's `mod.rs` names its commands.
 
 pub mod arguments;
-mod array;
+pub(crate) mod array;
 mod bitmap;
 mod bloom;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Reads in steps: queries of search indexes, long searches in vector sets, and [those of time series](super::selections).
+//! Reads in steps: queries of search indexes, long searches in vector sets and arrays, and [those of time series](super::selections).
 //!
 //! ```text
 //!   the client's core parses a query, and reads the index ──> tasks ──> shards load the rows ──> reply
@@ -25,12 +25,13 @@ use super::transaction::{Outcome, Transaction};
 use crate::command::error::CommandError;
 use crate::command::execute::execute_in;
 use crate::command::id::CommandId;
+use crate::command::pausing::{Pausing, Progress};
 use crate::command::payload::Payload;
 use crate::command::query::{LOCKED_STEP, finish, next_task, scene};
 use crate::command::spec::Run;
 use crate::command::table::table;
+use crate::commands::array::scan::Scan;
 use crate::commands::series::selection::Selection;
-use crate::commands::vector_set::similar::Pausing;
 use crate::key::placement::ShardId;
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::elements::{array_elements, bulk};
@@ -59,9 +60,10 @@ pub(super) enum State {
     /// A shard has all there is.
     Away,
     Query(Box<Query>),
-    /// VSIM, which takes all its steps on the shard of its key.
+    /// A read of one key.
     Pausing(Box<Pausing>),
     Selection(Box<Selection>),
+    Scan(Box<Scan>),
 }
 
 /// A command for the primaries of the cluster, see [`Core::take_replies_of_nodes`].
@@ -133,7 +135,7 @@ impl Queries {
         let is_brief = |running: &Running| match &running.state {
             State::Query(query) => !query.is_long(),
             State::Selection(selection) => !selection.is_long(),
-            State::Away | State::Pausing(_) => is_query(running.command),
+            State::Away | State::Pausing(_) | State::Scan(_) => is_query(running.command),
         };
         self.running.len() <= MAX_BRIEF_QUERIES && self.running.values().all(is_brief)
     }
@@ -294,7 +296,7 @@ impl Core {
         Submitted::PendingAlone
     }
 
-    /// Begins a VSIM that may need several steps.
+    /// Begins a read of one key that may need several steps.
     pub(super) fn submit_pausing(
         &mut self,
         shard: ShardId,
@@ -348,7 +350,14 @@ impl Core {
             let args = std::mem::take(&mut running.args);
             let began = self.shard_ref().meter.now();
             running.request.now = now;
-            let ended = match running.state {
+            let ended = match &mut running.state {
+                State::Scan(scan) => {
+                    let reply = scan.advance(running.request.caller, budget);
+                    if reply.is_none() {
+                        self.queries.ready.push_back(id);
+                    }
+                    reply
+                }
                 State::Selection(_) => {
                     self.advance_selection(id, &mut running, &args.as_args(), budget)
                 }
@@ -412,7 +421,7 @@ impl Core {
                 budget.spend(budget.left());
                 return None;
             }
-            State::Away | State::Selection(_) => {
+            State::Away | State::Selection(_) | State::Scan(_) => {
                 unreachable!("a ready query of an index has returned")
             }
         };
@@ -512,7 +521,10 @@ impl Core {
             (Payload::Task(task), State::Query(query)) => query.put_task(*task),
             (Payload::SeriesTask(task), State::Selection(selection)) => selection.put_task(*task),
             (Payload::Pausing(pausing), state) if pausing.reply.is_empty() => {
-                *state = State::Pausing(pausing)
+                *state = match pausing.progress {
+                    Progress::Array(scan) => State::Scan(scan),
+                    _ => State::Pausing(pausing),
+                }
             }
             (Payload::Pausing(ended), _) => return self.answer_query(id, ended.reply),
             (Payload::Unavailable(why), _) => return self.fail_query(id, &why.error()),
@@ -579,7 +591,7 @@ impl Core {
             .filter(|(_, running)| match &running.state {
                 State::Query(query) => query.is_asking() && query.is_late(now),
                 State::Selection(selection) => selection.is_late(now),
-                State::Away | State::Pausing(_) => false,
+                State::Away | State::Pausing(_) | State::Scan(_) => false,
             });
         for id in Vec::from_iter(late.map(|(id, _)| *id)) {
             self.fail_query(

@@ -15,7 +15,8 @@ use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
 use crate::command::timeout::Timeout;
 use crate::command::traits::Traits;
-use crate::commands::vector_set::similar::may_take_long;
+use crate::commands::array::scan;
+use crate::commands::vector_set::similar;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::shard::known_key::KnownKey;
@@ -152,13 +153,32 @@ impl Core {
             Plan::One(shard) if row.has(Traits::MAY_PAUSE) && row.relation().is_some() => {
                 self.submit_range(shard, request, command, args, out)
             }
-            Plan::One(shard) if row.has(Traits::MAY_PAUSE) && may_take_long(args) => {
+            Plan::One(shard)
+                if row.has(Traits::MAY_PAUSE) && self.may_take_long(shard, request, row, args) =>
+            {
                 self.submit_pausing(shard, request, command, args)
             }
             Plan::One(shard) => self.submit_to(shard, request, prepared, args, out),
             Plan::Split(_) | Plan::Everywhere => self.scatter(request, command, args, plan),
             Plan::Steps(_) => self.begin_single(request, command, args, plan),
         }
+    }
+
+    #[inline(never)]
+    fn may_take_long(
+        &self,
+        shard: ShardId,
+        request: Request,
+        row: &Command,
+        args: &Args<'_>,
+    ) -> bool {
+        if !row.has(Traits::SCANS_ARRAY) {
+            return similar::may_take_long(args);
+        }
+        let own = self
+            .runs_at_once(shard, request, row, args)
+            .then(|| self.shard_ref());
+        scan::may_take_long(args, own, request.db)
     }
 
     /// Runs or sends a command that concerns `shard` alone.

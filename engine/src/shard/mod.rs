@@ -93,8 +93,8 @@ pub struct Shard {
     /// Work of indexing, queries and vector sets, in the units of [`search::Budget`]. A long pipeline of
     /// such commands has to pause, or it would delay other clients by milliseconds.
     pub heavy_work: usize,
-    /// Set during a step of a VSIM that may pause.
-    pub(crate) pausing: Option<Box<crate::commands::vector_set::similar::Pausing>>,
+    /// Set during a step of a read that may pause.
+    pub(crate) pausing: Option<Box<crate::command::pausing::Pausing>>,
     /// Log entries of the running command.
     pub log: ShardLog,
     /// Number of writes since start. A difference shows that a command has written.

@@ -256,6 +256,34 @@ class Alone(ArrayTest):
         for test in (["GLOB", "*" + "a" * 9999 + "b"], ["MATCH", "a" * 9999 + "ba"], ["RE", "(a{255}){255}b"], ["RE", "((a{255}){255}){255}"]):
             self.assertEqual(link.ask("ARGREP", "a", "-", "+", "EXACT", "b", *test), b"-ERR the predicates take too many steps\r\n")
 
+    def test_long_scans_read_one_state_while_others_write(self) -> None:
+        for options in ("--cores 1", SPREAD, "--tier-dir . --tier-always yes", "--cores 5 --shuffle-cores-us 2000"):
+            server = self.server(f"{options} --search-step 1")
+            link, other = self.connect(server), self.connect(server)
+            link.ask("ARMSET", "a", *(word for number in range(20_000) for word in (number * 3, number)))
+            for line, expected in {
+                "AROP a 3 99999 SUM": str(sum(range(20_000))),
+                "AROP a 59996 0 MAX": "19998",
+                "AROP a 1 99999 USED": 19_999,
+                "ARGREP a + 4 GLOB *": list(range(59_997, 4, -3)),
+                "ARGREP a - + GLOB ?000 LIMIT 2 WITHVALUES": [[3000, "1000"], [6000, "2000"]],
+            }.items():
+                self.assertEqual(link.ask(*line.split()), expected)
+            link.socket.sendall(b"SET state running\r\n" + b"AROP a 0 99999 SUM\r\n" * 20 + b"SET state ended\r\n")
+            seen = []
+            while "ended" not in seen[-1:]:
+                other.ask("ARMSET", "a", 0, len(seen), 59_997, 19_999 - len(seen))
+                seen.append(other.ask("GET", "state"))
+            self.assertEqual({link.read() for _ in range(22)}, {"OK", str(sum(range(20_000)))})
+
+    def test_a_long_scan_lets_other_clients_go_on(self) -> None:
+        server = self.server("--cores 1")
+        server.ask("ARINSERT", "a", *["text"] * 400_000)
+        self.connect(server).socket.sendall(b"SET state running\r\nARGREP a - +" + b" EXACT x" * 200 + b"\r\nSET state ended\r\n")
+        while not (state := server.ask("GET", "state")):
+            pass
+        self.assertEqual(state, "running")
+
     def test_the_earlier_version_can_be_reported(self) -> None:
         for options, version in (("", "8.8.0"), ("--redis-version 8.6.0", "8.6.0")):
             server = self.server(options)

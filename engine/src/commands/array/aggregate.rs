@@ -2,16 +2,20 @@
 
 use std::cmp::Ordering;
 
+use search::Budget;
+
 use super::arguments::{END, START, Span, VALUE, docs};
+use super::scan::{self, Visitor};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::long_double::LongDouble;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Run};
+use crate::command::traits::Traits;
 use crate::packed::element::{Element, Wanted};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-use crate::value::array::{Array, Elements, text_of_double};
+use crate::value::array::{Elements, text_of_double};
 
 const OPERATIONS: &[Argument] = &[
     Argument::word("sum", "SUM"),
@@ -28,7 +32,7 @@ const OPERATIONS: &[Argument] = &[
 ];
 
 pub(super) const AROP: Command = Command {
-    head: Head::read("arop", Needs::Value, Route::ByKey),
+    head: Head::read("arop", Needs::Value, Route::ByKey).with(Traits::SCANS_ARRAY),
     arity: Arity::AtLeast(5),
     docs: docs(
         "O(N) for N elements in the range",
@@ -44,36 +48,61 @@ pub(super) const AROP: Command = Command {
     ..super::get::ARSCAN
 };
 
-#[derive(Clone, Copy)]
+/// About the nanoseconds for an element, and further ones if it has to be parsed.
+const ELEMENT_WORK: usize = 5;
+const PARSING_WORK: usize = 150;
+
+/// An operation with its result so far.
 enum Operation {
-    Sum,
-    /// Keeps the number that has this relation to the others.
-    Extreme(Ordering),
-    Bitwise(fn(i64, i64) -> i64),
-    Match,
-    Used,
+    Sum {
+        sum: Option<Number>,
+        is_nan: bool,
+    },
+    /// Keeps the number that has the wanted relation to the others.
+    Extreme {
+        wanted: Ordering,
+        best: Option<Number>,
+    },
+    Bitwise {
+        join: fn(i64, i64) -> i64,
+        bits: Option<i64>,
+    },
+    Match {
+        value: Box<[u8]>,
+        count: usize,
+    },
+    Used {
+        count: usize,
+    },
 }
 
 impl Operation {
     fn parse(args: &Args<'_>) -> Result<Operation, CommandError> {
-        const NAMES: &[(&str, Operation)] = &[
-            ("sum", Operation::Sum),
-            ("min", Operation::Extreme(Ordering::Less)),
-            ("max", Operation::Extreme(Ordering::Greater)),
-            ("and", Operation::Bitwise(|one, other| one & other)),
-            ("or", Operation::Bitwise(|one, other| one | other)),
-            ("xor", Operation::Bitwise(|one, other| one ^ other)),
-            ("match", Operation::Match),
-            ("used", Operation::Used),
-        ];
-        match NAMES.iter().find(|(name, _)| args.is(4, name)) {
-            None => Err(CommandError::new("ERR unknown operation")),
-            Some((_, Operation::Match)) if args.len() == 6 => Ok(Operation::Match),
-            Some((_, Operation::Match)) => {
-                Err(CommandError::new("ERR MATCH requires a value argument"))
+        let extreme = |wanted| Operation::Extreme { wanted, best: None };
+        let bitwise = |join| Operation::Bitwise { join, bits: None };
+        let operation = match &args.at(4).to_ascii_lowercase()[..] {
+            b"sum" => Operation::Sum {
+                sum: None,
+                is_nan: false,
+            },
+            b"min" => extreme(Ordering::Less),
+            b"max" => extreme(Ordering::Greater),
+            b"and" => bitwise(|one, other| one & other),
+            b"or" => bitwise(|one, other| one | other),
+            b"xor" => bitwise(|one, other| one ^ other),
+            b"used" => Operation::Used { count: 0 },
+            b"match" if args.len() == 6 => {
+                return Ok(Operation::Match {
+                    value: args.at(5).into(),
+                    count: 0,
+                });
             }
-            Some((_, operation)) if args.len() == 5 => Ok(*operation),
-            Some(_) => Err(CommandError::arity("arop")),
+            b"match" => return Err(CommandError::new("ERR MATCH requires a value argument")),
+            _ => return Err(CommandError::new("ERR unknown operation")),
+        };
+        match args.len() {
+            5 => Ok(operation),
+            _ => Err(CommandError::arity("arop")),
         }
     }
 }
@@ -152,73 +181,93 @@ fn arop(
 ) -> Result<(), CommandError> {
     let span = Span::parse(args.at(2), args.at(3))?.ascending();
     let operation = Operation::parse(args)?;
-    let missing = Array::default();
-    let array = context.read_as::<Array>(args.at(1))?.unwrap_or(&missing);
-    let elements = array.elements(span.start, span.end);
-    match operation {
-        Operation::Sum => {
-            let mut is_nan = false;
-            let sum = reduce(elements, Number::of, |sum, number| {
-                sum.plus(number).unwrap_or_else(|| {
-                    is_nan = true;
-                    sum
-                })
-            });
-            if is_nan {
-                reply.bulk(b"nan");
-            } else {
-                reply_number(reply, sum);
-            }
-        }
-        Operation::Extreme(wanted) => {
-            let better = |best, number: Number| {
-                if number.compare(best) == wanted {
-                    number
-                } else {
-                    best
-                }
-            };
-            reply_number(reply, reduce(elements, Number::of, better));
-        }
-        Operation::Bitwise(join) => {
-            match reduce(elements, |element| Number::of(element)?.truncated(), join) {
-                Some(bits) => reply.integer(bits),
-                None => reply.null(),
-            }
-        }
-        Operation::Match => {
-            let wanted = Wanted::new(args.at(5));
-            let mut count = 0;
-            elements.visit(|element| {
-                if element.matches(&wanted) {
-                    count += 1;
-                }
-            });
-            reply.count(count);
-        }
-        Operation::Used => reply.count(elements.total()),
-    }
-    Ok(())
+    scan::run(context, args.at(1), reply, |_| (span, Box::new(operation)))
 }
 
-/// Joins the operands that `parse` finds. None if there are none.
+impl Visitor for Operation {
+    fn visit(
+        &mut self,
+        elements: Elements<'_>,
+        budget: &mut Budget,
+        _: &mut ReplyWriter<'_>,
+    ) -> Result<bool, CommandError> {
+        budget.spend(match self {
+            Operation::Sum { sum, is_nan } => reduce(sum, elements, Number::of, |sum, number| {
+                sum.plus(number).unwrap_or_else(|| {
+                    *is_nan = true;
+                    sum
+                })
+            }),
+            Operation::Extreme { wanted, best } => {
+                reduce(best, elements, Number::of, |best, number| {
+                    if number.compare(best) == *wanted {
+                        number
+                    } else {
+                        best
+                    }
+                })
+            }
+            Operation::Bitwise { join, bits } => reduce(
+                bits,
+                elements,
+                |element| Number::of(element)?.truncated(),
+                *join,
+            ),
+            Operation::Match { value, count } => {
+                let wanted = Wanted::new(value);
+                let mut work = 0;
+                elements.visit(|element| {
+                    *count += usize::from(element.matches(&wanted));
+                    work += ELEMENT_WORK;
+                });
+                work
+            }
+            Operation::Used { count } => {
+                *count += elements.total();
+                0
+            }
+        });
+        Ok(true)
+    }
+
+    fn finish(&self, _: usize, reply: &mut ReplyWriter<'_>) {
+        match *self {
+            Operation::Sum { is_nan: true, .. } => reply.bulk(b"nan"),
+            Operation::Sum {
+                sum: Some(number), ..
+            }
+            | Operation::Extreme {
+                best: Some(number), ..
+            } => reply.bulk(number.float().general_text().as_bytes()),
+            Operation::Bitwise {
+                bits: Some(bits), ..
+            } => reply.integer(bits),
+            Operation::Match { count, .. } | Operation::Used { count } => reply.count(count),
+            _ => reply.null(),
+        }
+    }
+}
+
+/// Joins the operands that `parse` finds into a result. Returns its work.
 fn reduce<T: Copy>(
+    so_far: &mut Option<T>,
     elements: Elements<'_>,
     parse: impl Fn(Element<'_>) -> Option<T>,
     mut join: impl FnMut(T, T) -> T,
-) -> Option<T> {
-    let mut result = None;
+) -> usize {
+    let mut result = *so_far;
+    let mut work = 0;
     elements.visit(|element| {
+        work += ELEMENT_WORK
+            + if matches!(element, Element::Int(_)) {
+                0
+            } else {
+                PARSING_WORK
+            };
         if let Some(operand) = parse(element) {
             result = Some(result.map_or(operand, |result| join(result, operand)));
         }
     });
-    result
-}
-
-fn reply_number(reply: &mut ReplyWriter<'_>, number: Option<Number>) {
-    match number {
-        Some(number) => reply.bulk(number.float().general_text().as_bytes()),
-        None => reply.null(),
-    }
+    *so_far = result;
+    work
 }

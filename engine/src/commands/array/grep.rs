@@ -1,14 +1,16 @@
 //! ARGREP: finds the elements of an array that pass tests of their text.
 
-use super::arguments::{LIMIT, docs, parse_index, parse_limit, reply_index, reply_indexed};
+use super::arguments::{LIMIT, Span, docs, parse_index, parse_limit, reply_index, reply_indexed};
+use super::scan::{self, Visitor};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Run};
+use crate::command::traits::Traits;
 use crate::key::glob::Case;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-use crate::value::array::Array;
+use crate::value::array::Elements;
 use crate::value::array::filter::{Budget, Comparison, Predicate, Refusal, TooCostly};
 use crate::value::paged::PagedType;
 
@@ -41,7 +43,7 @@ const OPTIONS: &[Argument] = &[
 ];
 
 pub(super) const ARGREP: Command = Command {
-    head: Head::read("argrep", Needs::Value, Route::ByKey),
+    head: Head::read("argrep", Needs::Value, Route::ByKey).with(Traits::SCANS_ARRAY),
     arity: Arity::AtLeast(6),
     docs: docs(
         "O(N*M) for N bytes in the range and M predicates",
@@ -60,6 +62,8 @@ pub(super) const ARGREP: Command = Command {
     ..super::get::ARSCAN
 };
 
+/// About the nanoseconds of one step of a predicate.
+const STEP_WORK: usize = 10;
 const MAX_PREDICATES: usize = 250;
 const MAX_EXPRESSION_BYTES: usize = 2048;
 const TOO_COSTLY: CommandError = CommandError::new("ERR the predicates take too many steps");
@@ -70,21 +74,26 @@ const COMPARISONS: [(&str, Comparison); 4] = [
     ("re", Comparison::Expression),
 ];
 
-struct Search<'a> {
-    predicates: Vec<Predicate<'a>>,
+struct Search {
+    predicates: Vec<Predicate>,
     /// False if one predicate suffices.
     needs_all: bool,
     limit: usize,
     with_values: bool,
+    /// Number of elements that it has found.
+    found: usize,
+    allowance: Budget,
 }
 
-impl<'a> Search<'a> {
-    fn parse(options: &Args<'a>) -> Result<Self, CommandError> {
+impl Search {
+    fn parse(options: &Args<'_>) -> Result<Self, CommandError> {
         let mut search = Search {
             predicates: Vec::new(),
             needs_all: false,
             limit: usize::MAX,
             with_values: false,
+            found: 0,
+            allowance: Budget::of_bytes(0),
         };
         let mut case = Case::Exact;
         let mut tests = Vec::new();
@@ -128,13 +137,42 @@ impl<'a> Search<'a> {
         Ok(search)
     }
 
-    fn accepts(&mut self, element: &[u8], budget: &mut Budget) -> Result<bool, TooCostly> {
+    fn accepts(&mut self, element: &[u8]) -> Result<bool, TooCostly> {
         for predicate in &mut self.predicates {
-            if predicate.holds(element, budget)? != self.needs_all {
+            if predicate.holds(element, &mut self.allowance)? != self.needs_all {
                 return Ok(!self.needs_all);
             }
         }
         Ok(self.needs_all)
+    }
+}
+
+impl Visitor for Search {
+    fn visit(
+        &mut self,
+        elements: Elements<'_>,
+        budget: &mut search::Budget,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Result<bool, CommandError> {
+        let steps = self.allowance.left();
+        for found in elements {
+            match found.element.with_bytes(|text| self.accepts(text)) {
+                Ok(false) => continue,
+                Ok(true) if self.with_values => reply_indexed(reply, found),
+                Ok(true) => reply_index(reply, found.index),
+                Err(TooCostly) => return Err(TOO_COSTLY),
+            }
+            self.found += 1;
+            if self.found == self.limit {
+                return Ok(false);
+            }
+        }
+        budget.spend((steps - self.allowance.left()) * STEP_WORK);
+        Ok(true)
+    }
+
+    fn finish(&self, start: usize, reply: &mut ReplyWriter<'_>) {
+        reply.array_at(start, self.found);
     }
 }
 
@@ -168,32 +206,15 @@ fn argrep(
     let start = parse_bound(args.at(2))?;
     let end = parse_bound(args.at(3))?;
     let mut search = Search::parse(&args.skip(4))?;
-    let Some(array) = context.read_as::<Array>(args.at(1))? else {
-        reply.array(0);
-        return Ok(());
-    };
-    let last = array.end() - 1;
-    let budget = &mut Budget::of_bytes(PagedType::heap_bytes(array));
-    let position = reply.position();
-    let mut count = 0;
-    for found in array.elements(start.unwrap_or(last), end.unwrap_or(last)) {
-        match found
-            .element
-            .with_bytes(|text| search.accepts(text, budget))
-        {
-            Ok(false) => continue,
-            Ok(true) if search.with_values => reply_indexed(reply, found),
-            Ok(true) => reply_index(reply, found.index),
-            Err(TooCostly) => {
-                reply.truncate(position);
-                return Err(TOO_COSTLY);
-            }
-        }
-        count += 1;
-        if count == search.limit {
-            break;
-        }
-    }
-    reply.array_at(position, count);
-    Ok(())
+    scan::run(context, args.at(1), reply, |array| {
+        let last = array.end().saturating_sub(1);
+        search.allowance = Budget::of_bytes(PagedType::heap_bytes(array));
+        (
+            Span {
+                start: start.unwrap_or(last),
+                end: end.unwrap_or(last),
+            },
+            Box::new(search),
+        )
+    })
 }

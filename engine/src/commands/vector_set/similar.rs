@@ -1,5 +1,6 @@
 //! VSIM. A long search takes several [steps](crate::order::queries), between which other commands run.
 
+use crate::command::pausing::Progress;
 use crate::command::traits::Traits;
 use crate::keyspace::key::HashSeed;
 use data::nearest::Near;
@@ -130,22 +131,7 @@ pub(crate) fn may_take_long(args: &Args<'_>) -> bool {
 }
 
 /// A VSIM that runs in steps.
-#[derive(Default)]
-pub struct Pausing {
-    /// None before the first step.
-    running: Option<Running>,
-    restarts: usize,
-    /// Empty until the last step.
-    pub(crate) reply: Vec<u8>,
-}
-
-impl std::fmt::Debug for Pausing {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("Pausing")
-    }
-}
-
-struct Running {
+pub(crate) struct Running {
     target: Vector,
     options: Options,
     search: Search,
@@ -234,7 +220,13 @@ fn similar(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWri
         }
         _ => Budget::new(usize::MAX),
     };
-    let paused = pausing.as_mut().and_then(|pausing| pausing.running.take());
+    let paused = match pausing
+        .as_mut()
+        .map(|pausing| std::mem::take(&mut pausing.progress))
+    {
+        Some(Progress::Similar(running)) => Some(*running),
+        _ => None,
+    };
     let found_set = match paused {
         None => context.read_as::<VectorSet>(args.at(1))?,
         // Only the first step counts as a hit.
@@ -268,7 +260,7 @@ fn similar(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWri
             let mut pausing = pausing.expect("otherwise the budget has no end");
             match has_ended {
                 true => pausing.restarts += 1,
-                false => pausing.running = Some(running),
+                false => pausing.progress = Progress::Similar(Box::new(running)),
             }
             context.shard().pausing = Some(pausing);
         }

@@ -27,6 +27,14 @@ pub struct Elements<'a> {
 }
 
 impl Array {
+    /// The last index on the way from `start` to `end` that belongs to the page of `start`.
+    pub fn edge_of_page(&self, start: u64, end: u64) -> u64 {
+        match start > end {
+            true => self.page(start).key.max(end),
+            false => self.key_after(start).map_or(end, |next| end.min(next - 1)),
+        }
+    }
+
     /// The elements from `start` up to and including `end`, in descending order if `start` is greater.
     pub fn elements(&self, start: u64, end: u64) -> Elements<'_> {
         let page = self.page(start);

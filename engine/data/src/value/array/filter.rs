@@ -34,11 +34,11 @@ pub enum Refusal {
     TooCostly,
 }
 
-enum Test<'a> {
-    Exact(&'a [u8]),
-    Substring(&'a [u8]),
+enum Test {
+    Exact(Box<[u8]>),
+    Substring(Box<[u8]>),
     Glob {
-        pattern: &'a [u8],
+        pattern: Box<[u8]>,
         /// Number of the pattern's bytes that may be read for each byte of an element.
         retried: usize,
     },
@@ -46,24 +46,24 @@ enum Test<'a> {
 }
 
 /// A test of elements.
-pub struct Predicate<'a> {
-    test: Test<'a>,
+pub struct Predicate {
+    test: Test,
     case: Case,
 }
 
-impl<'a> Predicate<'a> {
+impl Predicate {
     /// Prepares a test.
     pub fn new(
         comparison: Comparison,
-        text: &'a [u8],
+        text: &[u8],
         case: Case,
         budget: &mut Budget,
     ) -> Result<Self, Refusal> {
         let test = match comparison {
-            Comparison::Exact => Test::Exact(text),
-            Comparison::Substring => Test::Substring(text),
+            Comparison::Exact => Test::Exact(text.into()),
+            Comparison::Substring => Test::Substring(text.into()),
             Comparison::Glob => Test::Glob {
-                pattern: text,
+                pattern: text.into(),
                 retried: text.iter().skip_while(|byte| **byte != b'*').count(),
             },
             Comparison::Expression => {

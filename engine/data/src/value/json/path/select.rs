@@ -40,6 +40,11 @@ impl Budget {
         }
     }
 
+    /// Number of steps that remain.
+    pub fn left(&self) -> usize {
+        self.steps
+    }
+
     /// Takes steps from the budget.
     pub fn spend(&mut self, steps: usize) -> Result<(), TooCostly> {
         self.steps = self.steps.checked_sub(steps).ok_or(TooCostly)?;
