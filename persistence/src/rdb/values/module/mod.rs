@@ -8,6 +8,8 @@
 
 pub(super) mod bloom;
 mod cbor;
+#[cfg(test)]
+mod dumps;
 pub(crate) mod indexes;
 pub(crate) mod json;
 pub(crate) mod series;

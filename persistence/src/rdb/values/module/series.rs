@@ -426,3 +426,6 @@ pub(crate) fn related_keys(payload: &[u8]) -> Option<Vec<Name>> {
             .collect(),
     )
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,15 +1,10 @@
 //! The constants are replies of RedisBloom 2.8.2 to DUMP, without the footer.
 
 use engine::random::Random;
-use engine::table::HashSeed;
-use engine::time::UnixMillis;
+use engine::value::Contents;
 use engine::value::sketches::{Budget, CountMin, Cuckoo, CuckooHeader, Grid, TopK};
-use engine::value::{Contents, Value};
 
-use crate::rdb::format::{ValueType, Version};
-use crate::rdb::payload;
-use crate::rdb::values::{self, Maker};
-use crate::rdb::writer::Writer;
+use crate::rdb::values::module::dumps::{damaged, decoded, encoded, from_hex};
 
 /// After `CF.RESERVE k 4 EXPANSION 2` and `CF.INSERT k ITEMS a a a a-longer-item`.
 const FILTER: &str =
@@ -28,35 +23,6 @@ const DIGEST: &str = "07814c3212f9360f100004000000000000f03f04000000000000f03f04
 /// After `TDIGEST.CREATE k` and `TDIGEST.ADD k 7`.
 const LONE_OBSERVATION: &str = "07814c3212f9360f1000040000000000005940040000000000001c40040000000000001c4002426202000201020004000000\
     000000000004000000000000f03f00";
-
-fn from_hex(hex: &str) -> Vec<u8> {
-    (0..hex.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap())
-        .collect()
-}
-
-fn decoded(bytes: &[u8]) -> Option<Contents> {
-    let mut maker = Maker {
-        limits: &Default::default(),
-        seed: HashSeed(1),
-        random: &mut Random::new(1),
-        now: UnixMillis(0),
-    };
-    match payload::read(bytes, &mut maker) {
-        Ok(Value::Paged(paged)) => Some(paged.contents),
-        _ => None,
-    }
-}
-
-fn encoded(sketch: &Contents) -> Vec<u8> {
-    let mut bytes = vec![ValueType::Module.code()];
-    values::write(
-        Value::from(sketch.clone()).as_ref(),
-        &mut Writer::new(&mut bytes, Version::V10, false),
-    );
-    bytes
-}
 
 fn add(sketch: &mut Contents, item: &[u8], number: u32) {
     match sketch {
@@ -151,8 +117,6 @@ fn a_loaded_sketch_goes_on_like_its_original() {
 
 #[test]
 fn damaged_bytes_are_refused_or_give_a_usable_sketch() {
-    /// The type and the id of the module.
-    const PREFIX_BYTES: u64 = 10;
     let mut random = Random::new(1);
     let mut dumps = [FILTER, COUNTERS, LIST, DIGEST, LONE_OBSERVATION]
         .map(from_hex)
@@ -166,11 +130,7 @@ fn damaged_bytes_are_refused_or_give_a_usable_sketch() {
     for dump in dumps {
         let mut usable = 0;
         for _ in 0..2000 {
-            let mut bytes = dump.clone();
-            for _ in 0..=random.below(3) {
-                let at = PREFIX_BYTES + random.below(dump.len() as u64 - PREFIX_BYTES);
-                bytes[at as usize] = [0, 1, 0x3f, 0x7f, 0x81, 0xf0, 0xff][random.below(7) as usize];
-            }
+            let bytes = damaged(&dump, &mut random);
             if let Some(mut sketch) = decoded(&bytes) {
                 (0..20).for_each(|item| add(&mut sketch, &[item], 9));
                 assert!(decoded(&encoded(&sketch)).is_some(), "{bytes:x?}");
