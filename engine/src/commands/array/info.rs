@@ -90,7 +90,8 @@ fn arinfo(
         ("slices", array.page_count() as u64),
         ("directory-size", array.page_count() as u64),
         ("super-dir-entries", 0),
-        ("slice-size", PAGE_ELEMENTS as u64),
+        // Clients expect the default of `array-slice-size`.
+        ("slice-size", 4096),
     ] {
         reply.bulk(name.as_bytes());
         reply_index(reply, figure);
