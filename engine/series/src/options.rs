@@ -383,6 +383,9 @@ impl Request {
             if conditions.is_empty() {
                 return Err(Error("ERR TSDB: missing labels for filter argument"));
             }
+            if groups.is_some() && after(options, "excludeempty").is_some() {
+                return Err(Error("ERR TSDB: EXCLUDEEMPTY is not allowed with GROUPBY"));
+            }
             if groups.is_some() && range.aggregators().len() > 1 {
                 return Err(Error(
                     "ERR TSDB: GROUPBY is not allowed when multiple aggregators are specified",

@@ -137,11 +137,38 @@ impl Range {
     }
 
     fn span_in(&self, chunks: &dyn Chunks) -> Span {
-        let listed = Span {
-            from: self.times.first().copied().unwrap_or(0),
-            to: self.times.last().copied().unwrap_or(MAX_TIME),
-        };
-        self.span.within(chunks.retained()).within(listed)
+        self.narrowed(self.span.within(chunks.retained()))
+    }
+
+    /// With FILTER_BY_TS, the part of a span from its first listed time to its last. So chunks between such times are skipped.
+    fn narrowed(&self, span: Span) -> Span {
+        if self.times.is_empty() {
+            return span;
+        }
+        let later = &self.times[self.times.partition_point(|time| *time < span.from)..];
+        let listed = &later[..later.partition_point(|time| *time <= span.to)];
+        listed
+            .first()
+            .zip(listed.last())
+            .map_or(Span::EMPTY, |(&from, &to)| Span { from, to })
+    }
+
+    /// The least number of samples or buckets that a reply gains from a whole chunk.
+    fn sure_results(&self, chunk: &dyn StoredChunk) -> usize {
+        let head = chunk.head();
+        match &self.aggregation {
+            _ if self.has_filter() => 0,
+            None => head.count as usize,
+            Some(_)
+                if chunk.summary().is_none()
+                    || self.aggregators().contains(&Aggregator::CountNan) =>
+            {
+                0
+            }
+            Some(aggregation) => {
+                usize::from(aggregation.grid.bucket(head.first.time).to < head.last.time)
+            }
+        }
     }
 
     /// True if a [`Reader`] may pass more than so many samples and empty buckets. Looks at no more than that.
@@ -169,12 +196,14 @@ impl Range {
         let direction = self.direction;
         let mut wanted = self.count;
         std::iter::successors(direction.next_chunk(chunks, span), move |passed| {
-            if self.aggregation.is_none() && !self.has_filter() && span.covers(passed.head().span())
-            {
-                wanted = wanted.saturating_sub(passed.head().count as usize);
+            if span.covers(passed.head().span()) {
+                wanted = wanted.saturating_sub(self.sure_results(*passed));
             }
             direction
-                .next_chunk(chunks, direction.beyond(span, passed.head().span()))
+                .next_chunk(
+                    chunks,
+                    self.narrowed(direction.beyond(span, passed.head().span())),
+                )
                 .filter(|_| wanted > 0)
         })
     }
@@ -264,6 +293,7 @@ impl Reader {
 
     /// Takes a step, and returns about its nanoseconds. None at the end.
     pub fn step(&mut self, range: &Range, chunks: &dyn Chunks) -> Done<Option<usize>> {
+        self.unread = range.narrowed(self.unread);
         let has_more = match &range.aggregation {
             _ if self.table.times.len() >= range.count => false,
             Some(aggregation) => self.aggregate_some(range, aggregation, chunks)?,
@@ -322,6 +352,7 @@ impl Reader {
                 && interpolates
                 && self.report_gap(self.unreported, range, aggregation, chunks)?);
         };
+        bucket.unread = range.narrowed(bucket.unread);
         if !bucket.unread.is_empty() {
             let admits = |sample: &Sample| range.admits(sample);
             let detail = if range.has_filter() {
@@ -395,7 +426,7 @@ impl Reader {
         Ok(*self.neighbours.insert(found))
     }
 
-    /// The first sample of a span in this order that passes the filters. Outside the range only the nearest one counts.
+    /// The first sample of a span in this order that passes the filters. Outside the range only the nearest one counts, and none with FILTER_BY_TS.
     fn nearest(
         &mut self,
         direction: Direction,
@@ -404,7 +435,7 @@ impl Reader {
         chunks: &dyn Chunks,
     ) -> Done<Option<Sample>> {
         while range.has_filter()
-            && let inside = span.within(range.span_in(chunks))
+            && let inside = range.narrowed(span.within(range.span))
             && let Some(chunk) = direction.next_chunk(chunks, inside)
         {
             let mut admitted = self
@@ -416,6 +447,9 @@ impl Reader {
                 return Ok(Some(*sample));
             }
             span = direction.beyond(span, chunk.head().span().within(inside));
+        }
+        if !range.times.is_empty() {
+            return Ok(None);
         }
         Ok(direction
             .first_in(&mut self.cursor, chunks, span)?

@@ -37,6 +37,8 @@ pub struct Circumstances {
     pub defaults: Tuning,
     /// True if writes go to an AOF or to replicas.
     pub is_logged: bool,
+    /// True in a cluster, unless the command is from a primary or an AOF.
+    pub minds_slots: bool,
 }
 
 /// The series of a command: those of one shard, or copies from several.
@@ -44,8 +46,9 @@ pub trait Store {
     /// See [`Circumstances`].
     fn circumstances(&mut self) -> Circumstances;
 
-    /// True if the command may use this related key. Otherwise its rule is newer than the command's plan.
-    fn has_key(&self, key: &[u8]) -> bool;
+    /// True if the command may use this related key. Otherwise its rule is newer than the command's plan, or MIGRATE
+    /// may have left the key on another node.
+    fn has_key(&mut self, key: &[u8]) -> bool;
 
     /// The series of a key. Errors: WRONGTYPE.
     fn get(&mut self, key: &[u8]) -> Result<Option<&Series>, CommandError>;

@@ -12,7 +12,7 @@ from typing import Any
 
 from cluster_nodes import DARTER, PATIENCE, Node, until
 from common import SPREAD, TIER, WithServers, catch_up, restart
-from plain_nodes import run
+from plain_nodes import open_slot, run
 from resp_link import Link, ReplyError, slot_of
 
 SEED = os.environ.get("SEED", "1")
@@ -259,6 +259,8 @@ class TimeSeries(WithServers):
         self.assertRaisesRegex(ReplyError, "tier-max-load", node.ask, "TS.RANGE", "long", "-", "+")
         reads = ["TS.RANGE long - + AGGREGATION count 150000", "TS.MRANGE 70007 + COUNT 1 FILTER a=b", "TS.RANGE long 5 5"]
         expected = [[[0, "149990"], [150000, "50000"]], [["long", [], [[70007, "1"]]]], [[5, "9"]]]
+        reads += ["TS.RANGE long - + AGGREGATION count 10 COUNT 1", "TS.REVRANGE long - + FILTER_BY_TS 7 190014 AGGREGATION sum 999999"]
+        expected += [[[0, "10"]], [[0, "3"]]]
         self.assertEqual(run(node.port, ["TS.ADD long 5 9 ON_DUPLICATE last", "TS.DEL long 99000 99009", *reads]), [5, 10, *expected])
         self.assertEqual(node.figure("tier_blocking_reads"), 0)
         node.ask("SAVE")
@@ -319,6 +321,24 @@ class TimeSeries(WithServers):
         for move, target, time in zip(self.servers.moves(), nodes, [20, 30]):
             move(slot_of("a"), self.servers.owner(slot_of("a")), target)
             self.assert_rule_goes_on(target.port, time)
+
+    def test_no_bucket_is_lost_between_two_nodes(self) -> None:
+        self.servers.form([DARTER] * 2)
+        slot = slot_of("a")
+        source = self.servers.owner(slot)
+        target = next(node for node in self.servers.nodes if node is not source)
+        near = next(key for key in "bcdefgh" if self.servers.owner(slot_of(key)) is source)
+        run(source.port, [*RULE, f"TS.CREATE {near}"])
+        for line in (f"TS.CREATERULE {{a}}raw {near} AGGREGATION sum 1", f"RENAME {{a}}sums {near}"):
+            self.assertRegex(run(source.plain, [line])[0], "^-CROSSSLOT")
+        for first, time in [("{a}sums", 20), ("{a}raw", 30)]:
+            open_slot(slot, source, target, [first])
+            holder = target if first == "{a}raw" else source
+            for line in (f"TS.ADD {{a}}raw {time} 5", "TS.DEL {a}raw 1 1"):
+                self.assertRegex(run(holder.port, ["ASKING", line])[1], "^-TRYAGAIN")
+            self.servers.move_by_keys(slot, source, target)
+            self.assert_rule_goes_on(target.port, time)
+            source, target = target, source
 
     def test_an_import_keeps_the_rules_that_dump_leaves_out(self) -> None:
         source, target = self.server(), self.server(SPREAD)

@@ -10,7 +10,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::relation::Relation;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
-use crate::commands::series::{NEW_RULE, related::would_lose_rules};
+use crate::commands::series::{RULE_OUT_OF_REACH, related::would_lose_rules};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -120,7 +120,7 @@ fn decide(
     let moves = args.at(SOURCE) != args.at(TARGET) && may_move(&present);
     if moves && would_lose_rules(&parcel.value, args.at(TARGET)) {
         *source = Payload::Return(parcel);
-        return Err(NEW_RULE);
+        return Err(RULE_OUT_OF_REACH);
     }
     if moves {
         *source = Payload::Present;

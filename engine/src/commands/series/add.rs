@@ -233,7 +233,7 @@ impl Addition<'_> {
                 .related()
                 .all(|other| store.has_key(other))
         {
-            return Err(NEW_RULE);
+            return Err(RULE_OUT_OF_REACH);
         }
         let mut compacted = Vec::new();
         store.change(key, Event::module(self.event), &mut |series| {

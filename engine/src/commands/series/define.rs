@@ -199,6 +199,9 @@ fn create_rule(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'
         }
     };
     let rule = parse_rule(args)?;
+    if may_part(store.circumstances(), args.at(1), args.at(2)) {
+        return Err(RULE_ACROSS_SLOTS);
+    }
     refuse_if(
         args.at(1) == args.at(2),
         "ERR TSDB: the source key and destination key should be different",

@@ -15,8 +15,9 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::Head;
-use crate::command::relation::Store;
+use crate::command::relation::{Circumstances, Store};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler};
+use crate::key::slot::Slot;
 use crate::value::series::Series;
 
 pub(super) const FAMILY: &[&Command] = &[
@@ -46,10 +47,13 @@ const MISSING: CommandError = CommandError::new("ERR TSDB: the key does not exis
 /// RedisTimeSeries puts its own code before that of Redis.
 const WRONG_TYPE: CommandError =
     CommandError::new("ERR WRONGTYPE Operation against a key holding the wrong kind of value");
-/// See [`crate::order::widening`].
-pub(super) const NEW_RULE: CommandError = CommandError::new(
-    "TRYAGAIN TSDB: a compaction rule of the key was created while this command was under way",
+/// See [`Store::has_key`].
+pub(super) const RULE_OUT_OF_REACH: CommandError = CommandError::new(
+    "TRYAGAIN TSDB: a compaction rule of the key was just created, or its keys are moving to another node",
 );
+/// `plain-port` and scripts allow keys of several slots on one node, but these may part at any time.
+const RULE_ACROSS_SLOTS: CommandError =
+    CommandError::new("CROSSSLOT TSDB: the keys of a compaction rule must hash to the same slot");
 
 const WRITES: Flags = Flags::WRITE.union(Flags::DENYOOM);
 const KEY: Argument = Argument::key();
@@ -91,7 +95,7 @@ fn words_from<'a>(args: &Args<'a>, first: usize) -> Vec<&'a [u8]> {
 /// The series at a key that a rule names, if it still is one.
 fn related_series<'s>(store: &'s mut dyn Store, key: &[u8]) -> Done<Option<&'s Series>> {
     if !store.has_key(key) {
-        return Err(NEW_RULE);
+        return Err(RULE_OUT_OF_REACH);
     }
     Ok(store.get(key).unwrap_or_default())
 }
@@ -102,6 +106,11 @@ fn is_in_force(store: &mut dyn Store, source: &[u8], target: &[u8]) -> Done<bool
         .is_some_and(|series| series.settings().rule_for(target).is_some())
         && related_series(store, target)?
             .is_some_and(|series| series.settings().source() == Some(source)))
+}
+
+/// True if a rule can't have both keys.
+fn may_part(circumstances: Circumstances, one: &[u8], other: &[u8]) -> bool {
+    circumstances.minds_slots && Slot::of(one) != Slot::of(other)
 }
 
 /// A clone of a series without the rules that are no longer in force.

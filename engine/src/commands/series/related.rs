@@ -14,7 +14,7 @@ use crate::command::args::OwnedArgs;
 use crate::command::head::{Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
-use crate::command::relation::{Circumstances, Relation, SeriesHandler};
+use crate::command::relation::{Relation, SeriesHandler};
 use crate::command::spec::{Run, Steps};
 use crate::command::table::{CommandId, table};
 use crate::effect::event::Event;
@@ -170,6 +170,21 @@ impl<'a, 's> OnShard<'a, 's> {
             has_logged: false,
         }
     }
+
+    /// True if the key is missing while its slot moves key by key.
+    fn may_be_elsewhere(&mut self, key: &[u8]) -> bool {
+        let is_moving = self
+            .context
+            .shard()
+            .indexes
+            .slots
+            .as_ref()
+            .is_some_and(|slots| {
+                let slot = Slot::of(key).index() as u32;
+                slots.with_keys.contains(slot) && !slots.stable.contains(slot)
+            });
+        is_moving && !self.context.caller().applies() && self.context.peek(key).is_none()
+    }
 }
 
 impl Store for OnShard<'_, '_> {
@@ -178,11 +193,13 @@ impl Store for OnShard<'_, '_> {
             now: self.context.now().0.max(0) as u64,
             defaults: self.context.limits().series,
             is_logged: self.context.log().is_read,
+            minds_slots: self.context.shard().indexes.slots.is_some()
+                && !self.context.caller().applies(),
         }
     }
 
-    fn has_key(&self, key: &[u8]) -> bool {
-        position(&self.keys, key).is_some()
+    fn has_key(&mut self, key: &[u8]) -> bool {
+        position(&self.keys, key).is_some() && !self.may_be_elsewhere(key)
     }
 
     fn get(&mut self, key: &[u8]) -> Done<Option<&Series>> {
@@ -244,11 +261,18 @@ fn run_on_shard(
 #[derive(Debug)]
 pub struct Copied {
     series: Done<Option<Series>>,
+    may_be_elsewhere: bool,
     circumstances: Circumstances,
     /// One for each change.
     events: Vec<Event>,
     /// The first changed key carries the command's entries for the log.
     logged: Vec<OwnedArgs>,
+}
+
+impl Copied {
+    fn is_related_to(&self, key: &[u8]) -> bool {
+        matches!(&self.series, Ok(Some(series)) if series.settings().related().any(|other| other == key))
+    }
 }
 
 /// The clones from several shards.
@@ -285,8 +309,11 @@ impl Store for Gathered<'_> {
             .circumstances
     }
 
-    fn has_key(&self, key: &[u8]) -> bool {
+    fn has_key(&mut self, key: &[u8]) -> bool {
         position(&self.keys, key).is_some()
+            && !self
+                .copy_of(key)
+                .is_ok_and(|copied| copied.may_be_elsewhere)
     }
 
     fn get(&mut self, key: &[u8]) -> Done<Option<&Series>> {
@@ -336,6 +363,7 @@ fn gather(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize) -> Payloa
     };
     Payload::Series(Box::new(Copied {
         series: series.map(|series| series.cloned()),
+        may_be_elsewhere: store.may_be_elsewhere(wide.at(key)),
         circumstances,
         events: Vec::new(),
         logged: Vec::new(),
@@ -419,9 +447,15 @@ fn decide_rename(wide: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWri
         payloads,
         logged: Vec::new(),
     };
+    let mut leaves_slot = false;
     let before = moved_series(&mut named[0]).map(|series| {
         let before = series.clone();
-        if before.settings().related().all(|key| store.has_key(key)) {
+        leaves_slot = before.settings().related().any(|key| {
+            store.copy_of(key).is_ok_and(|other| {
+                other.is_related_to(old) && may_part(other.circumstances, key, new)
+            })
+        });
+        if !leaves_slot && before.settings().related().all(|key| store.has_key(key)) {
             series.set_key(new);
         }
         before
@@ -431,15 +465,12 @@ fn decide_rename(wide: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWri
         (Some(before), Some(returned)) => *returned = before,
         (Some(before), None) => {
             for key in before.settings().related() {
-                if let Ok(Copied {
-                    series: Ok(Some(other)),
-                    events,
-                    ..
-                }) = store.copy_of(key)
-                    && other.settings().related().any(|key| key == old)
+                if let Ok(other) = store.copy_of(key)
+                    && other.is_related_to(old)
+                    && let Ok(Some(series)) = &mut other.series
                 {
-                    other.follow_rename(old, new);
-                    events.push(Event::module("ts.alter"));
+                    series.follow_rename(old, new);
+                    other.events.push(Event::module("ts.alter"));
                 }
             }
         }
@@ -450,7 +481,13 @@ fn decide_rename(wide: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWri
         .into_iter()
         .zip(named)
         .for_each(|(at, payload)| payloads[at] = payload);
-    result
+    result.map_err(|error| {
+        if leaves_slot {
+            RULE_ACROSS_SLOTS
+        } else {
+            error
+        }
+    })
 }
 
 fn apply_renamed(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize, payload: Payload) {
