@@ -48,7 +48,7 @@ pub(super) const AROP: Command = Command {
     ..super::get::ARSCAN
 };
 
-/// About the nanoseconds for an element, and further ones if it has to be parsed.
+/// About the nanoseconds for an element, and for one that has to be parsed.
 const ELEMENT_WORK: usize = 5;
 const PARSING_WORK: usize = 150;
 
@@ -65,7 +65,7 @@ enum Operation {
     },
     Bitwise {
         join: fn(i64, i64) -> i64,
-        bits: Option<i64>,
+        bits: Option<Number>,
     },
     Match {
         value: Box<[u8]>,
@@ -192,26 +192,39 @@ impl Visitor for Operation {
         _: &mut ReplyWriter<'_>,
     ) -> Result<bool, CommandError> {
         budget.spend(match self {
-            Operation::Sum { sum, is_nan } => reduce(sum, elements, Number::of, |sum, number| {
-                sum.plus(number).unwrap_or_else(|| {
-                    *is_nan = true;
-                    sum
+            Operation::Sum { sum, is_nan } => {
+                reduce(sum, elements, i64::checked_add, &mut |sum, number| {
+                    let next = sum.map_or(Some(number), |sum| sum.plus(number));
+                    *is_nan |= next.is_none();
+                    next
                 })
-            }),
-            Operation::Extreme { wanted, best } => {
-                reduce(best, elements, Number::of, |best, number| {
-                    if number.compare(best) == *wanted {
+            }
+            Operation::Extreme { wanted, best } => reduce(
+                best,
+                elements,
+                |best, number| {
+                    Some(if number.cmp(&best) == *wanted {
                         number
                     } else {
                         best
-                    }
-                })
-            }
+                    })
+                },
+                &mut |best, number| {
+                    best.is_none_or(|best| number.compare(best) == *wanted)
+                        .then_some(number)
+                },
+            ),
             Operation::Bitwise { join, bits } => reduce(
                 bits,
                 elements,
-                |element| Number::of(element)?.truncated(),
-                *join,
+                |bits, number| Some(join(bits, number)),
+                &mut |bits, number| {
+                    let number = number.truncated()?;
+                    Some(Number::Integer(
+                        bits.and_then(Number::truncated)
+                            .map_or(number, |bits| join(bits, number)),
+                    ))
+                },
             ),
             Operation::Match { value, count } => {
                 let wanted = Wanted::new(value);
@@ -240,7 +253,8 @@ impl Visitor for Operation {
                 best: Some(number), ..
             } => reply.bulk(number.float().general_text().as_bytes()),
             Operation::Bitwise {
-                bits: Some(bits), ..
+                bits: Some(Number::Integer(bits)),
+                ..
             } => reply.integer(bits),
             Operation::Match { count, .. } | Operation::Used { count } => reply.count(count),
             _ => reply.null(),
@@ -248,26 +262,47 @@ impl Visitor for Operation {
     }
 }
 
-/// Joins the operands that `parse` finds into a result. Returns its work.
-fn reduce<T: Copy>(
-    so_far: &mut Option<T>,
+/// Takes a number into the result so far. None leaves that as it is.
+type Join<'a> = &'a mut dyn FnMut(Option<Number>, Number) -> Option<Number>;
+
+/// Joins all numbers into a result, which stays in a register as long as `join_integers` applies. Returns its work.
+fn reduce(
+    result: &mut Option<Number>,
     elements: Elements<'_>,
-    parse: impl Fn(Element<'_>) -> Option<T>,
-    mut join: impl FnMut(T, T) -> T,
+    join_integers: impl Fn(i64, i64) -> Option<i64>,
+    join: Join<'_>,
 ) -> usize {
-    let mut result = *so_far;
+    let mut integer = None;
     let mut work = 0;
     elements.visit(|element| {
-        work += ELEMENT_WORK
-            + if matches!(element, Element::Int(_)) {
-                0
-            } else {
-                PARSING_WORK
-            };
-        if let Some(operand) = parse(element) {
-            result = Some(result.map_or(operand, |result| join(result, operand)));
+        if let (Some(so_far), Element::Int(number)) = (integer, element)
+            && let Some(joined) = join_integers(so_far, number)
+        {
+            integer = Some(joined);
+            work += ELEMENT_WORK;
+        } else {
+            integer = join_any(result, integer, element, join);
+            work += PARSING_WORK;
         }
     });
-    *so_far = result;
+    *result = integer.map(Number::Integer).or(*result);
     work
+}
+
+/// `integer` is a newer state of the result. Returns the new result if that is an integer.
+#[inline(never)]
+fn join_any(
+    result: &mut Option<Number>,
+    integer: Option<i64>,
+    element: Element<'_>,
+    join: Join<'_>,
+) -> Option<i64> {
+    let so_far = integer.map(Number::Integer).or(*result);
+    *result = Number::of(element)
+        .and_then(|number| join(so_far, number))
+        .or(so_far);
+    match *result {
+        Some(Number::Integer(number)) => Some(number),
+        _ => None,
+    }
 }
