@@ -180,6 +180,11 @@ mod tests {
     use engine::command::args::OwnedArgs;
 
     #[test]
+    fn an_array_needs_its_release_whatever_version_its_payload_names() {
+        assert_eq!(of_value(b"\x1c\x09\0checksum"), Some(REDIS_8_8));
+    }
+
+    #[test]
     fn options_are_told_from_data() {
         engine::command::table::install(&[]);
         for (line, source, expected) in [
@@ -195,7 +200,6 @@ mod tests {
             ("HSETEX k FIELDS 1 nx xx", Source::Darter, "hsetex"),
             ("HSETEX k NX FIELDS 1 f v", Source::Darter, "hsetex delifeq"),
             ("ARSET k 0 v", Source::Darter, "arset"),
-            ("RESTORE k 0 \x1c\x09\0checksum", Source::Darter, "xnack"),
             ("JSON.DEL k $.a", Source::Darter, "json.del"),
             (r#"JSON.DEL k $["\n"]"#, Source::Darter, "json.del mc.store"),
             ("JSON.DEL k $.a", Source::ValkeyJson, "json.del delifeq"),

@@ -278,7 +278,7 @@ mod tests {
         for (name, given, shown) in [
             ("notify-keyspace-events", "AKEmn", "AKEm"),
             ("notify-keyspace-events", "gKEn", "gnKE"),
-            ("notify-keyspace-events", "lszhg$xetd", "A"),
+            ("notify-keyspace-events", "lszhg$xetda", "A"),
             (
                 "latency-tracking-info-percentiles",
                 "50 0.00001 1e1",
