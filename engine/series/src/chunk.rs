@@ -299,15 +299,20 @@ impl Chunk {
         }
         let mut at = self.head.bits as usize;
         let (words, _) = self.data.as_chunks_mut::<8>();
+        let mut word = words
+            .get(at / 64)
+            .map_or(0, |word| u64::from_le_bytes(*word));
         for field in fields {
-            let shifted = u128::from(field.bits) << (at % 64);
-            for (word, bits) in words[at / 64..]
-                .iter_mut()
-                .zip([shifted as u64, (shifted >> 64) as u64])
-            {
-                *word = (u64::from_le_bytes(*word) | bits).to_le_bytes();
+            let used = (at % 64) as u32;
+            word |= field.bits << used;
+            if used + field.width >= 64 {
+                words[at / 64] = word.to_le_bytes();
+                word = field.bits.checked_shr(64 - used).unwrap_or(0);
             }
             at += field.width as usize;
+        }
+        if let Some(last) = words.get_mut(at / 64) {
+            *last = word.to_le_bytes();
         }
         self.head = Head {
             last: sample,

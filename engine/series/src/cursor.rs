@@ -43,10 +43,28 @@ const SAMPLE_WORK: usize = 10;
 /// The same for finding a chunk.
 const LOOKUP_WORK: usize = 100;
 
+/// Number of the samples before `time`. Few are found faster one by one.
+fn count_before(samples: &[Sample], time: u64) -> usize {
+    const FEW: usize = 32;
+    let is_before = |sample: &Sample| sample.time < time;
+    if samples.last().is_none_or(is_before) {
+        samples.len()
+    } else if samples.get(FEW).is_some_and(is_before) {
+        samples.partition_point(is_before)
+    } else {
+        samples
+            .iter()
+            .take_while(|sample| is_before(sample))
+            .count()
+    }
+}
+
 /// Invariant: it is used with one series, which does not change meanwhile.
 #[derive(Debug, Default)]
 pub struct Cursor {
     decoded: Vec<Sample>,
+    /// The index after the last result that has ended within its chunk. The next bucket usually begins there.
+    resume: usize,
     /// About the nanoseconds that it has worked since its owner has reset this.
     pub work: usize,
 }
@@ -61,13 +79,22 @@ impl Cursor {
             .is_none_or(|first| first.time != chunk.head().first.time)
         {
             self.decoded.clear();
+            self.resume = 0;
             chunk.head().decode(chunk.data()?, &mut self.decoded);
             self.work += self.decoded.len() * SAMPLE_WORK;
         }
-        let rest = &self.decoded[self
-            .decoded
-            .partition_point(|sample| sample.time < span.from)..];
-        Ok(&rest[..rest.partition_point(|sample| sample.time <= span.to)])
+        if self.decoded[..self.resume]
+            .last()
+            .is_some_and(|passed| passed.time >= span.from)
+        {
+            self.resume = 0;
+        }
+        let start = self.resume + count_before(&self.decoded[self.resume..], span.from);
+        let end = start + count_before(&self.decoded[start..], span.to.saturating_add(1));
+        if end < self.decoded.len() {
+            self.resume = end;
+        }
+        Ok(&self.decoded[start..end])
     }
 
     /// The oldest sample in a span.

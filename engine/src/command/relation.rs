@@ -9,6 +9,11 @@ use crate::series::Name;
 use crate::series::settings::Tuning;
 use crate::value::series::Series;
 
+/// `plain-port` and scripts allow keys of several slots on one node, but these may part at any time. The code is not CROSSSLOT, as no client
+/// can mend this by sending the command in another way.
+pub const RULE_ACROSS_SLOTS: CommandError =
+    CommandError::new("ERR TSDB: the keys of a compaction rule must hash to the same slot");
+
 /// The way in which a command concerns related keys.
 #[derive(Clone, Copy)]
 pub enum Relation {

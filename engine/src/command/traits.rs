@@ -47,6 +47,8 @@ bitflags::bitflags! {
         const REVERSES = 1 << 18;
 /// Looks at each element of an array between the indexes after its key.
 const SCANS_ARRAY = 1 << 19 | Self::MAY_PAUSE.bits();
+/// Adds a sample to a time series, at the time after its key.
+const ADDS_SAMPLE = 1 << 20;
     }
 }
 

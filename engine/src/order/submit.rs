@@ -134,6 +134,9 @@ impl Core {
         if is_script(row) {
             return self.submit_script(request, command, args, out);
         }
+        if row.has(Traits::ADDS_SAMPLE) && self.can_add_alone(request, row, args) {
+            return self.run_now(request, row, args, out);
+        }
         if let Some(widened) = super::widening::widen(self.shard_ref(), command, args) {
             return self.submit_widened(request, widened, out);
         }

@@ -23,6 +23,7 @@ use crate::command::flags::Flags;
 use crate::command::relation::Relation;
 use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
+use crate::commands::series::add::spares_targets;
 use crate::commands::series::related::{Wide, WideCall};
 use crate::series::directory::Registration;
 use crate::shard::Shard;
@@ -115,6 +116,13 @@ impl Core {
         row.relation().map_or_else(Vec::new, |relation| {
             register(self.shard_ref(), relation, args)
         })
+    }
+
+    /// True if TS.ADD can run at once without the targets of its rules. Most samples close no bucket.
+    pub(super) fn can_add_alone(&self, request: Request, row: &Command, args: &Args<'_>) -> bool {
+        !self.shard_ref().related_keys.is_empty()
+            && self.runs_at_once(self.placement.of_key(args.at(1)), request, row, args)
+            && spares_targets(args, self.shard_ref(), request.db, request.now)
     }
 
     pub(super) fn submit_widened(

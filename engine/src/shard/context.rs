@@ -194,6 +194,11 @@ impl<'a> ShardContext<'a> {
         self.shard.database(self.db)
     }
 
+    /// True in a cluster, unless the command is from a primary or an AOF.
+    pub fn minds_slots(&self) -> bool {
+        self.shard.indexes.slots.is_some() && !self.caller().applies()
+    }
+
     /// The slots that commands on the whole keyspace skip.
     pub fn hidden(&self) -> &super::hidden::HiddenSlots {
         &self.shard.hidden

@@ -14,15 +14,17 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::number::integer;
-use engine::command::relation::Relation;
+use engine::command::relation::{RULE_ACROSS_SLOTS, Relation};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::traits::Requires;
 use engine::effect::event::Event;
 use engine::effect::log_form::deletion;
 use engine::effect::notice::Notified;
+use engine::key::slot::Slot;
 use engine::limits::{AccessPolicy, Limits};
 use engine::random::Random;
 use engine::resp::reply::ReplyWriter;
+use engine::series::Name;
 use engine::shard::access;
 use engine::shard::context::ShardContext;
 use engine::shard::parcel::Parcel;
@@ -86,7 +88,10 @@ pub(super) const RESTORE: Command = Command {
     )
     .history(HISTORY)
     .arguments(ARGUMENTS),
-    run: Run::OneShard(restore),
+    run: Run::OneShard(|context, args, reply| {
+        check_slots(context, args)?;
+        restore(context, args, reply)
+    }),
     subcommands: &[],
 };
 
@@ -177,6 +182,17 @@ impl RestoreOptions {
             ttl => Ok(Some(UnixMillis(now.0.wrapping_add(ttl)))),
         }
     }
+}
+
+/// A rule of a time series from a single server would end in a cluster unless its keys share a slot.
+fn check_slots(context: &ShardContext<'_>, args: &Args<'_>) -> Result<(), CommandError> {
+    let is_apart = |other: &Name| Slot::of(other) != Slot::of(args.at(1));
+    if context.minds_slots()
+        && related_keys(args.at(3)).is_some_and(|keys| keys.iter().any(is_apart))
+    {
+        return Err(RULE_ACROSS_SLOTS);
+    }
+    Ok(())
 }
 
 fn restore(

@@ -330,7 +330,7 @@ class TimeSeries(WithServers):
         near = next(key for key in "bcdefgh" if self.servers.owner(slot_of(key)) is source)
         run(source.port, [*RULE, f"TS.CREATE {near}"])
         for line in (f"TS.CREATERULE {{a}}raw {near} AGGREGATION sum 1", f"RENAME {{a}}sums {near}"):
-            self.assertRegex(run(source.plain, [line])[0], "^-CROSSSLOT")
+            self.assertRegex(run(source.plain, [line])[0], "same slot")
         for first, time in [("{a}sums", 20), ("{a}raw", 30)]:
             open_slot(slot, source, target, [first])
             holder = target if first == "{a}raw" else source
@@ -339,6 +339,15 @@ class TimeSeries(WithServers):
             self.servers.move_by_keys(slot, source, target)
             self.assert_rule_goes_on(target.port, time)
             source, target = target, source
+
+    def test_an_import_refuses_a_rule_that_a_cluster_would_end(self) -> None:
+        self.servers.form([DARTER] * 2)
+        target, source = self.servers.nodes[0], self.server()
+        run(source.port, [line.replace("{a}", "") for line in RULE])
+        words = [DARTER, "import", f"127.0.0.1:{source.port}", "--to", f"127.0.0.1:{target.port}", "--once", "--watch", "0"]
+        ended = subprocess.run(words, check=False, capture_output=True, text=True, timeout=PATIENCE)
+        self.assertNotEqual(ended.returncode, 0)
+        self.assertIn("same slot", ended.stdout + ended.stderr)
 
     def test_an_import_keeps_the_rules_that_dump_leaves_out(self) -> None:
         source, target = self.server(), self.server(SPREAD)

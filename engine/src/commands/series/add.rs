@@ -8,13 +8,18 @@ use crate::command::relation::Relation;
 use crate::command::relation::SeriesHandler;
 use crate::command::spec::{Join, Run};
 use crate::command::syntax::Check;
+use crate::command::traits::Traits;
 use crate::command::value_use::WantPieces;
 use crate::effect::event::Event;
+use crate::keyspace::key::Key;
 use crate::resp::double::DoubleText;
 use crate::resp::reply::ReplyWriter;
 use crate::series::options::{self, Words};
 use crate::series::settings::Policy;
 use crate::series::{Sample, Span};
+use crate::shard::{DbIndex, Shard};
+use crate::time::UnixMillis;
+use crate::value::collection::Variant;
 use crate::value::series::Compacted;
 
 const NOT_A_SERIES: CommandError = CommandError::new("ERR TSDB: the key is not a TSDB key");
@@ -41,7 +46,8 @@ pub(super) const ADD: Command = row(
         pieces::added,
         |args, _| parse_sample(args, 1, 0).map(drop),
         add,
-    ),
+    )
+    .with(Traits::ADDS_SAMPLE),
     Arity::AtLeast(4),
     WRITES,
     alone!(add),
@@ -143,6 +149,15 @@ fn parse_sample(args: &Args<'_>, key: usize, now: u64) -> Done<Sample> {
     })
 }
 
+/// True if a TS.ADD that runs now needs no other key, as its sample stays within the open buckets.
+pub(crate) fn spares_targets(args: &Args<'_>, shard: &Shard, db: DbIndex, now: UnixMillis) -> bool {
+    let entry = shard.database(db).get(Key::new(args.at(1), shard.seed()));
+    entry
+        .and_then(|entry| Series::of(entry.hot_value()?))
+        .zip(options::timestamp(args.at(2), now.0.max(0) as u64).ok())
+        .is_some_and(|(series, time)| !series.may_write_targets(time))
+}
+
 fn parse_amount(args: &Args<'_>) -> Done<f64> {
     options::number(args.at(2)).ok_or(CommandError::new(
         "ERR TSDB: invalid increase/decrease value",
@@ -222,11 +237,7 @@ impl Addition<'_> {
         {
             return Ok(Some(newest.time));
         }
-        let may_write_target = |bucket: &Option<crate::series::rule::OpenBucket>| {
-            !series.is_newest(sample.time)
-                || bucket.is_some_and(|bucket| bucket.span.to < sample.time)
-        };
-        if series.buckets().iter().any(may_write_target)
+        if series.may_write_targets(sample.time)
             && !series
                 .settings()
                 .clone()

@@ -1,6 +1,6 @@
 //! `TS.*`: time series. `engine/series/README.md` has the way of a sample and of a query.
 
-mod add;
+pub(crate) mod add;
 mod define;
 mod nodes;
 mod output;
@@ -15,7 +15,7 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::Head;
-use crate::command::relation::{Circumstances, Store};
+use crate::command::relation::{Circumstances, RULE_ACROSS_SLOTS, Store};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler};
 use crate::key::slot::Slot;
 use crate::value::series::Series;
@@ -51,9 +51,6 @@ const WRONG_TYPE: CommandError =
 pub(super) const RULE_OUT_OF_REACH: CommandError = CommandError::new(
     "TRYAGAIN TSDB: a compaction rule of the key was just created, or its keys are moving to another node",
 );
-/// `plain-port` and scripts allow keys of several slots on one node, but these may part at any time.
-const RULE_ACROSS_SLOTS: CommandError =
-    CommandError::new("CROSSSLOT TSDB: the keys of a compaction rule must hash to the same slot");
 
 const WRITES: Flags = Flags::WRITE.union(Flags::DENYOOM);
 const KEY: Argument = Argument::key();

@@ -193,8 +193,7 @@ impl Store for OnShard<'_, '_> {
             now: self.context.now().0.max(0) as u64,
             defaults: self.context.limits().series,
             is_logged: self.context.log().is_read,
-            minds_slots: self.context.shard().indexes.slots.is_some()
-                && !self.context.caller().applies(),
+            minds_slots: self.context.minds_slots(),
         }
     }
 

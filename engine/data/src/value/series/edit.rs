@@ -72,6 +72,14 @@ impl Series {
         self.newest().is_none_or(|newest| newest.time < time)
     }
 
+    /// False if a sample of this time would only join the open bucket of each rule.
+    #[inline]
+    pub fn may_write_targets(&self, time: u64) -> bool {
+        self.buckets.iter().any(|bucket| {
+            !self.is_newest(time) || bucket.as_ref().is_some_and(|bucket| bucket.span.to < time)
+        })
+    }
+
     fn append(&mut self, sample: Sample) {
         let tuning = &self.settings.tuning;
         if let Some(open) = &mut self.open
