@@ -284,7 +284,8 @@ fn lines_that_load_these_modules_are_accepted() {
         "./redisbloom.so",
         "/usr/lib/valkey/libjson.so",
         "/opt/redis-stack/lib/redisearch.so",
+        "/opt/redis-stack/lib/redistimeseries.so",
     ];
     let (_server, mut client) = start(1, files.map(|file| ["--loadmodule", file]).as_flattened());
-    assert_eq!(ask(&mut client, "MODULE LIST").elements().len(), 4);
+    assert_eq!(ask(&mut client, "MODULE LIST").elements().len(), 5);
 }
