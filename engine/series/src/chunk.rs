@@ -9,6 +9,7 @@
 //!                                  1 1 | leading zeros 5 | length - 1 6 | bits    a new window
 //! ```
 
+use crate::settings::Policy;
 use crate::{MAX_TIME, Sample, Span};
 
 const STEP_WIDTHS: [u32; 7] = [0, 5, 8, 11, 15, 32, 64];
@@ -161,68 +162,98 @@ impl Head {
     /// Appends the samples to `out`. Uses only `first`, `count` and `form`, and returns the head that the data really has, or None
     /// for an impossible window.
     pub fn decode(&self, data: &[u8], out: &mut Vec<Sample>) -> Option<Head> {
-        let mut head = Head {
-            count: self.count,
-            ..Head::new(self.first, self.form)
-        };
         let start = out.len();
         out.resize(start + self.count as usize, self.first);
-        let mut at = 0;
-        if self.form == Form::Plain {
-            for sample in &mut out[start..] {
-                *sample = Sample {
-                    time: peek(data, at),
-                    value: f64::from_bits(peek(data, at + 64)),
-                };
-                at += PLAIN_BYTES * 8;
+        if self.form == Form::Compressed {
+            let mut decoder = Decoder::new(self.first, data);
+            for sample in &mut out[start + 1..] {
+                *sample = decoder.next_sample()?;
             }
-            return Some(Head {
-                first: out[start],
-                last: *out.last()?,
-                bits: at.try_into().ok()?,
-                ..head
-            });
+            return Some(decoder.head);
         }
-        let mut value = self.first.value.to_bits();
-        let mut mask = 0;
-        let mut window = 0;
-        for sample in &mut out[start + 1..] {
-            let mut next = peek(data, at);
-            if next & 1 == 0 {
-                next >>= 1;
-                at += 1;
-            } else {
-                let ones = next.trailing_ones().min(6) as usize;
-                at += (ones + 1).min(6);
-                head.step = head
-                    .step
-                    .wrapping_add(sign_extended(peek(data, at), STEP_WIDTHS[ones]));
-                at += STEP_WIDTHS[ones] as usize;
-                next = peek(data, at);
-            }
-            at += 1;
-            if next & 1 == 1 {
-                at += 1;
-                if next & 2 != 0 {
-                    head.leading = (next >> 2) as u8 & 31;
-                    window = ((next >> 7) as u8 & 63) + 1;
-                    head.trailing = 64_u8.checked_sub(head.leading + window)?;
-                    mask = u64::MAX >> (64 - window);
-                    at += WINDOW_BITS as usize;
-                }
-                value ^= (peek(data, at) & mask) << head.trailing;
-                at += usize::from(window);
-            }
-            head.last = Sample {
-                time: head.last.time.wrapping_add(head.step),
-                value: f64::from_bits(value),
+        let mut at = 0;
+        for sample in &mut out[start..] {
+            *sample = Sample {
+                time: peek(data, at),
+                value: f64::from_bits(peek(data, at + 64)),
             };
-            *sample = head.last;
+            at += PLAIN_BYTES * 8;
         }
         Some(Head {
+            last: *out.last()?,
+            count: self.count,
             bits: at.try_into().ok()?,
-            ..head
+            ..Head::new(out[start], self.form)
         })
+    }
+
+    /// True if both would give all further samples the same bits.
+    fn continues_like(&self, other: &Head) -> bool {
+        self.last.time == other.last.time
+            && self.last.value.to_bits() == other.last.value.to_bits()
+            && self.step == other.step
+            && self.leading == other.leading
+            && self.trailing == other.trailing
+    }
+}
+
+/// Reads a compressed chunk.
+struct Decoder<'a> {
+    data: &'a [u8],
+    /// The head of the samples so far.
+    head: Head,
+    /// The length of the last window, and as many ones.
+    window: Field,
+}
+
+impl<'a> Decoder<'a> {
+    fn new(first: Sample, data: &'a [u8]) -> Decoder<'a> {
+        Decoder {
+            data,
+            head: Head::new(first, Form::Compressed),
+            window: Field::new(0, 0),
+        }
+    }
+
+    /// None for an impossible window.
+    #[inline(always)]
+    fn next_sample(&mut self) -> Option<Sample> {
+        let Decoder { data, head, window } = self;
+        let mut at = head.bits as usize;
+        let mut next = peek(data, at);
+        if next & 1 == 0 {
+            next >>= 1;
+            at += 1;
+        } else {
+            let ones = next.trailing_ones().min(6) as usize;
+            at += (ones + 1).min(6);
+            let change = sign_extended(peek(data, at), STEP_WIDTHS[ones]);
+            head.step = head.step.wrapping_add(change);
+            at += STEP_WIDTHS[ones] as usize;
+            next = peek(data, at);
+        }
+        at += 1;
+        let mut value = head.last.value.to_bits();
+        if next & 1 == 1 {
+            at += 1;
+            if next & 2 != 0 {
+                let length = ((next >> 7) as u8 & 63) + 1;
+                head.leading = (next >> 2) as u8 & 31;
+                head.trailing = 64_u8.checked_sub(head.leading + length)?;
+                *window = Field::new(u64::MAX, length.into());
+                at += WINDOW_BITS as usize;
+            }
+            value ^= (peek(data, at) & window.bits) << head.trailing;
+            at += window.width as usize;
+        }
+        head.last = Sample {
+            time: head.last.time.wrapping_add(head.step),
+            value: f64::from_bits(value),
+        };
+        head.count += 1;
+        // Chunks have a few MiB at most, and a sample beyond the data takes two bits.
+        head.bits = at as u32;
+        Some(head.last)
     }
 }
 
@@ -265,6 +296,11 @@ impl Chunk {
         if !samples.is_sorted_by(|one, next| one.time < next.time) || head.last.time > MAX_TIME {
             return None;
         }
+        Chunk::prefix(head, data)
+    }
+
+    /// Copies as many bits as the head says. None if there are fewer.
+    fn prefix(head: Head, data: &[u8]) -> Option<Chunk> {
         let bits = head.bits as usize;
         let used = data.get(..bits.div_ceil(8))?;
         let mut own = vec![0; head.used_bytes()];
@@ -276,6 +312,52 @@ impl Chunk {
             head,
             data: own.into(),
         })
+    }
+
+    /// A copy of a chunk with a late sample, for which only its neighbours are encoded again. None if that is not enough: the chunk
+    /// is plain or would exceed `max_bytes`, the sample is not after its first one, or the policy refuses it.
+    pub fn spliced(
+        head: &Head,
+        data: &[u8],
+        mut sample: Sample,
+        policy: Policy,
+        max_bytes: usize,
+    ) -> Option<Chunk> {
+        let later = head.span().after(head.first.time);
+        if head.form == Form::Plain || !later.covers(Span::at(sample.time)) {
+            return None;
+        }
+        let mut old = Decoder::new(head.first, data);
+        let mut earlier = old.head;
+        while old.next_sample()?.time < sample.time {
+            earlier = old.head;
+        }
+        let mut chunk = Chunk::prefix(earlier, data)?;
+        if old.head.last.time == sample.time {
+            sample.value = policy.resolve(old.head.last.value, sample.value).ok()?;
+        } else {
+            chunk.push(sample, max_bytes).then_some(())?;
+            sample = old.head.last;
+        }
+        loop {
+            chunk.push(sample, max_bytes).then_some(())?;
+            if old.head.count == head.count {
+                return Some(chunk);
+            }
+            if chunk.head.continues_like(&old.head) {
+                break;
+            }
+            sample = old.next_sample()?;
+        }
+        let whole = Head {
+            count: chunk.head.count + (head.count - old.head.count),
+            bits: chunk.head.bits + (head.bits - old.head.bits),
+            ..*head
+        };
+        let rest = (old.head.bits..head.bits)
+            .step_by(64)
+            .map(|at| Field::new(peek(data, at as usize), (head.bits - at).min(64)));
+        chunk.extend(whole, rest, max_bytes).then_some(chunk)
     }
 
     /// Appends a later sample. Returns false, and changes nothing, if the data would exceed `max_bytes`.
@@ -291,6 +373,19 @@ impl Chunk {
             ],
         };
         head.bits += fields.iter().map(|field| field.width).sum::<u32>();
+        head.last = sample;
+        head.count += 1;
+        self.extend(head, fields, max_bytes)
+    }
+
+    /// Appends the fields that lead to `head`, unless the data would exceed `max_bytes`.
+    #[inline(always)]
+    fn extend(
+        &mut self,
+        head: Head,
+        fields: impl IntoIterator<Item = Field>,
+        max_bytes: usize,
+    ) -> bool {
         if head.used_bytes() > max_bytes {
             return false;
         }
@@ -314,11 +409,7 @@ impl Chunk {
         if let Some(last) = words.get_mut(at / 64) {
             *last = word.to_le_bytes();
         }
-        self.head = Head {
-            last: sample,
-            count: head.count + 1,
-            ..head
-        };
+        self.head = head;
         true
     }
 

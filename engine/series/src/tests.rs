@@ -13,7 +13,7 @@ use crate::filter::Filter;
 use crate::index::Index;
 use crate::options::{self, Request};
 use crate::range::{Direction, Reader};
-use crate::settings::{Labels, Relations, Settings, Tuning};
+use crate::settings::{Labels, Policy, Relations, Settings, Tuning};
 use crate::{MAX_TIME, Sample, Span};
 
 impl Chunks for Vec<Chunk> {
@@ -134,6 +134,33 @@ const PHRASES: &[&str] = &[
 ];
 
 proptest! {
+    #[test]
+    fn a_spliced_chunk_equals_a_new_one(all in samples(), late in 1..60_usize, replaces: bool) {
+        let whole = |samples: &[Sample]| {
+            let mut chunks = Vec::new();
+            pack(samples, Form::Compressed, 4096, &mut chunks);
+            chunks.remove(0)
+        };
+        let late = late % all.len();
+        let mut former = all.clone();
+        if replaces || late + 1 == all.len() {
+            former[late].value = 0.1;
+        } else {
+            former.remove(late);
+        }
+        let old = whole(&former);
+        let new = whole(&all);
+        let splice = |max_bytes| Chunk::spliced(&old.head, &old.data, all[late], Policy::Last, max_bytes);
+        if late == 0 {
+            prop_assert!(splice(4096).is_none());
+        } else if !all[late].value.is_nan() {
+            prop_assert!(splice(new.data.len() - 8).is_none());
+            let spliced = splice(new.data.len()).unwrap();
+            // As text, since NaN does not equal itself.
+            prop_assert_eq!(format!("{spliced:?}"), format!("{new:?}"));
+        }
+    }
+
     #[test]
     fn samples_come_back_from_their_chunks(samples in samples(), form in select(&[Form::Compressed, Form::Plain])) {
         let mut all = Vec::new();

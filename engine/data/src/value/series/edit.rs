@@ -105,6 +105,14 @@ impl Series {
             .chunk_until(sample.time)
             .or_else(|| self.chunk_from(0))
             .expect("there is a later sample");
+        let max_bytes = self.settings.tuning.chunk_size as usize;
+        if let Some(spliced) =
+            Chunk::spliced(chunk.head(), chunk.data()?, sample, policy, max_bytes)
+        {
+            self.remove_chunk(spliced.head.first.time);
+            self.insert_chunk(spliced);
+            return Ok(());
+        }
         let mut samples = decoded(chunk)?;
         match samples.binary_search_by_key(&sample.time, |other| other.time) {
             Ok(at) => samples[at].value = policy.resolve(samples[at].value, sample.value)?,
