@@ -5,14 +5,21 @@
 //! a!=x a!=(x,y)   has none of them               a!=  has the label
 //! ```
 
-use crate::settings::Labels;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+use crate::settings::{Label, Labels};
 use crate::{Done, Error, Name};
 
 const MALFORMED: Error = Error("ERR TSDB: failed parsing labels");
 
+/// The number by which an index finds a label.
+pub(crate) fn hash(label: Label<'_>) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(label)
+}
+
 #[derive(Debug)]
 pub(crate) struct Condition {
-    pub name: Name,
+    name: Name,
     /// In ascending order. None stands for any value.
     values: Option<Vec<Name>>,
     /// True if a series must have such a label, false if it must not.
@@ -48,9 +55,16 @@ impl Condition {
         })
     }
 
-    /// The values of which a series must have one, if an index can find it by them.
-    pub(crate) fn wanted_values(&self) -> Option<&[Name]> {
-        self.values.as_deref().filter(|_| self.is_wanted)
+    /// The hashes of the labels of which a series must have one, if an index can find it by them.
+    fn wanted_labels(&self) -> Option<Vec<u64>> {
+        let name = &self.name;
+        let values = self.values.as_ref().filter(|_| self.is_wanted)?;
+        Some(
+            values
+                .iter()
+                .map(|value| hash(Label { name, value }))
+                .collect(),
+        )
     }
 
     fn holds(&self, labels: &Labels) -> bool {
@@ -72,6 +86,8 @@ impl Condition {
 #[derive(Debug, Default)]
 pub struct Filter {
     pub(crate) conditions: Vec<Condition>,
+    /// The wanted labels of the conditions that have some. They are hashed once for all partitions.
+    pub(crate) wanted: Vec<Vec<u64>>,
 }
 
 impl Filter {
@@ -81,13 +97,11 @@ impl Filter {
             .iter()
             .map(|word| Condition::parse(word))
             .collect::<Done<Vec<_>>>()?;
-        if conditions
-            .iter()
-            .all(|condition| condition.wanted_values().is_none())
-        {
+        let wanted = Vec::from_iter(conditions.iter().filter_map(Condition::wanted_labels));
+        if wanted.is_empty() {
             return Err(Error("ERR TSDB: please provide at least one matcher"));
         }
-        Ok(Filter { conditions })
+        Ok(Filter { conditions, wanted })
     }
 
     /// True if a series with these labels meets all conditions.

@@ -5,13 +5,12 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use crate::Name;
 use crate::directory::{Directory, Registration};
-use crate::filter::Filter;
-use crate::settings::{Label, Settings};
+use crate::filter::{Filter, hash};
+use crate::settings::Settings;
 
 /// About the nanoseconds of a lookup.
 const SEEK_WORK: usize = 200;
@@ -55,10 +54,6 @@ impl Member {
             + self.settings.labels.iter().count() * POSTING_BYTES
             + self.registrations.len() * REGISTRATION_BYTES
     }
-}
-
-fn hash(label: Label<'_>) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::new().hash_one(label)
 }
 
 /// The index.
@@ -143,24 +138,15 @@ impl Index {
     ) -> Option<u64> {
         let mut lists = Vec::new();
         let mut setup = 0;
-        for condition in &filter.conditions {
-            if let Some(values) = condition.wanted_values() {
-                setup += values.len() * SEEK_WORK;
-                lists.push(
-                    values
-                        .iter()
-                        .filter_map(|value| {
-                            self.seek(
-                                hash(Label {
-                                    name: &condition.name,
-                                    value,
-                                }),
-                                from,
-                            )
-                        })
-                        .collect::<BinaryHeap<_>>(),
-                );
+        for labels in &filter.wanted {
+            setup += labels.len() * SEEK_WORK;
+            let list =
+                BinaryHeap::from_iter(labels.iter().filter_map(|label| self.seek(*label, from)));
+            if list.is_empty() {
+                *work = work.saturating_sub(setup);
+                return None;
             }
+            lists.push(list);
         }
         // A step that did less than its setup would make a long list of values cost its square.
         *work = (*work).max(setup + 1);

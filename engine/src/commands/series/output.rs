@@ -138,6 +138,14 @@ pub(super) struct Row {
 }
 
 impl Row {
+    pub(super) fn of_newest(settings: Arc<Settings>, newest: Option<Sample>) -> Row {
+        let table = newest.map_or_else(Table::default, |sample| Table {
+            times: vec![sample.time],
+            values: vec![sample.value],
+        });
+        Row { settings, table }
+    }
+
     fn write_head(&self, shown: &Shown, aggregators: &[Aggregator], reply: &mut ReplyWriter<'_>) {
         let has_notes = reply.protocol() != Protocol::Resp2;
         begin_entry(&self.settings.key, if has_notes { 3 } else { 2 }, reply);

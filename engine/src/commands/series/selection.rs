@@ -26,7 +26,7 @@ use crate::key::placement::{Placement, ShardId};
 use crate::ordered::OrderedMap;
 use crate::resp::reply::ReplyWriter;
 use crate::series::options::{Request, Wanted};
-use crate::series::range::{MAX_EMPTY_VALUES, Range, Reader, Table};
+use crate::series::range::{MAX_EMPTY_VALUES, Range, Reader};
 use crate::shard::context::{Caller, ShardContext};
 use crate::shard::{DbIndex, Shard};
 use crate::value::series::Series;
@@ -282,7 +282,6 @@ impl Collecting {
             return Ok(());
         }
         budget.spend(ROW_WORK);
-        let mut table = Table::default();
         match (self.complete.pop(), &request.wanted) {
             (Some(Match::Cloned(series)), Wanted::Range(range)) => {
                 self.reading = Some(Box::new(Reading {
@@ -291,15 +290,11 @@ impl Collecting {
                 }));
             }
             (Some(Match::Cloned(series)), _) => {
-                if let Some(sample) = series.newest() {
-                    table.push(sample);
-                }
-                output.add(Row {
-                    settings: series.settings().clone(),
-                    table,
-                });
+                output.add(Row::of_newest(series.settings().clone(), series.newest()))
             }
-            (Some(Match::Listed(settings)), _) => output.add(Row { settings, table }),
+            (Some(Match::Listed { settings, newest }), _) => {
+                output.add(Row::of_newest(settings, newest))
+            }
             _ => unreachable!("other matches are not complete"),
         }
         Ok(())

@@ -28,8 +28,11 @@ pub(super) struct Unsearched {
 /// A series that a query has found.
 #[derive(Debug)]
 pub(super) enum Match {
-    /// The query needs no more than its key.
-    Listed(Arc<Settings>),
+    /// The query needs no more than its key and labels, and perhaps its newest sample.
+    Listed {
+        settings: Arc<Settings>,
+        newest: Option<Sample>,
+    },
     /// LATEST needs the open bucket of its source. That is read first: if it closes meanwhile, the series itself has it.
     AwaitsSource {
         key: Name,
@@ -52,7 +55,7 @@ impl Match {
             Match::AwaitsSource { source: key, .. }
             | Match::AwaitsValue { key, .. }
             | Match::Named(key) => Some(key),
-            Match::Listed(_) | Match::Cloned(_) => None,
+            Match::Listed { .. } | Match::Cloned(_) => None,
         }
     }
 }
@@ -133,7 +136,7 @@ impl Task {
                     .filter(|series| self.request.filter.admits(&series.settings().labels));
                 series.map(|series| Match::Cloned(series.with_latest(latest)))
             }
-            Match::Listed(_) | Match::Cloned(_) => Some(found),
+            Match::Listed { .. } | Match::Cloned(_) => Some(found),
         })
     }
 }
@@ -160,14 +163,20 @@ fn examine(
             settings.source(),
             entry.hot_value().and_then(Series::of),
         ) {
-            (Wanted::Key, ..) => Match::Listed(settings),
+            (Wanted::Key, ..) => Match::Listed {
+                settings,
+                newest: None,
+            },
             (_, Some(source), _) if request.is_latest => Match::AwaitsSource {
                 key: settings.key.clone(),
                 source: source.into(),
             },
-            (wanted, _, Some(series))
-                if matches!(wanted, Wanted::Newest) || !series.may_have_pieces() =>
-            {
+            (Wanted::Newest, _, Some(series)) => {
+                let newest = series.newest();
+                context.touch_quietly(&settings.key);
+                Match::Listed { settings, newest }
+            }
+            (_, _, Some(series)) if !series.may_have_pieces() => {
                 let clone = series.clone();
                 context.touch_quietly(&settings.key);
                 Match::Cloned(clone)
