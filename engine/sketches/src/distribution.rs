@@ -5,7 +5,7 @@
 
 use crate::{Centroid, DigestHeader};
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 struct Knot {
     mean: f64,
     weight: f64,
@@ -29,12 +29,16 @@ impl Knot {
 }
 
 /// The curve of a digest with at least one observation.
+#[derive(Debug)]
 pub struct Distribution {
     header: DigestHeader,
     knots: Vec<Knot>,
 }
 
 impl Distribution {
+    /// Its bytes for each joined centroid.
+    pub(crate) const KNOT_BYTES: usize = size_of::<Knot>();
+
     pub(crate) fn new(header: DigestHeader, centroids: &[Centroid]) -> Distribution {
         let mut knots = Vec::with_capacity(centroids.len());
         let mut below = 0.0;

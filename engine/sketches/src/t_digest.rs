@@ -5,6 +5,7 @@
 //! also stores the centroids as they are.
 
 use std::f64::consts::TAU;
+use std::sync::{Arc, OnceLock};
 
 use crate::pages::leading;
 use crate::{Distribution, Pages, Sketch};
@@ -57,13 +58,16 @@ pub struct DigestHeader {
 /// A t-digest.
 #[derive(Clone, Debug, Default)]
 pub struct TDigest {
-    header: DigestHeader,
+    /// Boxed, so that this struct is no larger than those of the other types.
+    header: Box<DigestHeader>,
     compression: u32,
     /// Number of centroids. `cells` may have room for more.
     len: u32,
     /// Number of centroids after the last join. The later ones are in the order of their arrival.
     settled: u32,
     cells: Pages<u8>,
+    /// Kept from a read until the next change, as a dashboard asks a finished digest again and again.
+    distribution: OnceLock<Arc<Distribution>>,
 }
 
 impl TDigest {
@@ -100,7 +104,7 @@ impl TDigest {
             && header.weight == weight
             && weight <= MOST_WEIGHT;
         is_valid.then(|| {
-            digest.header = header;
+            *digest.header = header;
             digest.settle(centroids);
             digest.settled = settled as u32;
             digest
@@ -119,7 +123,7 @@ impl TDigest {
 
     /// The exact figures.
     pub fn header(&self) -> DigestHeader {
-        self.header
+        *self.header
     }
 
     /// The higher it is, the more centroids remain after a join.
@@ -201,6 +205,7 @@ impl TDigest {
     }
 
     fn push(&mut self, centroid: Centroid) {
+        self.distribution.take();
         let at = self.len as usize * CENTROID_BYTES;
         if at == self.cells.len() {
             let doubled = (2 * at).min((self.capacity() - 1) * CENTROID_BYTES);
@@ -221,6 +226,7 @@ impl TDigest {
 
     /// Compares by hand, as the sign of `f64::min(0.0, -0.0)` depends on the processor.
     fn widen(&mut self, min: f64, max: f64) {
+        self.distribution.take();
         if min < self.header.min {
             self.header.min = min;
         }
@@ -264,8 +270,9 @@ impl TDigest {
     }
 
     /// The estimates. None without observations.
-    pub fn distribution(&self) -> Option<Distribution> {
-        (self.len > 0).then(|| Distribution::new(self.header, &self.joined()))
+    pub fn distribution(&self) -> Option<&Distribution> {
+        let new = || Arc::new(Distribution::new(*self.header, &self.joined()));
+        (self.len > 0).then(|| &**self.distribution.get_or_init(new))
     }
 }
 
@@ -276,6 +283,14 @@ impl Sketch for TDigest {
 
     fn cells_mut(&mut self) -> &mut Pages<u8> {
         &mut self.cells
+    }
+
+    /// Includes the estimates, as a read must not change the counted size. A join usually leaves fewer centroids than the compression.
+    fn reserved_bytes(&self) -> usize {
+        let centroids = (self.cells.len() / CENTROID_BYTES).min(self.compression as usize);
+        size_of::<DigestHeader>()
+            + self.cells.reserved_bytes()
+            + centroids * Distribution::KNOT_BYTES
     }
 
     fn show(&self, show: &mut dyn FnMut(&[u8])) {

@@ -286,6 +286,11 @@ fn saving_a_t_digest_changes_no_later_result() {
                 TDigest::restored(compression, kept.header(), &kept.joined(), 0).unwrap();
             assert_eq!(from_redis.joined(), kept.joined());
             let curve = kept.distribution().unwrap();
+            // `kept` was read before its last change, and `saved` never.
+            assert_eq!(
+                curve.quantile(0.5),
+                saved.distribution().unwrap().quantile(0.5)
+            );
             assert!(
                 [0.0, 0.1, 0.5, 0.9, 1.0]
                     .map(|share| curve.quantile(share))

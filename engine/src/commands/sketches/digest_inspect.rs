@@ -189,11 +189,7 @@ fn estimates(
     let inputs = numbers(args, parse)?;
     reply.array(inputs.len());
     for input in inputs {
-        reply.double(
-            curve
-                .as_ref()
-                .map_or(f64::NAN, |curve| estimate(curve, input)),
-        );
+        reply.double(curve.map_or(f64::NAN, |curve| estimate(curve, input)));
     }
     Ok(())
 }
@@ -208,7 +204,7 @@ fn ranks(
     let values = numbers(args, |word| parse_number(word, "value"))?;
     reply.array(values.len());
     for value in values {
-        reply.integer(curve.as_ref().map_or(NO_RANK, |curve| rank(curve, value)));
+        reply.integer(curve.map_or(NO_RANK, |curve| rank(curve, value)));
     }
     Ok(())
 }
