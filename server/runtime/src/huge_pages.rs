@@ -19,6 +19,10 @@ const SMALL_PAGE: usize = 4 << 10;
 const MOST_MISSING: usize = 16;
 /// A request that takes less has found a huge page in place.
 const SHORTEST_COPY: Duration = Duration::from_micros(50);
+/// The pause after a copy, as a multiple of its time. So few requests meet one.
+const PAUSE_FACTOR: u32 = 20;
+/// A copy may only seem long, because the thread had to wait for a processor.
+const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 /// The number of this advice since Linux 6.1. Not all C libraries name it.
 const MADV_COLLAPSE: libc::c_int = 25;
 
@@ -42,8 +46,8 @@ pub fn set_disabled(is_disabled: bool) -> io::Result<()> {
     }
 }
 
-/// Turns the full ranges of the heap into huge pages. `is_disabled` tells whether [`set_disabled`] is in force. It takes up to a
-/// second for each new GiB, so a core must not call it.
+/// Turns the full ranges of the heap into huge pages. `is_disabled` tells whether [`set_disabled`] is in force. It takes
+/// seconds for each new GiB, so a core must not call it.
 ///
 /// # Errors
 /// This machine has no huge pages to offer, or its files about them can't be read.
@@ -75,7 +79,7 @@ pub fn collapse_full_ranges(is_disabled: bool) -> io::Result<()> {
             // During the copy, cores may have waited for the range or for a new page.
             let took = began.elapsed();
             if took >= SHORTEST_COPY {
-                crate::thread::sleep(took);
+                crate::thread::sleep((took * PAUSE_FACTOR).min(LONGEST_PAUSE));
             }
         }
     }
