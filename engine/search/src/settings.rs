@@ -46,7 +46,7 @@ impl Default for Settings {
             min_prefix: 2,
             cursor_idle_ms: 300_000,
             cursor_bytes: crate::Cursors::budget(0),
-            step: 100_000,
+            step: 50_000,
         }
     }
 }

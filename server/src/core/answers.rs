@@ -66,6 +66,7 @@ impl ServerCore {
                         }
                     }
                 });
+                self.context.clock.is_heavy |= max_commands.is_some();
                 for (client, reply) in recorded {
                     self.answer(client, reply.unwrap_or_default());
                 }

@@ -247,6 +247,7 @@ impl ServerCore {
         self.record_effects();
         modules::run(self, |module| module.before_flush);
         self.context.statistics.counts.ticks += 1;
+        self.context.clock.is_heavy = false;
         self.context.count_tick();
     }
 

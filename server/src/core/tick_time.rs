@@ -23,6 +23,9 @@ pub(crate) struct TickTime {
     pub(super) last_ticks: [u64; 2],
     /// Time at which the output of this tick starts.
     pub(crate) moment: Instant,
+    /// True if clients have done [heavy work](engine::shard::Shard::heavy_work) in this tick. A loan then gives them no further turn,
+    /// as the sockets of all its cores wait meanwhile.
+    pub(crate) is_heavy: bool,
 }
 
 impl Default for TickTime {
@@ -33,6 +36,7 @@ impl Default for TickTime {
             tick_began: None,
             last_ticks: [0; 2],
             moment: Instant::now(),
+            is_heavy: false,
         }
     }
 }

@@ -168,7 +168,8 @@ impl Loans<'_> {
             let now = Instant::now();
             let lasted = now - *self.first_resumed.get_or_insert(now);
             if lasted < LONGEST {
-                borrowing::resume(&mut driver.core, self, lasted < INTAKE);
+                let takes_commands = lasted < INTAKE && !driver.core.context.clock.is_heavy;
+                borrowing::resume(&mut driver.core, self, takes_commands);
             }
         }
     }

@@ -659,7 +659,9 @@ fn must_wait(context: &mut CoreContext, connection: &mut Connection, input: usiz
     if connection.hold != Hold::None {
         return true;
     }
-    if context.is_input_stopped() || context.engine.shard().ends_turn() {
+    let is_stopped = context.is_input_stopped();
+    if is_stopped || context.engine.shard().ends_turn() {
+        context.clock.is_heavy |= !is_stopped;
         connection.input.is_ready = true;
         context.make_ready(connection.conn);
         return true;
