@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import multiprocessing
+import os
 import socket
 import statistics
 import threading
@@ -55,6 +56,9 @@ class Measured:
 
 
 def probe(port: int, pipe: "multiprocessing.connection.Connection") -> None:
+    # Like a client on another machine, it should not have to wait for the server's processors.
+    with contextlib.suppress(PermissionError):
+        os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
     link, times = Link(port, 600), []
     pipe.send(None)
     while not times or not pipe.poll():
