@@ -47,6 +47,7 @@ use crate::order::ShardId;
 use crate::random::Random;
 use crate::shard::tiering::Tier;
 use crate::time::UnixMillis;
+use crate::value::collection::Variant;
 use crate::value::string::shared::SharedBytes;
 use databases::Databases;
 use eviction::{Eviction, Ledger};
@@ -247,6 +248,15 @@ impl Shard {
     #[inline]
     pub fn database(&self, db: DbIndex) -> &Database {
         &self.databases[db.0 as usize]
+    }
+
+    /// The value of a key if it is in memory and of this type, for planning a command. Ignores expiry, and counts no access.
+    pub(crate) fn hot_value_as<T: Variant>(&self, db: DbIndex, key: &[u8]) -> Option<&T> {
+        T::of(
+            self.database(db)
+                .get(Key::new(key, self.seed))?
+                .hot_value()?,
+        )
     }
 
     #[inline]

@@ -6,12 +6,10 @@ use super::arguments::Span;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::pausing::Progress;
-use crate::keyspace::key::Key;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{Caller, ShardContext};
 use crate::shard::{DbIndex, Shard};
 use crate::value::array::{Array, Elements};
-use crate::value::collection::Variant;
 
 /// Most elements of a scan that runs without a pause.
 const SHORT_SCAN: u64 = 2048;
@@ -43,9 +41,8 @@ pub(crate) struct Scan {
 /// False if the range is short, or if the shard is at hand and has no large array there.
 pub(crate) fn may_take_long(args: &Args<'_>, shard: Option<&Shard>, db: DbIndex) -> bool {
     let has_large_array = |shard: &Shard| {
-        let entry = shard.database(db).get(Key::new(args.at(1), shard.seed()));
-        entry
-            .and_then(|entry| Array::of(entry.hot_value()?))
+        shard
+            .hot_value_as::<Array>(db, args.at(1))
             .is_some_and(|array| array.count() as u64 > SHORT_SCAN)
     };
     !Span::parse(args.at(2), args.at(3))

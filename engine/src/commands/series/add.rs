@@ -11,7 +11,6 @@ use crate::command::syntax::Check;
 use crate::command::traits::Traits;
 use crate::command::value_use::WantPieces;
 use crate::effect::event::Event;
-use crate::keyspace::key::Key;
 use crate::resp::double::DoubleText;
 use crate::resp::reply::ReplyWriter;
 use crate::series::options::{self, Words};
@@ -19,7 +18,6 @@ use crate::series::settings::Policy;
 use crate::series::{Sample, Span};
 use crate::shard::{DbIndex, Shard};
 use crate::time::UnixMillis;
-use crate::value::collection::Variant;
 use crate::value::series::Compacted;
 
 const NOT_A_SERIES: CommandError = CommandError::new("ERR TSDB: the key is not a TSDB key");
@@ -151,9 +149,8 @@ fn parse_sample(args: &Args<'_>, key: usize, now: u64) -> Done<Sample> {
 
 /// True if a TS.ADD that runs now needs no other key, as its sample stays within the open buckets.
 pub(crate) fn spares_targets(args: &Args<'_>, shard: &Shard, db: DbIndex, now: UnixMillis) -> bool {
-    let entry = shard.database(db).get(Key::new(args.at(1), shard.seed()));
-    entry
-        .and_then(|entry| Series::of(entry.hot_value()?))
+    shard
+        .hot_value_as::<Series>(db, args.at(1))
         .zip(options::timestamp(args.at(2), now.0.max(0) as u64).ok())
         .is_some_and(|(series, time)| !series.may_write_targets(time))
 }

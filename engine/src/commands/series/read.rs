@@ -6,7 +6,6 @@ use super::*;
 use crate::command::head::{Needs, Route};
 use crate::command::relation::{Relation, SeriesHandler};
 use crate::command::traits::Traits;
-use crate::keyspace::key::Key;
 use crate::resp::reply::ReplyWriter;
 use crate::series::Span;
 use crate::series::cursor::{Chunks, Cursor};
@@ -14,7 +13,7 @@ use crate::series::options::{self, Shown};
 use crate::series::range::{Direction, MAX_EMPTY_VALUES, Range, Reader};
 use crate::series::rule::Rule;
 use crate::shard::{DbIndex, Shard};
-use crate::value::collection::{Collection, Variant};
+use crate::value::collection::Collection;
 
 /// Most samples in the chunks of a range that runs without a pause.
 const SHORT_RANGE: usize = 4096;
@@ -103,9 +102,8 @@ pub(crate) fn long_range(
     let Some(shard) = shard else {
         return Ok(Some(range));
     };
-    let entry = shard.database(db).get(Key::new(args.at(1), shard.seed()));
-    let is_long = entry
-        .and_then(|entry| Series::of(entry.hot_value()?))
+    let is_long = shard
+        .hot_value_as::<Series>(db, args.at(1))
         .is_some_and(|series| range.may_exceed(series, SHORT_RANGE));
     Ok(is_long.then_some(range))
 }
