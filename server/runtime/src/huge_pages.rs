@@ -9,6 +9,7 @@ use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 const SETTINGS: &str = "/sys/kernel/mm/transparent_hugepage";
@@ -19,9 +20,9 @@ const SMALL_PAGE: usize = 4 << 10;
 const MOST_MISSING: usize = 16;
 /// A request that takes less has found a huge page in place.
 const SHORTEST_COPY: Duration = Duration::from_micros(50);
-/// The pause after a copy, as a multiple of its time. So few requests meet one.
+/// The pause after a copy, as a multiple of the copy's time. With shorter pauses, many requests would wait for a copy.
 const PAUSE_FACTOR: u32 = 20;
-/// A copy may only seem long, because the thread had to wait for a processor.
+/// Limit of that pause. A copy may only seem long, because the thread had to wait for a processor.
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 /// The number of this advice since Linux 6.1. Not all C libraries name it.
 const MADV_COLLAPSE: libc::c_int = 25;
@@ -47,11 +48,11 @@ pub fn set_disabled(is_disabled: bool) -> io::Result<()> {
 }
 
 /// Turns the full ranges of the heap into huge pages. `is_disabled` tells whether [`set_disabled`] is in force. It takes
-/// seconds for each new GiB, so a core must not call it.
+/// seconds for each new GiB, so a core must not call it. It ends early once `is_cancelled` is set.
 ///
 /// # Errors
 /// This machine has no huge pages to offer, or its files about them can't be read.
-pub fn collapse_full_ranges(is_disabled: bool) -> io::Result<()> {
+pub fn collapse_full_ranges(is_disabled: bool, is_cancelled: &AtomicBool) -> io::Result<()> {
     simulated!(|_| Ok(()));
     check_support()?;
     let page_map = File::open("/proc/self/pagemap")?;
@@ -64,6 +65,9 @@ pub fn collapse_full_ranges(is_disabled: bool) -> io::Result<()> {
             .map(|page| page * HUGE_PAGE)
             .filter(|start| is_full(&page_map, *start))
         {
+            if is_cancelled.load(Ordering::Relaxed) {
+                return Ok(());
+            }
             let began = Instant::now();
             if is_disabled {
                 set_disabled(false)?;

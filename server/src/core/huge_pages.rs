@@ -4,7 +4,8 @@ use super::ServerCore;
 use super::background::thread_result;
 use engine::time::SteadyMillis;
 use runtime::huge_pages::collapse_full_ranges;
-use std::sync::Once;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 /// Bytes of data from which huge pages are worth their copy.
@@ -22,7 +23,10 @@ pub(super) enum HugePages {
         /// Least size of the data in bytes since that pass began.
         least_data: u64,
     },
-    Running,
+    Running {
+        /// Set when `huge-pages` is turned off, as a pass over a large heap takes minutes.
+        is_cancelled: Arc<AtomicBool>,
+    },
 }
 
 impl Default for HugePages {
@@ -34,9 +38,14 @@ impl Default for HugePages {
     }
 }
 
-/// Begins a pass if one is due.
+/// Begins a pass if one is due, or cancels a pass that is no longer wanted.
 pub(super) fn check_huge_pages(core: &mut ServerCore) {
     let context = &mut core.context;
+    if let HugePages::Running { is_cancelled } = &core.huge_pages
+        && !context.settings.general.huge_pages
+    {
+        is_cancelled.store(true, Ordering::Relaxed);
+    }
     let HugePages::Waiting { since, least_data } = &mut core.huge_pages else {
         return;
     };
@@ -47,10 +56,13 @@ pub(super) fn check_huge_pages(core: &mut ServerCore) {
     if !is_due || data < LEAST_DATA || !context.settings.general.huge_pages {
         return;
     }
-    core.huge_pages = HugePages::Running;
+    let is_cancelled = Arc::new(AtomicBool::new(false));
+    core.huge_pages = HugePages::Running {
+        is_cancelled: is_cancelled.clone(),
+    };
     let is_disabled = context.settings.general.disable_thp;
     context.on_thread(
-        move |_| collapse_full_ranges(is_disabled),
+        move |_| collapse_full_ranges(is_disabled, &is_cancelled),
         move |core, result| {
             if let Some(Err(error)) = thread_result(result) {
                 static LOGGED: Once = Once::new();

@@ -1,6 +1,7 @@
 //! Large values that the log shares with the keyspace, and huge pages for many keys.
 
-use std::fs;
+use std::time::Duration;
+use std::{fs, thread};
 
 use darter_tests::real::crowd::{ask, connect, flush};
 use darter_tests::real::replicas::{assert_same, count, follow, until};
@@ -92,4 +93,20 @@ fn soak_many_keys_get_huge_pages_and_take_no_more_memory() {
     until("both take about the same memory", || {
         with.resident() < without.resident() / 20 * 21
     });
+}
+
+#[test]
+#[ignore = "needs Linux 6.1, and free huge pages"]
+fn soak_turning_huge_pages_off_ends_a_running_pass() {
+    let server = Server::with_options(1, &["--huge-pages", "no", "--enable-debug-command", "yes"]);
+    let mut client = connect(server.address());
+    assert!(ask(&mut client, "DEBUG POPULATE 1000000 key 1000").is_ok());
+    assert!(ask(&mut client, "CONFIG SET huge-pages yes").is_ok());
+    until("a pass has begun", || huge_bytes(&server) > 0);
+    assert!(ask(&mut client, "CONFIG SET huge-pages no").is_ok());
+    // The server reads the setting in its periodic work.
+    thread::sleep(Duration::from_secs(2));
+    let converted = huge_bytes(&server);
+    thread::sleep(Duration::from_secs(2));
+    assert!(huge_bytes(&server) <= converted);
 }
