@@ -202,7 +202,7 @@ struct Decoder<'a> {
     data: &'a [u8],
     /// The head of the samples so far.
     head: Head,
-    /// The length of the last window, and as many ones.
+    /// A bit mask with the width of the last window.
     window: Field,
 }
 
@@ -251,7 +251,7 @@ impl<'a> Decoder<'a> {
             value: f64::from_bits(value),
         };
         head.count += 1;
-        // Chunks have a few MiB at most, and a sample beyond the data takes two bits.
+        // This can't overflow: a chunk has a few MiB at most, and a sample beyond its data counts only two bits.
         head.bits = at as u32;
         Some(head.last)
     }

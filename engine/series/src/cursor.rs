@@ -43,7 +43,7 @@ const SAMPLE_WORK: usize = 10;
 /// The same for finding a chunk.
 const LOOKUP_WORK: usize = 100;
 
-/// Number of the samples before `time`. Few are found faster one by one.
+/// Number of the samples before `time`. For a small number, a linear search is faster than a binary one.
 fn count_before(samples: &[Sample], time: u64) -> usize {
     const FEW: usize = 32;
     let is_before = |sample: &Sample| sample.time < time;

@@ -86,7 +86,7 @@ impl Condition {
 #[derive(Debug, Default)]
 pub struct Filter {
     pub(crate) conditions: Vec<Condition>,
-    /// The wanted labels of the conditions that have some. They are hashed once for all partitions.
+    /// For each condition such as `a=(x,y)`, the hashes of its labels. They are computed once for all partitions.
     pub(crate) wanted: Vec<Vec<u64>>,
 }
 

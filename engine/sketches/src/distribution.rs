@@ -36,7 +36,7 @@ pub struct Distribution {
 }
 
 impl Distribution {
-    /// Its bytes for each joined centroid.
+    /// Bytes that a distribution takes for each joined centroid.
     pub(crate) const KNOT_BYTES: usize = size_of::<Knot>();
 
     pub(crate) fn new(header: DigestHeader, centroids: &[Centroid]) -> Distribution {

@@ -3,18 +3,18 @@
 use crate::commands::array::scan::Scan;
 use crate::commands::vector_set::similar::Running;
 
-/// What a handler has left for the next step.
+/// The state from which the next step of a paused read continues.
 #[derive(Default)]
 pub(crate) enum Progress {
     #[default]
     NotBegun,
     /// VSIM continues on the shard of its key.
     Similar(Box<Running>),
-    /// The client's core reads a clone.
+    /// AROP or ARGREP continues on the client's core, with a clone of the array.
     Array(Box<Scan>),
 }
 
-/// Such a read between two steps.
+/// A paused read of one key.
 #[derive(Default)]
 pub struct Pausing {
     pub(crate) progress: Progress,

@@ -262,7 +262,7 @@ impl Visitor for Operation {
     }
 }
 
-/// Takes a number into the result so far. None leaves that as it is.
+/// Combines the result so far with a number. Returns None to keep the result unchanged.
 type Join<'a> = &'a mut dyn FnMut(Option<Number>, Number) -> Option<Number>;
 
 /// Joins all numbers into a result, which stays in a register as long as `join_integers` applies. Returns its work.
@@ -289,7 +289,7 @@ fn reduce(
     work
 }
 
-/// `integer` is a newer state of the result. Returns the new result if that is an integer.
+/// Joins an element of any kind into the result, whose current value is `integer` if that is set. Returns the new result if that is an integer.
 #[inline(never)]
 fn join_any(
     result: &mut Option<Number>,

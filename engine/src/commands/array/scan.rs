@@ -1,4 +1,4 @@
-//! AROP and ARGREP look at far more than they return. For a large array the client's core does so, on a clone and in steps.
+//! AROP and ARGREP read far more elements than they return. So the client's core scans a clone of a large array, in steps.
 
 use search::Budget;
 
@@ -16,9 +16,9 @@ const SHORT_SCAN: u64 = 2048;
 /// About the nanoseconds for finding a page.
 const PAGE_WORK: usize = 100;
 
-/// What a command does with the elements.
+/// The aggregation of AROP or the search of ARGREP, which gets the elements of its range in batches.
 pub(super) trait Visitor: Send {
-    /// Takes the next elements, and spends about its nanoseconds. Returns false if it needs no more.
+    /// Processes the next elements, and charges their estimated time to `budget`. Returns false if no more elements are needed.
     fn visit(
         &mut self,
         elements: Elements<'_>,

@@ -105,7 +105,7 @@ fn is_in_force(store: &mut dyn Store, source: &[u8], target: &[u8]) -> Done<bool
             .is_some_and(|series| series.settings().source() == Some(source)))
 }
 
-/// True if a rule can't have both keys.
+/// True if the keys are in different slots of a cluster, so that a slot move could break a rule between them.
 fn may_part(circumstances: Circumstances, one: &[u8], other: &[u8]) -> bool {
     circumstances.minds_slots && Slot::of(one) != Slot::of(other)
 }

@@ -4,7 +4,7 @@ use super::{NATURAL, SIZE, WIDE_NATURAL};
 use crate::value::{Kind, Reason, Value, choice, single};
 
 choice! {
-    /// What happens to a sample of a time series whose timestamp exists.
+    /// The handling of a new sample if its time series already has one with that timestamp.
     pub enum DuplicatePolicy {
         /// It is refused.
         Block = "block",

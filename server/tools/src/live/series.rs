@@ -33,7 +33,7 @@ impl Rules {
         self.awaited.extend(keys.iter().cloned());
     }
 
-    /// Takes the next reply to DUMP. Returns the reply to TS.INFO if it is a series. The first one asks for all awaited keys.
+    /// Takes the next reply to DUMP. Returns the reply to TS.INFO if it is a series. At the first series, TS.INFO is sent for all awaited keys.
     pub(super) fn info_for(
         &mut self,
         dumped: &Reply,
