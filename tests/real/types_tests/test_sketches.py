@@ -153,8 +153,9 @@ class Sketches(WithServers):
         model = Model(self.connect(source), 4, "{a}")
         model.write(200)
         state = model.state(model.link)
-        self.servers.move_at_once(slot, source, target)
-        self.servers.move_by_keys(slot, target, source)
+        # In the other order, the source would refuse the slot until it has deleted the keys of the atomic move.
+        self.servers.move_by_keys(slot, source, target)
+        self.servers.move_at_once(slot, target, source)
         self.assertEqual(model.state(model.link), state)
         for command in ("CMS.MERGE", "TDIGEST.MERGE"):
             self.assertRaisesRegex(ReplyError, "CROSSSLOT", source.ask, command, "{a}x", 1, "{b}x")
