@@ -45,7 +45,9 @@ enum ReplySlot {
         /// True if the client has turned replies off (CLIENT REPLY OFF).
         muted: bool,
     },
-    /// A range of `early`.
+    /// A reply without bytes, such as a muted one. As a range it could outlive the bytes before it in `early`.
+    Empty,
+    /// A range of `early` that is not empty.
     Here { start: usize, len: usize },
     /// A large reply in its own buffer.
     Large(Vec<u8>),
@@ -207,6 +209,7 @@ impl Pipeline {
         self.advance(out);
         loop {
             match self.slots.front_mut() {
+                Some(ReplySlot::Empty) => {}
                 Some(ReplySlot::Here { start, len }) => {
                     let (start, len) = (*start, *len);
                     out.extend_from_slice(&self.early[start..start + len]);
@@ -221,7 +224,7 @@ impl Pipeline {
                     self.held -= bulk_len(string);
                     out.push_shared(string.clone());
                 }
-                _ => return,
+                Some(ReplySlot::Waiting { .. }) | None => return,
             }
             self.advance(out);
         }
@@ -232,6 +235,7 @@ impl Pipeline {
         self.held += reply.len();
         match reply {
             Cow::Owned(own) if own.len() >= LARGE => ReplySlot::Large(own),
+            reply if reply.is_empty() => ReplySlot::Empty,
             reply => {
                 if self.early_left == 0 {
                     self.early.clear();
@@ -299,6 +303,30 @@ mod tests {
         pipeline.answer(four, b"4".into(), &mut out);
         assert_eq!(out.tail, b"0123", "the last reply is muted");
         assert!(pipeline.is_idle());
+    }
+
+    #[test]
+    fn replies_of_any_size_may_arrive_in_any_order() {
+        let mut dice = crate::random::Random::new(1);
+        let (mut pipeline, mut out) = (Pipeline::default(), Outgoing::default());
+        let (mut unanswered, mut expected) = (Vec::new(), Vec::new());
+        for number in 0..20_000u32 {
+            let reply = vec![number as u8; dice.below(4) as usize];
+            let is_muted = dice.below(3) == 0;
+            if !is_muted {
+                expected.extend_from_slice(&reply);
+            }
+            unanswered.push((pipeline.wait(CommandId::from_index(1), is_muted), reply));
+            while unanswered.len() > dice.below(12) as usize {
+                let (place, reply) =
+                    unanswered.swap_remove(dice.below(unanswered.len() as u64) as usize);
+                pipeline.answer(place, reply.into(), &mut out);
+            }
+        }
+        for (place, reply) in unanswered {
+            pipeline.answer(place, reply.into(), &mut out);
+        }
+        assert!(pipeline.is_idle() && out.tail == expected);
     }
 
     #[test]
