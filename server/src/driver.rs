@@ -281,6 +281,7 @@ impl Driver {
             Output::SendSpliced(conn, replies) => ops.send_spliced(conn, *replies),
             Output::CloseAfterSend(conn) => ops.close_after_send(conn),
             Output::Close(conn) => ops.close(conn),
+            Output::ShutDown(conn) => ops.shut_down(conn),
             Output::PauseReceive(conn) => ops.pause_receive(conn),
             Output::ResumeReceive(conn) => ops.resume_receive(conn),
         });
@@ -376,10 +377,7 @@ impl Driver {
                 .map(|client| client.id);
             tracing::debug!(client, "Reading from client: {why}");
         }
-        match reason {
-            CloseReason::Broken(_) => self.core.broke(conn),
-            CloseReason::Asked | CloseReason::Finished => self.core.closed(conn),
-        }
+        self.core.closed(conn);
     }
 
     /// True if the times of the last tick are still precise enough.

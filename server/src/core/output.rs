@@ -14,6 +14,8 @@ pub enum Output {
     CloseAfterSend(ConnId),
     /// Close the connection now.
     Close(ConnId),
+    /// End the connection for its client. The commands that have arrived still run.
+    ShutDown(ConnId),
     /// Stop reading from the connection.
     PauseReceive(ConnId),
     /// Read from the connection again.
@@ -27,6 +29,7 @@ impl Output {
         | Output::SendSpliced(conn, _)
         | Output::CloseAfterSend(conn)
         | Output::Close(conn)
+        | Output::ShutDown(conn)
         | Output::PauseReceive(conn)
         | Output::ResumeReceive(conn)) = self;
         *conn

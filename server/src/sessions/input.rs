@@ -212,6 +212,11 @@ impl ClientInput {
         self.is_ready && !self.is_empty()
     }
 
+    /// True while the runtime does not read from the socket.
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
     /// Notes that the runtime does not read from the socket until the client's hold ends. Returns true if it has read so far.
     pub(super) fn note_paused(&mut self) -> bool {
         !std::mem::replace(&mut self.is_paused, true)

@@ -10,6 +10,7 @@ use crate::core::{ServerCore, modules};
 use crate::peers::links::link_ended;
 use crate::replication::primary::delivery::{awaits_room, replica_has_room};
 use engine::time::SteadyMillis;
+use runtime::net::socket::has_hung_up;
 use runtime::net::{ConnId, PeerAddr};
 use std::time::Duration;
 
@@ -78,6 +79,7 @@ impl CoreSessions {
             self.peaks
                 .note(context.steady, connection.input.capacity(), output);
             connection.input.shrink(idle > INPUT_KEPT);
+            connection.check_reading();
             if idle >= READS_LAST_AFTER
                 && output > 0
                 && connection.has_to_read()
@@ -112,11 +114,16 @@ impl CoreSessions {
                 .longest_silence_since
                 .min(connection.socket.last_active);
             if connection.idle(context.steady) > limit {
-                timed_out.push(connection.conn);
+                // Redis would have run the commands that wait here until their client reads.
+                timed_out.push(if connection.has_to_read() {
+                    Output::ShutDown(connection.conn)
+                } else {
+                    Output::Close(connection.conn)
+                });
             }
         }
-        for conn in timed_out {
-            context.act(Output::Close(conn));
+        for output in timed_out {
+            context.act(output);
         }
     }
 }
@@ -171,32 +178,17 @@ impl ServerCore {
         Ok(Box::new(connection))
     }
 
-    /// The client has reset its connection. Commands that waited only for a handover or for their turn still run, as they would
-    /// have without that.
-    pub fn broke(&mut self, conn: ConnId) {
-        let mut waiting = usize::MAX;
-        while let Some(connection) = self.context.connections.get_mut(conn)
-            && !connection.input.is_empty()
-            && connection.input.waiting() < waiting
-        {
-            let hold = match (
-                connection.hold,
-                connection.output.expectation.max_commands.take(),
-            ) {
-                (Hold::Handover | Hold::None, _) => Hold::Handover,
-                (Hold::UnderWay, Some(_)) => Hold::UnderWay,
-                _ => break,
-            };
-            waiting = connection.input.waiting();
-            self.context.engine.shard().heavy_work = 0;
-            self.release_at_once(conn, hold);
-        }
-        self.closed(conn);
-    }
-
     /// Removes all state of a connection that was closed by the client or the server.
     pub fn closed(&mut self, conn: ConnId) {
         if let Some(mut connection) = self.context.connections.take(conn) {
+            if connection.has_to_read() && !connection.input.is_empty() {
+                tracing::warn!(
+                    client = connection.id, peer = %connection.socket.peer, "Client id={} addr={} is closed with {} bytes of commands that have not run, as it has not read its replies",
+                    connection.id,
+                    connection.socket.peer,
+                    connection.input.waiting()
+                );
+            }
             // Other clients may have seen a part of the transaction, so its other commands need the connection, too.
             match connection.transaction.needs_connection() {
                 true => drop(self.sessions.orphans.insert(conn, connection)),
@@ -212,8 +204,8 @@ impl ServerCore {
         self.context.act(Output::Close(conn));
     }
 
-    /// The client has closed its sending side. The commands received before still run and are answered, unless the client has
-    /// given up waiting for them. Then the connection is closed.
+    /// The client has closed its sending side, or its connection has failed. The commands received before still run, unless the
+    /// client has given up waiting for them. Then the connection is closed.
     pub fn ended(&mut self, conn: ConnId) {
         let Some(connection) = self.context.connections.get_mut(conn) else {
             if !link_ended(self, conn) {
@@ -224,6 +216,7 @@ impl ServerCore {
         connection.input.end();
         // Its commands must not run after a failover, as it may have repeated them on another connection by then.
         if connection.forwarding.has_jobs()
+            && !connection.has_to_read()
             && connection.idle(self.context.steady) >= GIVEN_UP_AFTER
         {
             return self.kill(conn);
@@ -256,11 +249,26 @@ impl ServerCore {
         }
     }
 
+    /// Ends the waits of blocked clients that have left while their sockets are not read. No event reports these, and no shard
+    /// serves them any more.
+    pub(super) fn drop_abandoned_waits(&mut self) {
+        let has_left = |client: &&Connection| {
+            client.blocked.is_some()
+                && client.input.is_paused()
+                && has_hung_up(client.socket.descriptor)
+        };
+        let left = self.context.connections.active().filter(has_left);
+        for conn in Vec::from_iter(left.map(|client| client.conn)) {
+            self.drop_wait(conn);
+        }
+    }
+
     /// The client has received a part of its output. Its memory use stays the same, as a buffer is freed only when all of it is
     /// sent.
     pub fn progressed(&mut self, conn: ConnId) {
         if let Some(connection) = self.context.connections.get_mut(conn) {
             connection.socket.last_active = self.context.steady;
+            connection.output.note_progress();
         }
     }
 
@@ -276,7 +284,7 @@ impl ServerCore {
         let Some(mut connection) = context.connections.take(conn) else {
             return;
         };
-        connection.output.unsent = unsent;
+        connection.output.set_unsent(unsent);
         connection.mobility.note_transfer();
         connection.input.reads_last = false;
         connection.socket.last_active = context.steady;

@@ -74,6 +74,7 @@ pub(crate) const MODULE: Module = Module {
     periodic: |core| {
         core.sessions.run_client_tasks(&mut core.context);
         core.close_slow_readers();
+        core.drop_abandoned_waits();
         core.review_clients(Review::Periodic);
         core.context.connections.forget_dormant(core.context.steady);
     },
@@ -395,7 +396,7 @@ impl Connection {
     }
 
     /// True if the `timeout` setting does not apply: the client is a replica, uses MONITOR or Pub/Sub, or waits for an external
-    /// event.
+    /// event or for the server.
     pub(crate) fn may_be_silent(&self) -> bool {
         self.is_replica()
             || self.monitoring.is_on()
@@ -403,6 +404,17 @@ impl Connection {
             || self.hold.is_for_others()
             || self.forwarding.is_link()
             || self.forwarding.has_jobs()
+            || self.awaits_server()
+    }
+
+    /// True if the client's next reply depends on the server alone, for example on another client's slow command.
+    fn awaits_server(&self) -> bool {
+        let is_held = !matches!(self.hold, Hold::None | Hold::Closing);
+        self.output.unsent == 0
+            && (is_held
+                || !self.pipeline.is_idle()
+                || !self.out.is_empty()
+                || self.input.goes_on_soon())
     }
 
     /// Adds the reply of the command in slot `place` of the pipeline. If the connection was held and may continue now, returns

@@ -14,11 +14,18 @@ use runtime::net::ConnId;
 /// Maximum size in bytes of the unread replies of a client that has not authenticated: a 16 KiB buffer and a little more.
 const MOST_OWED_TO_STRANGERS: u64 = 17 << 10;
 
+/// Number of periodic checks without progress after which a client is reported, if its commands wait for it to read: two seconds.
+const REPORTED_AFTER_CHECKS: u8 = 20;
+
 /// Unsent bytes, delays and limits of one client.
 #[derive(Debug, Default)]
 pub(crate) struct ClientOutput {
     /// Number of bytes in buffers that the runtime has not sent completely.
     pub(super) unsent: usize,
+    /// Number of successive periodic checks that have found unsent bytes, of which the client has read none.
+    checks_without_progress: u8,
+    /// True once the log has said that the client's commands wait for it to read.
+    is_reported: bool,
     /// True if the connection is in the core's list of connections that have output or are about to be closed.
     is_listed: bool,
     /// True if the connection is closed as soon as all replies are sent.
@@ -51,6 +58,19 @@ impl ClientOutput {
     #[inline]
     pub(crate) fn note_sending(&mut self, len: usize) {
         self.unsent += len;
+    }
+
+    /// Notes that a buffer was sent, and that the runtime has `unsent` bytes left.
+    #[inline]
+    pub(super) fn set_unsent(&mut self, unsent: usize) {
+        self.unsent = unsent;
+        self.note_progress();
+    }
+
+    /// Notes that the client has read some of its output.
+    #[inline]
+    pub(super) fn note_progress(&mut self) {
+        self.checks_without_progress = 0;
     }
 
     /// Number of bytes in buffers that the runtime has not sent completely.
@@ -121,6 +141,26 @@ impl Connection {
     #[inline]
     pub(super) fn has_to_read(&self) -> bool {
         self.hold == Hold::Output || self.output.expectation.has_deferred_reads
+    }
+
+    /// The periodic check whether the client reads its output.
+    pub(super) fn check_reading(&mut self) {
+        if self.output.unsent == 0 {
+            return;
+        }
+        let checks = self.output.checks_without_progress.saturating_add(1);
+        self.output.checks_without_progress = checks;
+        if checks >= REPORTED_AFTER_CHECKS
+            && self.has_to_read()
+            && !std::mem::replace(&mut self.output.is_reported, true)
+        {
+            tracing::warn!(
+                client = self.id, peer = %self.socket.peer, "Client id={} addr={} does not read its {} bytes of replies. Its further commands wait until it reads or disconnects",
+                self.id,
+                self.socket.peer,
+                self.owed()
+            );
+        }
     }
 
     /// Size limit for the reply to the next command, from the output buffer limits.

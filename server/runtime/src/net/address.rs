@@ -15,13 +15,15 @@ pub enum PeerAddr {
 }
 
 impl PeerAddr {
-    /// Address of the remote end of a connected socket.
+    /// Address of the remote end of an accepted socket, even if the peer has reset the connection since.
     ///
     /// # Errors
-    /// `ENOTCONN` if the peer has already closed the connection.
+    /// The descriptor is no such socket.
     pub fn of_peer(fd: impl AsFd) -> std::io::Result<Self> {
-        let any = rustix::net::getpeername(fd)?.ok_or(rustix::io::Errno::NOTCONN)?;
-        Ok(Self::from_any(any))
+        match rustix::net::getpeername(&fd) {
+            Ok(Some(address)) => Ok(Self::from_any(address)),
+            Ok(None) | Err(_) => former_peer(fd).map(Self::from_any),
+        }
     }
 
     /// Address of the local end of a socket.
@@ -67,6 +69,29 @@ impl PeerAddr {
             Err(_) => PeerAddr::Unix(unix_path(any)),
         }
     }
+}
+
+/// Unlike getpeername(2), the option SO_PEERNAME still has the address after a reset.
+fn former_peer(fd: impl AsFd) -> std::io::Result<rustix::net::SocketAddrAny> {
+    // The option refuses a buffer that is longer than the address.
+    let len = rustix::net::getsockname(&fd)?.addr_len();
+    let mut size = len as libc::socklen_t;
+    let mut address = std::mem::MaybeUninit::<rustix::net::addr::SocketAddrStorage>::zeroed();
+    // SAFETY: the storage has room for any address, and both variables outlive the call.
+    let result = unsafe {
+        libc::getsockopt(
+            std::os::fd::AsRawFd::as_raw_fd(&fd.as_fd()),
+            libc::SOL_SOCKET,
+            libc::SO_PEERNAME,
+            address.as_mut_ptr().cast(),
+            &raw mut size,
+        )
+    };
+    if result != 0 {
+        return Err(std::io::Error::last_os_error());
+    }
+    // SAFETY: the kernel has written an address of the same family, and so of the same length, as the local one.
+    Ok(unsafe { rustix::net::SocketAddrAny::new(address, len) })
 }
 
 fn unix_path(any: rustix::net::SocketAddrAny) -> Arc<Path> {

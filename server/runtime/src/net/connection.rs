@@ -11,6 +11,8 @@ use std::os::fd::OwnedFd;
 pub(super) struct Connection {
     pub(super) fd: OwnedFd,
     pub(super) stage: Stage,
+    /// True if this side has opened the connection.
+    is_outgoing: bool,
     pub(super) receive: Receive,
     pub(super) receptions: Receptions,
     pub(super) outbox: Outbox,
@@ -44,6 +46,7 @@ impl Connection {
             fd: stream.socket,
             tls: stream.session.map(Encryption::new),
             stage: Stage::Open,
+            is_outgoing: false,
             receive: Receive::Armed,
             receptions: Receptions::default(),
             outbox: Outbox::default(),
@@ -54,6 +57,7 @@ impl Connection {
     pub(super) fn connecting(stream: Stream) -> Self {
         Connection {
             outbox: Outbox::connecting(),
+            is_outgoing: true,
             ..Connection::new(stream)
         }
     }
@@ -67,6 +71,12 @@ impl Connection {
 
     pub(super) fn is_open(&self) -> bool {
         self.stage == Stage::Open
+    }
+
+    /// True if an error of the socket only ends its input, and drops its output. The kernel keeps the bytes that arrived before
+    /// a reset, and the peer counts on their effect.
+    pub(super) fn outlasts_errors(&self) -> bool {
+        self.is_open() && !self.is_outgoing
     }
 
     /// Number of the owner's bytes that the kernel has not accepted yet.

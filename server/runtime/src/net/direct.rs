@@ -157,6 +157,8 @@ impl NetOps {
                     self.in_haste |= read == most.min(READ_MOST) || connection.tls.is_some();
                 }
                 Err(Errno::AGAIN | Errno::INTR) => {}
+                // The next reception reports the end of the input.
+                Err(error) if error != Errno::PROTO && connection.outlasts_errors() => {}
                 // The kernel reports an error only once.
                 Err(error) => return self.depart(conn, CloseReason::Broken(error.raw_os_error())),
             }

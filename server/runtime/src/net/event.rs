@@ -34,8 +34,9 @@ pub enum NetEvent<'a> {
         /// At least one byte, at most one receive buffer and one TLS record.
         bytes: &'a [u8],
     },
-    /// The peer will send no more: it has closed the connection or its sending side. Queued buffers are still being sent, and
-    /// more may be queued. The connection stays open until the owner closes it, usually with `close_after_send`.
+    /// The peer will send no more: it has closed the connection or its sending side, or has reset an incoming connection. Queued
+    /// buffers are still being sent, and more may be queued. The connection stays open until the owner closes it, usually with
+    /// `close_after_send`.
     Ended {
         /// Connection that ended.
         conn: ConnId,
@@ -45,7 +46,7 @@ pub enum NetEvent<'a> {
         /// Connection with progress.
         conn: ConnId,
     },
-    /// A buffer passed to `send` was sent completely.
+    /// A buffer passed to `send` was sent completely, or was dropped because the peer of an incoming connection is gone.
     Sent {
         /// Connection that sent it.
         conn: ConnId,
@@ -72,7 +73,7 @@ pub enum CloseReason {
     Asked,
     /// `close_after_send` was called and everything was sent.
     Finished,
-    /// The peer or the network refused or broke the connection; with the error number (`ECONNREFUSED`, `ECONNRESET`, `EPIPE`,
-    /// `ETIMEDOUT` ..). With `EPROTO`, `tls_failure` has the reason.
+    /// The peer or the network refused or broke an outgoing or finishing connection; with the error number (`ECONNREFUSED`,
+    /// `ECONNRESET`, `EPIPE`, `ETIMEDOUT` ..). With `EPROTO`, which any connection may get, `tls_failure` has the reason.
     Broken(i32),
 }

@@ -262,6 +262,13 @@ impl NetOps {
         self.depart(conn, CloseReason::Asked);
     }
 
+    /// Ends an incoming connection as a reset by its peer would: output is dropped, and `Ended` follows the input so far.
+    pub fn shut_down(&mut self, conn: ConnId) {
+        if let Some(connection) = self.conns.get(conn) {
+            socket::shut_down(&connection.fd);
+        }
+    }
+
     /// Closes the connection once everything passed to [`NetOps::send`] was sent. Input is discarded.
     pub fn close_after_send(&mut self, conn: ConnId) {
         let Some(connection) = self.conns.get_mut(conn) else {

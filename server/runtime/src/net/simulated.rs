@@ -268,6 +268,18 @@ fn send(wire: &Wire, span: Span) -> Result<usize, Errno> {
     wire.send(&parts)
 }
 
+/// See [`super::socket::has_hung_up`].
+pub(super) fn has_hung_up(machine: &Machine, fd: RawFd) -> bool {
+    wire(machine, fd).is_some_and(|wire| wire.has_hung_up())
+}
+
+/// As shutdown(2) for both directions.
+pub(super) fn shut_down(machine: &Machine, socket: impl AsFd) {
+    if let Some(wire) = wire(machine, socket.as_fd().as_raw_fd()) {
+        wire.reset();
+    }
+}
+
 /// The addresses of the client and of the server.
 pub(super) fn addresses(
     machine: &Machine,

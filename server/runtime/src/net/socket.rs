@@ -149,6 +149,25 @@ pub fn incoming_processor(descriptor: i32) -> Option<usize> {
     processor.try_into().ok()
 }
 
+/// True if the peer's close or reset has reached a socket, even behind input that is not read yet. Any thread may ask.
+pub fn has_hung_up(descriptor: i32) -> bool {
+    simulated!(|machine| super::simulated::has_hung_up(&machine, descriptor));
+    let mut socket = libc::pollfd {
+        fd: descriptor,
+        events: libc::POLLRDHUP,
+        revents: 0,
+    };
+    // SAFETY: the kernel writes only to the one entry, which outlives the call. A closed descriptor is only an event.
+    unsafe { libc::poll(&raw mut socket, 1, 0) > 0 }
+}
+
+/// Makes sends fail, and ends the input after the bytes that have arrived.
+pub(super) fn shut_down(fd: &OwnedFd) {
+    simulated!(|machine| super::simulated::shut_down(&machine, fd));
+    // This fails if the connection has ended already.
+    let _ = rustix::net::shutdown(fd, rustix::net::Shutdown::Both);
+}
+
 /// Sets TCP_NODELAY and the keepalive; has no effect on sockets other than TCP.
 pub(super) fn tune(fd: &OwnedFd, keepalive: Option<Duration>) {
     if sockopt::set_tcp_nodelay(fd, true).is_ok() {

@@ -443,22 +443,48 @@ fn unread_input_resets_no_finished_connection() {
 }
 
 #[test]
-fn a_broken_peer_is_reported() {
+fn the_input_of_a_peer_that_has_reset_is_delivered() {
     let mut net = net();
-    let (conn, peer) = adopted(&mut net);
+    let (conn, mut peer) = adopted(&mut net);
     listen_to(&mut net);
+    net.ops().pause_receive(conn);
+    listen_to(&mut net);
+    peer.write_all(b"last words").unwrap();
+    assert!(!socket::has_hung_up(descriptor_of(&mut net, conn)));
     drop(peer);
+    assert!(socket::has_hung_up(descriptor_of(&mut net, conn)));
     net.ops().send(conn, vec![0; 100]);
-    let heard = listen_to(&mut net);
-    let end = Heard::Closed(conn, CloseReason::Broken(libc::EPIPE));
-    assert_eq!(heard.last(), Some(&end));
-    assert_eq!(
-        heard
-            .iter()
-            .filter(|heard| matches!(heard, Heard::Closed(..)))
-            .count(),
-        1
-    );
+    assert_eq!(listen_to(&mut net), [Heard::Sent(conn, 100)]);
+    net.ops().resume_receive(conn);
+    let received = Heard::Received(conn, b"last words".to_vec());
+    assert_eq!(listen_to(&mut net), [received, Heard::Ended(conn)]);
+    net.ops().close_after_send(conn);
+    let end = Heard::Closed(conn, CloseReason::Finished);
+    assert_eq!(listen_to(&mut net), [end]);
+}
+
+fn descriptor_of(net: &mut Net, conn: ConnId) -> i32 {
+    std::os::fd::AsRawFd::as_raw_fd(&net.ops().fd(conn).unwrap())
+}
+
+#[test]
+fn the_address_of_a_peer_is_known_after_its_reset() {
+    for host in ["127.0.0.1", "::1"] {
+        // Some containers have no IPv6.
+        let Ok(listener) = std::net::TcpListener::bind((host, 0)) else {
+            assert_eq!(host, "::1");
+            continue;
+        };
+        let peer = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let address = peer.local_addr().unwrap();
+        rustix::net::sockopt::set_socket_linger(&peer, Some(Duration::ZERO)).unwrap();
+        drop(peer);
+        let (accepted, _) = listener.accept().unwrap();
+        assert_eq!(
+            PeerAddr::of_peer(accepted).unwrap(),
+            PeerAddr::Inet(address)
+        );
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A turn of the sockets: submits queued operations, waits if requested, and reports completed operations.
 
 use super::buffers::Buffers;
-use super::connection::Stage;
+use super::connection::{Connection, Stage};
 use super::epoll::Poll;
 use super::kernel::{Completion, Kernel, Timeout};
 use super::listener;
@@ -289,7 +289,6 @@ impl Net {
         if *kind == ListenerKind::Offering {
             return on(&mut self.ops, NetEvent::Offered { socket });
         }
-        // A client that has already disconnected causes no event.
         let Ok((peer, local)) = addresses(&socket, kind) else {
             return;
         };
@@ -335,6 +334,14 @@ impl Net {
                 libc::ECANCELED | libc::EINTR | libc::EAGAIN => {
                     self.ops
                         .change_receive_of_any_stage(conn, Receive::disarmed);
+                }
+                _ if self
+                    .ops
+                    .conns
+                    .get(conn)
+                    .is_some_and(Connection::outlasts_errors) =>
+                {
+                    self.ended(conn, on)
                 }
                 errno => {
                     self.set_receive_ended(conn);
@@ -403,6 +410,11 @@ impl Net {
                 }
                 0
             }
+            _ if connection.outlasts_errors() => {
+                // After an error that leaves the socket open, later bytes must not follow a gap.
+                socket::shut_down(&connection.fd);
+                connection.outbox.span_len()
+            }
             error => {
                 connection.outbox.forget_flight();
                 return self.ops.depart(conn, CloseReason::Broken(-error));
@@ -436,7 +448,7 @@ impl Net {
     }
 
     fn finish(&mut self, conn: ConnId) {
-        let finished = |connection: &super::connection::Connection| {
+        let finished = |connection: &Connection| {
             connection.stage == Stage::Finishing && !connection.outbox.is_in_flight()
         };
         if self.ops.conns.get(conn).is_some_and(finished) {

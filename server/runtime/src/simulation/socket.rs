@@ -34,6 +34,8 @@ pub type Arrivals = Rc<RefCell<VecDeque<Arrival>>>;
 enum ClientState {
     Open,
     HasEndedInput,
+    /// It answers the server's next bytes with a reset.
+    HasClosed,
     HasReset,
 }
 
@@ -60,7 +62,17 @@ impl Wire {
     }
 
     pub(crate) fn is_readable(&self) -> bool {
-        self.waiting_input() > 0 || self.client.get() != ClientState::Open
+        self.waiting_input() > 0 || self.has_hung_up()
+    }
+
+    pub(crate) fn has_hung_up(&self) -> bool {
+        self.client.get() != ClientState::Open
+    }
+
+    /// As on Linux, the server can still read the bytes that have arrived.
+    pub(crate) fn reset(&self) {
+        self.news.borrow().raise();
+        self.client.set(ClientState::HasReset);
     }
 
     pub(crate) fn is_writable(&self) -> bool {
@@ -72,7 +84,7 @@ impl Wire {
         match (self.input.borrow_mut().read(into), self.client.get()) {
             (Ok(count @ 1..), _) => Ok(count),
             (_, ClientState::Open) => Err(Errno::AGAIN),
-            (_, ClientState::HasEndedInput) => Ok(0),
+            (_, ClientState::HasEndedInput | ClientState::HasClosed) => Ok(0),
             (_, ClientState::HasReset) => Err(Errno::CONNRESET),
         }
     }
@@ -84,6 +96,9 @@ impl Wire {
         }
         if !self.is_writable() {
             return Err(Errno::AGAIN);
+        }
+        if self.client.get() == ClientState::HasClosed {
+            self.reset();
         }
         let mut output = self.output.borrow_mut();
         let before = output.len();
@@ -171,11 +186,18 @@ impl ClientSocket {
         self.wire.client.set(ClientState::HasEndedInput);
     }
 
-    /// Resets the connection. The server loses the bytes that it has not read.
-    pub fn reset(&self) {
+    /// Closes the connection. As on Linux, that resets it if the client has bytes to read.
+    pub fn close(&self) {
+        if self.has_received() {
+            return self.reset();
+        }
         self.wire.news.borrow().raise();
-        self.wire.input.take();
-        self.wire.client.set(ClientState::HasReset);
+        self.wire.client.set(ClientState::HasClosed);
+    }
+
+    /// Resets the connection.
+    pub fn reset(&self) {
+        self.wire.reset();
     }
 
     /// True until the server has closed its end.

@@ -104,7 +104,10 @@ impl CoreReplication {
                 Output::Send(..) | Output::SendSpliced(..) | Output::CloseAfterSend(_) => {
                     self.take_mark(context, conn)
                 }
-                Output::Close(_) | Output::PauseReceive(_) | Output::ResumeReceive(_) => None,
+                Output::Close(_)
+                | Output::ShutDown(_)
+                | Output::PauseReceive(_)
+                | Output::ResumeReceive(_) => None,
             };
             match reign {
                 None => outputs.push(output),

@@ -193,14 +193,15 @@ pub(crate) fn cancel_replica_wait(core: &mut ServerCore, conn: ConnId, why: Unbl
     notify_replica_waits(core);
     match why {
         UnblockReason::Disconnected => {}
-        UnblockReason::Timeout => {
+        // A WAIT for no replicas only looks up its count, and must not end the pipeline of a client that has closed.
+        UnblockReason::HalfClosed if wait.wanted > 0 => core.answer(wait.client, b""),
+        UnblockReason::Timeout | UnblockReason::HalfClosed => {
             let count = wait
                 .target
                 .map_or(0, |it| count_acknowledged(&core.context, it));
             answer_wait(core, wait.client, count);
         }
         UnblockReason::Unblocked => core.answer(wait.client, UNBLOCKED),
-        UnblockReason::HalfClosed => core.answer(wait.client, b""),
     }
     true
 }
