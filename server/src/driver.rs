@@ -41,6 +41,7 @@ use runtime::clock::{Instant, steady_now, unix_now};
 use runtime::event_loop::{CoreTask, Next};
 use runtime::lending::Peers;
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
+use runtime::net::socket::has_hung_up;
 use runtime::net::{CloseReason, ConnId, NetEvent, NetOps, PeerAddr};
 use runtime::threads::WakeCore;
 use std::os::fd::AsRawFd;
@@ -99,7 +100,9 @@ impl Driver {
     /// A driver for `core`, which will listen on the sockets `opened`.
     pub(crate) fn new(mut core: ServerCore, port: ServerPort, opened: Listeners) -> Self {
         core.reconfigured.listeners = opened;
-        core.context.engine.shard().wall_clock = unix_now;
+        let shard = core.context.engine.shard();
+        shard.wall_clock = unix_now;
+        shard.has_hung_up = |socket| has_hung_up(socket.0);
         Driver {
             core,
             port,

@@ -6,6 +6,7 @@
 //! then submit the commands of clients ([`Core::submit`]), then flush [`Core::take_requests`] and
 //! [`Core::take_returns`], and only then send replies.
 
+use crate::shard::waiting::{Descriptor, WaiterId};
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -40,7 +41,6 @@ use crate::profile::Profile;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::Caller;
 use crate::shard::owned_slots::OwnedSlots;
-use crate::shard::waiting::WaiterId;
 use crate::shard::watch::WatcherId;
 use crate::shard::{DbIndex, Shard};
 use crate::spares::{Spares, room_for};
@@ -119,6 +119,8 @@ impl Watching {
 pub struct Request {
     /// Receiver of the reply.
     pub client: Client,
+    /// The socket of the client, if the command may block.
+    pub socket: Descriptor,
     /// Properties of the client.
     pub caller: Caller,
     /// The selected database.

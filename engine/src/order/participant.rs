@@ -592,9 +592,10 @@ impl Participant {
             block.ops[index].db,
             block.ops[index].caller,
         );
-        let asker = |id, command| Asker {
+        let asker = |id, command, socket| Asker {
             id,
             command,
+            socket,
             db,
             caller,
         };
@@ -665,16 +666,21 @@ impl Participant {
             OpKind::TryBlocking {
                 command,
                 waiter,
+                socket,
                 may_block,
             } => {
                 let (args, replies) = block.args_and_replies(index);
-                let asker = asker(waiter, command);
+                let asker = asker(waiter, command, socket);
                 self.try_here(asker, may_block, &args, now, replies);
                 block.done_mut(index).took = self.shard.meter.lap(command);
             }
-            OpKind::Enqueue { command, waiter } => {
+            OpKind::Enqueue {
+                command,
+                waiter,
+                socket,
+            } => {
                 let words = OwnedArgs::copy(&block.args(&block.ops[index]));
-                let asker = asker(waiter, command);
+                let asker = asker(waiter, command, socket);
                 self.wait(asker, words, false);
             }
             OpKind::Unlink => drop(block.take_payload(index)),

@@ -13,6 +13,7 @@ use super::turns::IfUnserved;
 use super::waits::REFUSED;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::{Attempt, attempt, key_positions};
+use crate::command::flags::Flags;
 use crate::command::spec::Run;
 use crate::command::table::{CommandId, table};
 use crate::command::waits::{BlockingKind, Waits};
@@ -20,7 +21,7 @@ use crate::effect::log_position::LogPosition;
 use crate::keyspace::key::Key;
 use crate::shard::DbIndex;
 use crate::shard::context::{Caller, ShardContext};
-use crate::shard::waiting::{KeyName, Seat, Waiter, WaiterId, WaiterKey};
+use crate::shard::waiting::{Descriptor, KeyName, Seat, Waiter, WaiterId, WaiterKey};
 use crate::time::UnixMillis;
 use crate::value::ValueRef;
 
@@ -29,6 +30,7 @@ use crate::value::ValueRef;
 pub(super) struct Asker {
     pub id: WaiterId,
     pub command: CommandId,
+    pub socket: Descriptor,
     pub db: DbIndex,
     pub caller: Caller,
 }
@@ -174,6 +176,7 @@ impl Participant {
         let waiter = Waiter {
             id: asker.id,
             command: asker.command,
+            socket: asker.socket,
             kind: waits.kind,
             ready: waits.ready,
             is_timed: (waits.is_timed)(&args),
@@ -303,9 +306,17 @@ impl Participant {
             let mut keys = seat.waiter.sources.iter();
             let key = keys.find(|key| args.at(key.at) == &*name.key);
             key.is_some_and(|key| (seat.waiter.ready)(&args, key.at, value, now))
+                && !self.would_lose_elements(&seat.waiter)
         })?;
         *from = seat.arrival + 1;
         Some(seat.clone())
+    }
+
+    /// True if the command would take elements for a client that has closed its socket. The client's core may be busy, and
+    /// report that only after the write that has followed the close. So the socket itself is asked.
+    fn would_lose_elements(&self, waiter: &Waiter) -> bool {
+        table().row(waiter.command).flags.contains(Flags::WRITE)
+            && (self.shard.has_hung_up)(waiter.socket)
     }
 
     /// The value of a key, unless it has expired.

@@ -34,7 +34,7 @@ use crate::resp::elements::integer;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
-use crate::shard::waiting::WaiterId;
+use crate::shard::waiting::{Descriptor, WaiterId};
 use crate::time::UnixMillis;
 
 /// Reason for ending a blocked command that was not served.
@@ -73,6 +73,7 @@ pub(super) enum State {
 pub(super) struct Wait {
     command: CommandId,
     pub(super) client: Client,
+    socket: Descriptor,
     caller: Caller,
     db: DbIndex,
     args: OwnedArgs,
@@ -103,6 +104,7 @@ impl Wait {
         Wait {
             command,
             client: request.client,
+            socket: request.socket,
             caller: request.caller,
             db: request.db,
             args: OwnedArgs::new(),
@@ -125,6 +127,7 @@ impl Wait {
         Asker {
             id,
             command: self.command,
+            socket: self.socket,
             db: self.db,
             caller: self.caller,
         }
@@ -134,6 +137,7 @@ impl Wait {
     fn request(&self) -> Request {
         Request {
             client: self.client,
+            socket: self.socket,
             caller: self.caller,
             db: self.db,
             must_travel: true,
@@ -220,6 +224,7 @@ impl Core {
         let kind = OpKind::TryBlocking {
             command: wait.command,
             waiter: id,
+            socket: wait.socket,
             may_block: wait.may_block,
         };
         let shard = wait.link.shards(&self.placement).into_members().next();
@@ -437,6 +442,7 @@ impl Core {
         let kind = OpKind::Enqueue {
             command: wait.command,
             waiter: id,
+            socket: wait.socket,
         };
         if !wait.is_local {
             let words = wait.args.as_args();

@@ -112,6 +112,8 @@ pub struct Shard {
     pub active_expire: bool,
     /// Reads the wall clock, for the few places at which the time of the tick may be too old. Returns 0 if there is no clock.
     pub wall_clock: fn() -> UnixMillis,
+    /// Asks the kernel whether a client has closed its socket. Returns false if there are no sockets.
+    pub has_hung_up: fn(waiting::Descriptor) -> bool,
     /// The time at which the current command or expiry runs.
     command_time: UnixMillis,
     random: Random,
@@ -173,6 +175,7 @@ impl Shard {
             hidden: Default::default(),
             active_expire: true,
             wall_clock: UnixMillis::default,
+            has_hung_up: |_| false,
             command_time: UnixMillis::default(),
             random: Random::new(random_seed),
             notices: Vec::new(),

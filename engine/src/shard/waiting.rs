@@ -76,6 +76,16 @@ pub struct WaiterKey {
     pub partition: Partition,
 }
 
+/// The file descriptor of a client's socket. It stays open until the client's blocked command has ended, unless the server
+/// itself closes the connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Descriptor(pub i32);
+
+impl Descriptor {
+    /// For a command without a client.
+    pub const NONE: Descriptor = Descriptor(-1);
+}
+
 /// A command that is blocked on keys of this shard.
 #[derive(Debug)]
 pub struct Waiter {
@@ -83,6 +93,8 @@ pub struct Waiter {
     pub id: WaiterId,
     /// The command.
     pub command: CommandId,
+    /// The socket of its client.
+    pub socket: Descriptor,
     /// Kind of blocking command.
     pub kind: BlockingKind,
     /// Decides if a key can serve the command, see [`Waits::ready`](crate::command::waits::Waits::ready).
@@ -448,6 +460,7 @@ mod tests {
         Waiter {
             id: WaiterId(id),
             command: CommandId::from_index(1),
+            socket: Descriptor::NONE,
             kind,
             ready: |_, _, _, _| true,
             is_timed: false,

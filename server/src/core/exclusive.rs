@@ -8,6 +8,7 @@ use engine::order::core::{Request, Watching};
 use engine::order::{Exclusive, ExecReply, ShardId, ShardTask};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
+use engine::shard::waiting::Descriptor;
 use std::collections::HashMap;
 
 type Then = Box<dyn FnOnce(&mut ServerCore, Exclusive, Vec<ExecReply>)>;
@@ -36,6 +37,7 @@ impl CoreContext {
             client,
             caller,
             db: DbIndex(0),
+            socket: Descriptor::NONE,
             must_travel: true,
             now: self.now,
         };

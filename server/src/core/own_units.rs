@@ -10,6 +10,7 @@ use engine::order::core::{Queued, Request, Watching};
 use engine::order::{ExecReply, Outcome};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
+use engine::shard::waiting::Descriptor;
 use engine::shard::watch::WatcherId;
 use std::collections::HashMap;
 
@@ -133,6 +134,7 @@ impl CoreContext {
             },
             caller,
             db: DbIndex(0),
+            socket: Descriptor::NONE,
             must_travel: true,
             now: self.now,
         }

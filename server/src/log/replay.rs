@@ -18,6 +18,7 @@ use engine::order::packed::commands_answered;
 use engine::order::{ExecReply, ShardId};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
+use engine::shard::waiting::Descriptor;
 use engine::value::json::Source;
 use std::iter::Peekable;
 use storage::functions::{LibraryChange, Made};
@@ -129,6 +130,7 @@ fn replay_step(core: &mut ServerCore, step: Step) {
         },
         caller: Caller::applying_from(core.log.replaying.json_source),
         db,
+        socket: Descriptor::NONE,
         must_travel: true,
         now: core.context.now,
     };

@@ -32,6 +32,7 @@ use engine::order::{Exclusive, ExecReply};
 use engine::resp::reply::ReplyWriter;
 use engine::resp::reply_bound::ReplyBound;
 use engine::shard::context::Caller;
+use engine::shard::waiting::Descriptor;
 use engine::time::UnixMillis;
 use lua::Pause;
 use runtime::clock::Instant;
@@ -243,6 +244,7 @@ impl CoreScripts {
             client,
             caller,
             db: unit.db,
+            socket: Descriptor::NONE,
             must_travel: true,
             now: context.now,
         };

@@ -28,6 +28,7 @@ use engine::order::prepared::Prepared;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::Caller;
+use engine::shard::waiting::Descriptor;
 use runtime::waiting::Waiting;
 use std::borrow::Cow;
 
@@ -385,6 +386,7 @@ pub(super) fn next_request(
         client: connection.next_client(),
         caller,
         db: connection.db,
+        socket: Descriptor(connection.socket.descriptor),
         must_travel: connection.pipeline.must_travel(context.clock.logical),
         now: context.now,
     }

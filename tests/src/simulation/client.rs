@@ -12,7 +12,7 @@ use engine::resp::elements::element_len;
 use engine::resp::outgoing::Outgoing;
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
-use engine::shard::waiting::WaiterId;
+use engine::shard::waiting::{Descriptor, WaiterId};
 use engine::shard::watch::WatcherId;
 use engine::time::UnixMillis;
 
@@ -187,6 +187,7 @@ impl Client {
             },
             caller: Caller::default(),
             db: DbIndex(0),
+            socket: Descriptor::NONE,
             must_travel: match fault {
                 Fault::LocalJumpsAhead => false,
                 // Sends all operations as messages, because `cores` injects faults only into messages.
@@ -373,6 +374,7 @@ impl Client {
             },
             caller: Caller::default(),
             db: unit.db,
+            socket: Descriptor::NONE,
             must_travel: true,
             now: NOW,
         };

@@ -11,6 +11,7 @@ use engine::order::block::Client;
 use engine::order::core::{Core, Request, Submitted};
 use engine::order::reassignment::reassign;
 use engine::order::{LinkDirectory, ShardId};
+use engine::shard::waiting::Descriptor;
 use engine::shard::watch::WatcherId;
 use engine::shard::{DbIndex, Shard};
 
@@ -42,6 +43,7 @@ fn cores_with(clients: u64) -> Vec<Core> {
             },
             caller: Default::default(),
             db: DbIndex(0),
+            socket: Descriptor::NONE,
             must_travel: false,
             now: Default::default(),
         };

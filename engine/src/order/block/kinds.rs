@@ -3,7 +3,7 @@
 use crate::command::table::CommandId;
 use crate::key::partition::PartitionMask;
 use crate::key::placement::ShardId;
-use crate::shard::waiting::WaiterId;
+use crate::shard::waiting::{Descriptor, WaiterId};
 use crate::shard::watch::WatcherId;
 
 /// The id of a transaction. The top 16 bits are the number of its coordinating core.
@@ -107,6 +107,8 @@ pub enum OpKind {
         command: CommandId,
         /// Id of the blocked client, if it blocks.
         waiter: WaiterId,
+        /// The socket of that client.
+        socket: Descriptor,
         /// False if the command needs a link first.
         may_block: bool,
     },
@@ -117,6 +119,8 @@ pub enum OpKind {
         command: CommandId,
         /// Id of the blocked client.
         waiter: WaiterId,
+        /// The socket of that client.
+        socket: Descriptor,
     },
     /// Drop the link that is the payload. It ends when all its shards have done so. See `crate::order::links`.
     Unlink,

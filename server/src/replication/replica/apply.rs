@@ -30,6 +30,7 @@ use engine::order::core::{Queued, Request, Submitted};
 use engine::order::packed::{PACKED, commands_answered};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
+use engine::shard::waiting::Descriptor;
 use engine::value::json::Source;
 use replication::members::Notice;
 use replication::replica::under_way::{Tag, UnderWay};
@@ -434,6 +435,7 @@ fn stream_request(context: &CoreContext, tag: Tag, db: DbIndex) -> Request {
         },
         caller: Caller::applying_from(json_source(context)),
         db,
+        socket: Descriptor::NONE,
         must_travel: true,
         now: context.now,
     }

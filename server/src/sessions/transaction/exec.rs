@@ -20,6 +20,7 @@ use engine::command::traits::Traits;
 use engine::order::core::{Queued, Request};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
+use engine::shard::waiting::Descriptor;
 
 impl ServerCore {
     /// Runs the transaction of `connection`. `args` are the arguments of EXEC.
@@ -85,6 +86,7 @@ pub(super) fn request_of(context: &CoreContext, connection: &mut Connection) -> 
         client: connection.next_client(),
         caller: connection.caller(&context.settings.memory.client_output_buffer_limit),
         db: connection.db,
+        socket: Descriptor::NONE,
         must_travel: connection.pipeline.must_travel(context.clock.logical),
         now: context.now,
     }
