@@ -34,6 +34,7 @@ use crate::tls::begin_handshake;
 use bursts::Bursts;
 use data::table::cell::prefetch_whole;
 use engine::order::ShardId;
+use engine::shard::clock::MAX_AGE;
 use engine::time::SteadyMillis;
 use listening::{Listening, pass_on_arrivals};
 use round::Round;
@@ -55,10 +56,6 @@ pub(crate) type ServerPort = Port<Request, Answer, MonotonicClock, WakeCore>;
 
 /// Longest time a core ignores its sockets while its clients wait for the disk. Most disks finish earlier.
 const LONGEST_DOZE: Duration = Duration::from_millis(1);
-
-/// Time after which the monotonic time is read again, in units of the core's meter: at most 0.25 ms, as a unit is at most a
-/// nanosecond.
-const FRESH: u64 = 250_000;
 
 /// Period in which core 0 checks whether all cores have come to rest for a reassignment.
 const LOOK_FOR_REST: Duration = Duration::from_micros(50);
@@ -109,7 +106,7 @@ impl Driver {
             listening: Listening::default(),
             begun: false,
             round: Round::default(),
-            times_read: 0u64.wrapping_sub(FRESH),
+            times_read: 0u64.wrapping_sub(MAX_AGE),
             next_release: SteadyMillis(0),
             next_wake: SteadyMillis(0),
 
@@ -221,7 +218,7 @@ impl Driver {
     fn read_times(&mut self) {
         let logical = self.port.logical_time().next();
         let counter = self.core.context.engine.shard_ref().meter.now();
-        let steady = match counter.wrapping_sub(self.times_read) < FRESH {
+        let steady = match counter.wrapping_sub(self.times_read) < MAX_AGE {
             true => self.core.context.steady,
             false => {
                 self.times_read = counter;
@@ -230,7 +227,9 @@ impl Driver {
                 steady_now()
             }
         };
-        self.core.begin_tick(logical, unix_now(), steady);
+        let now = unix_now();
+        self.core.context.engine.shard().set_time(now, counter);
+        self.core.begin_tick(logical, now, steady);
     }
 
     /// True if another core may work in the place of this one.
@@ -386,7 +385,7 @@ impl Driver {
     /// True if the times of the last tick are still precise enough.
     fn times_are_fresh(&self) -> bool {
         let now = self.core.context.engine.shard_ref().meter.now();
-        now.wrapping_sub(self.times_read) < FRESH
+        now.wrapping_sub(self.times_read) < MAX_AGE
     }
 
     /// True if another tick has to follow at once.

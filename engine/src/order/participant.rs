@@ -213,6 +213,7 @@ impl Participant {
         let own_work = std::mem::take(&mut self.shard.heavy_work);
         let mut index = 0;
         while index < block.ops.len() {
+            let now = self.shard.time_of_command(now);
             let known = lookahead.keys_of(&self.shard, block, index);
             let op = &block.ops[index];
             self.at(first.after(op.submission));

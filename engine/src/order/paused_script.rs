@@ -172,6 +172,7 @@ impl Participant {
         }
         // The reply is sent before those of the clients that waited.
         self.late.push((from, block));
+        self.shard.meter.start();
         self.end(std::iter::once(holder), now);
     }
 

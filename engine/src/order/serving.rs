@@ -259,26 +259,14 @@ impl Participant {
         if !self.shard.waiting.needs(name.db, &name.key) {
             return None;
         }
-        let now = self.time_of_service(name.db, &name.key, now);
+        // `now` is the time at which the unit of work began, and the key may have expired while it ran.
+        let now = self.shard.read_time(now);
         // Only SWAPDB or a load brings a cold value to a key with blocked clients.
         self.shard.fetch_blocking(name.db, &name.key, now).ok()?;
         if self.value_at(name, now).is_none() {
             self.delete_if_expired(name, now);
         }
         Some(now)
-    }
-
-    /// The time at which a served client meets a key. `now` is that at which the unit of work began, and the key may have
-    /// expired while it ran. The time 0 of a replay stays.
-    fn time_of_service(&self, db: DbIndex, key: &[u8], now: UnixMillis) -> UnixMillis {
-        let entry = self
-            .shard
-            .database(db)
-            .get(Key::new(key, self.shard.seed()));
-        match entry.is_some_and(|entry| entry.expiry().is_some()) && now != UnixMillis::default() {
-            true => now.max((self.shard.wall_clock)()),
-            false => now,
-        }
     }
 
     /// Deletes an expired key, so that later commands of this tick, whose time is older, don't add elements to it.
@@ -341,7 +329,7 @@ impl Participant {
 
     /// Runs a blocked client's command on its keys of this shard. The client keeps its place in the queue if it stays
     /// blocked.
-    fn attempt_for(&mut self, seat: &Seat, mut now: UnixMillis, out: &mut Vec<u8>) {
+    fn attempt_for(&mut self, seat: &Seat, now: UnixMillis, out: &mut Vec<u8>) {
         let waiter = &seat.waiter;
         if seat.is_barred {
             return out.extend_from_slice(REFUSED);
@@ -357,11 +345,7 @@ impl Participant {
         if !waiter.is_local {
             keys.retain(|key| self.shard.owned_slots().holds(args.at(*key)));
         }
-        if keys.len() > 1 {
-            for key in &keys {
-                now = self.time_of_service(db, args.at(*key), now);
-            }
-        }
+
         let changes = self.shard.changes;
         // The meter is still timing the command that unblocked this one.
         let began = self.shard.meter.now();
@@ -391,6 +375,7 @@ impl Participant {
         let mut at = 0;
         while let Some(holder) = granted.get(at).copied() {
             at += 1;
+            let now = self.shard.time_of_command(now);
             let (from, block, keeps) = self.run_parked(holder, now);
             if !keeps {
                 let mut next = Candidates::default();

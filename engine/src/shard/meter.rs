@@ -15,8 +15,6 @@ pub type Clock = fn() -> u64;
 /// The durations of all commands on one core.
 pub struct Meter {
     clock: Clock,
-    /// True if the clock is read at all.
-    is_on: bool,
     /// True if durations are added up.
     counts: bool,
     /// Durations from this value on are notable.
@@ -63,11 +61,10 @@ impl CommandTime {
 }
 
 impl Default for Meter {
-    /// A meter that is switched off.
+    /// A meter whose clock stands still.
     fn default() -> Self {
         Meter {
             clock: || 0,
-            is_on: false,
             counts: false,
             notable: u64::MAX,
             large_reply: usize::MAX,
@@ -86,7 +83,6 @@ impl Meter {
     pub fn new(clock: Clock, counts: bool) -> Self {
         Meter {
             clock,
-            is_on: counts,
             counts,
             ..Meter::default()
         }
@@ -97,7 +93,6 @@ impl Meter {
     pub fn turn(&mut self, counts: bool, notable: u64) {
         self.counts = counts;
         self.notable = notable;
-        self.is_on = counts || notable != u64::MAX;
     }
 
     /// True if a duration is notable, which means that the slow log or the latency monitor needs it.
@@ -110,7 +105,6 @@ impl Meter {
     pub fn report_sizes(&mut self, large_reply: usize, reports_all: bool) {
         self.large_reply = large_reply;
         self.reported_reply = if reports_all { 0 } else { large_reply };
-        self.is_on |= reports_all;
     }
 
     /// True if a log or a profile needs a command with this duration and this size of its reply.
@@ -156,7 +150,7 @@ impl Meter {
         }
     }
 
-    /// Reads the clock, even if the meter is off.
+    /// Reads the clock.
     #[inline]
     pub fn now(&self) -> u64 {
         (self.clock)()
@@ -165,10 +159,8 @@ impl Meter {
     /// Starts a command.
     #[inline]
     pub fn start(&mut self) {
-        if self.is_on {
-            self.last = (self.clock)();
-            self.cut = 0;
-        }
+        self.last = (self.clock)();
+        self.cut = 0;
     }
 
     /// Ends the current command before the commands that it has unblocked run. They run before it is recorded.
@@ -180,13 +172,11 @@ impl Meter {
 
     /// Continues with the paused command, after the commands that it has unblocked. The next lap records it.
     pub fn resume(&mut self, paused: Paused) {
-        if self.is_on {
-            self.last = self.now().wrapping_sub(paused.took);
-            self.cut = paused.ended;
-        }
+        self.last = self.now().wrapping_sub(paused.took);
+        self.cut = paused.ended;
     }
 
-    /// Ends the current command and starts the next. Returns the duration, or 0 if the meter is off.
+    /// Ends the current command and starts the next. Returns the duration.
     #[inline(always)]
     pub fn lap(&mut self, command: CommandId) -> u64 {
         self.end();
@@ -207,30 +197,24 @@ impl Meter {
 
     #[inline]
     fn end(&mut self) {
-        if self.is_on {
-            let now = (self.clock)();
-            self.took = now.wrapping_sub(self.last);
-            self.last = now;
-            self.ended = match std::mem::take(&mut self.cut) {
-                0 => now,
-                cut => cut,
-            };
-        }
+        let now = (self.clock)();
+        self.took = now.wrapping_sub(self.last);
+        self.last = now;
+        self.ended = match std::mem::take(&mut self.cut) {
+            0 => now,
+            cut => cut,
+        };
     }
 
     /// The clock's reading at the start of the current command.
+    #[inline]
     pub fn started(&self) -> u64 {
         self.last
     }
 
-    /// Records a run of `command` that ends now, and during which other commands have run. Returns its duration, or 0 if the
-    /// meter is off.
+    /// Records a run of `command` that ends now, and during which other commands have run. Returns its duration.
     pub fn record_since(&mut self, command: CommandId, began: u64) -> u64 {
-        let took = if self.is_on {
-            self.now().wrapping_sub(began)
-        } else {
-            0
-        };
+        let took = self.now().wrapping_sub(began);
         self.record(command, took);
         took
     }
@@ -447,7 +431,7 @@ mod tests {
         TIME.set(10);
         meter.start();
         TIME.set(40);
-        assert_eq!(meter.lap(get), 0, "the meter is off");
+        assert_eq!(meter.lap(get), 30, "the time of commands follows the meter");
         assert!(!meter.is_notable(u64::MAX) && !meter.has_notable());
         meter.turn(false, 30);
         meter.start();

@@ -3,6 +3,7 @@
 pub mod access;
 pub mod caller;
 pub mod cas;
+pub mod clock;
 pub mod compression;
 pub mod context;
 mod databases;
@@ -110,8 +111,9 @@ pub struct Shard {
     pub hidden: hidden::HiddenSlots,
     /// True while active expiry runs (DEBUG SET-ACTIVE-EXPIRE).
     pub active_expire: bool,
-    /// Reads the wall clock, for the few places at which the time of the tick may be too old. Returns 0 if there is no clock.
+    /// Reads the wall clock. Returns 0 if there is no clock.
     pub wall_clock: fn() -> UnixMillis,
+    reading: clock::Reading,
     /// Asks the kernel whether a client has closed its socket. Returns false if there are no sockets.
     pub has_hung_up: fn(waiting::Descriptor) -> bool,
     /// The time at which the current command or expiry runs.
@@ -175,6 +177,7 @@ impl Shard {
             hidden: Default::default(),
             active_expire: true,
             wall_clock: UnixMillis::default,
+            reading: clock::Reading::default(),
             has_hung_up: |_| false,
             command_time: UnixMillis::default(),
             random: Random::new(random_seed),

@@ -88,6 +88,7 @@ impl Shard {
             heavy_work: _,
             pausing: _,
             wall_clock: _,
+            reading: _,
             has_hung_up: _,
             command_time: _,
             random: _,

@@ -120,10 +120,16 @@ pub fn unix_now() -> UnixMillis {
     UnixMillis(since_epoch().as_millis() as i64)
 }
 
+/// Start of the monotonic milliseconds. Timestamps of 0 mean "never", so it is one day.
+const DAY: i64 = 24 * 3600 * 1000;
+
+/// The time from which a timeout counts that begins now. It is rounded up, so that no timeout ends early.
+pub fn timeout_start() -> SteadyMillis {
+    SteadyMillis(DAY + uptime().as_nanos().div_ceil(1_000_000) as i64)
+}
+
 /// Monotonic time in milliseconds, the same for all threads.
 #[inline]
 pub fn steady_now() -> SteadyMillis {
-    /// Timestamps of 0 mean "never", so the clock starts at one day.
-    const DAY: i64 = 24 * 3600 * 1000;
     SteadyMillis(DAY + uptime().as_millis() as i64)
 }

@@ -44,9 +44,10 @@ pub struct CoreContext {
     pub users: Version,
     /// This core's counters.
     pub statistics: Statistics,
-    /// Wall-clock time of this tick, used for expiry and for the times that clients see.
+    /// Wall-clock time of this tick or of its latest command, used for expiry and for the times that clients see.
     pub now: UnixMillis,
-    /// Monotonic time of this tick, used for periodic work, timeouts and deadlines.
+    /// Monotonic time at which this tick has looked at the sockets, used for periodic work and to end timeouts. A command's timeout
+    /// begins at [`runtime::clock::timeout_start`] instead, as a slow command may have run since.
     pub steady: SteadyMillis,
     pub(crate) clock: TickTime,
     pub(crate) outgoing: Outgoing,
@@ -110,6 +111,12 @@ impl CoreContext {
     /// True if messages wait for the flush.
     pub(crate) fn has_mail(&self) -> bool {
         !self.outgoing.mail.is_empty()
+    }
+
+    /// Advances [`CoreContext::now`] to the start of the command that the meter has just started.
+    #[inline]
+    pub(crate) fn update_time(&mut self) {
+        self.now = self.engine.shard().time_of_command(self.now);
     }
 
     /// Ends a tick that has only taken a new time, without counting it.

@@ -171,6 +171,7 @@ impl ServerCore {
     /// [`Self::begin_tick`] derives.
     pub(crate) fn continue_tick(&mut self, logical: Stamp, had_messages: bool) {
         if had_messages {
+            self.context.update_time();
             self.begin_tick(logical, self.context.now, self.context.steady);
             self.log.journaling.learn(&self.context);
         } else {

@@ -218,8 +218,7 @@ pub(super) fn forward(candidate: &mut Candidate<'_>, goal: Goal) -> Stop {
         job.kind = JobKind::Watch;
     } else if let Some(timeout) = timeout_of(candidate.command, candidate.args) {
         job.kind = JobKind::Blocking;
-        core.sessions
-            .begin_wait_for_owner(&core.context, client, timeout);
+        core.sessions.begin_wait_for_owner(client, timeout);
     }
     // A later command that a gate refuses could end the watch too early.
     if job.kind.needs_watch() {

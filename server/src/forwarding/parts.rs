@@ -130,6 +130,6 @@ pub(super) fn wait(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let job = whole(candidate, JobKind::Wait(unconfirmed(candidate.command)));
     let core = &mut *candidate.core;
     core.sessions
-        .begin_wait_for_owner(&core.context, candidate.connection, timeout);
+        .begin_wait_for_owner(candidate.connection, timeout);
     Err(submit(candidate, |it| Event::Wait(it, job, wanted)))
 }

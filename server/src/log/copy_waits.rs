@@ -131,8 +131,7 @@ pub(crate) fn wait_for_copies(
     }
     let client = connection.next_client();
     let below = Some(written_below(context, connection)).filter(|at| *at == LogPosition::default());
-    core.sessions
-        .begin_wait_for_durable(context, connection, timeout);
+    core.sessions.begin_wait_for_durable(connection, timeout);
     let wait = CopyWait {
         client,
         wanted,

@@ -306,7 +306,7 @@ impl CoreScripts {
         let Some(unit) = run.units.pop_front() else {
             return;
         };
-        run.now = context.now;
+        run.now = context.engine.shard().read_time(context.now);
         let start = Start {
             command,
             args: unit.args.as_args(),

@@ -55,8 +55,10 @@ impl ServerCore {
         let id = prepared.command.id;
         let row = prepared.command.row;
         let is_session = matches!(row.run, Run::Session(_));
-        if matches!(row.run, Run::Session(_) | Run::Query(_) | Run::Select(_))
-            && let Some(reason) = self.wait_for_turn(connection, id)
+        if matches!(
+            row.run,
+            Run::Session(_) | Run::Query(_) | Run::Select(_) | Run::Blocking(_)
+        ) && let Some(reason) = self.wait_for_turn(connection, id, args)
         {
             return hold_back(connection, id, args, muted, reason);
         }
@@ -229,14 +231,10 @@ impl ServerCore {
             .pipeline
             .travel(self.context.clock.logical, id, muted);
         match submitted {
-            Submitted::Waiting(waiter) => self.sessions.begin_wait(
-                &mut self.context,
-                connection,
-                waiter,
-                place,
-                table().row(id),
-                args,
-            ),
+            Submitted::Waiting(waiter) => {
+                self.sessions
+                    .begin_wait(connection, waiter, place, table().row(id), args)
+            }
             Submitted::PendingAlone => connection.hold = Hold::Earlier,
             Submitted::NeedsKeyLocks => {
                 connection.hold = Hold::Earlier;

@@ -569,6 +569,7 @@ impl ServerCore {
         let mut ran = 0;
         let mut has_to_wait = false;
         while !has_to_wait && let Some(request) = batch.requests().get(ran) {
+            self.context.update_time();
             ran += self
                 .run_series(connection, batch, ran, input)
                 .unwrap_or_else(|| {
@@ -599,6 +600,7 @@ impl ServerCore {
         let prepared =
             batch::find_command(args).map(|command| engine.prepare(command, connection.db, &args));
         engine.shard().meter.start();
+        self.context.update_time();
         self.dispatch(connection, &args, prepared.as_ref(), &mut None);
         self.context.mark(connection);
         note_requests(&self.context, connection, len, [args].into_iter());

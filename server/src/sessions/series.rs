@@ -83,6 +83,7 @@ impl ServerCore {
             let shard = context.engine.shard_ref();
             if shard.tracking.has_invalid()
                 || shard.has_done_heavy_step()
+                || shard.is_time_outdated()
                 || connection.out.len() >= full_at
             {
                 notify_readers(context, Some(connection));

@@ -10,10 +10,12 @@ use super::{Connection, Hold};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::pubsub::gates::is_subscription;
+use engine::command::args::Args;
 use engine::command::flags::{Acl, Flags};
 use engine::command::id::Known;
 use engine::command::spec::{Command, Run};
 use engine::command::table::{CommandId, table};
+use engine::command::timeout::Timeout;
 use engine::command::traits::Traits;
 use runtime::net::ConnId;
 
@@ -53,6 +55,7 @@ impl ServerCore {
         &mut self,
         connection: &Connection,
         command: CommandId,
+        args: &Args<'_>,
     ) -> Option<Hold> {
         let row = table().row(command);
         let subscribes = match connection.transaction.queue() {
@@ -63,19 +66,18 @@ impl ServerCore {
         if subscribes && !self.pubsub.listen(&mut self.context) {
             return Some(self.sessions.turns.hold(connection));
         }
-        // A query reads its index on this core or asks other nodes, and has to find the client's earlier writes there.
-        if matches!(row.run, Run::Query(_) | Run::Select(_)) {
-            return connection
-                .pipeline
-                .unanswered()
-                .any(runs_on_shards)
-                .then_some(Hold::Earlier);
-        }
-        if !concerns_server(row) {
-            return None;
-        }
-        if connection.pipeline.unanswered().any(runs_on_shards) {
-            return Some(Hold::Earlier);
+        let has_earlier = || connection.pipeline.unanswered().any(runs_on_shards);
+        match row.run {
+            // A query reads its index on this core or asks other nodes, and has to find the client's earlier writes there.
+            Run::Query(_) | Run::Select(_) => return has_earlier().then_some(Hold::Earlier),
+            // A timeout must not run while a slow command before it does.
+            Run::Blocking(waits) => {
+                let is_timed = || matches!((waits.timeout)(args), Ok(Timeout::Millis(_)));
+                return (has_earlier() && is_timed()).then_some(Hold::Earlier);
+            }
+            _ if !concerns_server(row) => return None,
+            _ if has_earlier() => return Some(Hold::Earlier),
+            _ => {}
         }
         // During a slow script of that transaction, the command gets an error instead.
         let is_isolated = self.sessions.turns.is_isolated()

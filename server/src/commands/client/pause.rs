@@ -12,6 +12,7 @@ use engine::order::LogPosition;
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::{ADMIN, row};
 use engine::time::SteadyMillis;
+use runtime::clock::timeout_start;
 use runtime::waiting::Waiting;
 
 /// CLIENT PAUSE timeout [WRITE | ALL]
@@ -70,7 +71,7 @@ fn pause(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
         }
         _ => return Err(CommandError::subcommand_syntax("CLIENT", args.at(1))),
     };
-    let until = moment(args.at(2), call.core.context.steady)?;
+    let until = moment(args.at(2), timeout_start())?;
     let (context, waiting) = (&mut call.core.context, call.waiting);
     context.ask_each(
         move |core| {

@@ -12,6 +12,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use replication::arguments::failover::{Request, read};
+use runtime::clock::timeout_start;
 
 /// `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]`
 pub(super) const FAILOVER: Command = row(
@@ -49,7 +50,7 @@ fn failover(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Do
             "ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.",
         ));
     }
-    match read(args, call.core.context.steady)? {
+    match read(args, timeout_start())? {
         Request::Begin(order) => begin_failover(&mut call.core.context, order, call.waiting),
         Request::Abort => abort_failover_for(&mut call.core.context, call.waiting),
     }

@@ -12,6 +12,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::time::SteadyMillis;
+use runtime::clock::timeout_start;
 use runtime::waiting::Waiting;
 
 /// WAIT replicas milliseconds
@@ -46,7 +47,7 @@ const ON_REPLICA: CommandError = CommandError::new(
 fn wait(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let wanted = integer(args.at(1))
         .map_err(|_| CommandError::new("ERR value is not an integer or out of range"))?;
-    let deadline = deadline(call.core.context.steady, args.at(2))?;
+    let deadline = deadline(timeout_start(), args.at(2))?;
     if call.core.context.process.replication.following.is_replica() {
         return Err(ON_REPLICA);
     }

@@ -24,6 +24,7 @@ use engine::order::{REFUSED, UnblockReason};
 use engine::ordered::OrderedSet;
 use engine::shard::waiting::WaiterId;
 use engine::time::SteadyMillis;
+use runtime::clock::timeout_start;
 use runtime::net::ConnId;
 
 /// Event that a client is blocked on.
@@ -144,7 +145,6 @@ impl CoreSessions {
     /// Holds `connection` while its command in slot `place` may block on keys. No later command runs before the reply.
     pub(super) fn begin_wait(
         &mut self,
-        context: &mut CoreContext,
         connection: &mut Connection,
         waiter: WaiterId,
         place: u32,
@@ -155,7 +155,7 @@ impl CoreSessions {
             Run::Blocking(waits) => (waits.timeout)(args).ok(),
             _ => None,
         };
-        let deadline = deadline_after(context, timeout);
+        let deadline = deadline_after(timeout);
         self.hold_until(connection, Awaited::Keys(waiter), place, deadline);
         connection.pending.block(OwnedArgs::copy(args));
     }
@@ -171,25 +171,15 @@ impl CoreSessions {
     }
 
     /// Blocks `connection` until its writes are durable. The reply gets the next slot of the pipeline.
-    pub(crate) fn begin_wait_for_durable(
-        &mut self,
-        context: &mut CoreContext,
-        connection: &mut Connection,
-        timeout: Timeout,
-    ) {
-        let deadline = deadline_after(context, Some(timeout));
+    pub(crate) fn begin_wait_for_durable(&mut self, connection: &mut Connection, timeout: Timeout) {
+        let deadline = deadline_after(Some(timeout));
         let place = connection.pipeline.next_place();
         self.hold_until(connection, Awaited::Copies, place, deadline);
     }
 
     /// Blocks `connection` until its forwarded command is answered. The reply gets the next slot of the pipeline.
-    pub(crate) fn begin_wait_for_owner(
-        &mut self,
-        context: &CoreContext,
-        connection: &mut Connection,
-        timeout: Timeout,
-    ) {
-        let deadline = deadline_after(context, Some(timeout));
+    pub(crate) fn begin_wait_for_owner(&mut self, connection: &mut Connection, timeout: Timeout) {
+        let deadline = deadline_after(Some(timeout));
         let place = connection.pipeline.next_place();
         self.hold_until(connection, Awaited::Owner, place, deadline);
     }
@@ -434,10 +424,10 @@ impl ServerCore {
     }
 }
 
-fn deadline_after(context: &CoreContext, timeout: Option<Timeout>) -> Option<SteadyMillis> {
+fn deadline_after(timeout: Option<Timeout>) -> Option<SteadyMillis> {
     match timeout {
         Some(Timeout::Millis(millis)) => {
-            Some(SteadyMillis(context.steady.0.saturating_add(millis)))
+            Some(SteadyMillis(timeout_start().0.saturating_add(millis)))
         }
         _ => None,
     }
