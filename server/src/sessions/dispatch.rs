@@ -23,6 +23,7 @@ use engine::command::id::Known;
 use engine::command::listing::reads_subcommands;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
+use engine::command::timeout::Timeout;
 use engine::order::core::{Queued, Request, Submitted};
 use engine::order::prepared::Prepared;
 use engine::resp::outgoing::LARGE;
@@ -72,6 +73,13 @@ impl ServerCore {
             return queue_command(&mut self.context, connection, id, args, muted);
         }
         connection.last_command = Some(id);
+        if let Run::Blocking(waits) = row.run
+            && row.flags.contains(Flags::WRITE)
+            && connection.has_left_meanwhile(&self.context)
+            && (waits.timeout)(args).is_ok_and(|timeout| timeout != Timeout::None)
+        {
+            return respond(connection, muted, |reply| reply.null_array());
+        }
         if is_session {
             *caller = None;
             self.run_session(connection, id, args, muted);

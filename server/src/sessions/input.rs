@@ -7,6 +7,7 @@ mod large;
 
 use super::batch::{self, Batch};
 use super::budgets::Buffer;
+use super::lifecycle::End;
 use super::{Connection, Hold};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -23,6 +24,7 @@ use engine::order::borrowing::Intake;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::resp::request::{Parsed, ProtocolError, RequestLimits, RequestParser, Sender};
+use engine::time::SteadyMillis;
 use engine::value::string::shared::SHARED_FROM;
 use large::LargeArguments;
 use runtime::allocator;
@@ -77,8 +79,10 @@ pub(crate) struct ClientInput {
     pub(super) reads_last: bool,
     /// True while the client is among those that the core will serve without further input.
     is_ready: bool,
-    /// True if the client has closed its sending side.
-    has_ended: bool,
+    /// Set if the client has closed its sending side.
+    pub(super) end: Option<End>,
+    /// Time at which the last bytes were received.
+    pub(super) received_at: SteadyMillis,
 }
 
 impl Default for ClientInput {
@@ -96,7 +100,8 @@ impl Default for ClientInput {
             is_paused: false,
             reads_last: false,
             is_ready: false,
-            has_ended: false,
+            end: None,
+            received_at: SteadyMillis(0),
         }
     }
 }
@@ -200,11 +205,6 @@ impl ClientInput {
     /// Number of bytes that have arrived of a large argument that is not parsed to its end.
     fn unparsed_of_large(&self) -> usize {
         self.of_large(|large| large.received_at(self.partial.len()))
-    }
-
-    /// Notes that the client has closed its sending side.
-    pub(super) fn end(&mut self) {
-        self.has_ended = true;
     }
 
     /// True if buffered commands only wait for their turn.
@@ -385,6 +385,7 @@ impl ServerCore {
             return Awaited::Anything;
         }
         connection.socket.last_active = self.context.steady;
+        connection.input.received_at = self.context.steady;
         self.context.statistics.counts.bytes_received += bytes.len() as u64;
         connection.socket.traffic.received += bytes.len() as u64;
         self.context.statistics.counts.reads += 1;
@@ -649,7 +650,7 @@ impl ServerCore {
                 if connection.output.delayed_since.is_some() {
                     self.context.mark(&mut connection);
                 }
-                let has_ended = connection.input.has_ended;
+                let has_ended = connection.input.end.is_some();
                 self.context.connections.put(connection);
                 if has_ended {
                     self.end_input(conn);
