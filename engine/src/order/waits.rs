@@ -122,6 +122,10 @@ impl Wait {
         }
     }
 
+    fn is_looking(&self) -> bool {
+        matches!(self.state, State::Asked | State::Announced)
+    }
+
     /// Its description for shards.
     fn asker(&self, id: WaiterId) -> Asker {
         Asker {
@@ -272,8 +276,7 @@ impl Core {
         };
         let was_barred = std::mem::replace(&mut wait.is_barred, is_barred);
         // Shards do not know a client whose command still looks at its keys.
-        let is_known = !matches!(wait.state, State::Asked | State::Announced);
-        if was_barred != is_barred && is_known {
+        if was_barred != is_barred && !wait.is_looking() {
             self.report_barred(id);
         }
     }
@@ -296,10 +299,14 @@ impl Core {
         wait.is_some_and(|wait| matches!(wait.state, State::Waiting | State::Detaching(_)))
     }
 
+    /// True if a command is not blocked yet, and so may look at its keys again.
+    pub fn is_looking(&self, id: WaiterId) -> bool {
+        self.waits.get(&id).is_some_and(Wait::is_looking)
+    }
+
     /// Number of commands that are not blocked yet: they are looking at their keys, or being registered on all cores.
     pub fn open_looks(&self) -> usize {
-        let is_open = |wait: &&Wait| matches!(wait.state, State::Asked | State::Announced);
-        self.waits.values().filter(is_open).count()
+        self.waits.values().filter(|wait| wait.is_looking()).count()
     }
 
     /// Number of commands that are blocked or may block soon.

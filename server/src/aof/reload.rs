@@ -10,6 +10,7 @@ use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
 use crate::log::shipping::complete_log;
+use crate::sessions::admitted::{Stopped, close_gate};
 use crate::snapshot::reload::answer_loaded;
 use engine::command::error::CommandError;
 use engine::order::{Exclusive, ShardId, ShardTask};
@@ -38,7 +39,12 @@ fn reload_without_rewrites(context: &mut CoreContext, waiting: Waiting) {
     context.ask_one(ShardId(0), announce, move |core, _| {
         let wait = |process: &Process| process.storage.append_only.wait_for_rewrite();
         on_thread_for(core, waiting, wait, move |core| {
-            reload_whole_log(&mut core.context, waiting)
+            close_gate(
+                &mut core.context,
+                Stopped::All,
+                |_| (),
+                move |core| reload_whole_log(&mut core.context, waiting),
+            )
         });
     });
 }

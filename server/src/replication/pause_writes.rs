@@ -6,6 +6,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::log::shipping::complete_log;
+use crate::sessions::admitted::{Stopped, close_gate};
 use crate::sessions::pause::{Paused, Reason};
 use engine::order::ShardId;
 use engine::shard::context::Caller;
@@ -42,18 +43,24 @@ pub(crate) fn pause_writes(
     };
     context.ask_each(pause, move |core, _| {
         then(core, waiting);
-        core.context
-            .lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
-                complete_log(&mut core.context, move |core| {
-                    core.context.unlock_everything(
-                        locks,
-                        |_| None,
-                        |core| {
-                            core.context.tell_one(ShardId(0), complete);
-                        },
-                    );
-                });
-            });
+        close_gate(
+            &mut core.context,
+            Stopped::Writes,
+            |_| (),
+            |core| complete_stream(&mut core.context, complete),
+        );
+    });
+}
+
+fn complete_stream(context: &mut CoreContext, complete: impl Fn(&mut ServerCore) + Send + 'static) {
+    context.lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
+        complete_log(&mut core.context, move |core| {
+            core.context.unlock_everything(
+                locks,
+                |_| None,
+                |core| core.context.tell_one(ShardId(0), complete),
+            );
+        });
     });
 }
 

@@ -243,9 +243,9 @@ impl ServerCore {
                 self.sessions
                     .begin_wait(connection, waiter, place, table().row(id), args)
             }
-            Submitted::PendingAlone => connection.hold = Hold::Earlier,
+            Submitted::PendingAlone => connection.hold = Hold::Restartable,
             Submitted::NeedsKeyLocks => {
-                connection.hold = Hold::Earlier;
+                connection.hold = Hold::Restartable;
                 self.scripting
                     .run_declared(&mut self.context, request, id, args);
             }

@@ -1,5 +1,6 @@
 //! Client connections: the state that a core keeps for each of them, and the processing of their requests.
 
+pub(crate) mod admitted;
 pub(crate) mod batch;
 pub mod blocked;
 pub(crate) mod budgets;
@@ -150,8 +151,11 @@ pub enum Hold {
     Output,
     /// Too many commands of the connection are running on other cores.
     UnderWay,
-    /// Earlier commands must be answered first: a script that may have to be rolled back and run again, a command that the
-    /// journal's horizon does not wait for, or any command before one that reads or changes the state of the server.
+    /// The last command may take a later place in the order, where no later one may precede it: a script that may be undone and run
+    /// again, a query, or SCAN.
+    Restartable,
+    /// Earlier commands must be answered first: a command that the journal's horizon does not wait for, or any command before one
+    /// that has a timeout, or that reads or changes the state of the server.
     Earlier,
     /// The command waits for its turn in the order: for another client's transaction, or for the messages of other cores.
     Turn,
@@ -431,7 +435,7 @@ impl Connection {
     fn ended_hold(&self) -> Option<Hold> {
         let goes_on = match self.hold {
             Hold::UnderWay => !self.output.expectation.is_full(2 * self.pipeline.depth()),
-            Hold::Earlier => self.pipeline.is_idle(),
+            Hold::Earlier | Hold::Restartable => self.pipeline.is_idle(),
             _ => false,
         };
         goes_on.then_some(self.hold)

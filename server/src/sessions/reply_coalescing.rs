@@ -69,7 +69,12 @@ impl DelayedReplies {
 fn awaits_more_replies(connection: &Connection) -> bool {
     let is_soon = matches!(
         connection.hold,
-        Hold::None | Hold::UnderWay | Hold::Earlier | Hold::Handover | Hold::Forwarding
+        Hold::None
+            | Hold::UnderWay
+            | Hold::Earlier
+            | Hold::Restartable
+            | Hold::Handover
+            | Hold::Forwarding
     );
     let goes_on = connection.input.goes_on_soon();
     is_soon && (goes_on || !connection.pipeline.is_idle()) && connection.out.len() < ENOUGH_BYTES

@@ -5,6 +5,7 @@
 //!
 //! Invariant: no layout changes during an isolation, as that needs all locks to be free.
 
+use super::admitted::{Stopped, close_gate};
 use super::transaction::leaves_queue;
 use super::{Connection, Hold};
 use crate::core::ServerCore;
@@ -24,6 +25,9 @@ use runtime::net::ConnId;
 pub(crate) struct Turns {
     /// Number of transactions that have isolated this core. The next one may begin before the end of the last has arrived.
     isolations: u32,
+    /// Number of transactions that may change what the gates admit. Commands on keys wait at the gates meanwhile: behind the locks
+    /// of such a transaction they would run with a permission that has ended.
+    administering: u32,
     /// Number of CONFIG SETs of this core's clients that have yet to reach all cores.
     pub(crate) spreading_changes: u32,
     held: Vec<ConnId>,
@@ -39,6 +43,11 @@ impl Turns {
     /// True while a transaction keeps other clients from the state of the server.
     pub(crate) fn is_isolated(&self) -> bool {
         self.isolations > 0
+    }
+
+    /// True while commands on keys wait for a transaction with administrative commands.
+    pub(super) fn holds_commands_on_keys(&self) -> bool {
+        self.administering > 0
     }
 
     /// Lets the held clients try again.
@@ -93,10 +102,26 @@ fn concerns_server(row: &Command) -> bool {
     !is_own && !row.has(Traits::PRIVATE) && !row.flags.contains(Flags::ALLOW_BUSY)
 }
 
-fn runs_on_shards(command: CommandId) -> bool {
+pub(super) fn runs_on_shards(command: CommandId) -> bool {
     command.is(Known::Exec)
         || command.is(Known::Watch)
         || !matches!(table().row(command).run, Run::Session(_))
+}
+
+/// Holds further commands on keys at the gates until [`end_administration`], and calls `then` when all locks may be requested.
+pub(super) fn begin_administration(
+    context: &mut CoreContext,
+    then: impl FnOnce(&mut ServerCore) + 'static,
+) {
+    let close = |core: &mut ServerCore| core.sessions.turns.administering += 1;
+    close_gate(context, Stopped::Writes, close, then);
+}
+
+pub(super) fn end_administration(context: &mut CoreContext) {
+    context.tell_all(|core| {
+        core.sessions.turns.administering -= 1;
+        core.sessions.turns.release(&mut core.context);
+    });
 }
 
 /// Keeps other clients from the state of the server, and calls `then` when their earlier commands have had their effect. The caller

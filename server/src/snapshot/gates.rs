@@ -28,7 +28,17 @@ fn check_loading(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         true => candidate.have_all(Flags::LOADING),
         false => !candidate.has_any(Flags::NO_ASYNC_LOADING),
     };
-    if is_allowed {
+    // The load waits for the end of a slow script, which may need SCRIPT KILL.
+    let may_end_script = candidate.row().flags.contains(Flags::ALLOW_BUSY)
+        && candidate
+            .core
+            .context
+            .process
+            .scripting
+            .busy
+            .origin()
+            .is_some();
+    if is_allowed || may_end_script {
         return Ok(());
     }
     // Clients of `plain-port` never see this error. Those of their commands that get here run on this server, so they wait.

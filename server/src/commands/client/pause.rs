@@ -2,15 +2,17 @@
 
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
+use crate::core::exclusive::NO_CLIENT;
+use crate::sessions::admitted::{Stopped, close_gate};
 use crate::sessions::pause::{Paused, Reason};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
-use engine::order::LogPosition;
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::{ADMIN, row};
+use engine::shard::context::Caller;
 use engine::time::SteadyMillis;
 use runtime::clock::timeout_start;
 use runtime::waiting::Waiting;
@@ -73,36 +75,23 @@ fn pause(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
     };
     let until = moment(args.at(2), timeout_start())?;
     let (context, waiting) = (&mut call.core.context, call.waiting);
-    context.ask_each(
-        move |core| {
-            core.sessions
-                .begin_pause(&mut core.context, Reason::Client, until, what)
-        },
-        move |core, _| {
-            // A core may have sent a write to another core just before it started the pause. That write arrives before the
-            // message of this second round. The reply therefore guarantees that no more writes are applied.
-            let position = |core: &mut ServerCore| core.context.engine.logged_own();
-            core.context.ask_each(position, move |core, positions| {
-                let last = positions.into_iter().max().unwrap_or_default();
-                reply_after_scripts(core, last, waiting);
-            });
-        },
-    );
-    Ok(Answered::Later)
-}
-
-/// Replies when no shard is within a script from before the position `last`. Its core answers between two time slices.
-fn reply_after_scripts(core: &mut ServerCore, last: LogPosition, waiting: Waiting) {
-    let is_in_script = move |core: &mut ServerCore| {
-        let engine = &core.context.engine;
-        engine.has_paused() && engine.logged_below() < last
+    let begin = move |core: &mut ServerCore| {
+        core.sessions
+            .begin_pause(&mut core.context, Reason::Client, until, what)
     };
-    core.context.ask_each(is_in_script, move |core, answers| {
-        match answers.contains(&true) {
-            true => reply_after_scripts(core, last, waiting),
-            false => core.reply_ok(waiting),
-        }
+    // A transaction or script holds all locks, so no other client's write is under way.
+    if !matches!(waiting, Waiting::Client(_)) {
+        return Ok(call.on_all_cores(begin));
+    }
+    // The reply promises that no more writes are applied.
+    close_gate(context, Stopped::Writes, begin, move |core| {
+        core.context
+            .lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
+                core.context
+                    .unlock_everything(locks, |_| None, move |core| core.reply_ok(waiting));
+            });
     });
+    Ok(Answered::Later)
 }
 
 /// Converts a timeout in milliseconds to the end of the pause. For 0 the end is in the past, so no new pause starts.

@@ -1,8 +1,8 @@
 //! Full resync on a replica: a snapshot of the primary replaces all data.
 //!
 //! ```text
-//!   received bytes ─┬─> file (store.rs) ─> all locks: the data is deleted ─> all cores load the file, clients wait ─┬─> stream
-//!                   └─> staging areas of all cores (diskless_load.rs) ─> all locks: they replace the data ──────────┘
+//!   received bytes ─┬─> file (store.rs) ─> clients wait ─> all locks: the data is deleted ─> all cores load the file ─┬─> stream
+//!                   └─> staging areas of all cores (diskless_load.rs) ─> all locks: they replace the data ────────────┘
 //! ```
 
 use super::diskless_load::load_beside;
@@ -15,6 +15,7 @@ use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
 use crate::replication::replica::link::continue_as_member;
+use crate::sessions::admitted::{Stopped, close_gate};
 use config::topic::replication::DisklessLoad;
 use engine::order::ShardTask;
 use engine::shard::context::Caller;
@@ -84,7 +85,7 @@ pub(super) fn part_from_primary(core: &mut ServerCore, followed: &mut Followed, 
 
 fn snapshot_stored(core: &mut ServerCore, attempt: u64, stored: Stored) {
     with_followed(core, attempt, |core, followed| match stored {
-        Stored::Whole(path) => empty_and_follow(&mut core.context, attempt, path),
+        Stored::Whole(path) => stop_clients(&mut core.context, attempt, path),
         Stored::GivenUp => {}
         Stored::Foreign(fault) => {
             followed.note_load_fault(&fault);
@@ -102,6 +103,17 @@ fn snapshot_stored(core: &mut ServerCore, attempt: u64, stored: Stored) {
     });
 }
 
+/// Keeps clients from the data, so that none sees it empty or partly loaded.
+fn stop_clients(context: &mut CoreContext, attempt: u64, path: PathBuf) {
+    context.process.storage.loading.announce();
+    close_gate(
+        context,
+        Stopped::All,
+        |_| (),
+        move |core| empty_and_follow(&mut core.context, attempt, path),
+    );
+}
+
 fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
     if context.process.storage.append_only.phase() != Phase::Off {
         // The log belongs to the old history. It restarts with a base file of the loaded data.
@@ -111,6 +123,7 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
         let followed = core.replication.followed.as_mut();
         let Some(followed) = followed.filter(|followed| followed.attempt == attempt) else {
             // The link was closed or the role changed meanwhile, so this snapshot is obsolete.
+            core.context.process.storage.loading.end();
             return core.context.unlock_everything(
                 locks,
                 |_| None,
@@ -118,8 +131,7 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
             );
         };
         followed.is_resumable = false;
-        // Clients wait from now on, so that none sees partly loaded data.
-        core.context.process.storage.loading.announce();
+
         core.context.process.scripting.libraries.flush();
         tracing::info!(
             peer = primary_address(&core.context),

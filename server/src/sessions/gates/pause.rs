@@ -1,13 +1,17 @@
-//! Pauses, by CLIENT PAUSE, a shutdown or a failover.
+//! Pauses: by CLIENT PAUSE, a shutdown or a failover, and for a transaction with administrative commands.
 
 use super::flags::WRITES;
 use super::{Candidate, Gate, Stop, When};
 use crate::sessions::Hold;
 use crate::sessions::pause::Paused;
+use crate::sessions::turns::runs_on_shards;
 
 /// Holds the commands that a pause stops.
 pub(super) const PAUSE: Gate = Gate {
-    when: When::Core(|core| core.sessions.pause.what(core.context.steady).is_some()),
+    when: When::Core(|core| {
+        core.sessions.pause.what(core.context.steady).is_some()
+            || core.sessions.turns.holds_commands_on_keys()
+    }),
     check,
 };
 
@@ -19,8 +23,16 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         // Within MULTI, a write is held although it would only be queued.
         Some(Paused::Writes) => candidate.has_any(WRITES),
     };
-    match is_held {
-        true => Err(Stop::Hold(Hold::Pause)),
-        false => Ok(()),
+    if is_held {
+        return Err(Stop::Hold(Hold::Pause));
     }
+    if core.sessions.turns.holds_commands_on_keys()
+        && !candidate.is_queued()
+        && runs_on_shards(candidate.command)
+    {
+        return Err(Stop::Hold(
+            candidate.core.sessions.turns.hold(candidate.connection),
+        ));
+    }
+    Ok(())
 }

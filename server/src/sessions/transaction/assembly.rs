@@ -3,6 +3,7 @@
 use super::queue::QueuedCommand;
 use crate::pubsub::gates::is_subscription;
 use engine::command::args::OwnedArgs;
+use engine::command::flags::Flags;
 use engine::command::table::table;
 use engine::order::Exclusive;
 
@@ -11,10 +12,19 @@ use engine::order::Exclusive;
 pub(super) enum Locks {
     /// Shards run all commands that are not private.
     Unneeded,
+    /// They are requested once the gates of all cores are closed.
+    AfterGates,
     Requested(Exclusive),
     Held(Exclusive),
     /// All commands have run, or one is running that needs the locks itself.
     Released,
+}
+
+/// True if a transaction may change what the gates admit, as ACL SETUSER and CLIENT PAUSE do.
+pub(super) fn administers(queue: &[QueuedCommand]) -> bool {
+    queue
+        .iter()
+        .any(|queued| table().row(queued.command).flags.contains(Flags::ADMIN))
 }
 
 /// Reply of EXEC, assembled from the replies of its commands.

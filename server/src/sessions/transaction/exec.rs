@@ -43,7 +43,7 @@ impl ServerCore {
         let request = request_of(context, connection);
         let watching = connection.transaction.state().watching.take();
         let locks = if queue.commands.iter().any(needs_steps) {
-            steps::lock(context, request, watching.as_ref())
+            steps::lock(context, request, watching, &queue.commands)
         } else {
             admit_for_shards(context, connection, &mut queue.commands);
             if watching.is_none()

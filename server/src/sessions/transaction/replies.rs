@@ -1,6 +1,6 @@
 //! The reply of EXEC: runs the commands that the connection's core answers, and joins all replies.
 
-use super::assembly::{Assembly, Locks};
+use super::assembly::{Assembly, Locks, administers};
 use crate::commands::call::Answered;
 use crate::core::context::CoreContext;
 use crate::core::{ServerCore, modules};
@@ -8,6 +8,7 @@ use crate::log::replay::is_replay;
 use crate::monitoring::note_time;
 use crate::replication::replica::apply::is_stream;
 use crate::sessions::dispatch::end_caching;
+use crate::sessions::turns::end_administration;
 use crate::sessions::users::admit_queued;
 use crate::sessions::{Connection, Hold};
 use engine::command::args::OwnedArgs;
@@ -52,7 +53,7 @@ impl ServerCore {
         });
     }
 
-    fn assembly_of(&mut self, conn: ConnId) -> Option<&mut Assembly> {
+    pub(super) fn assembly_of(&mut self, conn: ConnId) -> Option<&mut Assembly> {
         let connection = match self.context.connections.get_mut(conn) {
             Some(open) => open,
             None => self.sessions.orphans.get_mut(&conn)?,
@@ -112,6 +113,9 @@ impl ServerCore {
             if let Some(assembly) = connection.transaction.state().assembly.take() {
                 if let Locks::Requested(locks) = assembly.locks {
                     core.context.forget_exclusive(locks);
+                    if administers(&assembly.queue) {
+                        end_administration(&mut core.context);
+                    }
                 }
                 if assembly.is_muted {
                     bytes.clear();

@@ -7,14 +7,17 @@
 //! Each step begins when the one before has ended, with the user, database and protocol that the connection has by then. The locks
 //! keep other clients from the keys, and the [isolation](crate::sessions::turns) from all else. A command that changes the role of
 //! the server or loads its data needs the locks itself, so the transaction gives them up for that step.
+//!
+//! A transaction with administrative commands first [closes the gates](crate::sessions::admitted), so that no admitted command waits
+//! behind its locks.
 
-use super::assembly::{Assembly, Locks};
+use super::assembly::{Assembly, Locks, administers};
 use super::exec::{admit_for_shards, is_answered_here, is_session, plan, request_of};
 use super::queue::QueuedCommand;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
-use crate::sessions::turns::{end_isolation, isolate};
+use crate::sessions::turns::{begin_administration, end_administration, end_isolation, isolate};
 use engine::command::flags::Flags;
 use engine::command::head::Route;
 use engine::command::table::table;
@@ -22,8 +25,26 @@ use engine::command::traits::Traits;
 use engine::order::core::{Request, Watching};
 use runtime::net::ConnId;
 
-/// Requests all locks for the EXEC of `request`, which continues when it has them.
+/// Gets all locks for the EXEC of `request`, which has the commands `queue`, and continues when it has the locks.
 pub(super) fn lock(
+    context: &mut CoreContext,
+    request: Request,
+    watching: Option<Watching>,
+    queue: &[QueuedCommand],
+) -> Locks {
+    if !administers(queue) {
+        return request_locks(context, request, watching.as_ref());
+    }
+    begin_administration(context, move |core| {
+        let locks = request_locks(&mut core.context, request, watching.as_ref());
+        if let Some(assembly) = core.assembly_of(ConnId::from_bits(request.client.connection)) {
+            assembly.locks = locks;
+        }
+    });
+    Locks::AfterGates
+}
+
+fn request_locks(
     context: &mut CoreContext,
     request: Request,
     watching: Option<&Watching>,
@@ -65,9 +86,12 @@ impl ServerCore {
                     move |core| core.continue_exec(conn, |_| ()),
                 );
                 end_isolation(context);
+                if administers(&assembly.queue) {
+                    end_administration(context);
+                }
             }
             (Locks::Released, Some(_)) => {
-                assembly.locks = lock(context, request(context, connection), None)
+                assembly.locks = lock(context, request(context, connection), None, &assembly.queue)
             }
             (Locks::Held(locks), Some(next)) if !is_answered_here(&assembly.queue[next]) => {
                 let rest = &mut assembly.queue[next..];

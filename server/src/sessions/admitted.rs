@@ -1,0 +1,99 @@
+//! Waits for the commands that the gates have admitted before they closed.
+//!
+//! Gates decide on a client's core, and the command runs later, on a shard. So a change that admitted commands must not see, such
+//! as the deletion of all data, takes three steps:
+//!
+//! ```text
+//!   all cores close the gate ──> commands that may restart have ended ──> all locks: the other admitted commands have run
+//! ```
+//!
+//! Most commands have their place in the order once they are sent, so the locks come after them. The second step is for those
+//! that take a later place without passing the gates again: a script that is undone, the next step of a query or of SCAN, and a
+//! blocking command that looks at its keys a second time.
+
+use super::gates::flags::WRITES;
+use super::{Connection, Hold};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use engine::command::table::table;
+use engine::shard::tracking::Origin;
+use runtime::net::ConnId;
+use std::sync::Arc;
+
+/// The commands that a gate stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stopped {
+    /// Those that may write.
+    Writes,
+    /// All commands on keys.
+    All,
+}
+
+/// A command that may restart.
+#[derive(Clone, Copy)]
+struct Admitted {
+    client: Origin,
+    /// Its number among the commands of that client.
+    number: u64,
+}
+
+type Then = Box<dyn FnOnce(&mut ServerCore)>;
+
+/// Runs `close` on all cores, and calls `then` when each command that was admitted before has its last place in the order. A request
+/// for all locks then comes after them. The caller must hold no locks.
+pub(crate) fn close_gate(
+    context: &mut CoreContext,
+    stopped: Stopped,
+    close: impl Fn(&mut ServerCore) + Clone + Send + 'static,
+    then: impl FnOnce(&mut ServerCore) + 'static,
+) {
+    let close_and_list = move |core: &mut ServerCore| {
+        close(core);
+        core.sessions.forget_gates();
+        list_restartable(&core.context, stopped)
+    };
+    context.ask_each(close_and_list, |core, lists| {
+        await_ends(core, lists.concat(), Box::new(then))
+    });
+}
+
+fn list_restartable(context: &CoreContext, stopped: Stopped) -> Vec<Admitted> {
+    let is_stopped = |client: &&Connection| {
+        let writes = |command| table().row(command).flags.intersects(WRITES);
+        stopped == Stopped::All || client.last_command.is_some_and(writes)
+    };
+    let clients = context.connections.active().filter(is_stopped);
+    clients
+        .filter(|client| may_restart(context, client))
+        .map(|client| Admitted {
+            client: client.origin(),
+            number: client.socket.traffic.commands,
+        })
+        .collect()
+}
+
+fn may_restart(context: &CoreContext, client: &Connection) -> bool {
+    let is_looking = |waiter| context.engine.is_looking(waiter);
+    client.hold == Hold::Restartable || client.waiter().is_some_and(is_looking)
+}
+
+fn await_ends(core: &mut ServerCore, commands: Vec<Admitted>, then: Then) {
+    if commands.is_empty() {
+        return then(core);
+    }
+    let commands = Arc::new(commands);
+    let list_unfinished = move |core: &mut ServerCore| {
+        let context = &core.context;
+        let is_unfinished = |command: &Admitted| {
+            let conn = ConnId::from_bits(command.client.connection);
+            command.client.core == context.me().0
+                && context.connections.get(conn).is_some_and(|client| {
+                    client.socket.traffic.commands == command.number && may_restart(context, client)
+                })
+        };
+        Vec::from_iter(commands.iter().copied().filter(is_unfinished))
+    };
+    core.context.ask_each(list_unfinished, |core, lists| {
+        await_ends(core, lists.concat(), then)
+    });
+}
