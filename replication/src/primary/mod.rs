@@ -290,13 +290,6 @@ impl Primary {
         self.replica(id)
     }
 
-    /// Lets the replica wait for another snapshot after one failed.
-    pub fn wait_again(&mut self, id: ReplicaId, since: SteadyMillis) {
-        if let Some(replica) = self.replica_mut(id) {
-            replica.stage = Stage::Waits { since };
-        }
-    }
-
     /// Records that the replica has received a part of its snapshot.
     pub fn note_progress(&mut self, id: ReplicaId, now: SteadyMillis) {
         if let Some(Replica {

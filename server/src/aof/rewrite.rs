@@ -10,7 +10,7 @@ use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
 use crate::log::shipping::merge_log;
-use crate::snapshot::save::begin_save;
+use crate::snapshot::save::{begin_save, claim_snapshot};
 use engine::effect::readers::Reader;
 use engine::order::{ShardId, ShardTask};
 use engine::shard::Shard;
@@ -166,6 +166,9 @@ fn record_while_on(process: &Arc<Process>, mark: u64) -> AtCut {
 }
 
 fn begin_base(context: &mut CoreContext) {
+    let Ok(claim) = claim_snapshot(context, Purpose::Rewrite) else {
+        return schedule_rewrite(context);
+    };
     let increment = match context.process.storage.append_only.phase() {
         Phase::Off => None,
         Phase::Beginning => Some(Increment::Apart),
@@ -194,7 +197,7 @@ fn begin_base(context: &mut CoreContext) {
         let pid = std::process::id();
         tracing::info!("Background append only file rewriting started by pid {pid}");
     };
-    let is_begun = begin_save(context, job, began, move |core, ended| {
+    begin_save(context, claim, job, began, move |core, ended| {
         match ended.outcome {
             Outcome::Saved => translate_and_adopt(&mut core.context, path, increment.map(|_| mark)),
             Outcome::Failed | Outcome::TooLarge => {
@@ -207,9 +210,6 @@ fn begin_base(context: &mut CoreContext) {
             ),
         }
     });
-    if !is_begun {
-        schedule_rewrite(context);
-    }
 }
 
 /// Schedules the rewrite again, as another snapshot began before it.

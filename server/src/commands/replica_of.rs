@@ -1,7 +1,7 @@
 //! REPLICAOF and SLAVEOF: make this server a replica or a primary.
 
 use crate::commands::call::{Answered, Call, Done, Handler};
-use crate::replication::replica::role::{Requester, change_role};
+use crate::replication::replica::role::{FAILING_OVER, Requester, change_role};
 use config::topic::replication::Primary;
 use config::value::Text;
 use engine::command::args::Args;
@@ -80,9 +80,7 @@ fn replica_of(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> 
         .failover()
         .is_under_way()
     {
-        return Err(CommandError::new(
-            "ERR REPLICAOF not allowed while failing over.",
-        ));
+        return Err(FAILING_OVER);
     }
     let wanted = match args.is(1, "no") && args.is(2, "one") {
         true => None,

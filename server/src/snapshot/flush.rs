@@ -2,7 +2,7 @@
 //! the last file.
 
 use super::core_state::CoreSnapshots;
-use super::save::begin_save;
+use super::save::{begin_save, claim_when_free};
 use crate::core::context::CoreContext;
 use engine::order::ShardId;
 use storage::snapshot::job::{Job, Purpose};
@@ -23,9 +23,9 @@ impl CoreSnapshots {
         let is_wanted = |it| matches!(it, Purpose::Rewrite | Purpose::Foreground);
         context.process.storage.saves.give_up(|it| !is_wanted(it));
         if context.me() == ShardId(0) && !context.settings.snapshot.save.0.is_empty() {
-            context.when_free(|core| {
-                let job = Job::dump(Purpose::Foreground, &core.context.settings);
-                begin_save(&mut core.context, job, |_| (), |_, _| ());
+            claim_when_free(context, Purpose::Foreground, |context, claim| {
+                let job = Job::dump(Purpose::Foreground, &context.settings);
+                begin_save(context, claim, job, |_| (), |_, _| ());
             });
         }
     }

@@ -1,6 +1,6 @@
 //! DEBUG RELOAD: saves all data to a file and loads it again, while all other commands wait.
 
-use super::save::begin_save;
+use super::save::{Claim, begin_save, claim_when_free};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
@@ -32,14 +32,16 @@ pub struct Reload {
 pub(crate) fn reload_data(context: &mut CoreContext, reload: Reload, waiting: Waiting) {
     if reload.saves {
         context.process.storage.saves.give_up(Purpose::is_dump);
-        return context.when_free(move |core| save_and_load(&mut core.context, reload, waiting));
+        return claim_when_free(context, Purpose::Reload, move |context, claim| {
+            save_and_load(context, claim, reload, waiting)
+        });
     }
     context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
         empty_and_load(&mut core.context, reload, locks, waiting);
     });
 }
 
-fn save_and_load(context: &mut CoreContext, reload: Reload, waiting: Waiting) {
+fn save_and_load(context: &mut CoreContext, claim: Claim, reload: Reload, waiting: Waiting) {
     let job = Job::dump(Purpose::Reload, &context.settings);
     let then = move |core: &mut ServerCore, ended: Ended| {
         let Some(locks) = ended.locks else { return };
@@ -54,7 +56,7 @@ fn save_and_load(context: &mut CoreContext, reload: Reload, waiting: Waiting) {
             },
         );
     };
-    begin_save(context, job, |_| (), then);
+    begin_save(context, claim, job, |_| (), then);
 }
 
 fn empty_and_load(context: &mut CoreContext, reload: Reload, locks: Exclusive, waiting: Waiting) {

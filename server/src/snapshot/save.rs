@@ -43,24 +43,54 @@ struct Beginning {
     then: Then,
 }
 
-/// Starts a snapshot. Calls `began` after the cut, and `then` when the snapshot is complete or has failed. Returns false if
-/// another one is running.
-pub fn begin_save(
-    context: &mut CoreContext,
-    job: Job,
-    began: impl FnOnce(&mut ServerCore) + 'static,
-    then: impl FnOnce(&mut ServerCore, Ended) + 'static,
-) -> bool {
+/// The right to make the one snapshot that may run at a time. It has to be passed to [`begin_save`].
+#[must_use = "no other snapshot can begin until this one has ended"]
+pub struct Claim {
+    purpose: Purpose,
+    transfer: Arc<Transfer>,
+}
+
+/// Claims the next snapshot. Any core may do so at any time, so no earlier check tells whether this will succeed.
+///
+/// # Errors
+/// The purpose of the snapshot that is running.
+pub fn claim_snapshot(context: &CoreContext, purpose: Purpose) -> Result<Claim, Purpose> {
     let limit = context.settings.snapshot.snapshot_memory_limit;
     // Under the locks of all keys nothing changes, so only the buffers of a slow disk could exceed the limit.
-    let most = match job.purpose.keeps_locks() {
+    let most = match purpose.keeps_locks() {
         true => 0,
         false => limit.of(context.settings.memory.maxmemory.bytes()),
     };
-    let saves = &context.process.storage.saves;
-    let Some(transfer) = saves.claim(job.purpose, context.steady, most) else {
-        return false;
-    };
+    let transfer = context
+        .process
+        .storage
+        .saves
+        .claim(purpose, context.steady, most)?;
+    Ok(Claim { purpose, transfer })
+}
+
+/// Calls `then` with a claim as soon as no other snapshot runs, at the end of this tick at the earliest.
+pub fn claim_when_free(
+    context: &mut CoreContext,
+    purpose: Purpose,
+    then: impl FnOnce(&mut CoreContext, Claim) + 'static,
+) {
+    context.when_free(move |core| match claim_snapshot(&core.context, purpose) {
+        Ok(claim) => then(&mut core.context, claim),
+        Err(_) => claim_when_free(&mut core.context, purpose, then),
+    });
+}
+
+/// Starts a snapshot. Calls `began` after the cut, and `then` when the snapshot is complete or has failed.
+pub fn begin_save(
+    context: &mut CoreContext,
+    claim: Claim,
+    job: Job,
+    began: impl FnOnce(&mut ServerCore) + 'static,
+    then: impl FnOnce(&mut ServerCore, Ended) + 'static,
+) {
+    assert_eq!(claim.purpose, job.purpose, "the claim is for this job");
+    let transfer = claim.transfer;
     if let Destination::Slots(slots, _) = &job.destination {
         transfer.slots.get_or_init(|| slots.clone());
     }
@@ -72,7 +102,6 @@ pub fn begin_save(
         then: Box::new(then),
     };
     spread_for_snapshot(context, |context| prepare_cut(context, beginning));
-    true
 }
 
 fn prepare_cut(context: &mut CoreContext, mut beginning: Beginning) {

@@ -1,7 +1,7 @@
 //! Automatic snapshots: at save points (`save`: a number of changes within a number of seconds), and those that BGSAVE SCHEDULE
 //! has postponed.
 
-use super::save::begin_save;
+use super::save::{Claim, begin_save, claim_snapshot};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use engine::order::ShardId;
@@ -14,7 +14,9 @@ pub(super) fn check_save_points(context: &mut CoreContext) {
         return;
     }
     if context.process.storage.saves.is_due() {
-        save_in_background(context, |_| ());
+        if let Ok(claim) = claim_snapshot(context, Purpose::Background) {
+            save_in_background(context, claim, |_| ());
+        }
         return;
     }
     if !context.process.storage.saves.may_try(context.steady) {
@@ -26,13 +28,15 @@ pub(super) fn check_save_points(context: &mut CoreContext) {
     let reached = points
         .iter()
         .find(|point| changes >= point.changes && seconds > point.seconds as i64);
-    if let Some(point) = reached {
+    if let Some(point) = reached
+        && let Ok(claim) = claim_snapshot(context, Purpose::Background)
+    {
         tracing::info!(
             "{} changes in {} seconds. Saving...",
             point.changes,
             point.seconds
         );
-        save_in_background(context, |_| ());
+        save_in_background(context, claim, |_| ());
     }
 }
 
@@ -52,11 +56,12 @@ fn seconds_since_save(context: &CoreContext) -> i64 {
     }
 }
 
-/// Starts a background snapshot, and calls `began` after its cut. Returns false if another snapshot is running.
+/// Starts a background snapshot, and calls `began` after its cut.
 pub(crate) fn save_in_background(
     context: &mut CoreContext,
+    claim: Claim,
     began: impl FnOnce(&mut ServerCore) + 'static,
-) -> bool {
+) {
     let job = Job::dump(Purpose::Background, &context.settings);
     let began = |core: &mut ServerCore| {
         tracing::info!("Background saving started by pid {}", std::process::id());
@@ -64,6 +69,7 @@ pub(crate) fn save_in_background(
     };
     begin_save(
         context,
+        claim,
         job,
         began,
         |_, Ended { outcome, .. }| match outcome {

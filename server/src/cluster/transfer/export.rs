@@ -4,7 +4,7 @@ use super::{after_running_commands, fail, report};
 use crate::cluster::core_state::{end_script_grace, node};
 use crate::core::ServerCore;
 use crate::core::own_units::own_command;
-use crate::snapshot::save::begin_save;
+use crate::snapshot::save::{begin_save, claim_snapshot};
 use bus::transfer::{Link, Tail};
 use cluster::machine::Progress;
 use cluster::nodes::Endpoint;
@@ -128,15 +128,17 @@ fn send_snapshot(core: &mut ServerCore, name: JobName, slots: SlotSet, mark: u64
             }
         })),
     };
-    // Another core may have been faster.
-    if !begin_save(
-        &mut core.context,
-        job,
-        |_| (),
-        move |core, ended| end_snapshot(core, name, ended.outcome),
-    ) {
-        core.context
-            .when_free(move |core| send_snapshot(core, name, slots, mark));
+    match claim_snapshot(&core.context, Purpose::Slots) {
+        Ok(claim) => begin_save(
+            &mut core.context,
+            claim,
+            job,
+            |_| (),
+            move |core, ended| end_snapshot(core, name, ended.outcome),
+        ),
+        Err(_) => core
+            .context
+            .when_free(move |core| send_snapshot(core, name, slots, mark)),
     }
 }
 

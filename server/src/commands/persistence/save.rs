@@ -3,7 +3,7 @@
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::snapshot::save::begin_save;
+use crate::snapshot::save::{Claim, begin_save, claim_snapshot, claim_when_free};
 use crate::snapshot::save_points::save_in_background;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -71,15 +71,20 @@ fn save(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     ) {
         return Err(UNDER_WAY);
     }
-    core.context.when_free(move |core| {
-        let job = Job::dump(Purpose::Foreground, &core.context.settings);
-        begin_save(
-            &mut core.context,
-            job,
-            |_| (),
-            move |core, ended| reply_saved(core, waiting, &ended),
-        );
-    });
+    claim_when_free(
+        &mut core.context,
+        Purpose::Foreground,
+        move |context, claim| {
+            let job = Job::dump(Purpose::Foreground, &context.settings);
+            begin_save(
+                context,
+                claim,
+                job,
+                |_| (),
+                move |core, ended| reply_saved(core, waiting, &ended),
+            );
+        },
+    );
     Ok(Answered::Later)
 }
 
@@ -106,31 +111,41 @@ fn bgsave(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
         2 if args.is(1, "cancel") => return cancel(&call.core.context, reply),
         _ => return Err(CommandError::SYNTAX),
     };
-    let waiting = call.waiting;
+    let (context, waiting) = (&mut call.core.context, call.waiting);
     let in_exec = matches!(waiting, Waiting::Piece(..));
-    match purpose_under_way(&call.core.context) {
-        Some(Purpose::Background | Purpose::Replicas) => return Err(UNDER_WAY),
-        Some(Purpose::Rewrite | Purpose::Slots) if !is_patient && !in_exec => {
-            return Err(OTHER_UNDER_WAY);
+    let running = if in_exec {
+        purpose_under_way(context)
+    } else {
+        match claim_snapshot(context, Purpose::Background) {
+            Ok(claim) => {
+                begin(context, claim, waiting);
+                return Ok(Answered::Later);
+            }
+            Err(running) => Some(running),
         }
-        Some(Purpose::Rewrite | Purpose::Slots) => {}
+    };
+    match running {
+        Some(Purpose::Background | Purpose::Replicas) => return Err(UNDER_WAY),
         _ if in_exec => {}
+        Some(Purpose::Rewrite | Purpose::Slots) if is_patient => {}
+        Some(Purpose::Rewrite | Purpose::Slots) => return Err(OTHER_UNDER_WAY),
+        // In Redis the other snapshots stop all clients, so BGSAVE follows them.
         _ => {
-            call.core
-                .context
-                .when_free(move |core| begin(&mut core.context, waiting));
+            claim_when_free(context, Purpose::Background, move |context, claim| {
+                begin(context, claim, waiting)
+            });
             return Ok(Answered::Later);
         }
     }
-    call.core.context.process.storage.saves.schedule();
+    context.process.storage.saves.schedule();
     reply.simple("Background saving scheduled");
     Ok(Answered::Now)
 }
 
 /// Starts a snapshot and replies as soon as its point in time is fixed. Writes that the client sends after the reply are not
 /// included.
-fn begin(context: &mut CoreContext, waiting: Waiting) {
-    save_in_background(context, move |core| {
+fn begin(context: &mut CoreContext, claim: Claim, waiting: Waiting) {
+    save_in_background(context, claim, move |core| {
         core.reply_to(waiting, |_, reply| {
             reply.simple("Background saving started");
             Ok(())

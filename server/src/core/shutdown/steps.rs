@@ -14,7 +14,7 @@ use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::link::{pause_stream, resume_stream};
 use crate::replication::successor::{find_successor, is_replica};
 use crate::sessions::pause::Reason;
-use crate::snapshot::save::begin_save;
+use crate::snapshot::save::{begin_save, claim_snapshot};
 use config::topic::general::SaveOnSignal;
 use engine::command::error::CommandError;
 use engine::order::{Exclusive, ShardId};
@@ -128,7 +128,8 @@ pub(super) fn save(core: &mut ServerCore, attempt: Attempt) {
     }
     let job = Job::dump(Purpose::Final, &context.settings);
     let then = move |core: &mut ServerCore, ended| on_save_ended(core, attempt.number, ended);
-    if begin_save(context, job, |_| (), then) {
+    if let Ok(claim) = claim_snapshot(context, Purpose::Final) {
+        begin_save(context, claim, job, |_| (), then);
         tracing::info!("Saving the final RDB snapshot before exiting.");
         context.process.shutdown.enter(State::Saving(attempt));
     } else {

@@ -14,7 +14,7 @@ use crate::core::background::thread_result;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::{expect_member, request_member_tasks};
-use crate::snapshot::save::begin_save;
+use crate::snapshot::save::{begin_save, claim_snapshot};
 use engine::effect::readers::Reader as LogReader;
 use engine::order::ShardId;
 use replication::primary::{Link, Replica, ReplicaId, SnapshotForm};
@@ -84,6 +84,14 @@ impl CoreReplication {
         let state = &context.process.replication;
         let mut primary = state.primary();
         let is_diskless = goes_to_sockets(context, &primary);
+        let purpose = if is_diskless {
+            Purpose::Replicas
+        } else {
+            Purpose::Background
+        };
+        let Ok(claim) = claim_snapshot(context, purpose) else {
+            return;
+        };
         let form = primary.waited_form();
         let first = primary.waiting().next();
         let is_snapshot_only =
@@ -136,11 +144,9 @@ impl CoreReplication {
                 false => tracing::info!("Background saving started by pid {pid}"),
             }
         };
-        if !begin_save(context, job, began, |core, ended| {
+        begin_save(context, claim, job, began, |core, ended| {
             core.replication.end_full_sync(&mut core.context, &ended)
-        }) {
-            self.postpone_full_sync(context);
-        }
+        });
     }
 
     /// Cancels a snapshot to a file if all replicas that it was made for have left.
@@ -156,19 +162,6 @@ impl CoreReplication {
             let saves = &context.process.storage.saves;
             saves.give_up(|it| it == Purpose::Background);
         }
-    }
-
-    /// Lets the replicas wait again, because another snapshot started first.
-    fn postpone_full_sync(&mut self, context: &mut CoreContext) {
-        let Some(sync) = self.full_sync.take() else {
-            return;
-        };
-        let state = &context.process.replication;
-        let mut primary = state.primary();
-        for id in sync.members {
-            primary.wait_again(id, context.steady);
-        }
-        state.note(&primary);
     }
 
     /// Adds waiting replicas to the snapshot in progress, unless it is already being sent.

@@ -39,6 +39,10 @@ const UNBLOCKED: CommandError = CommandError::new(
     "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
 );
 
+/// The reply to REPLICAOF during FAILOVER.
+pub(crate) const FAILING_OVER: CommandError =
+    CommandError::new("ERR REPLICAOF not allowed while failing over.");
+
 /// Continuation after all cores have taken the new role.
 type Then = Box<dyn FnOnce(&mut ServerCore, Waiting)>;
 
@@ -46,7 +50,7 @@ type Then = Box<dyn FnOnce(&mut ServerCore, Waiting)>;
 enum RoleChange {
     /// Nothing to do: this server already follows that primary.
     Already,
-    /// This replica lacks a write of its primary, so it does not become a primary.
+    /// The role stays, for example because this replica lacks a write of its primary.
     Refused(CommandError),
     /// The role is changing. All cores must adopt these parameters.
     Begun(Change),
@@ -171,6 +175,13 @@ fn begin_requested_change(
     requester: &Requester,
 ) -> RoleChange {
     let Requester { client, text: from } = requester;
+    // A failover may have begun since the client's core has checked that.
+    if client.is_some()
+        && wanted.is_some()
+        && core.context.process.replication.failover().is_under_way()
+    {
+        return RoleChange::Refused(FAILING_OVER);
+    }
     if wanted.is_none()
         && let Err(error) = check_promotion(core)
     {

@@ -102,10 +102,18 @@ impl Saves {
 
     /// Registers a new snapshot, unless one is running. `most` is the maximum number of bytes that it may hold back; 0 means no
     /// limit.
-    pub fn claim(&self, purpose: Purpose, now: SteadyMillis, most: u64) -> Option<Arc<Transfer>> {
+    ///
+    /// # Errors
+    /// The purpose of the running snapshot.
+    pub fn claim(
+        &self,
+        purpose: Purpose,
+        now: SteadyMillis,
+        most: u64,
+    ) -> Result<Arc<Transfer>, Purpose> {
         let mut state = self.state.lock();
-        if state.running.is_some() {
-            return None;
+        if let Some(running) = &state.running {
+            return Err(running.purpose);
         }
         let transfer = Arc::new(Transfer::new(
             self.changes.len() as u16,
@@ -124,7 +132,7 @@ impl Saves {
             keys: 0,
             transfer: transfer.clone(),
         });
-        Some(transfer)
+        Ok(transfer)
     }
 
     /// Sets the number of keys after all shards were cut.
