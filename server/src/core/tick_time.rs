@@ -51,7 +51,7 @@ impl CoreContext {
     }
 
     /// Duration of the last tick, and of this one so far.
-    pub(super) fn recent_work(&self) -> Duration {
+    pub(crate) fn recent_work(&self) -> Duration {
         let now = self.engine.shard_ref().meter.now();
         let current = self
             .clock

@@ -13,9 +13,21 @@ use engine::effect::message::Message;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use runtime::net::ConnId;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// Bytes in a core's queue from which writers and publishers wait. The queue only grows while a slow command holds it back.
 const FULL_QUEUE_BYTES: usize = 16 << 20;
+
+/// Delay from which messages count as held back by a slow command.
+const LATE_AFTER: Duration = Duration::from_millis(20);
+
+/// The state of the messages that are delivered together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Delay {
+    Usual,
+    /// They have piled up in the queue, in the mail, or in their publishers' sockets.
+    Late,
+}
 
 /// A message encoded for each RESP version at its first use.
 struct Encoded<'a> {
@@ -93,9 +105,17 @@ impl CorePubsub {
     /// Delivers the entries before which no other can arrive. Returns true if there were any.
     fn deliver_due(&mut self, context: &mut CoreContext) -> bool {
         let end = self.progress.complete_below(context);
-        let mut has_delivered = false;
+        let Some(first) = self.queue.first().filter(|first| *first < end) else {
+            self.check_fullness(context);
+            return false;
+        };
+        let age = Duration::from_nanos(context.clock.logical.0.saturating_sub(first.stamp().0));
+        let delay = if age.max(context.recent_work()) < LATE_AFTER {
+            Delay::Usual
+        } else {
+            Delay::Late
+        };
         while let Some(Entry { position, item, .. }) = self.queue.pop_before(end) {
-            has_delivered = true;
             match item {
                 Item::Message(message, Recipients::Bus) => {
                     if let Some(bus) = &context.process.cluster {
@@ -107,9 +127,11 @@ impl CorePubsub {
                     }
                 }
                 Item::Message(message, to @ Recipients::Feeds) => {
-                    deliver(context, &self.remote.feeds, &message, to)
+                    deliver(context, &self.remote.feeds, &message, to, delay)
                 }
-                Item::Message(message, to) => deliver(context, &self.subscriptions, &message, to),
+                Item::Message(message, to) => {
+                    deliver(context, &self.subscriptions, &message, to, delay)
+                }
                 Item::Changes(conn, changes) => {
                     context
                         .process
@@ -124,10 +146,15 @@ impl CorePubsub {
                 Item::Relocated { stand_in, client } => end_stand_in(context, stand_in, client),
             }
         }
+        self.check_fullness(context);
+        true
+    }
+
+    #[inline]
+    fn check_fullness(&mut self, context: &mut CoreContext) {
         if self.is_full != (self.queue.bytes() >= FULL_QUEUE_BYTES) {
             self.toggle_full(context);
         }
-        has_delivered
     }
 
     #[cold]
@@ -148,13 +175,17 @@ fn deliver(
     subscriptions: &Subscriptions,
     message: &Message,
     to: Recipients,
+    delay: Delay,
 ) {
     let mut send = |kind, name: &[u8], pattern| {
         let mut encoded = Encoded::new(message, pattern);
         for conn in subscriptions.subscribers(kind, name) {
             context.with_connection(conn, None, |connection| {
                 if to != Recipients::MainPort || !connection.forwarding.is_plain() {
-                    connection.push_in_order(&mut encoded);
+                    let len = connection.push_in_order(&mut encoded);
+                    if delay == Delay::Late {
+                        connection.output.add_late(len);
+                    }
                 }
             });
         }
@@ -179,12 +210,14 @@ fn open_fence(context: &mut CoreContext, conn: ConnId) {
 
 impl Connection {
     /// Queues a message before the replies that wait for it, and after all others: these may show the state before the message.
+    /// Returns its length in bytes.
     #[inline]
-    fn push_in_order(&mut self, encoded: &mut Encoded<'_>) {
+    fn push_in_order(&mut self, encoded: &mut Encoded<'_>) -> usize {
         if self.pipeline.is_idle() {
             let bytes = encoded.bytes(self.protocol);
             self.pubsub.messages = self.pubsub.messages.saturating_add(bytes.len() as u32);
-            return self.out.extend_from_slice(bytes);
+            self.out.extend_from_slice(bytes);
+            return bytes.len();
         }
         let fence = self.pubsub.first_fence();
         let place = match (fence, &self.blocked) {
@@ -196,6 +229,7 @@ impl Connection {
         };
         let bytes = encoded.bytes(fence.map_or(self.protocol, |fence| fence.protocol));
         self.pipeline.send_before(place, bytes, &mut self.out);
+        bytes.len()
     }
 
     /// Queues a push that has no position, such as a line of MONITOR. If replies are held back, it follows them, as one of them

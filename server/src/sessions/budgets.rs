@@ -144,6 +144,7 @@ impl Connection {
     /// True if the client has to be closed while [`Buffer::Pushes`] exceeds its `budget`.
     pub(super) fn hoards_pushes(&self, budget: u64, now: SteadyMillis) -> bool {
         let unread = self.client_size.buffers.bytes(Buffer::Pushes);
+        let unread = unread.saturating_sub(self.output.late.into());
         let hoards = !self.is_replica()
             && !self.options.no_evict()
             && (unread > budget || unread > LARGE as u64 && self.idle(now) >= STUCK_AFTER);

@@ -14,6 +14,10 @@ use runtime::net::ConnId;
 /// Maximum size in bytes of the unread replies of a client that has not authenticated: a 16 KiB buffer and a little more.
 const MOST_OWED_TO_STRANGERS: u64 = 17 << 10;
 
+/// Most bytes of [late messages](ClientOutput::late) that a subscriber may have beyond its limits.
+const MAX_LATE_BYTES: usize = 256 << 20;
+/// Number of periodic checks without progress after which late messages count like others: one second.
+const LATE_FOR_CHECKS: u8 = 10;
 /// Number of periodic checks without progress after which a client is reported, if its commands wait for it to read: two seconds.
 const REPORTED_AFTER_CHECKS: u8 = 20;
 
@@ -22,6 +26,9 @@ const REPORTED_AFTER_CHECKS: u8 = 20;
 pub(crate) struct ClientOutput {
     /// Number of bytes in buffers that the runtime has not sent completely.
     pub(super) unsent: usize,
+    /// Unsent bytes of messages that a slow command has held back. They reach the client in one step, however fast it reads, so they
+    /// don't count for its limits while it goes on reading.
+    pub(super) late: u32,
     /// Number of successive periodic checks that have found unsent bytes, of which the client has read none.
     checks_without_progress: u8,
     /// True once the log has said that the client's commands wait for it to read.
@@ -63,8 +70,17 @@ impl ClientOutput {
     /// Notes that a buffer was sent, and that the runtime has `unsent` bytes left.
     #[inline]
     pub(super) fn set_unsent(&mut self, unsent: usize) {
+        let sent = self.unsent.saturating_sub(unsent);
+        self.late = (self.late as usize).saturating_sub(sent) as u32;
         self.unsent = unsent;
         self.note_progress();
+    }
+
+    /// Notes that `len` bytes of the output are [late messages](ClientOutput::late).
+    pub(crate) fn add_late(&mut self, len: usize) {
+        if self.checks_without_progress < LATE_FOR_CHECKS {
+            self.late = (self.late as usize + len).min(MAX_LATE_BYTES) as u32;
+        }
     }
 
     /// Notes that the client has read some of its output.
@@ -150,6 +166,9 @@ impl Connection {
         }
         let checks = self.output.checks_without_progress.saturating_add(1);
         self.output.checks_without_progress = checks;
+        if checks >= LATE_FOR_CHECKS {
+            self.output.late = 0;
+        }
         if checks >= REPORTED_AFTER_CHECKS
             && self.has_to_read()
             && !std::mem::replace(&mut self.output.is_reported, true)
@@ -178,7 +197,9 @@ impl Connection {
     /// close the connection.
     pub(crate) fn owes_too_much(&mut self, limits: &OutputBufferLimits, now: SteadyMillis) -> bool {
         let limit = self.output_limit(limits);
-        let owed = self.owed() as u64;
+        // Late messages that wait behind a reply are no part of what is owed yet.
+        let late = (self.output.late as usize).saturating_sub(self.pipeline.held());
+        let owed = self.owed().saturating_sub(late) as u64;
         let too_much = self.exceeds(limit, owed, now);
         if too_much {
             tracing::warn!(

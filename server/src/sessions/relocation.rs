@@ -71,6 +71,7 @@ impl Connection {
         stand_in.relocation = Some(Box::new(Relocation::StandIn(cutoff.clone())));
         self.relocation = Some(Box::new(Relocation::Arriving(cutoff)));
         stand_in.out = std::mem::take(&mut self.out);
+        stand_in.output.late = std::mem::take(&mut self.output.late);
         stand_in.pubsub = self.pubsub.stand_in();
         stand_in.tracked.clone_from(&self.tracked);
         stand_in.monitoring = self.monitoring;
@@ -131,6 +132,7 @@ fn complete(context: &mut CoreContext, conn: ConnId, stand_in: &mut Connection) 
         return;
     };
     client.relocation = None;
+    client.output.add_late(stand_in.output.late as usize);
     let earlier = &mut stand_in.out;
     client.output.note_sending(earlier.len());
     client.socket.traffic.sent += earlier.len() as u64;
