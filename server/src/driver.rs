@@ -60,8 +60,8 @@ const LONGEST_DOZE: Duration = Duration::from_millis(1);
 /// Period in which core 0 checks whether all cores have come to rest for a reassignment.
 const LOOK_FOR_REST: Duration = Duration::from_micros(50);
 
-/// Period in which the port frees unused memory, in milliseconds.
-const RELEASE_PERIOD: i64 = 100;
+/// Period in which the port frees unused memory, and the core looks for connections that wait for a busy one, in milliseconds.
+const CHECK_PERIOD: i64 = 100;
 
 /// A core with its sockets, its mesh port and its listeners.
 pub struct Driver {
@@ -72,8 +72,8 @@ pub struct Driver {
     round: Round,
     /// Time at which the tick's monotonic time was read, on the core's meter.
     times_read: u64,
-    /// Time at which the port next frees unused memory.
-    next_release: SteadyMillis,
+    /// End of the present [`CHECK_PERIOD`].
+    next_check: SteadyMillis,
     /// Time at which the core wakes up by itself, as the last tick has planned.
     next_wake: SteadyMillis,
     /// True if this tick has taken the answers of a delivery. The steps that react to answers have run before, so another tick
@@ -107,7 +107,7 @@ impl Driver {
             begun: false,
             round: Round::default(),
             times_read: 0u64.wrapping_sub(MAX_AGE),
-            next_release: SteadyMillis(0),
+            next_check: SteadyMillis(0),
             next_wake: SteadyMillis(0),
 
             has_delivered: false,
@@ -142,9 +142,10 @@ impl Driver {
         self.read_times();
         self.take_mail(ops, visible, |_| true);
         let Driver { core, port, .. } = self;
-        if core.context.steady >= self.next_release {
-            self.next_release = SteadyMillis(core.context.steady.0 + RELEASE_PERIOD);
+        if core.context.steady >= self.next_check {
+            self.next_check = SteadyMillis(core.context.steady.0 + CHECK_PERIOD);
             port.release_unused();
+            ops.take_overlooked_connections();
         }
     }
 

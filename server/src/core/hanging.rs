@@ -77,6 +77,11 @@ impl Turns {
         was_reported.then_some(SteadyMillis(before))
     }
 
+    /// True if an active core has missed its periodic turn, as it does during a slow command.
+    pub(crate) fn is_overdue(&self, core: ShardId, now: SteadyMillis) -> bool {
+        now.0 - self.cores[core.index()].last.load(Ordering::Relaxed) > PERIOD + PERIOD / 2
+    }
+
     /// Time of the last turn of any core. A parked one could have one at any time.
     pub(crate) fn latest(&self) -> SteadyMillis {
         if self.times().count() < self.cores.len() {

@@ -293,6 +293,8 @@ impl ServerCore {
             || departures.count() >= most_moving as usize
             // A stand-in lasts for some ticks. Beyond that a long command holds them up, and with them their clients.
             || context.connections.stand_ins() >= 4 * most_moving as usize
+            // The client would wait for the end of a slow command there.
+            || context.process.turns.is_overdue(to, context.steady)
             || connection.is_addressed() && !self.pubsub.listen(context)
             || !context.process.balance.seats.begin_move(to, most_moving)
         {

@@ -162,6 +162,23 @@ impl NetOps {
         }
     }
 
+    /// Takes the connections that wait for another thread. io_uring offers a connection to one of the threads that accept in turns,
+    /// even if that is busy, so each of them has to call this from time to time. epoll wakes only threads that wait.
+    pub fn take_overlooked_connections(&mut self) {
+        if !matches!(self.kernel, Kernel::Ring(_)) {
+            return;
+        }
+        for index in 0..self.listeners.len() {
+            if let Some(listener) = &self.listeners[index]
+                && listener.accepting == Accepting::InTurns
+                && listener.stage == listener::Stage::Armed
+            {
+                // A cancelled accept is armed again, and then looks at the backlog.
+                self.cancel(Token::Accept(index as u32));
+            }
+        }
+    }
+
     /// True if further connections may be reported.
     pub fn has_listeners(&self) -> bool {
         self.listeners.iter().any(Option::is_some)
