@@ -80,6 +80,7 @@ fn replace_by_error(
     if context.may_share_reply() {
         context.shard().shared_reply = None;
     }
+    context.shard().log.note_failure();
     reply.truncate(start);
     reply.error(error.line());
 }

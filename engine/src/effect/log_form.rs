@@ -61,6 +61,8 @@ pub struct ShardLog {
     /// The log position of the running command.
     pub(crate) position: EntryPosition,
     form: LogForm,
+    /// True if the running command has ended with an error.
+    has_failed: bool,
     /// Readers that do not get the entries of the running command.
     kept_from: Readers,
     /// Deletions of expired keys that the command found. They are logged before the command.
@@ -137,6 +139,11 @@ impl ShardLog {
         }
     }
 
+    /// Notes that the running command has ended with an error. Unless it has changed something before, nothing is logged for it.
+    pub(crate) fn note_failure(&mut self) {
+        self.has_failed = self.is_read;
+    }
+
     /// Limits the log entries of the command that has just run to these readers. Deletions of expired keys go to all.
     pub(crate) fn keep_own_for(&mut self, readers: Readers) {
         self.kept_from = Readers::ALL.without(readers);
@@ -163,6 +170,7 @@ impl ShardLog {
     /// Takes the log entries of the last command: deletions of expired keys, and its own form. Resets both for the next
     /// command.
     pub fn take(&mut self) -> (Vec<(DbIndex, OwnedArgs)>, LogForm) {
+        self.has_failed = false;
         (
             std::mem::take(&mut self.expired),
             std::mem::take(&mut self.form),
@@ -175,9 +183,10 @@ impl ShardLog {
             self.is_read,
             "commands are recorded only while the log is read"
         );
+        let has_failed = self.has_failed;
         let (expired, form) = self.take();
         // Each deletion of an expired key counted as a change.
-        let is_verbatim = matches!(form, LogForm::Verbatim) && changes > expired.len() as u64;
+        let has_changed = changes > expired.len() as u64;
         let (place, deletion, mut own) = self.parts();
         let kept_from = std::mem::take(&mut self.kept_from);
         if let Part::Unit { readers, .. } = &mut own {
@@ -187,8 +196,10 @@ impl ShardLog {
             self.stream.push(place, deletion, *db, &words.as_args());
         }
         match form {
-            LogForm::Verbatim if is_verbatim => self.stream.push(place, own, db, words),
+            LogForm::Verbatim if has_changed => self.stream.push(place, own, db, words),
             LogForm::Verbatim => {}
+            // A replica would refuse these commands, too, and a start would end at them.
+            LogForm::Instead(_) if has_failed && !has_changed => {}
             LogForm::Instead(commands) => {
                 for words in &commands {
                     self.stream.push(place, own, db, &words.as_args());

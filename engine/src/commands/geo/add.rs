@@ -110,7 +110,6 @@ fn geoadd(
         reply.integer(0);
         return Ok(());
     }
-    log_as_scores(context.log(), args, &places);
     let mut guard = context.edit_or_create::<SortedSet>(args.at(1))?;
     guard.keep_scores(places.each(args).map(|(_, member)| member));
     let (set, limits, random) = guard.parts();
@@ -130,6 +129,7 @@ fn geoadd(
     if new + moved > 0 {
         guard.counts(new + moved);
         guard.commit(Event::sorted_set("zadd"));
+        log_as_scores(context.log(), args, &places);
     } else {
         guard.leave();
     }
