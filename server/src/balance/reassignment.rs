@@ -14,6 +14,7 @@ pub(crate) fn is_ready(core: &ServerCore, layout: &Layout) -> bool {
     engine.is_at_rest()
         && core.pubsub.is_at_rest(context)
         && !context.has_mail()
+        && !context.tasks.asks.owes_answers()
         && (may_move || *engine.placement() == layout.placement)
 }
 

@@ -6,7 +6,7 @@
 
 use super::ServerCore;
 use super::context::CoreContext;
-use super::mail::{Mail, Request, Task, TaskResult};
+use super::mail::{Answer, Mail, Request, Task, TaskResult};
 use crate::monitoring::note_time;
 use crate::scripting::cross_shard::take_script_reply;
 use crate::sessions::Hold;
@@ -28,11 +28,26 @@ struct Ask {
     then: Then,
 }
 
-/// Questions of this core that are not fully answered.
+/// A question that this core could not answer at once.
+struct Deferred {
+    from: ShardId,
+    ask: u64,
+    task: Task,
+}
+
+/// Questions from and to this core that are not fully answered.
 #[derive(Default)]
 pub struct Asks {
     open: HashMap<u64, Ask>,
     next: u64,
+    deferred: Vec<Deferred>,
+}
+
+impl Asks {
+    /// True while a core waits for an answer of this one. The layout must not change then, as with a question on its way.
+    pub(crate) fn owes_answers(&self) -> bool {
+        !self.deferred.is_empty()
+    }
 }
 
 impl CoreContext {
@@ -109,6 +124,21 @@ impl CoreContext {
         });
     }
 
+    /// Runs `is_done` on every active core, and again after each of that core's ticks until it returns true. Calls `then` when it has
+    /// on all cores.
+    pub(crate) fn await_each(
+        &mut self,
+        is_done: impl FnMut(&mut ServerCore) -> bool + Clone + Send + 'static,
+        then: impl FnOnce(&mut ServerCore) + 'static,
+    ) {
+        let copy_task = || -> Task {
+            let mut is_done = is_done.clone();
+            Box::new(move |core| is_done(core).then(|| Box::new(()) as TaskResult))
+        };
+        let then: Then = Box::new(move |core, _| then(core));
+        self.ask_untyped(&mut self.active_cores(), &copy_task, then);
+    }
+
     fn ask<T: Send + 'static>(
         &mut self,
         mut cores: impl Iterator<Item = ShardId>,
@@ -117,7 +147,7 @@ impl CoreContext {
     ) {
         let copy_task = || -> Task {
             let task = task.clone();
-            Box::new(move |core| Box::new(task(core)))
+            Box::new(move |core| Some(Box::new(task(core))))
         };
         let then: Then = Box::new(move |core, results| then(core, downcast_all(results)));
         self.ask_untyped(&mut cores, &copy_task, then);
@@ -161,6 +191,27 @@ fn downcast_all<T: 'static>(results: Vec<TaskResult>) -> Vec<T> {
 }
 
 impl ServerCore {
+    pub(super) fn answer_ask(&mut self, asker: ShardId, ask: u64, mut task: Task) {
+        let Some(result) = task(self) else {
+            let deferred = Deferred {
+                from: asker,
+                ask,
+                task,
+            };
+            return self.context.tasks.asks.deferred.push(deferred);
+        };
+        let from = self.context.me();
+        let answer = Mail::Answer(Answer::Ask { ask, from, result });
+        self.context.outgoing.mail.push_back((asker, answer));
+    }
+
+    #[cold]
+    pub(super) fn repeat_deferred_asks(&mut self) {
+        for deferred in std::mem::take(&mut self.context.tasks.asks.deferred) {
+            self.answer_ask(deferred.from, deferred.ask, deferred.task);
+        }
+    }
+
     pub(super) fn take_ask_answer(&mut self, ask: u64, from: ShardId, result: TaskResult) {
         let Entry::Occupied(mut open) = self.context.tasks.asks.open.entry(ask) else {
             return;

@@ -13,8 +13,8 @@ use std::any::Any;
 /// Closure that another core runs without an answer.
 pub type Word = Box<dyn FnOnce(&mut ServerCore) + Send>;
 
-/// Closure that another core runs to answer a question.
-pub type Task = Box<dyn FnOnce(&mut ServerCore) -> TaskResult + Send>;
+/// Closure that another core runs to answer a question. While it has no result, it runs again at the end of each tick.
+pub type Task = Box<dyn FnMut(&mut ServerCore) -> Option<TaskResult> + Send>;
 
 /// Result of a [`Task`].
 pub type TaskResult = Box<dyn Any + Send>;

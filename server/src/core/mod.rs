@@ -206,14 +206,7 @@ impl ServerCore {
                 task,
             } => {
                 self.context.engine.take_question(tag, submission);
-                let result = task(self);
-                let answer = Answer::Ask {
-                    ask,
-                    from: self.context.me(),
-                    result,
-                };
-                let mail = &mut self.context.outgoing.mail;
-                mail.push_back((tag.sender, Mail::Answer(answer)));
+                self.answer_ask(tag.sender, ask, task);
             }
         }
     }
@@ -246,6 +239,9 @@ impl ServerCore {
     #[inline]
     pub(crate) fn conclude_tick(&mut self) {
         self.record_effects();
+        if self.context.tasks.asks.owes_answers() {
+            self.repeat_deferred_asks();
+        }
         modules::run(self, |module| module.before_flush);
         self.context.statistics.counts.ticks += 1;
         self.context.clock.is_heavy = false;

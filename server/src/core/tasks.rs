@@ -12,7 +12,7 @@ type Begin = Box<dyn FnOnce(&mut CoreContext)>;
 #[derive(Default)]
 pub(crate) struct Tasks {
     /// Unanswered questions to other cores.
-    pub(super) asks: Asks,
+    pub(crate) asks: Asks,
     /// Transactions that hold the locks of all shards.
     pub(super) exclusives: Exclusives,
     /// Transactions of the server itself.

@@ -16,9 +16,7 @@ use super::{Connection, Hold};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use engine::command::table::table;
-use engine::shard::tracking::Origin;
 use runtime::net::ConnId;
-use std::sync::Arc;
 
 /// The commands that a gate stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,12 +30,10 @@ pub(crate) enum Stopped {
 /// A command that may restart.
 #[derive(Clone, Copy)]
 struct Admitted {
-    client: Origin,
+    conn: ConnId,
     /// Its number among the commands of that client.
     number: u64,
 }
-
-type Then = Box<dyn FnOnce(&mut ServerCore)>;
 
 /// Runs `close` on all cores, and calls `then` when each command that was admitted before has its last place in the order. A request
 /// for all locks then comes after them. The caller must hold no locks.
@@ -47,14 +43,25 @@ pub(crate) fn close_gate(
     close: impl Fn(&mut ServerCore) + Clone + Send + 'static,
     then: impl FnOnce(&mut ServerCore) + 'static,
 ) {
-    let close_and_list = move |core: &mut ServerCore| {
-        close(core);
-        core.sessions.forget_gates();
-        list_restartable(&core.context, stopped)
+    let mut admitted = None;
+    let have_ended = move |core: &mut ServerCore| {
+        let admitted = admitted.get_or_insert_with(|| {
+            close(core);
+            core.sessions.forget_gates();
+            list_restartable(&core.context, stopped)
+        });
+        admitted.retain(|command| command.may_restart(&core.context));
+        admitted.is_empty()
     };
-    context.ask_each(close_and_list, |core, lists| {
-        await_ends(core, lists.concat(), Box::new(then))
-    });
+    context.await_each(have_ended, then);
+}
+
+impl Admitted {
+    fn may_restart(&self, context: &CoreContext) -> bool {
+        context.connections.get(self.conn).is_some_and(|client| {
+            client.socket.traffic.commands == self.number && may_restart(context, client)
+        })
+    }
 }
 
 fn list_restartable(context: &CoreContext, stopped: Stopped) -> Vec<Admitted> {
@@ -66,7 +73,7 @@ fn list_restartable(context: &CoreContext, stopped: Stopped) -> Vec<Admitted> {
     clients
         .filter(|client| may_restart(context, client))
         .map(|client| Admitted {
-            client: client.origin(),
+            conn: client.conn,
             number: client.socket.traffic.commands,
         })
         .collect()
@@ -75,25 +82,4 @@ fn list_restartable(context: &CoreContext, stopped: Stopped) -> Vec<Admitted> {
 fn may_restart(context: &CoreContext, client: &Connection) -> bool {
     let is_looking = |waiter| context.engine.is_looking(waiter);
     client.hold == Hold::Restartable || client.waiter().is_some_and(is_looking)
-}
-
-fn await_ends(core: &mut ServerCore, commands: Vec<Admitted>, then: Then) {
-    if commands.is_empty() {
-        return then(core);
-    }
-    let commands = Arc::new(commands);
-    let list_unfinished = move |core: &mut ServerCore| {
-        let context = &core.context;
-        let is_unfinished = |command: &Admitted| {
-            let conn = ConnId::from_bits(command.client.connection);
-            command.client.core == context.me().0
-                && context.connections.get(conn).is_some_and(|client| {
-                    client.socket.traffic.commands == command.number && may_restart(context, client)
-                })
-        };
-        Vec::from_iter(commands.iter().copied().filter(is_unfinished))
-    };
-    core.context.ask_each(list_unfinished, |core, lists| {
-        await_ends(core, lists.concat(), then)
-    });
 }
