@@ -14,12 +14,7 @@ pub(crate) mod io;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::modules::Module;
-use crate::core::process::Process;
-use crate::sessions::gates::flags::may_write;
-use crate::sessions::pause::Paused;
 pub(crate) use core_state::CoreTier;
-use engine::command::table::CommandId;
-use engine::resp::args::Args;
 use engine::shard::tiering::{Fill, Policy};
 use engine::tier::TierFiles;
 use persistence::tier::CODEC;
@@ -40,9 +35,9 @@ pub(crate) const MODULE: Module = Module {
         }
     },
     has_work: |core| {
-        core.tier
-            .as_ref()
-            .is_some_and(|tier| tier.has_work(&core.context) || repeats_scripts(core))
+        core.tier.as_ref().is_some_and(|tier| {
+            tier.has_work(&core.context) || core.context.engine.has_scripts_to_repeat()
+        })
     },
     deadline: |core| core.tier.as_ref()?.deadline(&core.context),
     is_needed: |core| {
@@ -72,38 +67,7 @@ fn continue_commands(core: &mut ServerCore) {
     if let Some(tier) = &mut core.tier {
         tier.continue_commands(&mut core.context);
     }
-    let context = &mut core.context;
-    context.engine.repeat_scripts(|command, args| {
-        may_repeat(
-            core.sessions.pause.what(context.steady),
-            &context.process,
-            command,
-            args,
-        )
-    });
-}
-
-#[inline(never)]
-fn repeats_scripts(core: &ServerCore) -> bool {
-    let context = &core.context;
-    context.engine.has_scripts_to_repeat(|command, args| {
-        may_repeat(
-            core.sessions.pause.what(context.steady),
-            &context.process,
-            command,
-            args,
-        )
-    })
-}
-
-/// A script that has waited for a value has passed the gates before. But a failover counts on its pause to stop all writes.
-fn may_repeat(
-    pause: Option<Paused>,
-    process: &Process,
-    command: CommandId,
-    args: &Args<'_>,
-) -> bool {
-    pause.is_none() || !may_write(process, command, args)
+    core.context.engine.repeat_scripts();
 }
 
 /// True while no data should be added, as the disk has yet to make room for it. All cores are woken when that ends.

@@ -69,7 +69,7 @@ impl Disk {
     /// True if no operation can be waiting for this disk.
     pub(super) fn is_idle(&self, core: &Core) -> bool {
         self.jobs.is_empty()
-            && !core.has_scripts_to_repeat(|_, _| true)
+            && !core.has_scripts_to_repeat()
             && core
                 .shard_ref()
                 .tier
@@ -112,7 +112,7 @@ impl Disk {
             self.file.set_health(Health::Sound);
         }
         core.take_fetched(NOW);
-        core.repeat_scripts(|_, _| true);
+        core.repeat_scripts();
         if fault == Fault::StaleValueReturns {
             match self.careless.take() {
                 Some(fetch) if dice.below(4) == 0 => fetch.end(core.shard()),

@@ -177,21 +177,17 @@ fn listings_await_writes_that_create_or_delete_a_key() {
 }
 
 #[test]
-fn a_waiting_script_delays_nothing_and_respects_a_pause() {
+fn a_waiting_script_delays_no_command_and_runs_before_a_pause_is_confirmed() {
     with_cold("MSET {k}a 1 {k}b 1", |scene| {
         scene.begin_waiting(
             "EVAL \"redis.call('DEL', '{k}b') return redis.call('INCR', '{k}a')\" 1 {k}",
         );
-        assert_eq!(scene.ask("DBSIZE; CLIENT PAUSE 9000 WRITE"), ":2 +OK");
-        assert_eq!(scene.end_waiting(), "");
+        assert_eq!(scene.ask("DBSIZE; CLIENT PAUSE 9000 WRITE"), ":2");
+        assert_eq!(scene.end_waiting(), ":2");
+        assert_eq!(scene.received(), "+OK");
         assert_eq!(
-            scene.ask("EVAL_RO \"return redis.call('GET', KEYS[1])\" 1 {k}b"),
-            "1"
-        );
-        assert_eq!(scene.ask("MGET {k}a {k}b; CLIENT UNPAUSE"), "*2 1 1 +OK");
-        assert_eq!(
-            (scene.end_waiting(), scene.ask("DBSIZE")),
-            (":2".into(), ":1".into())
+            scene.ask("MGET {k}a {k}b; CLIENT UNPAUSE"),
+            "*2 2 $-1 +OK"
         );
     });
 }

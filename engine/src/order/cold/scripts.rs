@@ -4,11 +4,10 @@
 //! Invariant: the values that a script has met stay in memory until its last run. So each run gets further.
 
 use super::{Lack, Needs, Unavailable, Urgency, Waiter, fail, keys_of};
-use crate::command::table::CommandId;
 use crate::key::slot::Slot;
 use crate::keyspace::Key;
 use crate::order::ShardId;
-use crate::order::block::{Block, Client, Op, OpKind, ReplyTo};
+use crate::order::block::{Block, Client, Op, ReplyTo};
 use crate::order::core::Core;
 use crate::order::lock_table::LockKey;
 use crate::order::participant::Participant;
@@ -155,11 +154,9 @@ impl Participant {
 }
 
 impl Core {
-    /// True if a script of this core's clients has got its values, waits for [`Core::repeat_scripts`], and is allowed.
-    pub fn has_scripts_to_repeat(&self, allows: impl Fn(CommandId, &Args<'_>) -> bool) -> bool {
-        self.repeats
-            .iter()
-            .any(|(_, block)| is_allowed(block, &allows))
+    /// True if a script of this core's clients has got its values, and waits for [`Core::repeat_scripts`].
+    pub fn has_scripts_to_repeat(&self) -> bool {
+        !self.repeats.is_empty()
     }
 
     /// The slots of the scripts that this shard has undone for cold values, and that will run again.
@@ -171,20 +168,12 @@ impl Core {
             .filter_map(|script| script.slot)
     }
 
-    /// Submits the allowed ones again. They get new positions, so the caller must allow none that may write while writes are paused.
-    pub fn repeat_scripts(&mut self, allows: impl Fn(CommandId, &Args<'_>) -> bool) {
-        for (shard, block) in self
-            .repeats
-            .extract_if(.., |(_, block)| is_allowed(block, &allows))
-        {
+    /// Submits those scripts again. They get new positions, so whatever closes a gate has to wait for their end.
+    pub fn repeat_scripts(&mut self) {
+        for (shard, block) in self.repeats.drain(..) {
             let op = &block.ops[0];
             self.requests.begin();
             self.requests[shard].push_args(op.kind, op.db, op.caller, op.reply_to, &block.args(op));
         }
     }
-}
-
-fn is_allowed(block: &Block, allows: impl Fn(CommandId, &Args<'_>) -> bool) -> bool {
-    let op = &block.ops[0];
-    matches!(op.kind, OpKind::Script(command) if allows(command, &block.args(op)))
 }
