@@ -14,6 +14,7 @@ use crate::pubsub::gates::is_subscription;
 use engine::command::args::Args;
 use engine::command::flags::{Acl, Flags};
 use engine::command::id::Known;
+use engine::command::route::Route;
 use engine::command::spec::{Command, Run};
 use engine::command::table::{CommandId, table};
 use engine::command::timeout::Timeout;
@@ -84,6 +85,10 @@ impl ServerCore {
                 let is_timed = || matches!((waits.timeout)(args), Ok(Timeout::Millis(_)));
                 return (has_earlier() && is_timed()).then_some(Hold::Earlier);
             }
+            // What the client has published or written before must not meet its new subscriptions, nor miss its old ones.
+            _ if matches!(row.route(), Route::Subscription) && has_earlier() => {
+                return Some(Hold::Earlier);
+            }
             _ if !concerns_server(row) => return None,
             _ if has_earlier() => return Some(Hold::Earlier),
             _ => {}
@@ -128,15 +133,7 @@ pub(super) fn end_administration(context: &mut CoreContext) {
 /// holds all locks, and calls [`end_isolation`] when it releases them.
 pub(super) fn isolate(context: &mut CoreContext, then: impl FnOnce(&mut ServerCore) + 'static) {
     context.tell_all(|core| core.sessions.turns.isolations += 1);
-    await_changes(context, Box::new(then));
-}
-
-fn await_changes(context: &mut CoreContext, then: Box<dyn FnOnce(&mut ServerCore)>) {
-    let has_changes = |core: &mut ServerCore| core.sessions.turns.spreading_changes > 0;
-    context.ask_each(has_changes, |core, answers| match answers.contains(&true) {
-        true => await_changes(&mut core.context, then),
-        false => then(core),
-    });
+    context.await_each(|core| core.sessions.turns.spreading_changes == 0, then);
 }
 
 pub(super) fn end_isolation(context: &mut CoreContext) {
