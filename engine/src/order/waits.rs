@@ -420,7 +420,10 @@ impl Core {
     /// Lets a command look at its keys once all cores know its link.
     fn look_again(&mut self, id: WaiterId) {
         let wait = &self.waits[&id];
-        if let Some(why) = wait.leaves {
+        // It has found nothing at its own place in the order, so it must not take what was pushed after its client's close.
+        let has_hung_up =
+            || (self.shard_ref().has_hung_up)(wait.socket).then_some(UnblockReason::HalfClosed);
+        if let Some(why) = wait.leaves.or_else(has_hung_up) {
             return self.conclude(id, why);
         }
         let words = wait.args.clone();
