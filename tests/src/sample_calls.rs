@@ -25,8 +25,33 @@ pub fn repeatable_commands() -> impl Iterator<Item = CommandId> {
 
 /// A line that calls the command. Adds the names of its keys, which end in `#`, to `keys`.
 pub fn sample_call(id: CommandId, keys: &mut Vec<String>) -> String {
+    name_of(id) + &sample(table().row(id).docs.arguments, keys)
+}
+
+/// The [`sample_call`] of the command, and one more for each of its options.
+pub fn sample_calls_with_options(id: CommandId) -> Vec<String> {
+    let arguments = table().row(id).docs.arguments;
+    let mut calls = vec![sample_call(id, &mut Vec::new())];
+    for (place, argument) in arguments.iter().enumerate() {
+        let choices = match argument.kind {
+            ArgumentKind::OneOf(choices) => choices,
+            _ if argument.optional => &[][..],
+            _ => continue,
+        };
+        for first in 0..choices.len().max(1) {
+            let mut changed = arguments.to_vec();
+            changed[place].optional = false;
+            if !choices.is_empty() {
+                changed[place].kind = ArgumentKind::OneOf(&choices[first..]);
+            }
+            calls.push(name_of(id) + &sample(&changed, &mut Vec::new()));
+        }
+    }
+    calls
+}
+
+fn name_of(id: CommandId) -> String {
     table().full_name(id).to_string().replace('|', " ")
-        + &sample(table().row(id).docs.arguments, keys)
 }
 
 /// The required arguments, with 1 for each value. Adds the names of the keys to `keys`.

@@ -22,6 +22,7 @@ mod periodic;
 mod reassigned_waiters;
 mod recorded_commands;
 mod references;
+mod refused_writes;
 mod search;
 mod served_under_locks;
 mod tiered_queues;
