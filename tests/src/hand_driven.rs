@@ -99,6 +99,11 @@ impl HandDriven {
         self.clients[client.0].send(bytes);
     }
 
+    /// Limits the bytes that the server can send to a client before the test takes them.
+    pub fn set_window(&mut self, client: ClientId, bytes: usize) {
+        self.clients[client.0].set_window(bytes);
+    }
+
     /// Resets a client's connection, and settles.
     pub fn leave(&mut self, client: ClientId) {
         self.clients[client.0].reset();

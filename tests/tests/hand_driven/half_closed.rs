@@ -1,7 +1,7 @@
 //! Clients that close their sending side while their commands wait.
 
 use config::Settings;
-use darter_tests::hand_driven::HandDriven;
+use darter_tests::hand_driven::{ClientId, HandDriven};
 
 #[test]
 fn a_worker_that_leaves_during_a_pause_takes_no_job() {
@@ -16,4 +16,63 @@ fn a_worker_that_leaves_during_a_pause_takes_no_job() {
         assert!(!server.is_open(worker), "{take}");
         assert_eq!(server.ask(operator, "LLEN jobs"), ":1\r\n", "{take}");
     }
+}
+
+/// A server on which a client has sent reads of 30 MB and then `last`, and reads nothing.
+fn with_unread_replies(last: &str) -> (HandDriven, ClientId, ClientId) {
+    let mut server = HandDriven::new(2, Settings::default());
+    let (operator, worker) = (server.connect(), server.connect());
+    server.ask(
+        operator,
+        "CONFIG SET maxmemory 100mb\r\nSET lock 1\r\nSETRANGE large 1000000 x",
+    );
+    server.set_window(worker, 1000);
+    server.send(
+        worker,
+        format!("{}{last}\r\n", "GET large\r\n".repeat(30)).as_bytes(),
+    );
+    server.settle();
+    assert_eq!(
+        server.ask(operator, "EXISTS lock"),
+        ":1\r\n",
+        "the pipeline waits"
+    );
+    (server, operator, worker)
+}
+
+#[test]
+fn a_delayed_pop_of_a_client_that_has_left_takes_no_job() {
+    let (mut server, operator, worker) = with_unread_replies("BRPOP jobs 0\r\nDEL lock");
+    server.pass(200);
+    server.ask(operator, "RPUSH jobs 1");
+    server.leave(worker);
+    assert_eq!(
+        server.ask(operator, "LLEN jobs\r\nEXISTS lock"),
+        ":1\r\n:0\r\n"
+    );
+}
+
+#[test]
+fn the_commands_of_a_client_that_times_out_still_run() {
+    let (mut server, operator, worker) = with_unread_replies("DEL lock");
+    server.ask(operator, "CONFIG SET timeout 2");
+    for _ in 0..3 {
+        server.pass(1000);
+        server.ask(operator, "PING");
+    }
+    assert!(!server.is_open(worker));
+    assert_eq!(server.ask(operator, "EXISTS lock"), ":0\r\n");
+}
+
+#[test]
+fn a_client_that_waits_for_a_busy_core_does_not_time_out() {
+    let mut server = HandDriven::new(2, Settings::default());
+    let client = server.connect();
+    server.ask(client, "CONFIG SET timeout 1");
+    server.hang(Some(1));
+    assert_eq!(server.ask(client, "DBSIZE"), "");
+    (0..3).for_each(|_| server.pass(600));
+    server.hang(None);
+    server.settle();
+    assert_eq!(server.take_text(client), ":0\r\n");
 }

@@ -1,6 +1,7 @@
 //! All serving cores accept connections, and none is lost when they or the listeners change.
 
 use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
 
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::free_address;
@@ -52,6 +53,23 @@ fn cores_take_turns_and_a_connection_wakes_only_one() {
                     .find_map(|field| field.strip_prefix("commands="));
                 commands.expect(&line).parse::<u64>().unwrap() >= CONNECTIONS / u64::from(4 * CORES)
             });
+        }
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn no_connection_waits_for_a_core_that_runs_a_script() {
+    on_both_drivers(|server, operator| {
+        // The script runs on its client's core, and does not pause, so it only ends with the server.
+        ask(operator, "CONFIG SET busy-reply-threshold 0");
+        operator
+            .queue_words(&["EVAL", "while true do end", "0"])
+            .send()
+            .unwrap();
+        assert!(operator.is_silent_for(Duration::from_millis(300)));
+        for _ in 0..4 * CORES {
+            assert!(ask(&mut connect(server.address()), "QUIT").is_ok());
         }
     });
 }
