@@ -1,4 +1,4 @@
-//! Seeds of simulations, from environment variables. Runs many seeds on all processors.
+//! Seeds of simulations, from environment variables. Runs many seeds on all processors, or on `SIM_THREADS`.
 
 use engine::random::Random;
 use std::fmt::{Debug, Display};
@@ -55,7 +55,8 @@ pub fn search<F: Default + Send, E: Send>(
             }
         }
     };
-    let threads = std::thread::available_parallelism().map_or(2, usize::from);
+    let processors = std::thread::available_parallelism().map_or(2, usize::from);
+    let threads = number("SIM_THREADS").map_or(processors, |threads| threads as usize);
     std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
     found.into_inner().unwrap_or_else(PoisonError::into_inner)
 }

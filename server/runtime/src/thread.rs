@@ -28,14 +28,26 @@ pub enum Point {
     BeforeLoan,
     /// Before it gives a borrowed core back.
     AfterLoan,
+    /// Between its check that no snapshot is running, and its claim of the next one.
+    BeforeClaim,
     /// After a tick, before it may announce its sleep.
     AfterTick,
 }
 
 /// Marks a place at which other threads can notice that this one is delayed.
 #[inline(always)]
-pub(crate) fn may_interrupt(_point: Point) {
+pub fn may_interrupt(_point: Point) {
     simulated!(|machine| machine.interrupt(_point));
+}
+
+/// Lets a script that has just ended take its simulated time. Does nothing on a real machine.
+#[inline(always)]
+pub fn count_script() {
+    simulated!(|machine| {
+        if !machine.conditions.script_time.is_zero() {
+            machine.sleep(machine.conditions.script_time);
+        }
+    });
 }
 
 /// Tells a simulated machine with costs that the caller uses memory which another core has written: `misses` cache lines one

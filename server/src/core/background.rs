@@ -5,6 +5,7 @@ use super::context::CoreContext;
 use super::process::Process;
 use crate::snapshot::save::end_saves;
 use parking_lot::Mutex;
+use runtime::thread::{Point, may_interrupt};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
@@ -91,6 +92,7 @@ impl ServerCore {
         while self.context.process.storage.saves.running().is_none()
             && let Some(work) = self.context.tasks.background.when_free.pop_front()
         {
+            may_interrupt(Point::BeforeClaim);
             work(self);
         }
     }

@@ -242,6 +242,7 @@ impl Pool {
     fn step(&mut self, turn: Turn, mut context: Box<RunContext>, sha: Sha) -> Step {
         match turn {
             Turn::Ended(machine) => {
+                runtime::thread::count_script();
                 if let Some(seen) = context.key_recorder.take() {
                     if seen.needs_all_locks() {
                         self.serial_time

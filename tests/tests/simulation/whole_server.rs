@@ -11,33 +11,49 @@ use std::ops::Range;
 
 use darter_tests::seeds;
 use darter_tests::simulation::Failure;
-use darter_tests::simulation::whole::{Defect, Figures, Forgery, describe, refused, run, shutdown};
+use darter_tests::simulation::whole::{
+    Defect, Figures, Forgery, describe, protocol, refused, run, shutdown,
+};
 
 /// Default number of seeds.
 const SEEDS: u64 = 200;
 
+/// Default number of seeds with clients that use the whole protocol. These runs are shorter.
+const PROTOCOL_SEEDS: u64 = 400;
+
+fn add(sum: &mut Figures, one: Figures) {
+    one.into_iter()
+        .for_each(|(name, count)| *sum.entry(name).or_default() += count);
+}
+
 fn search(seeds: Range<u64>, defect: Option<Defect>) -> (Option<(u64, Failure)>, Figures) {
-    let add = |sum: &mut Figures, one: Figures| {
-        one.into_iter()
-            .for_each(|(name, count)| *sum.entry(name).or_default() += count);
-    };
     seeds::search(seeds, |seed| run(seed, defect), add)
 }
 
-#[test]
-fn features_keep_their_promises_together() {
-    let seeds = seeds::seeds(SEEDS);
-    let (failed, figures) = search(seeds.clone(), None);
+/// Runs the seeds, by default `usual` ones, and checks that they reach each case that `run` counts.
+fn pass_seeds(usual: u64, run: fn(u64) -> Result<Figures, Failure>, describe: fn(u64) -> String) {
+    let seeds = seeds::seeds(usual);
+    let (failed, figures) = seeds::search(seeds.clone(), run, add);
     println!("seeds {seeds:?}: {figures:?}");
     if let Some((seed, failure)) = failed {
         panic!("SIM_SEED={seed}: {failure}\n{}", describe(seed));
     }
     for (name, count) in figures {
         assert!(
-            seeds.end - seeds.start < SEEDS || count >= 10,
+            seeds.end - seeds.start < usual || count >= 10,
             "only {count} {name}"
         );
     }
+}
+
+#[test]
+fn features_keep_their_promises_together() {
+    pass_seeds(SEEDS, |seed| run(seed, None), describe);
+}
+
+#[test]
+fn clients_of_the_whole_protocol_lose_nothing() {
+    pass_seeds(PROTOCOL_SEEDS, protocol::run, protocol::describe);
 }
 
 #[test]
@@ -65,6 +81,8 @@ fn only_abort_or_a_failure_ends_the_last_snapshot_early() {
 fn a_seed_repeats_its_run() {
     for seed in seeds::seeds(15).take(500) {
         let [first, second] = [(); 2].map(|()| run(seed, None).map_err(|it| it.to_string()));
+        assert_eq!(first, second, "SIM_SEED={seed}");
+        let [first, second] = [(); 2].map(|()| protocol::run(seed).map_err(|it| it.to_string()));
         assert_eq!(first, second, "SIM_SEED={seed}");
     }
 }

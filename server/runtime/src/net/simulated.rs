@@ -1,5 +1,5 @@
 //! Driver of a core's sockets on a [simulated machine](crate::simulation). It completes operations
-//! as io_uring does. An operation on any other socket never completes: no other host answers.
+//! as io_uring does. An operation on any other socket never completes.
 
 use std::os::fd::{AsFd, AsRawFd, IntoRawFd, RawFd};
 use std::rc::Rc;

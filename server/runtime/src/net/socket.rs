@@ -79,8 +79,7 @@ pub fn connect_tcp(to: SocketAddr, source: Option<IpAddr>) -> std::io::Result<Ow
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
     simulated!(|machine| {
-        // A closed connection may have had this descriptor.
-        machine.wires.borrow_mut().remove(&socket.as_raw_fd());
+        crate::simulation::dial(&machine, socket.as_raw_fd(), to);
         Ok(socket)
     });
     if let Some(source) = source {

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::os::fd::RawFd;
 use std::ptr::NonNull;
 use std::rc::Rc;
@@ -115,6 +116,8 @@ pub(crate) struct Machine {
     boot_time: Cell<Duration>,
     /// Connections by the descriptor that stands for the server's end.
     pub(crate) wires: RefCell<BTreeMap<RawFd, Rc<Wire>>>,
+    /// The other hosts for which the test answers.
+    pub(super) hosts: RefCell<BTreeMap<SocketAddr, Rc<super::Dialled>>>,
 }
 
 impl Machine {
@@ -141,6 +144,7 @@ impl Machine {
             jumped: Cell::default(),
             boot_time: Cell::new(since_epoch),
             wires: RefCell::default(),
+            hosts: RefCell::default(),
         }
     }
 

@@ -26,7 +26,7 @@ pub use costs::Costs;
 pub(crate) use machine::{Machine, current};
 pub(crate) use signal::{Signal, Waiters};
 pub use socket::{Arrival, Arrivals, ClientSocket};
-pub(crate) use socket::{Backlog, Wire};
+pub(crate) use socket::{Backlog, Dialled, Wire, dial};
 pub use timed::Program;
 
 use crate::event_loop::CoreId;
@@ -52,6 +52,8 @@ pub struct Conditions {
     pub stall_percent: u64,
     /// Length of the longest stall.
     pub max_stall: Duration,
+    /// Time that each script takes at its end, in which other threads go on.
+    pub script_time: Duration,
     /// By core, the chance in percent that a borrower finds it busy with other work.
     pub busy_percent: Vec<u64>,
     /// True if input arrives in pieces of any size.
@@ -148,6 +150,16 @@ impl Simulation {
     /// Number of steps that the thread of a core has run.
     pub fn steps_of(&self, core: CoreId) -> u64 {
         self.0.thread_of(core).steps.get()
+    }
+
+    /// Lets the test answer the connections that the server opens to `address`. The function returns the next one, if there is one.
+    pub fn listen(&self, address: SocketAddr) -> impl Fn() -> Option<ClientSocket> + use<> {
+        let connections = Rc::<Dialled>::default();
+        self.0
+            .hosts
+            .borrow_mut()
+            .insert(address, connections.clone());
+        move || connections.borrow_mut().pop_front()
     }
 
     /// Connects a client to the first listener of a core.

@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io::{PipeReader, Read};
 use std::net::SocketAddr;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,6 +17,20 @@ use crate::event_loop::CoreId;
 
 /// Connections that a core has yet to accept.
 pub(crate) type Backlog = RefCell<VecDeque<OwnedFd>>;
+
+/// The other ends of the connections that the server has opened to one host.
+pub(crate) type Dialled = RefCell<VecDeque<ClientSocket>>;
+
+/// Connects the server's `socket` to the host `to`. Without such a host its operations never complete.
+pub(crate) fn dial(machine: &Machine, socket: RawFd, to: SocketAddr) {
+    // A closed connection may have had this descriptor.
+    machine.wires.borrow_mut().remove(&socket);
+    if let Some(host) = machine.hosts.borrow().get(&to) {
+        let wire = Wire::open(machine, socket, to, (to.ip(), 0).into());
+        host.borrow_mut()
+            .push_back(ClientSocket { wire, pipe: None });
+    }
+}
 
 /// A send of the server.
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +71,27 @@ pub(crate) struct Wire {
 }
 
 impl Wire {
+    fn open(
+        machine: &Machine,
+        server_end: RawFd,
+        client_address: SocketAddr,
+        server_address: SocketAddr,
+    ) -> Rc<Wire> {
+        let wire = Rc::new(Wire {
+            client_address,
+            server_address,
+            core: Cell::default(),
+            news: RefCell::default(),
+            watcher: RefCell::default(),
+            client: Cell::new(ClientState::Open),
+            input: RefCell::default(),
+            output: RefCell::default(),
+            window: Cell::new(usize::MAX),
+        });
+        machine.wires.borrow_mut().insert(server_end, wire.clone());
+        wire
+    }
+
     pub(crate) fn waiting_input(&self) -> usize {
         self.input.borrow().len()
     }
@@ -119,7 +154,8 @@ impl Wire {
 /// The client's end of a simulated connection. No method waits.
 pub struct ClientSocket {
     wire: Rc<Wire>,
-    pipe: PipeReader,
+    /// None if the server has opened the connection.
+    pipe: Option<PipeReader>,
 }
 
 impl ClientSocket {
@@ -130,22 +166,13 @@ impl ClientSocket {
         to: SocketAddr,
     ) -> Self {
         let (pipe, server_end) = std::io::pipe().expect("descriptors are left");
-        let wire = Rc::new(Wire {
-            client_address: from,
-            server_address: to,
-            core: Cell::default(),
-            news: RefCell::default(),
-            watcher: RefCell::default(),
-            client: Cell::new(ClientState::Open),
-            input: RefCell::default(),
-            output: RefCell::default(),
-            window: Cell::new(usize::MAX),
-        });
-        let mut wires = machine.wires.borrow_mut();
-        wires.insert(server_end.as_raw_fd(), wire.clone());
+        let wire = Wire::open(machine, server_end.as_raw_fd(), from, to);
         let thread = machine.thread_of(core);
         thread.backlog.borrow_mut().push_back(server_end.into());
-        ClientSocket { wire, pipe }
+        ClientSocket {
+            wire,
+            pipe: Some(pipe),
+        }
     }
 
     /// Reports each send of the server to `arrivals`, under the number `connection`.
@@ -201,8 +228,12 @@ impl ClientSocket {
     }
 
     /// True until the server has closed its end.
+    ///
+    /// # Panics
+    /// If the server has opened the connection.
     pub fn is_open(&self) -> bool {
-        let mut pipe = [PollFd::new(&self.pipe, PollFlags::IN)];
+        let pipe = self.pipe.as_ref().expect("the server has accepted it");
+        let mut pipe = [PollFd::new(pipe, PollFlags::IN)];
         poll(&mut pipe, Some(&Timespec::default())) != Ok(1)
     }
 

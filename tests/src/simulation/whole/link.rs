@@ -46,7 +46,7 @@ impl Link {
         }
         let rest = self.received.split_off(element_len(&self.received)?);
         let reply = std::mem::replace(&mut self.received, rest);
-        Some(String::from_utf8(reply).expect("all values are text"))
+        Some(String::from_utf8_lossy(&reply).into_owned())
     }
 
     /// Takes all complete replies and messages.

@@ -10,6 +10,8 @@
 //!   loses the right keys,
 //! - all cores fall asleep, also those that were parked with work,
 //! - every count and budget is back at its start in the end.
+//!
+//! The runs of [`protocol`] and [`shutdown`] have other clients on the same server.
 
 mod bystanders;
 mod cache;
@@ -19,6 +21,7 @@ mod extras;
 mod forgery;
 mod link;
 mod plan;
+pub mod protocol;
 mod recovery;
 mod replies;
 mod scene;

@@ -53,6 +53,8 @@ pub(super) struct Plan {
     /// Number of subscribers to the contenders' messages and events.
     pub subscribers: usize,
     pub family: Option<Family>,
+    /// Further parameters with their values.
+    pub parameters: Vec<(&'static str, &'static str)>,
 }
 
 /// The way in which partitions and clients get their cores.
@@ -87,6 +89,7 @@ fn draw_conditions(dice: &mut Random, shards: u16, defect: Option<Defect>) -> Co
         ))),
         stall_percent: one_of(dice, &[0, 3, 20, 50]),
         max_stall: Duration::from_micros(one_of(dice, &[50, 500, 3000])),
+        script_time: Duration::ZERO,
         busy_percent: (0..shards).map(|_| one_of(dice, busy)).collect(),
         cuts_input: dice.below(2) == 0,
         defect,
@@ -116,6 +119,7 @@ impl Plan {
         Plan {
             seed,
             shards,
+            parameters: Vec::new(),
             conditions,
             mesh_capacity: at_times(dice, &[1, 2, 4]),
             mix: Mix::draw(dice),
@@ -173,7 +177,9 @@ impl Plan {
         settings.events.pubsub_gather_ms = 5;
         let mut set = |name: &str, value: &str| {
             let parameter = catalogue::find(name.as_bytes()).expect("the parameter exists");
-            assert!(parameter.assign(&mut settings, &[value.as_bytes()]).is_ok());
+            let words = Vec::from_iter(value.split(' ').map(str::as_bytes));
+            let is_valid = parameter.assign(&mut settings, &words).is_ok();
+            assert!(is_valid, "{name} {value}");
         };
         set("notify-keyspace-events", &self.event_flags());
         set(PARAMETER, "0");
@@ -201,6 +207,9 @@ impl Plan {
             set("tier-always", if tier == Tier::All { "yes" } else { "no" });
             set("maxmemory", "1gb");
             set("tier-max-size", "1gb");
+        }
+        for (name, value) in &self.parameters {
+            set(name, value);
         }
         settings
     }

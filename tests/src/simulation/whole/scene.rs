@@ -145,6 +145,31 @@ impl Scene {
         self.check_asleep().map(|()| figures)
     }
 
+    /// Runs the clients that `add_clients` adds, which check their own replies and may wait for timeouts.
+    pub(super) fn play_with(mut self, add_clients: impl FnOnce(&mut Scene)) -> Result<(), Failure> {
+        const LONGEST_RUN: Duration = Duration::from_secs(300);
+        self.gauges_at_start = self.gauges();
+        add_clients(&mut self);
+        self.spawn_clients();
+        let machine = &self.server.machine;
+        while !self.working.borrow().is_empty() {
+            let goes_on = machine.step() || machine.skip_wait(Duration::MAX);
+            if !goes_on || machine.steps() > MAX_STEPS as u64 / 5 || machine.now() > LONGEST_RUN {
+                let (names, steps) = (self.working.borrow(), machine.steps());
+                return Err(Failure::Stuck(format!("{names:?} after {steps} steps")));
+            }
+        }
+        self.check_asleep()?;
+        self.check_nothing_left()
+    }
+
+    fn spawn_clients(&mut self) {
+        for (name, work) in self.threads.drain(..) {
+            self.working.borrow_mut().push(name);
+            self.server.machine.spawn(name, work);
+        }
+    }
+
     /// Runs all clients to their end, and returns what the contenders and their subscribers have seen.
     pub(super) fn record(&mut self) -> Result<History, Failure> {
         self.gauges_at_start = self.gauges();
@@ -322,10 +347,7 @@ impl Scene {
     /// Steps the machine until all clients are done. With an AOF, its files are copied at some moments
     /// when a contender has just got a reply, as a kill would leave them.
     fn run_clients(&mut self) -> Result<(), Failure> {
-        for (name, work) in self.threads.drain(..) {
-            self.working.borrow_mut().push(name);
-            self.server.machine.spawn(name, work);
-        }
+        self.spawn_clients();
         let mut kill_after = self.plan.aof.map(|_| self.dice.below(8) as usize);
         let mut answered = 0;
         for _ in 0..MAX_STEPS {

@@ -1,0 +1,100 @@
+//! Workers that are stopped while they wait. A job that is added after the end of their connection stays for the next worker.
+
+use std::time::Duration;
+
+use runtime::thread::sleep;
+
+use super::super::link::{Link, think};
+use super::super::scene::Scene;
+use super::Tally;
+use crate::seeds::one_of;
+
+/// A way to wait for a job, with the commands that add one and that count them. `@` stands for the name of the queue.
+#[derive(Clone, Copy)]
+struct Queue {
+    wait: &'static str,
+    add: &'static str,
+    count: &'static str,
+}
+
+const fn list(wait: &'static str) -> Queue {
+    Queue {
+        wait,
+        add: "LPUSH @ job",
+        count: "LLEN @",
+    }
+}
+
+const QUEUES: [Queue; 7] = [
+    list("BRPOP @ 0"),
+    list("BRPOP @:urgent @ 100"),
+    list("BLMOVE @ @:taken LEFT LEFT 0"),
+    list("BLMPOP 0 2 {@}:urgent @ LEFT"),
+    Queue {
+        wait: "BRPOP @ 0",
+        add: "EVAL \"return redis.call('lpush', KEYS[1], 'job')\" 1 @",
+        count: "LLEN @",
+    },
+    Queue {
+        wait: "BZPOPMIN @ 100",
+        add: "ZADD @ 1 job",
+        count: "ZCARD @",
+    },
+    Queue {
+        wait: "BZMPOP 0 2 @:urgent @ MIN",
+        add: "ZADD @ 1 job",
+        count: "ZCARD @",
+    },
+];
+
+pub(super) fn add_workers(scene: &mut Scene, tally: &Tally) {
+    for number in 0..3 {
+        let name = format!("jobs{number}:{}", scene.dice.below(100));
+        let queue = one_of(&mut scene.dice, &QUEUES);
+        let (mut worker, tally) = (scene.connect(&[]), tally.clone());
+        scene.add_client("producer", &[], move |producer, dice| {
+            let id = worker.ask("CLIENT ID");
+            worker.send(&queue.wait.replace('@', &name));
+            // The server stops reading from a blocked client that sends this much.
+            let floods = dice.below(16) == 0;
+            if floods {
+                worker.send_set("flood", &"x".repeat(1_200_000));
+            }
+            await_blocked(producer, id[1..].trim_end());
+            think(dice);
+            match dice.below(3) {
+                0 => worker.socket.close(),
+                1 => worker.socket.reset(),
+                _ => worker.socket.end_input(),
+            }
+            producer.ask(&queue.add.replace('@', &name));
+            tally.count(
+                "jobs that came before the close was noticed",
+                worker.socket.is_open(),
+            );
+            while worker.socket.is_open() {
+                sleep(Duration::from_millis(5));
+            }
+            let left = producer.ask(&queue.count.replace('@', &name));
+            assert_eq!(
+                left, ":1\r\n",
+                "a closed worker has taken a job by {}",
+                queue.wait
+            );
+        });
+    }
+}
+
+/// Waits until a client stands in the queues of its keys. With keys on several shards that takes three hops more.
+fn await_blocked(link: &mut Link, id: &str) {
+    let mut rounds_left = 3;
+    while rounds_left > 0 {
+        link.ask("DBSIZE");
+        if link
+            .ask(&format!("CLIENT LIST ID {id}"))
+            .contains("flags=b")
+        {
+            rounds_left -= 1;
+        }
+    }
+}
