@@ -206,3 +206,31 @@ miri_tests() {
     PROPTEST_CASES=${PROPTEST_CASES:-1} MIRIFLAGS="-Zmiri-disable-isolation -Zmiri-permissive-provenance" \
         cargo +nightly miri test -p darter-data --lib --target-dir "$CARGO_TARGET_DIR/miri" -- "$@"
 }
+
+# coverage [PATH]..: prints the lines of the product that the simulation of the whole server reaches, by file. The lines themselves
+# are in target/coverage/lines.txt.
+coverage() {
+    local folder=$CARGO_TARGET_DIR/coverage version profdata program test status=0 runs=()
+    version=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
+    profdata=$(command -v "llvm-profdata-$version" || from_conda llvm-tools "$version" llvm-profdata) ||
+        skip "no llvm-profdata-$version, and none from micromamba"
+    rm -rf "$folder" && mkdir -p "$folder" || return
+    export LLVM_PROFILE_FILE=$folder/build/%p.profraw
+    RUSTC_WORKSPACE_WRAPPER=$PWD/tests/runner/instrumented build_tests --test simulation || return
+    program=$(grep -F '/tests/tests/simulation/main.rs' "$logs/test_programs" | grep -oP '"executable":"\K[^"]*' | tail -n 1)
+    # Threads of one process would lose each other's counts. The other tests of the module repeat seeds, or break rules on purpose.
+    for test in features_keep clients_of only_abort; do
+        LLVM_PROFILE_FILE=$folder/$test.profraw SIM_THREADS=1 "$program" "whole_server::$test" &
+        runs+=($!)
+    done
+    for test in "${runs[@]}"; do wait "$test" || status=1; done
+    [ $# != 0 ] || set -- engine/src/order server/src/sessions server/src/pubsub
+    "$profdata" merge -sparse "$folder"/*.profraw -o "$folder/all.profdata" || return
+    local cov=("${profdata/llvm-profdata/llvm-cov}") data=("$program" -instr-profile "$folder/all.profdata")
+    "${cov[@]}" show "${data[@]}" --show-instantiations=false "$@" >"$folder/lines.txt" || return
+    for test; do
+        printf '\n%-50s %6s %6s %8s\n' "$test" lines missed reached
+        "${cov[@]}" report "${data[@]}" "$test" | awk '$10 ~ /%$/ { printf "  %-48s %6s %6s %8s\n", $1, $8, $9, $10 }'
+    done
+    return "$status"
+}
