@@ -13,7 +13,7 @@ pub const MAX_AGE: u64 = 250_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Reading {
     time: UnixMillis,
-    /// The moment from which it is too old, on the meter's clock.
+    /// The moment on the meter's clock from which `time` is too old.
     expires: u64,
 }
 

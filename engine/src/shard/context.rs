@@ -7,6 +7,7 @@
 //! - All keys of a command belong to this shard, as the planner has checked.
 
 use crate::value::Type;
+use crate::value::Value;
 use std::cell::Cell;
 use std::ptr::NonNull;
 
@@ -518,6 +519,9 @@ impl<'a> ShardContext<'a> {
         let access = access::fresh(&self.shard.limits, self.now);
         self.shard.eviction.note_created(key);
         let empty = Box::new(T::default()).into_value();
+        if matches!(empty, Value::List(_) | Value::SortedSet(_)) {
+            self.shard.refills.note(key, self.now, self.caller);
+        }
         let database = self.shard.database_mut(self.db);
         database.put(key, NewValue::Owned(empty), None, access);
         let value = database.get_mut(key).and_then(EntryMut::into_value_mut);
@@ -525,6 +529,12 @@ impl<'a> ShardContext<'a> {
         let value = NonNull::from(value);
         // SAFETY: the collection was just stored at this key.
         Ok(unsafe { self.guard(key, value, true) })
+    }
+
+    /// Notes that a stream gets an entry; see [`Shard::has_held_since`].
+    pub(crate) fn note_refill(&mut self, key: &[u8]) {
+        let key = self.key(key);
+        self.shard.refills.note(key, self.now, self.caller);
     }
 
     /// # Safety

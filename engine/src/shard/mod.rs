@@ -22,6 +22,7 @@ pub mod own_expiries;
 pub mod owned_slots;
 pub mod parcel;
 mod reassignment;
+mod refills;
 mod series;
 pub mod shard_task;
 pub mod snapshot;
@@ -114,6 +115,7 @@ pub struct Shard {
     /// Reads the wall clock. Returns 0 if there is no clock.
     pub wall_clock: fn() -> UnixMillis,
     reading: clock::Reading,
+    refills: refills::Refills,
     /// Asks the kernel whether a client has closed its socket. Returns false if there are no sockets.
     pub has_hung_up: fn(waiting::Descriptor) -> bool,
     /// The time at which the current command or expiry runs.
@@ -164,6 +166,7 @@ impl Shard {
             shared_reply: None,
             watch: WatchTable::default(),
             waiting: WaitTable::default(),
+            refills: Default::default(),
             tracking: TrackTable::default(),
             indexes: Default::default(),
             related_keys: Default::default(),

@@ -46,6 +46,7 @@ impl Shard {
         self.move_tier_file(partition, other);
         self.indexes.move_partition(partition, &mut other.indexes);
         self.waiting.move_partition(partition, &mut other.waiting);
+        other.refills.merge(&self.refills);
         self.watch.move_partition(partition, &mut other.watch);
         self.tracking.move_readers(partition, &mut other.tracking);
         self.own_expiries
@@ -80,6 +81,7 @@ impl Shard {
             stage: _,
             watch: _,
             waiting: _,
+            refills: _,
             owned_slots: _,
             // These are the core's own.
             seed: _,

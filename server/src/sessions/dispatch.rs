@@ -5,6 +5,7 @@ use super::budgets::{Buffer, QUEUES_FULL};
 use super::gates::Stop;
 use super::gates::flags::{WRITES, gate_flags};
 use super::http::{is_http, refuse_http};
+use super::late_pop;
 use super::transaction::leaves_queue;
 use super::transaction::watch::end_watch;
 use super::users::admit_command;
@@ -23,7 +24,6 @@ use engine::command::id::Known;
 use engine::command::listing::reads_subcommands;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
-use engine::command::timeout::Timeout;
 use engine::order::core::{Queued, Request, Submitted};
 use engine::order::prepared::Prepared;
 use engine::resp::outgoing::LARGE;
@@ -74,11 +74,9 @@ impl ServerCore {
         }
         connection.last_command = Some(id);
         if let Run::Blocking(waits) = row.run
-            && row.flags.contains(Flags::WRITE)
-            && connection.has_left_meanwhile(&self.context)
-            && (waits.timeout)(args).is_ok_and(|timeout| timeout != Timeout::None)
+            && let Some(reason) = late_pop::check(&mut self.context, connection, row, waits, args)
         {
-            return respond(connection, muted, |reply| reply.null_array());
+            return hold_back(connection, id, args, muted, reason);
         }
         if is_session {
             *caller = None;

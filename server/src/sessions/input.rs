@@ -7,7 +7,6 @@ mod large;
 
 use super::batch::{self, Batch};
 use super::budgets::Buffer;
-use super::lifecycle::End;
 use super::{Connection, Hold};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -79,8 +78,10 @@ pub(crate) struct ClientInput {
     pub(super) reads_last: bool,
     /// True while the client is among those that the core will serve without further input.
     is_ready: bool,
-    /// Set if the client has closed its sending side.
-    pub(super) end: Option<End>,
+    /// True if the client has closed its sending side.
+    pub(super) has_ended: bool,
+    /// True if the next blocking command is a [late pop](super::late_pop) that may run.
+    pub(super) has_checked_pop: bool,
     /// Time at which the last bytes were received.
     pub(super) received_at: SteadyMillis,
 }
@@ -100,7 +101,8 @@ impl Default for ClientInput {
             is_paused: false,
             reads_last: false,
             is_ready: false,
-            end: None,
+            has_ended: false,
+            has_checked_pop: false,
             received_at: SteadyMillis(0),
         }
     }
@@ -650,7 +652,7 @@ impl ServerCore {
                 if connection.output.delayed_since.is_some() {
                     self.context.mark(&mut connection);
                 }
-                let has_ended = connection.input.end.is_some();
+                let has_ended = connection.input.has_ended;
                 self.context.connections.put(connection);
                 if has_ended {
                     self.end_input(conn);

@@ -10,7 +10,6 @@ use crate::core::{ServerCore, modules};
 use crate::peers::links::link_ended;
 use crate::replication::primary::delivery::{awaits_room, replica_has_room};
 use engine::time::SteadyMillis;
-use runtime::clock::steady_now;
 use runtime::net::socket::has_hung_up;
 use runtime::net::{ConnId, PeerAddr};
 use std::time::Duration;
@@ -26,28 +25,7 @@ const INPUT_KEPT: Duration = Duration::from_secs(2);
 /// rest of its pipeline first.
 const READS_LAST_AFTER: Duration = Duration::from_millis(50);
 
-/// The way in which a client has closed its sending side.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
-    /// Right after its last command. It may still read the replies.
-    Prompt,
-    /// After [`GIVEN_UP_AFTER`].
-    GivenUp,
-}
-
 impl Connection {
-    /// True if the client has given up while its next command was delayed. If that is a blocking pop, it would have found nothing
-    /// at its proper time, and would now take a job that no worker receives.
-    pub(super) fn has_left_meanwhile(&self, context: &CoreContext) -> bool {
-        if let Some(end) = self.input.end {
-            return end == End::GivenUp;
-        }
-        // While this core has run a slow command, it has not looked at the socket, and other cores may have run a push.
-        context.engine.placement().shards() > 1
-            && steady_now().since(self.input.received_at) >= GIVEN_UP_AFTER
-            && has_hung_up(self.socket.descriptor)
-    }
-
     /// True if the held command of a client that has closed its sending side must be dropped, as Redis does. It could take a job
     /// that no worker receives, or run twice, as the client repeats it on a new connection.
     fn has_given_up(&self, now: SteadyMillis) -> bool {
@@ -235,12 +213,7 @@ impl ServerCore {
             }
             return;
         };
-        let silence = self.context.steady.since(connection.input.received_at);
-        connection.input.end = Some(if silence < GIVEN_UP_AFTER {
-            End::Prompt
-        } else {
-            End::GivenUp
-        });
+        connection.input.has_ended = true;
         // Its commands must not run after a failover, as it may have repeated them on another connection by then.
         if connection.forwarding.has_jobs()
             && !connection.has_to_read()

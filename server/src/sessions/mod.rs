@@ -16,6 +16,7 @@ pub(crate) mod gates;
 pub mod handover;
 mod http;
 pub mod input;
+mod late_pop;
 pub mod lifecycle;
 pub(crate) mod output;
 pub mod pause;
@@ -159,6 +160,8 @@ pub enum Hold {
     Earlier,
     /// The command waits for its turn in the order: for another client's transaction, or for the messages of other cores.
     Turn,
+    /// The shards are asked whether a [late pop](late_pop) may run.
+    LatePop,
     /// The client moves to another core, once its earlier commands are answered.
     Handover,
     /// The connection is about to be closed. Further input is ignored.

@@ -18,14 +18,15 @@ fn a_worker_that_leaves_during_a_pause_takes_no_job() {
     }
 }
 
-/// A server on which a client has sent reads of 30 MB and then `last`, and reads nothing.
-fn with_unread_replies(last: &str) -> (HandDriven, ClientId, ClientId) {
+/// A server on which, after an operator's command `before`, a client has sent reads of 30 MB and then `last`, and reads nothing.
+fn with_unread_replies(before: &str, last: &str) -> (HandDriven, ClientId, ClientId) {
     let mut server = HandDriven::new(2, Settings::default());
     let (operator, worker) = (server.connect(), server.connect());
     server.ask(
         operator,
         "CONFIG SET maxmemory 100mb\r\nSET lock 1\r\nSETRANGE large 1000000 x",
     );
+    server.ask(operator, before);
     server.set_window(worker, 1000);
     server.send(
         worker,
@@ -41,20 +42,44 @@ fn with_unread_replies(last: &str) -> (HandDriven, ClientId, ClientId) {
 }
 
 #[test]
-fn a_delayed_pop_of_a_client_that_has_left_takes_no_job() {
-    let (mut server, operator, worker) = with_unread_replies("BRPOP jobs 0\r\nDEL lock");
-    server.pass(200);
-    server.ask(operator, "RPUSH jobs 1");
-    server.leave(worker);
-    assert_eq!(
-        server.ask(operator, "LLEN jobs\r\nEXISTS lock"),
-        ":1\r\n:0\r\n"
-    );
+fn a_late_pop_of_a_client_that_has_left_takes_only_what_it_would_have_found() {
+    let cases = [
+        ("", "BRPOP jobs 0", "RPUSH jobs 1", ":1\r\n:1\r\n"),
+        ("", "BRPOP jobs 0", "PING", ":0\r\n:1\r\n"),
+        (
+            "RPUSH jobs 1",
+            "BRPOP other jobs 5",
+            "RPUSH jobs 2",
+            ":1\r\n:0\r\n",
+        ),
+        (
+            "RPUSH jobs 1",
+            "BLMOVE jobs taken LEFT LEFT 0",
+            "PING",
+            ":0\r\n:0\r\n",
+        ),
+        (
+            "RPUSH taken 1",
+            "BLMOVE jobs taken LEFT LEFT 0",
+            "RPUSH jobs 1",
+            ":1\r\n:1\r\n",
+        ),
+        ("", "RPUSH jobs 1\r\nBRPOP jobs 0", "PING", ":0\r\n:0\r\n"),
+    ];
+    for (before, pop, later, jobs_and_lock) in cases {
+        let (mut server, operator, worker) =
+            with_unread_replies(before, &format!("{pop}\r\nDEL lock"));
+        server.pass(200);
+        server.ask(operator, later);
+        server.leave(worker);
+        let left = server.ask(operator, "LLEN jobs\r\nEXISTS lock");
+        assert_eq!(left, jobs_and_lock, "{before}; {pop}; {later}");
+    }
 }
 
 #[test]
 fn the_commands_of_a_client_that_times_out_still_run() {
-    let (mut server, operator, worker) = with_unread_replies("DEL lock");
+    let (mut server, operator, worker) = with_unread_replies("", "DEL lock");
     server.ask(operator, "CONFIG SET timeout 2");
     for _ in 0..3 {
         server.pass(1000);

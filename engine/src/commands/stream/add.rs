@@ -103,6 +103,7 @@ fn xadd(
     let is_recorded = context.caller().origin().is_none();
     let (options, wanted, words) = parse(args, is_recorded)?;
     let (key, now) = (args.at(1), context.now());
+    context.note_refill(key);
     let mut guard = if options.needs_stream {
         let Some(guard) = context.edit::<Stream>(key)? else {
             reply.null();

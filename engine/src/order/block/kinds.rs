@@ -107,7 +107,7 @@ pub enum OpKind {
         command: CommandId,
         /// Id of the blocked client, if it blocks.
         waiter: WaiterId,
-        /// The socket of that client.
+        /// The socket of the blocked client.
         socket: Descriptor,
         /// False if the command needs a link first.
         may_block: bool,
@@ -119,7 +119,7 @@ pub enum OpKind {
         command: CommandId,
         /// Id of the blocked client.
         waiter: WaiterId,
-        /// The socket of that client.
+        /// The socket of the blocked client.
         socket: Descriptor,
     },
     /// Drop the link that is the payload. It ends when all its shards have done so. See `crate::order::links`.
