@@ -14,7 +14,7 @@ use runtime::net::ConnId;
 /// Maximum size in bytes of the unread replies of a client that has not authenticated: a 16 KiB buffer and a little more.
 const MOST_OWED_TO_STRANGERS: u64 = 17 << 10;
 
-/// Most bytes of [late messages](ClientOutput::late) that a subscriber may have beyond its limits.
+/// Maximum size in bytes of the [late messages](ClientOutput::late) that a subscriber may have beyond its limits.
 const MAX_LATE_BYTES: usize = 256 << 20;
 /// Number of periodic checks without progress after which late messages count like others: one second.
 const LATE_FOR_CHECKS: u8 = 10;
@@ -31,6 +31,9 @@ pub(crate) struct ClientOutput {
     pub(super) late: u32,
     /// Number of successive periodic checks that have found unsent bytes, of which the client has read none.
     checks_without_progress: u8,
+    /// True from a periodic check that finds unsent bytes until all are sent. No further messages count as late then, as they would
+    /// have piled up without a slow command, too.
+    is_behind: bool,
     /// True once the log has said that the client's commands wait for it to read.
     is_reported: bool,
     /// True if the connection is in the core's list of connections that have output or are about to be closed.
@@ -73,12 +76,13 @@ impl ClientOutput {
         let sent = self.unsent.saturating_sub(unsent);
         self.late = (self.late as usize).saturating_sub(sent) as u32;
         self.unsent = unsent;
+        self.is_behind &= unsent > 0;
         self.note_progress();
     }
 
     /// Notes that `len` bytes of the output are [late messages](ClientOutput::late).
     pub(crate) fn add_late(&mut self, len: usize) {
-        if self.checks_without_progress < LATE_FOR_CHECKS {
+        if !self.is_behind {
             self.late = (self.late as usize + len).min(MAX_LATE_BYTES) as u32;
         }
     }
@@ -166,6 +170,7 @@ impl Connection {
         }
         let checks = self.output.checks_without_progress.saturating_add(1);
         self.output.checks_without_progress = checks;
+        self.output.is_behind = true;
         if checks >= LATE_FOR_CHECKS {
             self.output.late = 0;
         }
