@@ -15,9 +15,11 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::modules::Module;
 pub(crate) use core_state::CoreTier;
+use engine::order::block::Client;
 use engine::shard::tiering::{Fill, Policy};
 use engine::tier::TierFiles;
 use persistence::tier::CODEC;
+use runtime::net::ConnId;
 
 /// Continues the commands whose values have arrived, and offloads in time slices.
 pub(crate) const MODULE: Module = Module {
@@ -67,7 +69,21 @@ fn continue_commands(core: &mut ServerCore) {
     if let Some(tier) = &mut core.tier {
         tier.continue_commands(&mut core.context);
     }
-    core.context.engine.repeat_scripts();
+    let context = &mut core.context;
+    // A gate that closes waits only for the scripts of connected clients, so no other one may take a new place in the order.
+    let is_gone = |client: Client| {
+        context
+            .connections
+            .get(ConnId::from_bits(client.connection))
+            .is_none()
+    };
+    for (shard, client) in context.engine.drop_repeats(is_gone) {
+        let from = context.me();
+        context.tell_one(shard, move |core| {
+            core.context.engine.forget_script(from, client)
+        });
+    }
+    context.engine.repeat_scripts();
 }
 
 /// True while no data should be added, as the disk has yet to make room for it. All cores are woken when that ends.

@@ -185,10 +185,21 @@ fn a_waiting_script_delays_no_command_and_runs_before_a_pause_is_confirmed() {
         assert_eq!(scene.ask("DBSIZE; CLIENT PAUSE 9000 WRITE"), ":2");
         assert_eq!(scene.end_waiting(), ":2");
         assert_eq!(scene.received(), "+OK");
+        assert_eq!(scene.ask("MGET {k}a {k}b; CLIENT UNPAUSE"), "*2 2 $-1 +OK");
+    });
+}
+
+#[test]
+fn the_waiting_script_of_a_killed_client_writes_nothing_during_a_pause() {
+    with_cold("SET {k}a 1", |scene| {
+        scene.begin_waiting("EVAL \"return redis.call('INCR', '{k}a')\" 1 {k}");
         assert_eq!(
-            scene.ask("MGET {k}a {k}b; CLIENT UNPAUSE"),
-            "*2 2 $-1 +OK"
+            scene.ask("CLIENT KILL SKIPME yes; CLIENT PAUSE 9000 WRITE"),
+            ":1 +OK"
         );
+        scene.server.hold_reads(false);
+        scene.server.settle();
+        assert_eq!(scene.ask("GET {k}a; CLIENT UNPAUSE"), "1 +OK");
     });
 }
 

@@ -66,10 +66,14 @@ pub(super) struct Repeated {
 }
 
 fn id_of(from: ShardId, op: &Op) -> ScriptId {
+    (from, client_of(op))
+}
+
+fn client_of(op: &Op) -> Client {
     let ReplyTo::Client(client) = op.reply_to else {
         unreachable!("a script on one shard answers a client")
     };
-    (from, client)
+    client
 }
 
 impl Participant {
@@ -168,7 +172,25 @@ impl Core {
             .filter_map(|script| script.slot)
     }
 
-    /// Submits those scripts again. They get new positions, so whatever closes a gate has to wait for their end.
+    /// Drops the scripts that wait to be repeated although their client is gone. Returns each one's shard, which has to call
+    /// [`Core::forget_script`], and its client.
+    pub fn drop_repeats(&mut self, is_gone: impl Fn(Client) -> bool) -> Vec<(ShardId, Client)> {
+        let client_of = |block: &Block| client_of(&block.ops[0]);
+        self.repeats
+            .extract_if(.., |(_, block)| is_gone(client_of(block)))
+            .map(|(shard, block)| (shard, client_of(&block)))
+            .collect()
+    }
+
+    /// Lets the values leave again that this shard keeps for a dropped script of a client of core `from`.
+    pub fn forget_script(&mut self, from: ShardId, client: Client) {
+        let cold = &mut self.participant.cold;
+        if let Some(script) = cold.scripts.remove(&(from, client)) {
+            cold.unpin(script.pins);
+        }
+    }
+
+    /// Submits the scripts again whose values have arrived. They get new positions, so whatever closes a gate has to wait for their end.
     pub fn repeat_scripts(&mut self) {
         for (shard, block) in self.repeats.drain(..) {
             let op = &block.ops[0];
