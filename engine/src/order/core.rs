@@ -551,7 +551,7 @@ impl Core {
         }
         let shards = self.shards_of(&transaction, watching.as_ref());
         let ends_together = shards.len() > 1
-            && (watching.is_some() || transaction.may_outlast_its_elements(request.now));
+            && (watching.is_some() || transaction.sets_short_lifetime(request.now));
         if has_steps || is_linked || ends_together {
             self.lock(&mut transaction, &shards, watching.as_ref());
         } else {

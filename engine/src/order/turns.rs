@@ -170,7 +170,7 @@ impl Transaction {
     pub(super) fn locks_only_for_turns(&self, clock: fn() -> UnixMillis) -> bool {
         !self.linked.is_empty()
             && !self.units.iter().any(|unit| unit.plan.has_hops())
-            && !self.may_outlast_its_elements(clock())
+            && !self.sets_short_lifetime(clock())
     }
 }
 

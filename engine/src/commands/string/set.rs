@@ -10,7 +10,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::traits::{Release, Requires};
+use crate::command::traits::{Release, Requires, Traits};
 use crate::commands::generic::expiration::SET_EXPIRES_OR_KEEPS;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -228,7 +228,9 @@ fn setnx(
 }
 
 pub(super) const SETEX: Command = Command {
-    head: Head::write("setex", Needs::Outline, Route::ByKey).effect(WriteEffect::by_copy(None)),
+    head: Head::write("setex", Needs::Outline, Route::ByKey)
+        .effect(WriteEffect::by_copy(None))
+        .with(Traits::EXPIRES_IN_SECONDS),
     arity: Arity::Exactly(4),
     keys: &[KeySpec::at(1, KeyFlags::OW_UPDATE)],
     docs: Docs::new(
@@ -250,7 +252,9 @@ pub(super) const SETEX: Command = Command {
 };
 
 pub(super) const PSETEX: Command = Command {
-    head: Head::write("psetex", Needs::Outline, Route::ByKey).effect(WriteEffect::by_copy(None)),
+    head: Head::write("psetex", Needs::Outline, Route::ByKey)
+        .effect(WriteEffect::by_copy(None))
+        .with(Traits::EXPIRES),
     docs: Docs::new(
         "string",
         "2.6.0",
