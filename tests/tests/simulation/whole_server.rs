@@ -19,7 +19,7 @@ use darter_tests::simulation::whole::{
 const SEEDS: u64 = 200;
 
 /// Default number of seeds with clients that use the whole protocol. These runs are shorter.
-const PROTOCOL_SEEDS: u64 = 400;
+const PROTOCOL_SEEDS: u64 = 600;
 
 fn add(sum: &mut Figures, one: Figures) {
     one.into_iter()

@@ -94,13 +94,8 @@ impl Deadlines {
     }
 
     /// Number of deadlines.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.len()
-    }
-
-    /// True if there are no deadlines.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
     }
 
     fn add(&mut self, deadline: Option<SteadyMillis>, conn: ConnId) {

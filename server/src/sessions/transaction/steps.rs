@@ -9,7 +9,7 @@
 //! the server or loads its data needs the locks itself, so the transaction gives them up for that step.
 //!
 //! A transaction with administrative commands first [closes the gates](crate::sessions::admitted), so that no admitted command waits
-//! behind its locks.
+//! behind its locks. It does not wait for a query or SCAN that has begun, as these may wait for other servers.
 
 use super::assembly::{Assembly, Locks, administers};
 use super::exec::{admit_for_shards, is_answered_here, is_session, plan, request_of};

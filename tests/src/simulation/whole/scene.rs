@@ -159,6 +159,8 @@ impl Scene {
                 return Err(Failure::Stuck(format!("{names:?} after {steps} steps")));
             }
         }
+        // A `timeout` may have closed it.
+        self.control = self.connect(&[]);
         self.check_asleep()?;
         self.check_nothing_left()
     }

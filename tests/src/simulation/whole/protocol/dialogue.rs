@@ -38,6 +38,18 @@ static HARMLESS: LazyLock<Vec<CommandId>> = LazyLock::new(|| {
     repeatable_commands().filter(is_harmless).collect()
 });
 
+/// Calls that a transaction runs in a way of their own, and that sample calls are too simple for. `#` is the name of the connection.
+const WITH_OWN_PLANS: [&str; 8] = [
+    "LPUSH #:list element",
+    "PEXPIRE #:list 5",
+    "TS.ADD #:series * 1 LABELS owner #",
+    "TS.ADD #:other * 1 LABELS owner #",
+    "TS.CREATERULE #:series #:other AGGREGATION sum 10",
+    "TS.MRANGE - + FILTER owner=#",
+    "RENAME #:series #:renamed",
+    "KEYS #:*",
+];
+
 /// A predicted reply.
 #[derive(Clone, Debug)]
 pub(super) enum Expected {
@@ -203,8 +215,7 @@ impl Dialogue {
                 self.mode = ReplyMode::SkipNext;
             }
             8..16 => {
-                let command = one_of(&mut self.dice, &HARMLESS);
-                let line = sample_call(command, &mut Vec::new()).replace('#', &self.name);
+                let line = self.draw_from_table();
                 return self.add(&line, Expected::beginning(""));
             }
             16 => return self.add_large_reads(),
@@ -223,10 +234,29 @@ impl Dialogue {
             }
             19 => return self.add("GET", Expected::beginning("-ERR wrong number")),
             20 => return self.add("WAIT 0 0", Expected::line(":0")),
+            21 | 22 => return self.add_transaction_from_table(),
             _ => {}
         }
         let (line, reply) = self.draw_with_effect();
         self.add(&line, Expected::Exactly(reply));
+    }
+
+    fn draw_from_table(&mut self) -> String {
+        let command = one_of(&mut self.dice, &HARMLESS);
+        sample_call(command, &mut Vec::new()).replace('#', &self.name)
+    }
+
+    /// Adds a transaction that the model does not follow. A command may be refused, so its replies are only counted.
+    fn add_transaction_from_table(&mut self) {
+        self.add("MULTI", Expected::line("+OK"));
+        for _ in 0..=self.dice.below(3) {
+            let line = match self.dice.below(2) {
+                0 => self.draw_from_table(),
+                _ => one_of(&mut self.dice, &WITH_OWN_PLANS).replace('#', &self.name),
+            };
+            self.add(&line, Expected::beginning(""));
+        }
+        self.add("EXEC", Expected::beginning(""));
     }
 
     fn add_large_reads(&mut self) {

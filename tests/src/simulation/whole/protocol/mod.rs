@@ -6,6 +6,7 @@
 mod clock;
 mod dialogue;
 mod gates;
+mod limits;
 mod listener;
 mod operator;
 mod replica;
@@ -35,6 +36,8 @@ enum Cast {
     Gates,
     /// A subscriber with a low output limit.
     Listener,
+    /// A client that runs into a limit.
+    Limits,
     /// The server is a replica, and gets full syncs.
     Replica,
 }
@@ -51,12 +54,13 @@ impl Tally {
 }
 
 fn draw(seed: u64) -> (Cast, Plan) {
-    use Cast::{Gates, Listener, Replica, Talkers, Workers};
+    use Cast::{Gates, Limits, Listener, Replica, Talkers, Workers};
     let dice = &mut Random::new(seed ^ 0x7a1c_0000_0000);
     let cast = one_of(
         dice,
         &[
-            Talkers, Talkers, Talkers, Talkers, Workers, Workers, Gates, Gates, Listener, Replica,
+            Talkers, Talkers, Talkers, Talkers, Workers, Workers, Gates, Gates, Listener, Listener,
+            Listener, Replica, Limits, Limits, Limits, Limits,
         ],
     );
     let mut plan = Plan::draw(seed, None);
@@ -64,7 +68,7 @@ fn draw(seed: u64) -> (Cast, Plan) {
     plan.eviction = None;
     plan.tier = plan.tier.map(|_| Tier::All);
     let script_millis = match cast {
-        Talkers | Gates | Replica => one_of(dice, &[0, 0, 1, 30]),
+        Talkers | Gates | Limits | Replica => one_of(dice, &[0, 0, 1, 30]),
         Workers => one_of(dice, &[0, 5, 30, 120]),
         Listener => 150,
     };
@@ -77,7 +81,7 @@ fn draw(seed: u64) -> (Cast, Plan) {
     plan.parameters = vec![("enable-debug-command", "yes"), ("save", "")];
     match cast {
         // With `maxmemory`, a client's commands wait once it has some megabytes to read.
-        Talkers | Workers => plan.parameters.push(("maxmemory", "100mb")),
+        Talkers | Workers | Limits => plan.parameters.push(("maxmemory", "100mb")),
         Listener => plan
             .parameters
             .push(("client-output-buffer-limit", listener::LIMIT)),
@@ -105,6 +109,7 @@ pub fn run(seed: u64) -> Result<Figures, Failure> {
         }
         Cast::Workers => {
             worker::add_workers(scene, &tally);
+            worker::add_delayed_worker(scene, &tally);
             clock::add_timekeeper(scene, &tally);
             add_slow_client(scene, 6);
         }
@@ -117,6 +122,7 @@ pub fn run(seed: u64) -> Result<Figures, Failure> {
             listener::add_listener(scene, &tally);
             add_slow_client(scene, 1);
         }
+        Cast::Limits => limits::add_operator(scene, &tally),
         Cast::Replica => replica::add_primary_and_readers(scene, &tally),
     };
     catch_panic(|| Scene::new(plan).play_with(add_clients))?;

@@ -85,6 +85,45 @@ pub(super) fn add_workers(scene: &mut Scene, tally: &Tally) {
     }
 }
 
+/// Adds a worker that leaves while its pop is behind a slow script. It takes a job that was there before, and none that comes later.
+pub(super) fn add_delayed_worker(scene: &mut Scene, tally: &Tally) {
+    let script_time = scene.plan.conditions.script_time;
+    if script_time < Duration::from_millis(100) {
+        return;
+    }
+    let (mut worker, tally) = (scene.connect(&[]), tally.clone());
+    let queue = one_of(&mut scene.dice, &QUEUES);
+    let [wait, add, count] =
+        [queue.wait, queue.add, queue.count].map(|line| line.replace('@', "delayed"));
+    scene.add_client("producer", &[], move |producer, dice| {
+        let has_job = dice.below(3) == 0;
+        if has_job {
+            producer.ask(&add);
+        }
+        worker.ask("PING");
+        worker.send(&format!(
+            "EVAL \"return 1\" 1 report\r\n{wait}\r\nSET behind 1"
+        ));
+        sleep(script_time / one_of(dice, &[2, 100]));
+        worker.socket.close();
+        if !has_job {
+            sleep(script_time / 4);
+            producer.ask(&add);
+        }
+        while worker.socket.is_open() {
+            sleep(Duration::from_millis(5));
+        }
+        let left = producer.ask(&count);
+        let has_gone_on = producer.ask("EXISTS behind") == ":1\r\n";
+        assert_eq!(
+            (left == ":0\r\n", has_gone_on),
+            (has_job, has_job),
+            "{wait}"
+        );
+        tally.count("workers that left behind a script", true);
+    });
+}
+
 /// Waits until a client stands in the queues of its keys. With keys on several shards that takes three hops more.
 fn await_blocked(link: &mut Link, id: &str) {
     let mut rounds_left = 3;
