@@ -1,7 +1,8 @@
 //! Remembers when queues were last refilled, and by whom. A blocking pop that runs late can then tell whether it would have found an
 //! element at its proper time.
 //!
-//! Keys share entries by their hash. So a queue may seem refilled although another one was, which leaves its elements in place.
+//! The table is small. If several queues that share an entry are refilled, any other one of that entry seems refilled, too, which
+//! leaves its elements in place.
 
 use super::context::Caller;
 use super::tracking::Origin;
@@ -14,33 +15,64 @@ const ENTRIES: usize = 64;
 /// A write that has created a list or sorted set, or has added to a stream.
 #[derive(Clone, Copy, Debug, Default)]
 struct Refill {
+    key_hash: u64,
     time: UnixMillis,
     client: Option<Origin>,
 }
 
+#[derive(Clone, Copy, Debug, Default)]
+struct Entry {
+    last: Refill,
+    /// No key but that of `last` was refilled after this time.
+    others_until: UnixMillis,
+}
+
+impl Entry {
+    #[inline]
+    fn replace(&mut self, refill: Refill) {
+        if refill.key_hash != self.last.key_hash {
+            self.others_until = self.others_until.max(self.last.time);
+        }
+        self.last = refill;
+    }
+
+    fn is_refilled_by_another(&self, key: Key<'_>, client: Origin, since: UnixMillis) -> bool {
+        match self.last.key_hash == key.hash() {
+            true => self.last.time > since && self.last.client != Some(client),
+            false => self.others_until > since,
+        }
+    }
+}
+
 /// The last refill of each group of keys on a shard.
 #[derive(Debug)]
-pub(super) struct Refills(Box<[Refill; ENTRIES]>);
+pub(super) struct Refills(Box<[Entry; ENTRIES]>);
 
 impl Default for Refills {
     fn default() -> Self {
-        Refills(Box::new([Refill::default(); ENTRIES]))
+        Refills(Box::new([Entry::default(); ENTRIES]))
     }
 }
 
 impl Refills {
     #[inline]
     pub(super) fn note(&mut self, key: Key<'_>, time: UnixMillis, caller: Caller) {
-        let client = caller.origin();
-        self.0[key.hash() as usize % ENTRIES] = Refill { time, client };
+        self.0[key.hash() as usize % ENTRIES].replace(Refill {
+            key_hash: key.hash(),
+            time,
+            client: caller.origin(),
+        });
     }
 
-    /// Takes over the later entries of a shard from which keys arrive.
+    /// Adds the entries of a shard from which keys arrive.
     pub(super) fn merge(&mut self, other: &Refills) {
         for (own, others) in self.0.iter_mut().zip(&*other.0) {
-            if others.time > own.time {
-                *own = *others;
-            }
+            let mut both = [own.last, others.last];
+            both.sort_by_key(|refill| refill.time);
+            let [earlier, later] = both;
+            own.others_until = own.others_until.max(others.others_until);
+            own.last = earlier;
+            own.replace(later);
         }
     }
 }
@@ -56,9 +88,9 @@ impl Shard {
         now: UnixMillis,
     ) -> bool {
         let key = Key::new(key, self.seed());
-        let refill = self.refills.0[key.hash() as usize % ENTRIES];
+        let refills = &self.refills.0[key.hash() as usize % ENTRIES];
         let entry = self.database(db).get(key);
         entry.is_some_and(|entry| entry.expiry().is_none_or(|at| at > now))
-            && (refill.time <= since || refill.client == Some(client))
+            && !refills.is_refilled_by_another(key, client, since)
     }
 }
