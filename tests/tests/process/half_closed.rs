@@ -3,12 +3,12 @@
 //!
 //! `DARTER` names the binary (default: the one beside this test).
 
+use darter_tests::real::replicas::until;
+use darter_tests::real::{Client, Scene, Server, run_to_end};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
-
-use darter_tests::real::{Client, Server, run_to_end};
 
 /// Number of connections of each kind, because the order of events varies.
 const ROUNDS: usize = 10;
@@ -194,6 +194,35 @@ fn only_a_blocked_command_is_dropped() {
         let mut client = Client::connect(server.address()).expect("the server accepts connections");
         let exists = client.ask("EXISTS never").expect("the server answers");
         assert_eq!(exists.number(), Some(0));
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_client_that_reads_nothing_is_logged_and_its_commands_run_after_its_reset() {
+    for shards in [1, 3] {
+        let scene = Scene::new("deaf-client");
+        let log = scene.path("log");
+        let server = Server::with_options(shards, &["--logfile", &log]);
+        let connect = || Client::connect(server.address()).expect("the server accepts connections");
+        let (mut operator, mut client) = (connect(), connect());
+        operator
+            .queue("SETRANGE large 1000000 x")
+            .queue("SET lock 1");
+        operator.flush().expect("the server answers");
+        for _ in 0..100 {
+            client.queue("GET large");
+        }
+        client.queue("DEL lock").send().expect("the server reads");
+        until("a line in the log", || {
+            std::fs::read_to_string(&log).is_ok_and(|text| text.contains("does not read its"))
+        });
+        client.reset();
+        until("the lock is deleted", || {
+            operator
+                .ask("EXISTS lock")
+                .is_ok_and(|reply| reply.number() == Some(0))
+        });
     }
 }
 

@@ -162,6 +162,10 @@ impl Scene {
         // A `timeout` may have closed it.
         self.control = self.connect(&[]);
         self.check_asleep()?;
+        // A query within a transaction reads cold values at once.
+        let is_count_of_reads = |line: &String| line.starts_with("tier_blocking_reads");
+        let reads = self.gauges().into_iter().filter(is_count_of_reads);
+        self.gauges_at_start.extend(reads);
         self.check_nothing_left()
     }
 

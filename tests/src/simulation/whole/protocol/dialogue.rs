@@ -144,9 +144,12 @@ impl Dialogue {
         }
         // A client that changes its state often waits often, and has few commands under way.
         let plain_share = one_of(&mut dialogue.dice, &[1, 3, 10]);
+        let burst_odds = one_of(&mut dialogue.dice, &[2, 25]);
         for _ in 0..10 + dialogue.dice.below(40) {
             if !dialogue.speaks_resp3 && !dialogue.subscriptions.is_empty() {
                 dialogue.add_for_subscriber();
+            } else if dialogue.dice.below(burst_odds) == 0 {
+                dialogue.add_burst();
             } else if dialogue.dice.below(plain_share + 1) == 0 {
                 dialogue.add_change_of_state();
             } else {
@@ -210,10 +213,7 @@ impl Dialogue {
 
     fn add_plain(&mut self) {
         match self.dice.below(40) {
-            0..8 if self.mode == ReplyMode::On => {
-                self.add_unmuted("CLIENT REPLY SKIP", None);
-                self.mode = ReplyMode::SkipNext;
-            }
+            0..8 if self.mode == ReplyMode::On => self.skip_next(),
             8..16 => {
                 let line = self.draw_from_table();
                 return self.add(&line, Expected::beginning(""));
@@ -239,6 +239,31 @@ impl Dialogue {
         }
         let (line, reply) = self.draw_with_effect();
         self.add(&line, Expected::Exactly(reply));
+    }
+
+    /// Adds commands of which none waits for another, so that their replies arrive in any order. Some are muted.
+    fn add_burst(&mut self) {
+        for _ in 0..10 + self.dice.below(30) {
+            let number = self.dice.below(COUNTERS);
+            let key = counter_key(&self.name, number);
+            match self.dice.below(8) {
+                0 | 1 if self.mode == ReplyMode::On => self.skip_next(),
+                2 => self.add("PING", Expected::line("+PONG")),
+                3..6 => self.add(
+                    &format!("GET {key}"),
+                    Expected::Exactly(self.value(self.counter(number))),
+                ),
+                _ => {
+                    let reply = self.increment(number);
+                    self.add(&format!("INCR {key}"), Expected::Exactly(reply));
+                }
+            }
+        }
+    }
+
+    fn skip_next(&mut self) {
+        self.add_unmuted("CLIENT REPLY SKIP", None);
+        self.mode = ReplyMode::SkipNext;
     }
 
     fn draw_from_table(&mut self) -> String {

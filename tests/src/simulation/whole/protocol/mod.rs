@@ -73,8 +73,8 @@ fn draw(seed: u64) -> (Cast, Plan) {
         Listener => 150,
     };
     plan.conditions.script_time = Duration::from_millis(script_millis);
-    if script_millis > 0 {
-        // Cores poll while they wait for room in the mesh, which would take millions of steps on a fast machine.
+    if script_millis > 0 || matches!(cast, Gates | Replica) {
+        // Cores poll while they wait for room in the mesh, and these clients while another one sleeps, which would take millions of steps on a fast machine.
         let reading = Duration::from_micros(200) / u32::from(plan.shards);
         plan.conditions.max_reading = Some(reading);
     }

@@ -100,10 +100,13 @@ pub(super) fn add_delayed_worker(scene: &mut Scene, tally: &Tally) {
         if has_job {
             producer.ask(&add);
         }
-        worker.ask("PING");
         worker.send(&format!(
-            "EVAL \"return 1\" 1 report\r\n{wait}\r\nSET behind 1"
+            "SET started 1\r\nEVAL \"return 1\" 1 report\r\n{wait}\r\nSET behind 1"
         ));
+        // Redis, too, loses a job that arrives before it has read the pop.
+        while producer.ask("EXISTS started") == ":0\r\n" {
+            think(dice);
+        }
         sleep(script_time / one_of(dice, &[2, 100]));
         worker.socket.close();
         if !has_job {
