@@ -21,7 +21,9 @@ use runtime::net::ConnId;
 /// The commands that a gate stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stopped {
-    /// Those that may write.
+    /// Blocking commands. Those that are blocked already have to be checked again instead.
+    Blocking,
+    /// These, and those that may write.
     Writes,
     /// All commands on keys.
     All,
@@ -67,7 +69,12 @@ impl Admitted {
 fn list_restartable(context: &CoreContext, stopped: Stopped) -> Vec<Admitted> {
     let is_stopped = |client: &&Connection| {
         let writes = |command| table().row(command).flags.intersects(WRITES);
-        stopped == Stopped::All || client.last_command.is_some_and(writes)
+        match stopped {
+            _ if client.waiter().is_some() => true,
+            Stopped::Blocking => false,
+            Stopped::Writes => client.last_command.is_some_and(writes),
+            Stopped::All => true,
+        }
     };
     let clients = context.connections.active().filter(is_stopped);
     clients

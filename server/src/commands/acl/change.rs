@@ -1,6 +1,8 @@
 //! ACL SETUSER, DELUSER and LOAD: change users, on all cores.
 
 use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::core::ServerCore;
+use crate::sessions::admitted::{Stopped, close_gate};
 use crate::sessions::users::published_users;
 use acl::commands::ADMIN;
 use acl::commands::save::path_of;
@@ -14,6 +16,7 @@ use engine::command::row::{ON_ALL_NODES, row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
+use runtime::waiting::Waiting;
 
 /// ACL SETUSER name [rule ..]
 pub(super) const SETUSER: Command = Command {
@@ -120,15 +123,24 @@ fn publish(
     version: Version,
     answer: impl FnOnce(&mut ReplyWriter<'_>) + 'static,
 ) -> Answered {
-    let (asker, conn) = (call.connection.id, call.connection.conn);
-    call.ask_all(
-        move |core| core.adopt_users(&version, asker),
-        move |core, put_out, reply| {
-            answer(reply);
-            if put_out.contains(&true) {
-                core.context.close_after_reply(conn);
-            }
-            Ok(())
-        },
-    )
+    let (asker, conn, waiting) = (call.connection.id, call.connection.conn, call.waiting);
+    let adopt = move |core: &mut ServerCore| core.adopt_users(&version, asker);
+    call.core.context.ask_each(adopt, move |core, put_out| {
+        let confirm = move |core: &mut ServerCore| {
+            core.reply_to(waiting, |core, reply| {
+                answer(reply);
+                if put_out.contains(&true) {
+                    core.context.close_after_reply(conn);
+                }
+                Ok(())
+            });
+        };
+        // A shard learns that a blocking command is no longer allowed only once that command is blocked. A transaction has waited
+        // for that before it took its locks.
+        match waiting {
+            Waiting::Client(_) => close_gate(&mut core.context, Stopped::Blocking, |_| (), confirm),
+            _ => confirm(core),
+        }
+    });
+    Answered::Later
 }
