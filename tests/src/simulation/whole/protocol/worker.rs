@@ -91,7 +91,7 @@ pub(super) fn add_delayed_worker(scene: &mut Scene, tally: &Tally) {
     if script_time < Duration::from_millis(100) {
         return;
     }
-    let (mut worker, tally) = (scene.connect(&[]), tally.clone());
+    let (worker, tally) = (scene.connect(&[]), tally.clone());
     let queue = one_of(&mut scene.dice, &QUEUES);
     let [wait, add, count] =
         [queue.wait, queue.add, queue.count].map(|line| line.replace('@', "delayed"));
