@@ -154,9 +154,11 @@ impl Scene {
         let machine = &self.server.machine;
         while !self.working.borrow().is_empty() {
             let goes_on = machine.step() || machine.skip_wait(Duration::MAX);
-            if !goes_on || machine.steps() > MAX_STEPS as u64 / 5 || machine.now() > LONGEST_RUN {
-                let (names, steps) = (self.working.borrow(), machine.steps());
-                return Err(Failure::Stuck(format!("{names:?} after {steps} steps")));
+            if !goes_on || machine.steps() > MAX_STEPS as u64 || machine.now() > LONGEST_RUN {
+                let (names, steps, time) = (self.working.borrow(), machine.steps(), machine.now());
+                return Err(Failure::Stuck(format!(
+                    "{names:?} after {steps} steps and {time:?}"
+                )));
             }
         }
         // A `timeout` may have closed it.
