@@ -68,10 +68,7 @@ pub(crate) struct ClientInput {
     ahead: u8,
     /// Size in bytes of the request that was parsed last.
     request_len: u32,
-    /// A request that must not run yet, encoded again. It runs when the hold ends.
-    held_back: Box<[u8]>,
-    /// True if that request may block on keys.
-    may_block: bool,
+    held_back: Option<Box<HeldRequest>>,
     /// True while the runtime does not read from the socket.
     is_paused: bool,
     /// True if the client seems to read its replies only after it has sent its whole pipeline.
@@ -86,6 +83,15 @@ pub(crate) struct ClientInput {
     pub(super) received_at: SteadyMillis,
 }
 
+/// A request that must not run yet. It runs when the hold ends.
+#[derive(Debug)]
+struct HeldRequest {
+    /// The request, encoded again.
+    bytes: Vec<u8>,
+    /// True if it may block on keys.
+    may_block: bool,
+}
+
 impl Default for ClientInput {
     fn default() -> Self {
         ClientInput {
@@ -96,8 +102,7 @@ impl Default for ClientInput {
             longest: 0,
             ahead: batch::MOST as u8,
             request_len: 0,
-            held_back: Box::default(),
-            may_block: false,
+            held_back: None,
             is_paused: false,
             reads_last: false,
             is_ready: false,
@@ -232,17 +237,17 @@ impl ClientInput {
 
     /// Keeps a request, to run it when the client's hold ends. It is encoded again, as the original bytes may be gone by then.
     pub(super) fn hold_back(&mut self, args: &Args<'_>, may_block: bool) {
-        self.may_block = may_block;
         let mut bytes = Vec::new();
         let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
         writer.array(args.len());
         args.iter().for_each(|arg| writer.bulk(arg));
-        self.held_back = bytes.into();
+        bytes.shrink_to_fit();
+        self.held_back = Some(Box::new(HeldRequest { bytes, may_block }));
     }
 
     /// True if a request is held back that may block on keys.
     pub(super) fn holds_blocking_request(&self) -> bool {
-        self.may_block && !self.held_back.is_empty()
+        self.held_back.as_ref().is_some_and(|held| held.may_block)
     }
 
     /// Size in bytes of the request that was parsed last.
@@ -291,7 +296,8 @@ impl ClientInput {
         const SMALL: usize = 512;
         let buffer = Some(self.bytes.capacity()).filter(|size| *size > SMALL);
         let large = self.of_large(|large| large.received() + large.reserved());
-        buffer.unwrap_or(0) + large + self.held_back.len() + size_of_val(self.found())
+        let held = self.held_back.as_ref().map_or(0, |held| held.bytes.len());
+        buffer.unwrap_or(0) + large + held + size_of_val(self.found())
     }
 }
 
@@ -351,9 +357,8 @@ impl CoreContext {
         };
         if connection.hold == hold {
             connection.hold = Hold::None;
-            if !connection.input.held_back.is_empty() {
-                let request = std::mem::take(&mut connection.input.held_back);
-                connection.input.bytes.prepend(request.into_vec());
+            if let Some(held) = connection.input.held_back.take() {
+                connection.input.bytes.prepend(held.bytes);
             }
             connection.input.is_ready = true;
             self.make_ready(conn);
@@ -649,7 +654,7 @@ impl ServerCore {
                 }
                 // The next client must not get the same room.
                 self.sessions.measure_memory(&self.context, &mut connection);
-                if connection.output.delayed_since.is_some() {
+                if connection.output.delayed_since().is_some() {
                     self.context.mark(&mut connection);
                 }
                 let has_ended = connection.input.has_ended;

@@ -40,8 +40,9 @@ pub(crate) struct ClientOutput {
     is_listed: bool,
     /// True if the connection is closed as soon as all replies are sent.
     pub(super) closes: bool,
-    /// Start of the current delay for reply coalescing.
-    pub(super) delayed_since: Option<SteadyMillis>,
+    /// True during a delay for reply coalescing. As an option, its start would take 8 bytes more for each client.
+    is_delayed: bool,
+    delay_start: SteadyMillis,
     /// Time since which the output exceeds its soft limit. Boxed, as few clients ever do.
     over_soft_limit_since: Option<Box<SteadyMillis>>,
     /// Smallest size limit that was given to unanswered commands. A longer reply may be incomplete, so the connection is closed
@@ -105,9 +106,23 @@ impl ClientOutput {
         self.closes
     }
 
+    /// Start of the current delay for reply coalescing.
+    #[inline]
+    pub(super) fn delayed_since(&self) -> Option<SteadyMillis> {
+        self.is_delayed.then_some(self.delay_start)
+    }
+
+    pub(super) fn begin_delay(&mut self, now: SteadyMillis) {
+        (self.is_delayed, self.delay_start) = (true, now);
+    }
+
+    pub(super) fn end_delay(&mut self) {
+        self.is_delayed = false;
+    }
+
     /// True if replies are delayed since this time.
     pub(crate) fn is_delayed_since(&self, since: SteadyMillis) -> bool {
-        self.delayed_since == Some(since)
+        self.delayed_since() == Some(since)
     }
 }
 

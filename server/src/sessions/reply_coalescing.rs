@@ -27,11 +27,11 @@ impl DelayedReplies {
     #[inline]
     pub(crate) fn holds(&mut self, connection: &mut Connection, now: SteadyMillis) -> bool {
         let holds =
-            awaits_more_replies(connection) && !is_over(connection.output.delayed_since, now);
+            awaits_more_replies(connection) && !is_over(connection.output.delayed_since(), now);
         if !holds {
-            connection.output.delayed_since = None;
-        } else if connection.output.delayed_since.is_none() {
-            connection.output.delayed_since = Some(now);
+            connection.output.end_delay();
+        } else if connection.output.delayed_since().is_none() {
+            connection.output.begin_delay(now);
             self.0.push_back((now, connection.conn));
         }
         holds
