@@ -237,7 +237,11 @@ impl ServerCore {
         let Some(connection) = connection.filter(|client| client.is_held_for_handover()) else {
             return Progress::Outdated;
         };
-        if !connection.is_movable() || !self.balance.layout.serves(leaving.to) {
+        // The held commands of a client that has left need not wait for a move.
+        if !connection.is_movable()
+            || connection.input.has_ended
+            || !self.balance.layout.serves(leaving.to)
+        {
             return Progress::Outdated;
         }
         let wait = connection
