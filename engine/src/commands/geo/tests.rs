@@ -32,9 +32,10 @@ fn geoadd_options_match_those_of_zadd() {
         "ZADD g CH 3479099956230698 p"
     );
     assert_eq!(
-        logged(&mut shard, "GEOADD g 13.361389 38.115556 p"),
-        "ZADD g 3479099956230698 p"
+        logged(&mut shard, "GEOADD g 13.361389 38.115556 q"),
+        "ZADD g 3479099956230698 q"
     );
+    assert_eq!(logged(&mut shard, "GEOADD g 13.361389 38.115556 q"), "");
     for (command, error) in [
         ("GEOADD g nx xx 1 2 a", "-ERR syntax error"),
         ("GEOADD g foo 1 2 a", "-ERR syntax error"),
