@@ -98,7 +98,8 @@ fn three_times_the_memory_is_held_under_each_kind_of_policy() {
 #[test]
 #[ignore = "starts the server"]
 fn hot_and_changed_values_are_plain_and_the_rest_is_evicted_at_last() {
-    let (_server, mut client) = start(2, "--maxmemory-policy allkeys-lfu");
+    // At a full minute the counters would decay, and the changed key would be no better than new ones.
+    let (_server, mut client) = start(2, "--maxmemory-policy allkeys-lfu --lfu-decay-time 0");
     fill(&mut client, "SET K", 0..KEYS);
     let keys: Vec<u64> = (0..KEYS)
         .filter(|key| is_compressed(&mut client, *key))
