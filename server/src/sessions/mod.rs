@@ -160,7 +160,7 @@ pub enum Hold {
     Earlier,
     /// The command waits for its turn in the order: for another client's transaction, or for the messages of other cores.
     Turn,
-    /// The shards are asked whether a [late pop](late_pop) may run.
+    /// The shards are asked whether a blocking pop that is late may run.
     LatePop,
     /// The client moves to another core, once its earlier commands are answered.
     Handover,
