@@ -116,7 +116,7 @@ impl Failover {
         if self.is_under_way() {
             return Err(Refusal::UnderWay);
         }
-        if primary.replicas().is_empty() {
+        if primary.copies().next().is_none() {
             return Err(Refusal::NoReplicas);
         }
         if order.is_forced && (order.target.is_none() || order.deadline.is_none()) {

@@ -55,6 +55,7 @@ pub fn introduce(
             let wants = integer(value)?;
             introduction.wants_snapshot_only = wants == 1;
         }
+        b"observer" => introduction.is_observer = integer(value)? == 1,
         b"rdb-filter-only" => introduction.content = content(value)?,
         other => {
             let other = String::from_utf8_lossy(other);

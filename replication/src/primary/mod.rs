@@ -103,6 +103,12 @@ impl Primary {
         &self.replicas
     }
 
+    /// The replicas that hold a copy of the data. Only these count for WAIT, `min-replicas-to-write`, a failover and a shutdown.
+    pub fn copies(&self) -> impl Iterator<Item = &Replica> {
+        let all = self.replicas.iter();
+        all.filter(|replica| !replica.introduction.is_observer)
+    }
+
     /// The replica with this number.
     pub fn replica(&self, id: ReplicaId) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.id == id)
@@ -413,13 +419,13 @@ impl Primary {
 
     /// Number of replicas that follow the stream and sent an acknowledgement in the last `lag` seconds.
     pub fn good(&self, lag: i64, now: SteadyMillis) -> usize {
-        let online = self.replicas.iter().filter(|replica| replica.is_online());
+        let online = self.copies().filter(|replica| replica.is_online());
         online.filter(|replica| replica.lag(now) <= lag).count()
     }
 
     /// Number of following replicas that have acknowledged `offset`.
     pub fn count_acknowledged(&self, offset: ReplicationOffset) -> usize {
-        let online = self.replicas.iter().filter(|replica| replica.is_online());
+        let online = self.copies().filter(|replica| replica.is_online());
         online
             .filter(|replica| replica.acknowledged >= Some(offset))
             .count()
@@ -427,7 +433,7 @@ impl Primary {
 
     /// Number of following replicas that have made everything before `offset` durable.
     pub fn count_durable(&self, offset: ReplicationOffset) -> usize {
-        let online = self.replicas.iter().filter(|replica| replica.is_online());
+        let online = self.copies().filter(|replica| replica.is_online());
         online
             .filter(|replica| replica.durable >= Some(offset))
             .count()

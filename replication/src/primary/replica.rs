@@ -72,6 +72,8 @@ pub struct Introduction {
     pub knows_psync2: bool,
     /// True if it requests only the snapshot and no stream (`rdb-only`).
     pub wants_snapshot_only: bool,
+    /// True for a tool that only reads the stream, and could never take over (`observer`).
+    pub is_observer: bool,
     /// Content of its snapshot.
     pub content: Content,
     /// Kind of server.

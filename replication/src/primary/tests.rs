@@ -245,3 +245,18 @@ fn a_loading_replica_has_acknowledged_nothing_even_at_offset_0() {
     assert_eq!(primary.count_acknowledged(at(0)), 1);
     assert_eq!(primary.count_durable(at(0)), 0);
 }
+
+#[test]
+fn an_observer_counts_as_no_copy_whatever_it_acknowledges() {
+    let mut primary = Primary::default();
+    for (number, is_observer) in [(1, true), (2, false)] {
+        let mut replica = newcomer(number);
+        replica.introduction.is_observer = is_observer;
+        replica.stage = Stage::Follows { next: at(9) };
+        primary.admit(replica);
+        primary.acknowledge(ReplicaId(number), at(9), Some(at(9)), NOW);
+    }
+    assert_eq!(primary.good(10, NOW), 1);
+    assert_eq!(primary.count_acknowledged(at(9)), 1);
+    assert_eq!(primary.count_durable(at(9)), 1);
+}

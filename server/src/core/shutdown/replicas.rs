@@ -11,20 +11,21 @@ pub(super) fn has_to_wait_for_replicas(context: &CoreContext, options: ShutdownO
     let has_time = !options.now && context.settings.general.shutdown_timeout > 0;
     // Writes can't be paused while a script runs that does not end.
     let is_busy = context.process.scripting.busy.origin().is_some();
-    has_time && !is_busy && !context.process.replication.primary().replicas().is_empty()
+    let primary = context.process.replication.primary();
+    has_time && !is_busy && primary.copies().next().is_some()
 }
 
 pub(super) fn replicas_are_in_sync(context: &CoreContext) -> bool {
     let primary = context.process.replication.primary();
     let all = context.process.replication.history().offset();
-    !primary.replicas().iter().any(|it| is_lagging(it, all))
+    !primary.copies().any(|it| is_lagging(it, all))
 }
 
 /// Logs which replicas lag when the process ends.
 pub(super) fn log_lagging(context: &CoreContext) {
     let primary = context.process.replication.primary();
     let all = context.process.replication.history().offset();
-    let count = primary.replicas().len();
+    let count = primary.copies().count();
     if count > 0 {
         let lagging = log_lagging_replicas(&primary, all, context.steady);
         let synced = count - lagging;
@@ -34,7 +35,7 @@ pub(super) fn log_lagging(context: &CoreContext) {
 
 /// Logs every replica that lags, and returns their number.
 fn log_lagging_replicas(primary: &Primary, all: ReplicationOffset, now: SteadyMillis) -> usize {
-    let lagging = primary.replicas().iter().filter(|it| is_lagging(it, all));
+    let lagging = primary.copies().filter(|it| is_lagging(it, all));
     lagging
         .map(|replica| {
             tracing::info!(
