@@ -77,7 +77,7 @@ topic! {
             Kind::Choice(EvictionPolicy::WORDS);
         /// Compresses the least used values in memory when `maxmemory` is nearly reached, before any key is evicted.
         compression: bool = false, "maxmemory-compression", Kind::Switch, [DARTER];
-        /// Suspends eviction and active expiry while a tool imports data.
+        /// Suspends eviction and active expiry while a tool imports data. A change of the role turns it off.
         import_mode: bool = false, "import-mode", Kind::Switch, [OWN];
         /// The source of an unfinished `darter import`. The tool sets it, and continues only an import from that source.
         import_from: Option<crate::value::Text> = None, "import-from", Kind::Text, [DARTER];

@@ -260,6 +260,12 @@ pub(in crate::replication) fn begin_role_change(
     }
     leave_primary(core);
     let mut settings = (*core.context.settings).clone();
+    // No tool returns to a server that has changed its role, and with the mode it would never evict or expire keys again.
+    if settings.memory.import_mode && settings.replication.replicaof.is_some() != wanted.is_some() {
+        tracing::warn!("import-mode is turned off, as this server changes its role");
+        settings.memory.import_mode = false;
+        settings.memory.import_from = None;
+    }
     settings.replication.replicaof = wanted;
     replace_settings(core, settings)
 }
