@@ -82,7 +82,7 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
             },
         },
         rdb_version: settings.snapshot.rdb_version,
-        rdb_compression: settings.snapshot.rdbcompression,
+        rdb_compression: settings.snapshot.rdbcompression.is_on,
         skips_checksums: false,
         turnover_clock: 0,
     }

@@ -14,6 +14,31 @@ choice! {
     }
 }
 
+/// The value of `rdbcompression`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Compression {
+    /// True if long strings are compressed. Their codec is always LZF, which all servers read.
+    pub is_on: bool,
+}
+
+impl Value for Compression {
+    fn assign(&mut self, words: &[&[u8]], kind: &Kind) -> Result<(), Reason> {
+        let names_codec = |word: &[u8]| {
+            let mut codecs = ["lzf", "lz4", "zstd"].iter();
+            codecs.any(|codec| word.eq_ignore_ascii_case(codec.as_bytes()))
+        };
+        match words {
+            [word] if names_codec(word) => self.is_on = true,
+            _ => self.is_on.assign(words, kind)?,
+        }
+        Ok(())
+    }
+
+    fn show(&self) -> Vec<u8> {
+        self.is_on.show()
+    }
+}
+
 topic! {
     /// Snapshots: conditions, file and format.
     pub struct Snapshot in snapshot {
@@ -21,8 +46,8 @@ topic! {
         save: SavePoints = SavePoints::default(), "save", Kind::Special("seconds changes .."), [MULTI];
         /// Name of the snapshot file in the working directory.
         dbfilename: Text = "dump.rdb".into(), "dbfilename", Kind::Checked(file_name), [PROTECTED];
-        /// Compresses strings in snapshots.
-        rdbcompression: bool = true, "rdbcompression", Kind::Switch;
+        /// Compresses strings in snapshots. Valkey's `lzf`, `lz4` and `zstd` mean `yes`.
+        rdbcompression: Compression = Compression { is_on: true }, "rdbcompression", Kind::Switch;
         /// Version of the snapshot format: 10 as in Redis 7.0, or 11 as in 7.2. Version 12 (Redis 7.4) is always used for
         /// hashes with expiring fields, and only for these: 12 has the same effect as 11. 13 and 14 are those of Redis 8.6 and 8.8.
         /// A snapshot with an array always has version 14.

@@ -118,7 +118,7 @@ impl Job {
         };
         Encoding {
             version: self.version(settings),
-            compresses: settings.snapshot.rdbcompression && self.purpose != Purpose::Slots,
+            compresses: settings.snapshot.rdbcompression.is_on && self.purpose != Purpose::Slots,
             usage,
         }
     }
