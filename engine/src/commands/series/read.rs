@@ -11,7 +11,7 @@ use crate::series::Span;
 use crate::series::cursor::{Chunks, Cursor};
 use crate::series::options::{self, Shown};
 use crate::series::range::{Direction, MAX_EMPTY_VALUES, Range, Reader};
-use crate::series::rule::Rule;
+use crate::series::rule::{OpenBucket, Rule};
 use crate::shard::{DbIndex, Shard};
 use crate::value::collection::Collection;
 
@@ -30,6 +30,11 @@ pub(super) const GET: Command = row(
     ),
 );
 
+const DETAILS: &[Argument] = &[
+    Argument::word("debug", "DEBUG"),
+    Argument::word("buckets", "BUCKETS"),
+];
+
 pub(super) const INFO: Command = row(
     Head::read("ts.info", Needs::Series(pieces::described), Route::ByKey)
         .relating(Relation::Uses(info)),
@@ -39,7 +44,10 @@ pub(super) const INFO: Command = row(
     docs(
         "O(1); with DEBUG O(N) for N chunks",
         "Describes a time series",
-        &[KEY, Argument::word("debug", "DEBUG").optional()],
+        &[
+            KEY,
+            Argument::new("details", ArgumentKind::OneOf(DETAILS)).optional(),
+        ],
     ),
 );
 
@@ -160,7 +168,13 @@ fn info(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
     let series = pruned(store, args.at(1))?;
     let settings = series.settings();
     let tuning = settings.tuning;
-    reply.map(if args.is(2, "debug") { 16 } else { 14 });
+    reply.map(if args.is(2, "debug") {
+        16
+    } else if args.is(2, "buckets") {
+        15
+    } else {
+        14
+    });
     write_figures(
         &[
             ("totalSamples", series.retained_samples()?),
@@ -201,7 +215,45 @@ fn info(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
         reply.simple("Chunks");
         write_chunks(&series, reply);
     }
+    if args.is(2, "buckets") {
+        reply.simple("openBuckets");
+        reply.array(series.buckets().len());
+        for bucket in series.buckets() {
+            match bucket {
+                Some(bucket) => write_open_bucket(bucket, reply),
+                None => reply.null(),
+            }
+        }
+    }
     Ok(())
+}
+
+/// The state of a rule. The samples can't tell it: some may be older than the rule, or have left the retention.
+fn write_open_bucket(bucket: &OpenBucket, reply: &mut ReplyWriter<'_>) {
+    let totals = &bucket.totals;
+    let figures = [
+        ("startTimestamp", bucket.span.from),
+        ("count", totals.count),
+        ("countNan", totals.nans),
+        ("firstTimestamp", totals.first.time),
+        ("lastTimestamp", totals.last.time),
+    ];
+    let doubles = [
+        ("first", totals.first.value),
+        ("last", totals.last.value),
+        ("min", totals.min),
+        ("max", totals.max),
+        ("sum", totals.sum),
+        ("scaledSum", totals.scaled_sum),
+        ("sumOfSquares", totals.squares),
+        ("area", totals.area),
+    ];
+    reply.map(figures.len() + doubles.len());
+    write_figures(&figures, reply);
+    for (name, value) in doubles {
+        reply.simple(name);
+        reply.double(value);
+    }
 }
 
 fn write_rules(rules: &[Rule], reply: &mut ReplyWriter<'_>) {
