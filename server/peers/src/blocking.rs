@@ -6,7 +6,7 @@ use data::resp::value_reader::{ValueLimits, ValueReader};
 use persistence::snapshot::commands::encode;
 use runtime::tls::Session;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
@@ -37,6 +37,26 @@ enum Socket {
     Tcp(TcpStream),
     Tls(Encrypted),
     Unix(UnixStream),
+}
+
+/// A second handle of a connection, with which another thread can end it.
+#[derive(Debug)]
+pub enum Closer {
+    /// With or without TLS.
+    Tcp(TcpStream),
+    /// A unix socket.
+    Unix(UnixStream),
+}
+
+impl Closer {
+    /// Tells the server that nothing more is sent, after which it closes the connection. Bytes that have arrived stay readable.
+    pub fn close(&self) {
+        // The only error is that the connection has ended already.
+        let _ = match self {
+            Closer::Tcp(stream) => stream.shutdown(Shutdown::Write),
+            Closer::Unix(stream) => stream.shutdown(Shutdown::Write),
+        };
+    }
 }
 
 impl BlockingPeer {
@@ -90,6 +110,19 @@ impl BlockingPeer {
     /// A time is zero.
     pub fn set_timeout(&self, reads: Duration, writes: Duration) -> io::Result<()> {
         self.socket.get_ref().set_timeout(reads, writes)
+    }
+
+    /// A handle that ends this connection.
+    ///
+    /// # Errors
+    /// The process has no free file descriptor.
+    pub fn closer(&self) -> io::Result<Closer> {
+        match self.socket.get_ref() {
+            Socket::Tcp(stream) | Socket::Tls(Encrypted { socket: stream, .. }) => {
+                stream.try_clone().map(Closer::Tcp)
+            }
+            Socket::Unix(stream) => stream.try_clone().map(Closer::Unix),
+        }
     }
 
     /// Sends a command.

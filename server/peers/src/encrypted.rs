@@ -15,6 +15,8 @@ pub(crate) struct Encrypted {
     session: Box<Session>,
     /// Decrypted bytes.
     unread: Cursor<Vec<u8>>,
+    /// The error of a record that followed `unread`. It is reported when those bytes are read.
+    failure: Option<io::Error>,
 }
 
 impl Encrypted {
@@ -24,6 +26,7 @@ impl Encrypted {
             socket,
             session,
             unread: Cursor::default(),
+            failure: None,
         };
         loop {
             new.send(&[])?;
@@ -46,6 +49,9 @@ impl Encrypted {
 
     /// Replaces `unread` by the next bytes, which may be none. Returns false at the end of the stream.
     fn receive(&mut self) -> io::Result<bool> {
+        if let Some(error) = self.failure.take() {
+            return Err(error);
+        }
         if self.session.has_peer_closed() {
             return Ok(false);
         }
@@ -53,9 +59,13 @@ impl Encrypted {
         let len = self.socket.read(&mut wire)?;
         self.unread.set_position(0);
         self.unread.get_mut().clear();
-        self.session
-            .open(&mut wire[..len], self.unread.get_mut())
-            .map_err(io_error)?;
+        if let Err(error) = self.session.open(&mut wire[..len], self.unread.get_mut()) {
+            if self.unread.get_ref().is_empty() {
+                return Err(io_error(error));
+            }
+            // Redis ends a snapshot that its child has sent with a record that can't be decrypted.
+            self.failure = Some(io_error(error));
+        }
         Ok(len > 0)
     }
 }
