@@ -79,9 +79,10 @@ pub(crate) fn read_id(reader: &mut Reader<'_>) -> Result<u64, Fault> {
     let encoding = id & ENCODING;
     let is_supported = match built_in(id) {
         Some(Type::Json) => (2..=4).contains(&encoding),
-        Some(Type::VectorSet | Type::CountMin | Type::TopK | Type::TDigest) => encoding == 0,
+        Some(Type::VectorSet | Type::TopK | Type::TDigest) => encoding == 0,
+        Some(Type::CountMin) => encoding <= 1,
         Some(Type::Cuckoo) => encoding == 4,
-        Some(Type::Series) => (8..=9).contains(&encoding),
+        Some(Type::Series) => encoding <= 9,
         Some(Type::Suggestions) => encoding <= 1,
         Some(Type::Bloom) => encoding == 4 && !bloom::has_old_options(reader.clone()),
         Some(
@@ -110,7 +111,13 @@ pub(super) fn read(reader: &mut Reader<'_>, maker: &Maker<'_>) -> Result<Value, 
             Value::Suggestions(Box::new(suggestions::read(id & ENCODING, reader)?))
         }
         Some(Type::Cuckoo) => Contents::Cuckoo(sketches::read_cuckoo(reader)?).into(),
+        Some(Type::CountMin) if id & ENCODING == 1 => {
+            return Ok(Contents::CountMin(sketches::read_count_min_with_cell_size(reader)?).into());
+        }
         Some(Type::CountMin) => Contents::CountMin(sketches::read_count_min(reader)?).into(),
+        Some(Type::Series) if id & ENCODING < series::USUAL => {
+            return Ok(Contents::Series(series::older::read(reader)?).into());
+        }
         Some(Type::TopK) => Contents::TopK(sketches::read_top_k(reader)?).into(),
         Some(Type::TDigest) => {
             return Ok(Contents::TDigest(sketches::read_t_digest(reader)?).into());
@@ -160,6 +167,52 @@ fn read_double(reader: &mut Reader<'_>) -> Result<f64, Fault> {
 fn read_string<'a>(reader: &mut Reader<'a>) -> Result<Cow<'a, [u8]>, Fault> {
     expect_field(STRING, reader)?;
     reader.string()
+}
+
+/// A field of a value whose layout has to be inferred from the kinds of its fields.
+#[derive(Clone, Debug, PartialEq)]
+enum Field<'a> {
+    Number(u64),
+    Double(f64),
+    String(Cow<'a, [u8]>),
+}
+
+/// Reads the rest of a value, with its end.
+fn read_fields<'a>(reader: &mut Reader<'a>) -> Result<Vec<Field<'a>>, Fault> {
+    let mut fields = Vec::new();
+    loop {
+        let fault = reader.fault(FaultKind::Module);
+        fields.push(match reader.number()? {
+            END => return Ok(fields),
+            NUMBER => Field::Number(reader.number()?),
+            DOUBLE => Field::Double(f64::from_le_bytes(reader.array()?)),
+            STRING => Field::String(reader.string()?),
+            _ => return Err(fault),
+        });
+    }
+}
+
+#[cfg(test)]
+impl Field<'_> {
+    /// A value of the type and encoding `id`, as DUMP gives it without the footer.
+    fn encode_all(id: u64, fields: &[Field<'_>]) -> Vec<u8> {
+        let mut bytes = vec![ValueType::Module.code()];
+        let mut writer = Writer::new(&mut bytes, crate::rdb::format::Version::V10, false);
+        writer.number(id);
+        write_fields(fields, &mut writer);
+        writer.number(END);
+        bytes
+    }
+}
+
+fn write_fields(fields: &[Field<'_>], writer: &mut Writer<'_>) {
+    for field in fields {
+        match field {
+            Field::Number(number) => write_number(*number, writer),
+            Field::Double(number) => write_double(*number, writer),
+            Field::String(bytes) => write_string(bytes, writer),
+        }
+    }
 }
 
 fn write_number(number: u64, writer: &mut Writer<'_>) {

@@ -11,6 +11,8 @@
 //!
 //! Encoding 9 is written only for a rule that concerns NaN. A cursor is one more than the time from which chunks are missing.
 
+pub(super) mod older;
+
 use engine::series::aggregate::{Aggregator, Grid, SCALE, Totals};
 use engine::series::chunk::{Chunk, Form, Head};
 use engine::series::cursor::Chunks;
@@ -24,7 +26,7 @@ use engine::value::series::{ColdChunk, Series};
 use super::*;
 
 pub(super) const TYPE: u64 = 0x4d20_c1f9_360f_1000;
-const USUAL: u64 = 8;
+pub(super) const USUAL: u64 = 8;
 const WITH_NAN: u64 = 9;
 /// The start of the open bucket of a rule that has seen no sample.
 const NO_BUCKET: u64 = u64::MAX;
@@ -417,14 +419,11 @@ pub(super) fn read(encoding: u64, reader: &mut Reader<'_>) -> Result<Series, Fau
 pub(crate) fn related_keys(payload: &[u8]) -> Option<Vec<Name>> {
     let reader = &mut Reader::new(payload.strip_prefix(&[ValueType::Module.code()])?);
     let id = read_id(reader).ok().filter(|id| id & !ENCODING == TYPE)?;
-    Some(
-        read_settings(id & ENCODING, reader)
-            .ok()?
-            .settings()
-            .related()
-            .map(Name::from)
-            .collect(),
-    )
+    let series = match id & ENCODING {
+        ..USUAL => older::read(reader),
+        encoding => read_settings(encoding, reader),
+    };
+    Some(series.ok()?.settings().related().map(Name::from).collect())
 }
 
 #[cfg(test)]

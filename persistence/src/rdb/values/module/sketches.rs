@@ -3,6 +3,7 @@
 //! ```text
 //! MBbloomCF 4  tables | buckets | items | deletions | bucket size | iterations | expansion | (buckets | s slots) ..
 //! CMSk-TYPE 0  width | depth | total | s counters
+//! CMSk-TYPE 1  the same with the bytes of a counter, 1, 2, 4 or 8; only read
 //! TopK-TYPE 0  k | width | depth | f64 decay | s cells | s k places | k times s item, with a final NUL
 //!   place      six u32, LE: fingerprint, length of the item, two without meaning, count, padding
 //! TDIS-TYPE 0  f64 compression | f64 min | f64 max | capacity | n | unmerged | joins | f64 weight | f64 unmerged weight
@@ -27,7 +28,7 @@ use engine::value::sketches::{
     TopK,
 };
 
-use super::{END, Fault, FaultKind, Reader, STRING, Writer, expect_field};
+use super::{END, Fault, FaultKind, Field, Reader, STRING, Writer, expect_field, read_fields};
 use super::{read_double, read_number, read_string, write_double, write_number, write_string};
 
 pub(super) const CUCKOO: u64 = 0x3016_e5a2_8982_1400;
@@ -188,6 +189,47 @@ pub(super) fn read_count_min(reader: &mut Reader<'_>) -> Result<CountMin, Fault>
     let mut sketch = CountMin::new(read_grid(reader)?).ok_or(reader.fault(FaultKind::Module))?;
     sketch.total = read_number(reader)?;
     read_cells(0..sketch.cells().len(), sketch.cells_mut(), reader)?;
+    Ok(sketch)
+}
+
+/// Reads encoding 1 with its end. No manual says where the size of a counter stands, so it follows from the length of the counters.
+/// They become 4 bytes wide, which they must fit.
+pub(super) fn read_count_min_with_cell_size(reader: &mut Reader<'_>) -> Result<CountMin, Fault> {
+    let grid = read_grid(reader)?;
+    let fault = reader.fault(FaultKind::Module);
+    let fields = read_fields(reader)?;
+    let ([
+        Field::Number(one),
+        Field::Number(other),
+        Field::String(counters),
+    ]
+    | [
+        Field::Number(one),
+        Field::String(counters),
+        Field::Number(other),
+    ]) = &fields[..]
+    else {
+        return Err(fault);
+    };
+    let cell_count = u64::from(grid.width) * u64::from(grid.depth);
+    let is_cell_size = |size: u64| {
+        matches!(size, 1 | 2 | 4 | 8) && cell_count.checked_mul(size) == Some(counters.len() as u64)
+    };
+    let (cell_size, total) = match (*one, *other) {
+        (total, size) if is_cell_size(size) => (size as usize, total),
+        (size, total) if is_cell_size(size) => (size as usize, total),
+        _ => return Err(fault),
+    };
+    let mut sketch = CountMin::new(grid).ok_or(fault)?;
+    sketch.total = total;
+    let mut widened = Vec::new();
+    for counter in counters.chunks(cell_size) {
+        let mut bytes = [0; 8];
+        bytes[..cell_size].copy_from_slice(counter);
+        let count = u32::try_from(u64::from_le_bytes(bytes)).map_err(|_| fault)?;
+        widened.extend(count.to_le_bytes());
+    }
+    sketch.cells_mut().write(0, &widened);
     Ok(sketch)
 }
 

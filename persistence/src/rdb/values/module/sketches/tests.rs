@@ -140,3 +140,35 @@ fn damaged_bytes_are_refused_or_give_a_usable_sketch() {
         assert!((1..2000).contains(&usable));
     }
 }
+
+#[test]
+fn a_count_min_sketch_with_any_size_of_counters_has_the_same_counts() {
+    use crate::rdb::values::module::Field::{self, Number};
+    use crate::rdb::values::module::dumps;
+    let value = |encoding: u64, rest: &[Field<'_>]| {
+        let fields = [&[Number(2), Number(1)], rest].concat();
+        let contents = dumps::decoded(&Field::encode_all(super::COUNT_MIN | encoding, &fields));
+        contents.as_ref().map(dumps::encoded)
+    };
+    let counters = |size: usize, first: u64| {
+        let bytes = [first, 1].map(|count| count.to_le_bytes()[..size].to_vec());
+        Field::String(bytes.concat().into())
+    };
+    let expected = value(0, &[Number(201), counters(4, 200)]);
+    assert!(expected.is_some());
+    for size in [1, 2, 4, 8] {
+        let [total, bytes] = [Number(201), Number(size as u64)];
+        for rest in [
+            [total.clone(), bytes.clone(), counters(size, 200)],
+            [bytes.clone(), total.clone(), counters(size, 200)],
+            [total, counters(size, 200), bytes],
+        ] {
+            assert_eq!(value(1, &rest), expected, "{rest:?}");
+        }
+    }
+    assert_eq!(
+        value(1, &[Number(9), Number(8), counters(8, 1 << 32)]),
+        None
+    );
+    assert_eq!(value(1, &[Number(9), Number(2), counters(4, 8)]), None);
+}
