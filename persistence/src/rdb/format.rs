@@ -63,6 +63,8 @@ impl Version {
 
 /// Opcodes of the records in a file.
 pub mod opcode {
+    /// Redis Enterprise: a number that tells how recently the next key was in RAM.
+    pub const RAM_RECENCY: u8 = 107;
     /// Redis 8.12: the next key is never evicted.
     pub const NO_EVICTION: u8 = 241;
     /// Redis 8.10: the id of a template, and the field names that its hashes share.

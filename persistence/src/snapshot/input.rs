@@ -1,70 +1,204 @@
-//! The bytes of a snapshot file. Valkey 9.2 may compress them as a whole:
+//! The bytes of a snapshot file, which may be compressed as a whole: by gzip or zstd, or by Valkey 9.2.
 //!
 //! ```text
-//! file    "VCS" | version: 1 | codec: 1 for LZ4 | 0 | content: 1 for RDB | an LZ4 frame with the snapshot
+//! Valkey's file    "VCS" | version: 1 | codec: 1 for LZ4, 2 for zstd | 0 | content: 1 for RDB | a frame with the snapshot
 //! ```
+//!
+//! As Valkey does, the reader ignores the bytes after its frame.
 
 use super::LoadFault;
+use flate2::read::MultiGzDecoder;
 use lz4_flex::frame::FrameDecoder;
-use std::io::{self, Read, Take};
+use std::io::{self, BufRead, BufReader, Chain, Cursor, ErrorKind, Read, Take};
+use zstd_safe::{DCtx, InBuffer, OutBuffer};
 
-/// First bytes of a compressed file.
-pub(super) const COMPRESSED: &[u8] = b"VCS";
-const LZ4_ENVELOPE: &[u8] = b"VCS\x01\x01\x00\x01";
+const VALKEY: &[u8] = b"VCS";
+const VALKEY_LZ4: &[u8] = b"VCS\x01\x01\x00\x01";
+const VALKEY_ZSTD: &[u8] = b"VCS\x01\x02\x00\x01";
+const GZIP: &[u8] = b"\x1f\x8b";
+const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
 
-pub(super) enum Input<R: Read> {
+/// True if a file with this beginning is compressed.
+pub(super) fn is_compressed(start: &[u8]) -> bool {
+    [VALKEY, GZIP, ZSTD]
+        .iter()
+        .any(|magic| start.starts_with(magic))
+}
+
+/// The bytes of the frame that were taken to find its kind, and the rest of the file. The limit only counts the bytes.
+type Packed<R> = Chain<Cursor<Vec<u8>>, Take<R>>;
+
+pub(super) struct Input<R: Read> {
+    form: Form<R>,
+    /// True after the end of a frame. A decoder would take the bytes after it for another frame.
+    has_ended: bool,
+}
+
+enum Form<R: Read> {
     Plain(R),
-    /// The limit only counts the bytes.
-    Lz4(Box<FrameDecoder<Take<R>>>),
+    Lz4(Box<FrameDecoder<Packed<R>>>),
+    Gzip(Box<MultiGzDecoder<Packed<R>>>),
+    Zstd(ZstdDecoder<Packed<R>>),
 }
 
 impl<R: Read> Input<R> {
     /// Finds the form of a file. The bytes of the snapshot that this takes go to the empty `buffer`.
     pub(super) fn open(mut file: R, buffer: &mut Vec<u8>) -> Result<Self, LoadFault> {
-        let envelope = LZ4_ENVELOPE.len() as u64;
+        let envelope = VALKEY_LZ4.len() as u64;
         (&mut file).take(envelope).read_to_end(buffer)?;
-        if !buffer.starts_with(COMPRESSED) {
-            return Ok(Input::Plain(file));
-        }
-        if buffer != LZ4_ENVELOPE {
-            return Err(LoadFault::Version(format!(
-                "{} (a compression other than LZ4)",
-                buffer.escape_ascii()
-            )));
-        }
-        buffer.clear();
-        Ok(Input::Lz4(Box::new(FrameDecoder::new(
-            file.take(u64::MAX - envelope),
-        ))))
+        let form = if is_compressed(buffer) {
+            let start = std::mem::take(buffer);
+            let packed = |start| Cursor::new(start).chain(file.take(u64::MAX - envelope));
+            match &start[..] {
+                VALKEY_LZ4 => Form::Lz4(Box::new(FrameDecoder::new(packed(Vec::new())))),
+                VALKEY_ZSTD => Form::Zstd(ZstdDecoder::new(packed(Vec::new()))),
+                _ if start.starts_with(ZSTD) => Form::Zstd(ZstdDecoder::new(packed(start))),
+                _ if start.starts_with(GZIP) => {
+                    Form::Gzip(Box::new(MultiGzDecoder::new(packed(start))))
+                }
+                _ => {
+                    return Err(LoadFault::Version(format!(
+                        "{} (a compression other than LZ4 and zstd)",
+                        start.escape_ascii()
+                    )));
+                }
+            }
+        } else {
+            Form::Plain(file)
+        };
+        Ok(Input {
+            form,
+            has_ended: false,
+        })
     }
 
     /// Number of bytes that were read of a compressed file.
     pub(super) fn compressed_offset(&self) -> Option<u64> {
-        match self {
-            Input::Plain(_) => None,
-            Input::Lz4(frame) => Some(u64::MAX - frame.get_ref().limit()),
-        }
+        let packed = match &self.form {
+            Form::Plain(_) => return None,
+            Form::Lz4(decoder) => decoder.get_ref(),
+            Form::Gzip(decoder) => decoder.get_ref(),
+            Form::Zstd(decoder) => decoder.source.get_ref(),
+        };
+        let (_, file) = packed.get_ref();
+        Some(u64::MAX - file.limit())
     }
 
     /// Reads to the end of a frame, where its checksum is.
     pub(super) fn finish(&mut self) -> io::Result<()> {
-        match self {
-            Input::Plain(_) => Ok(()),
-            Input::Lz4(frame) => io::copy(frame, &mut io::sink()).map(drop),
+        match self.form {
+            Form::Plain(_) => Ok(()),
+            _ => io::copy(self, &mut io::sink()).map(drop),
         }
     }
 
     pub(super) fn into_file(self) -> R {
-        match self {
-            Input::Plain(file) => file,
-            Input::Lz4(frame) => frame.into_inner().into_inner(),
+        let packed = match self.form {
+            Form::Plain(file) => return file,
+            Form::Lz4(decoder) => decoder.into_inner(),
+            Form::Gzip(decoder) => decoder.into_inner(),
+            Form::Zstd(decoder) => decoder.source.into_inner(),
+        };
+        let (_, file) = packed.into_inner();
+        file.into_inner()
+    }
+}
+
+impl<R: Read> Read for Input<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = match &mut self.form {
+            Form::Plain(file) => return file.read(buffer),
+            _ if self.has_ended || buffer.is_empty() => return Ok(0),
+            Form::Lz4(decoder) => decoder.read(buffer)?,
+            Form::Gzip(decoder) => decoder.read(buffer)?,
+            Form::Zstd(decoder) => decoder.read(buffer)?,
+        };
+        self.has_ended = count == 0;
+        Ok(count)
+    }
+}
+
+/// Decodes one frame of zstd.
+struct ZstdDecoder<R> {
+    source: BufReader<R>,
+    context: DCtx<'static>,
+    is_complete: bool,
+}
+
+impl<R: Read> ZstdDecoder<R> {
+    fn new(source: R) -> Self {
+        ZstdDecoder {
+            source: BufReader::with_capacity(DCtx::in_size(), source),
+            context: DCtx::create(),
+            is_complete: false,
         }
     }
 
-    pub(super) fn bytes(&mut self) -> &mut dyn Read {
-        match self {
-            Input::Plain(file) => file,
-            Input::Lz4(frame) => frame,
+    /// `buffer` must not be empty.
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let mut output = OutBuffer::around(buffer);
+        while output.pos() == 0 && !self.is_complete {
+            let mut input = InBuffer::around(self.source.fill_buf()?);
+            let is_at_end = input.src.is_empty();
+            let expected_bytes = self
+                .context
+                .decompress_stream(&mut output, &mut input)
+                .map_err(|code| {
+                    io::Error::new(ErrorKind::InvalidData, zstd_safe::get_error_name(code))
+                })?;
+            let used = input.pos();
+            self.source.consume(used);
+            self.is_complete = expected_bytes == 0;
+            if is_at_end && output.pos() == 0 && !self.is_complete {
+                return Err(ErrorKind::UnexpectedEof.into());
+            }
+        }
+        Ok(output.pos())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use std::io::Write;
+
+    /// The files of all kinds with this content.
+    fn files(plain: &[u8]) -> [Vec<u8>; 4] {
+        let mut lz4 = lz4_flex::frame::FrameEncoder::new(VALKEY_LZ4.to_vec());
+        lz4.write_all(plain).unwrap();
+        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        gzip.write_all(plain).unwrap();
+        let mut zstd = Vec::with_capacity(zstd_safe::compress_bound(plain.len()));
+        zstd_safe::compress(&mut zstd, plain, 1).unwrap();
+        [
+            [&lz4.finish().unwrap()[..], b"further bytes"].concat(),
+            [VALKEY_ZSTD, &zstd, b"further bytes"].concat(),
+            gzip.finish().unwrap(),
+            zstd,
+        ]
+    }
+
+    fn content(file: &[u8]) -> Option<Vec<u8>> {
+        let mut bytes = Vec::new();
+        let mut input = Input::open(file, &mut bytes).ok()?;
+        input.read_to_end(&mut bytes).ok()?;
+        input.finish().ok().map(|()| bytes)
+    }
+
+    proptest! {
+        #[test]
+        fn each_compression_is_undone_and_damage_causes_no_panic(
+            plain in prop::collection::vec(0..4u8, 1..3000),
+            place: prop::sample::Index,
+            byte: u8,
+        ) {
+            for mut file in files(&plain) {
+                prop_assert_eq!(content(&file), Some(plain.clone()));
+                prop_assert_ne!(content(&file[..9]), Some(plain.clone()));
+                *place.get_mut(&mut file) = byte;
+                content(&file);
+            }
         }
     }
 }

@@ -14,7 +14,7 @@ use std::ops::Range;
 
 use engine::time::UnixMillis;
 
-use super::input::{COMPRESSED, Input};
+use super::input::{Input, is_compressed};
 use super::load_fault::LoadFault;
 use crate::rdb::crc64::crc64;
 use crate::rdb::dragonfly::{self, Translated};
@@ -192,6 +192,10 @@ pub struct SnapshotReader<R: Read> {
     source: Input<R>,
     /// Size of the snapshot in bytes. The largest number if it is compressed.
     size: u64,
+    /// Size of the file in bytes.
+    file_size: u64,
+    /// True after [`Record::End`].
+    is_at_end: bool,
     buffer: Vec<u8>,
     /// Position in the buffer up to which records were parsed.
     at: usize,
@@ -221,6 +225,8 @@ impl<R: Read> SnapshotReader<R> {
         let source = Input::open(source, &mut buffer)?;
         let mut reader = SnapshotReader {
             size: source.compressed_offset().map_or(size, |_| u64::MAX),
+            file_size: size,
+            is_at_end: false,
             source,
             buffer,
             at: 0,
@@ -252,9 +258,13 @@ impl<R: Read> SnapshotReader<R> {
         self.splits = true;
     }
 
-    /// Position in the file.
+    /// Position in the file. A compressed snapshot ends with its file.
     pub fn offset(&self) -> u64 {
-        self.source.compressed_offset().unwrap_or(self.parsed())
+        match self.source.compressed_offset() {
+            Some(_) if self.is_at_end => self.file_size,
+            Some(offset) => offset,
+            None => self.parsed(),
+        }
     }
 
     /// Number of bytes parsed so far.
@@ -321,6 +331,7 @@ impl<R: Read> SnapshotReader<R> {
                 Parsed::End => {
                     self.check_end()?;
                     self.source.finish()?;
+                    self.is_at_end = true;
                     return Ok(Record::End);
                 }
                 Parsed::Key(name, layout, value, portion) => {
@@ -403,9 +414,7 @@ impl<R: Read> SnapshotReader<R> {
         let growth = (BLOCK / 2).max(self.buffer.len() / 2);
         let target = count.max(BLOCK).max(self.buffer.len() + growth);
         let more = target.saturating_sub(self.buffer.len()) as u64;
-        let read = self
-            .source
-            .bytes()
+        let read = (&mut self.source)
             .take(more)
             .read_to_end(&mut self.buffer)?;
         if read == 0 || self.buffer.len() < count {
@@ -458,7 +467,7 @@ impl<R: Read> SnapshotReader<R> {
 
 /// True if a file with this beginning is a snapshot, or a log that begins with one.
 pub fn is_snapshot(start: &[u8]) -> bool {
-    start.starts_with(COMPRESSED) || NAMES.iter().any(|name| start.starts_with(*name))
+    is_compressed(start) || NAMES.iter().any(|name| start.starts_with(*name))
 }
 
 /// State that a record needs and changes while it is parsed.
@@ -504,6 +513,7 @@ impl RecordContext<'_> {
                 self.attributes.expiry = Some(UnixMillis(seconds * 1000));
             }
             opcode::IDLE => self.attributes.usage = Some(RawUsage::Idle(reader.number()?)),
+            opcode::RAM_RECENCY => reader.number().map(drop)?,
             opcode::FREQ => self.attributes.usage = Some(RawUsage::Frequency(reader.byte()?)),
             opcode::MODULE_AUX => return self.module_record(reader),
             opcode::SLOT_IMPORT if self.version.is_valkey() => {
