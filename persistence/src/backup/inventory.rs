@@ -12,6 +12,7 @@
 //!   recorded-from = "2026-11-21T20:06:44Z" only with --for: the time at which the snapshot had arrived
 //!   copied-from = "2026-11-21T21:06:30Z"   only for a cluster: each slot has its state of a time between this one and `made`
 //!   missing-slots = "5461-16383"           only for a node of a cluster
+//!   unowned-slots = "0-9"                  only for a cluster in which slots have no owner; `left-out` says it, too
 //!   left-out = ["Bloom filters: 2 keys"]   only if a conversion has lost data
 //!
 //!   [[file]]
@@ -74,12 +75,24 @@ pub struct Origin {
     pub copied_from: Option<String>,
     /// The slots of its cluster whose keys the server does not have, or not all.
     pub missing_slots: Option<String>,
+    /// The slots that had no owner in the cluster that was copied.
+    pub unowned_slots: Option<String>,
     /// Descriptions of the server's data that the backup does not have.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
 }
 
+/// The words around the slots in the line of `left-out` that names slots without an owner. Backups without the field `unowned-slots`
+/// have only that line, and the releases that wrote them read only that line.
+const UNOWNED: [&str; 2] = ["the slots ", ", which have no owner"];
+
 impl Origin {
+    /// Records the slots that have no owner in the cluster.
+    pub fn set_unowned_slots(&mut self, slots: String) {
+        self.left_out.push(UNOWNED.join(&slots));
+        self.unowned_slots = Some(slots);
+    }
+
     /// Describes each part of the data set that the backup lacks, in a printable line.
     pub fn gaps(&self) -> Vec<String> {
         let slots = self
@@ -152,7 +165,14 @@ impl Inventory {
         if format != FORMAT {
             return Err(format!("format {format} is a later version's"));
         }
-        let inventory: Inventory = from_toml(text)?;
+        let mut inventory: Inventory = from_toml(text)?;
+        let origin = &mut inventory.origin;
+        if origin.unowned_slots.is_none() {
+            let [start, end] = UNOWNED;
+            let mut lines = origin.left_out.iter();
+            origin.unowned_slots = lines
+                .find_map(|line| Some(line.strip_prefix(start)?.strip_suffix(end)?.to_owned()));
+        }
         if inventory.files.is_empty() {
             return Err("it lists no files".to_owned());
         }
@@ -254,6 +274,7 @@ mod tests {
                 recorded_from: Some("2026-11-21T20:06:44Z".to_owned()),
                 copied_from: Some("2026-11-21T20:06:30Z".to_owned()),
                 missing_slots: Some("0-9".to_owned()),
+                unowned_slots: Some("10-11".to_owned()),
                 left_out: vec!["a key".to_owned()],
             },
             files: vec![Kept {
@@ -297,6 +318,17 @@ sha256 = "d78da3de5f4c65609c4f1b0877147798fb450eae51bd8a0a3e2af868e240d0ca"
         let inventory = Inventory::parse(text).expect("an earlier release wrote it");
         assert_eq!(inventory.text().expect("it is valid"), text);
         assert_eq!(Inventory::parse(&format!("new = 1\n{text}")), Ok(inventory));
+        let with_gap = Inventory::parse(&format!(
+            "left-out = ['the slots 0-9, which have no owner']\n{text}"
+        ));
+        assert_eq!(
+            with_gap
+                .expect("it is valid")
+                .origin
+                .unowned_slots
+                .as_deref(),
+            Some("0-9")
+        );
         let later = Inventory::parse("format = 2").expect_err("it is unknown");
         assert!(later.contains("later version"), "{later}");
     }

@@ -15,6 +15,7 @@ pub mod checksum;
 pub mod claim;
 pub mod draft;
 pub mod inventory;
+pub mod listing;
 pub mod restoration;
 
 /// Name of the inventory file.

@@ -1,10 +1,9 @@
 //! Restores a data folder from a backup, completely or up to a point in time.
 
 use std::fmt;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use super::claim::UNFINISHED;
 use super::draft::Draft;
 use super::inventory::{BackupFault, Inventory};
 use crate::aof::folder::Folder;
@@ -262,32 +261,4 @@ fn write(path: &Path, manifest: &Manifest, draft: &mut Draft<'_>) -> Result<(), 
     let (name, text) = (path.display().to_string(), manifest.text());
     let written = draft.write(&name, text.as_bytes());
     written.map_err(|error| RestoreFault::Disk(name, error))
-}
-
-/// Backups in a folder, the latest first: the folder itself, or dated backups in it. Errors: the folder cannot be read.
-pub fn backups(disk: &dyn Disk, folder: &Path) -> io::Result<Vec<PathBuf>> {
-    // After an error of the disk or the store, an older backup must not pass for the latest.
-    let is_backup = |folder: &Path| match disk.size(&folder.join(super::INVENTORY)) {
-        Ok(_) => Ok(true),
-        Err(error) => match error.kind() {
-            ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::PermissionDenied => {
-                Ok(false)
-            }
-            _ => Err(error),
-        },
-    };
-    if is_backup(folder)? {
-        return Ok(vec![folder.to_owned()]);
-    }
-    let is_unfinished = |path: &Path| {
-        let name = path.file_name().unwrap_or_default();
-        name.as_encoded_bytes().starts_with(UNFINISHED.as_bytes())
-    };
-    let mut found = Vec::new();
-    for path in disk.list(folder)?.into_iter().rev() {
-        if !is_unfinished(&path) && is_backup(&path)? {
-            found.push(path);
-        }
-    }
-    Ok(found)
 }

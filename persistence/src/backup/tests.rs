@@ -2,7 +2,7 @@ use std::path::Path;
 
 use super::draft::Draft;
 use super::inventory::{Inventory, Origin};
-use super::restoration::{Restoration, RestoreFault, backups};
+use super::restoration::{Restoration, RestoreFault};
 use crate::disk::{Disk, MemoryDisk};
 use crate::moment::Moment;
 
@@ -79,10 +79,8 @@ fn a_draft_gets_its_name_when_it_is_complete() {
         Some(inventory.text().expect("it is valid"))
     );
     assert!(Draft::begin(&disk, Path::new("b/one")).is_err());
-    assert_eq!(
-        backups(&disk, Path::new("b")).expect("it exists"),
-        [Path::new("b/one")]
-    );
+    let found = super::listing::backups(&disk, Path::new("b")).expect("it exists");
+    assert!(found.iter().map(|backup| &backup.path).eq(["b/one"]));
 }
 
 #[test]

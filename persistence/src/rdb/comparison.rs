@@ -3,17 +3,23 @@
 use super::format::Version;
 use super::payload::{Check, decode, dump, verify};
 use engine::ordered::ColdSort;
+use engine::series::rule::{OpenBucket, Rule};
+use engine::time::UnixMillis;
 use engine::value::ValueRef;
+use engine::value::collection::Variant;
+use engine::value::series::Series;
 use engine::value::stream::Stream;
 use engine::value::stream::group::Group;
+use engine::value::stream::producers::Producers;
 use std::ops::Bound;
 
 /// An element of a value, with all that belongs to it.
 type Row = Vec<Vec<u8>>;
 
-/// True if both have the same elements, with the expiries of fields and the state of consumer groups. The times at which
-/// consumers were seen don't count, as reads change them. A payload that can't be read equals only its own bytes.
-pub fn are_equal(one: &[u8], other: &[u8]) -> bool {
+/// True if both have the same elements at the time `now`, with the expiries of fields, the state of consumer groups and producers,
+/// and the open buckets of rules. The times at which consumers were seen don't count, as reads change them. A payload that can't
+/// be read equals only its own bytes.
+pub fn are_equal(one: &[u8], other: &[u8], now: UnixMillis) -> bool {
     if verify(one, Check::Length).ok() == verify(other, Check::Length).ok() {
         return true;
     }
@@ -21,11 +27,19 @@ pub fn are_equal(one: &[u8], other: &[u8]) -> bool {
         return false;
     };
     let (one, other) = (one.as_ref(), other.as_ref());
-    std::mem::discriminant(&one) == std::mem::discriminant(&other)
-        && rows(one).is_some_and(|found| rows(other) == Some(found))
+    one.value_type() == other.value_type()
+        && rows(one, now).is_some_and(|found| rows(other, now) == Some(found))
 }
 
-fn rows(value: ValueRef<'_>) -> Option<Vec<Row>> {
+/// True for a hash whose fields have all expired by `now`. Its server may still dump it, but no client sees it.
+pub fn has_expired(payload: &[u8], now: UnixMillis) -> bool {
+    decode(payload).is_ok_and(|value| {
+        matches!(value.as_ref(), ValueRef::Hash(_))
+            && rows(value.as_ref(), now).is_some_and(|rows| rows.is_empty())
+    })
+}
+
+fn rows(value: ValueRef<'_>, now: UnixMillis) -> Option<Vec<Row>> {
     let mut rows = Vec::new();
     match value {
         ValueRef::List(list) => list
@@ -44,16 +58,20 @@ fn rows(value: ValueRef<'_>) -> Option<Vec<Row>> {
         ),
         ValueRef::Hash(hash) => {
             hash.for_each_timed(&mut |field, value, expiry| {
-                rows.push(vec![field.to_vec(), value.to_vec(), text(expiry)])
+                if expiry.is_none_or(|expiry| expiry > now) {
+                    rows.push(vec![field.to_vec(), value.to_vec(), text(expiry)]);
+                }
             });
             rows.cold_sort();
         }
-        ValueRef::Paged(paged) => paged
-            .contents
-            .common()
-            .describe(&mut |part| rows.push(vec![part.to_vec()]))
-            .ok()?,
-        ValueRef::Stream(stream) => return stream_rows(stream),
+        ValueRef::Paged(paged) => {
+            let contents = paged.contents.common();
+            contents
+                .describe(&mut |part| rows.push(vec![part.to_vec()]))
+                .ok()?;
+            rows.extend(Series::of(value).map(open_buckets));
+        }
+        ValueRef::Stream(stream) => return stream_rows(stream, now),
         ValueRef::VectorSet(set) => rows.extend(set.from(Bound::Unbounded).map(|member| {
             vec![
                 member.name.to_vec(),
@@ -78,7 +96,30 @@ fn without_cached_count(string: &[u8]) -> Vec<u8> {
     bytes
 }
 
-fn stream_rows(stream: &Stream) -> Option<Vec<Row>> {
+/// The bounds and results of the open buckets, and for a mean the number of its samples.
+fn open_buckets(series: &Series) -> Row {
+    let rules = series.settings().rules().iter();
+    let describe = |(rule, bucket): (&Rule, &Option<OpenBucket>)| {
+        text(bucket.map(|bucket| (bucket.span.from, rule.result(&bucket), bucket.totals.count)))
+    };
+    rules.zip(series.buckets()).map(describe).collect()
+}
+
+/// The settings of IDMP, and the tokens that are still in force.
+fn producer_rows(producers: &Producers, now: UnixMillis) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (name, records) in producers.iter() {
+        let valid = records
+            .iter()
+            .filter(|(token, _)| producers.find(name, token, now).is_some());
+        rows.extend(valid.map(|(token, id)| vec![name.to_vec(), token.to_vec(), text(id)]));
+    }
+    rows.cold_sort();
+    rows.push(vec![text(producers.retention)]);
+    rows
+}
+
+fn stream_rows(stream: &Stream, now: UnixMillis) -> Option<Vec<Row>> {
     let counters = stream.summary().counters;
     let mut rows = vec![vec![
         text(counters.last_id),
@@ -94,6 +135,10 @@ fn stream_rows(stream: &Stream) -> Option<Vec<Row>> {
         })
         .ok()?;
     rows.extend(stream.groups().flat_map(group_rows));
+    rows.extend(producer_rows(
+        stream.producers().unwrap_or(&Producers::default()),
+        now,
+    ));
     Some(rows)
 }
 

@@ -82,12 +82,14 @@ impl<W: Write> Merge<W> {
         }
     }
 
-    /// Adds function libraries and search indexes.
+    /// Adds function libraries, search indexes and their dictionaries.
     pub fn add_definitions(
         &mut self,
         libraries: Vec<Vec<u8>>,
         indexes: Vec<Definition>,
+        dictionaries: &WordLists,
     ) -> io::Result<()> {
+        self.dictionaries.merge(dictionaries);
         let mut bytes = Vec::new();
         self.indexes(indexes, &mut bytes);
         for source in libraries {

@@ -1,6 +1,6 @@
-//! The keys that sign requests: fixed ones, or temporary ones for the identity of a pod.
+//! The keys that sign requests: fixed ones, or temporary ones for the identity of a pod or task.
 
-use crate::http::{Http, element};
+use crate::http::{Handling, Http, element};
 use crate::profile::{Profile, read_file, variable};
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
@@ -10,6 +10,10 @@ use ureq::http::Request;
 
 /// Temporary keys are renewed this long before their end.
 const MARGIN: SignedDuration = SignedDuration::from_mins(5);
+/// Least time between two attempts to renew keys that are still valid.
+const RENEWAL_PAUSE: SignedDuration = SignedDuration::from_secs(10);
+/// The agent of ECS and Fargate. It is asked only if its variable is set.
+const ECS_AGENT: &str = "http://169.254.170.2";
 const NO_CREDENTIALS: &str = "there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them into \
     ~/.aws/credentials. For SSO, roles and instance profiles, `aws configure export-credentials --format env` prints them";
 
@@ -29,7 +33,7 @@ pub(crate) enum Issuer {
         session: String,
         token_file: String,
     },
-    PodIdentity {
+    Container {
         url: String,
     },
 }
@@ -37,6 +41,16 @@ pub(crate) enum Issuer {
 pub(crate) struct Lease {
     keys: Credentials,
     until: Timestamp,
+    /// Time from which a request first tries to renew them.
+    renewal: Timestamp,
+}
+
+/// The address at which the agent beside a container gives out keys. `find` reads a variable.
+fn container_url(find: impl Fn(&str) -> Option<String>) -> Option<String> {
+    // The slash keeps the variable from naming another host.
+    find("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
+        .map(|path| format!("{ECS_AGENT}/{}", path.trim_start_matches('/')))
+        .or_else(|| find("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
 }
 
 fn fixed(find: impl Fn(&str) -> Option<String>) -> Option<Provider> {
@@ -67,10 +81,7 @@ impl Provider {
         fixed(|name| variable(&name.to_uppercase()))
             .or_else(web_identity)
             .or_else(|| fixed(|name| profile.value(name)))
-            .or_else(|| {
-                variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")
-                    .map(|url| temporary(Issuer::PodIdentity { url }))
-            })
+            .or_else(|| container_url(variable).map(|url| temporary(Issuer::Container { url })))
             .ok_or_else(|| io::Error::other(NO_CREDENTIALS))
     }
 
@@ -80,20 +91,37 @@ impl Provider {
             Provider::Fixed(keys) => Ok(keys.clone()),
             Provider::Temporary { issuer, last } => {
                 let mut last = last.lock();
-                let valid = last
-                    .take()
-                    .filter(|lease| Timestamp::now().duration_until(lease.until) > MARGIN);
-                let lease = valid.map_or_else(|| issuer.lease(http), Ok);
-                let lease = lease
-                    .map_err(|error| io::Error::other(format!("can't get credentials: {error}")))?;
+                let now = Timestamp::now();
+                let lease = match last.take().filter(|lease| now < lease.until) {
+                    Some(lease) if now < lease.renewal => lease,
+                    // If the issuer stays away until the old keys end, the error is reported then.
+                    Some(lease) => issuer.lease(http, Attempts::One).unwrap_or(Lease {
+                        renewal: now + RENEWAL_PAUSE,
+                        ..lease
+                    }),
+                    None => issuer.lease(http, Attempts::All).map_err(|error| {
+                        io::Error::other(format!("can't get credentials: {error}"))
+                    })?,
+                };
                 Ok(last.insert(lease).keys.clone())
             }
         }
     }
 }
 
+#[derive(PartialEq, Eq)]
+enum Attempts {
+    One,
+    All,
+}
+
 impl Issuer {
-    fn lease(&self, http: &Http) -> io::Result<Lease> {
+    fn lease(&self, http: &Http, attempts: Attempts) -> io::Result<Lease> {
+        let handling = Handling {
+            avoids_proxy: matches!(self, Issuer::Container { .. }),
+            is_tried_once: attempts == Attempts::One,
+            ..Handling::default()
+        };
         let lease = match self {
             Issuer::WebIdentity {
                 endpoint,
@@ -108,7 +136,7 @@ impl Issuer {
                     .append_pair("RoleSessionName", session)
                     .append_pair("WebIdentityToken", &read_file(token_file)?)
                     .finish();
-                let answer = http.send(&|| {
+                let answer = http.send(handling, &|| {
                     Request::post(endpoint)
                         .header("content-type", "application/x-www-form-urlencoded")
                         .body(form.as_bytes())
@@ -117,12 +145,12 @@ impl Issuer {
                 let xml = String::from_utf8_lossy(answer.body());
                 Lease::read("SessionToken", |name| element(&xml, name))
             }
-            Issuer::PodIdentity { url } => {
+            Issuer::Container { url } => {
                 let token = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")
                     .map(|path| read_file(&path))
                     .transpose()?;
                 let token = token.or_else(|| variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
-                let answer = http.send(&|| {
+                let answer = http.send(handling, &|| {
                     let request = token.iter().fold(Request::get(url), |request, token| {
                         request.header("authorization", token)
                     });
@@ -138,13 +166,37 @@ impl Issuer {
 
 impl Lease {
     fn read<'a>(token: &str, field: impl Fn(&str) -> Option<&'a str>) -> Option<Lease> {
+        let until: Timestamp = field("Expiration")?.parse().ok()?;
         Some(Lease {
             keys: Credentials::new_with_token(
                 field("AccessKeyId")?,
                 field("SecretAccessKey")?,
                 field(token)?,
             ),
-            until: field("Expiration")?.parse().ok()?,
+            until,
+            renewal: until.checked_sub(MARGIN).ok()?,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_variable_leads_to_the_agent_of_a_container() {
+        let url = |set: &str, value: &str| {
+            container_url(|name| name.contains(set).then(|| value.to_owned()))
+        };
+        assert_eq!(url("none", ""), None);
+        assert_eq!(
+            url("FULL", "http://agent/keys").as_deref(),
+            Some("http://agent/keys")
+        );
+        assert_eq!(url("URI", "/v2/keys"), Some(format!("{ECS_AGENT}/v2/keys")));
+        assert_eq!(
+            url("RELATIVE", "@other"),
+            Some(format!("{ECS_AGENT}/@other"))
+        );
     }
 }

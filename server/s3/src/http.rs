@@ -1,15 +1,16 @@
 //! HTTP with time limits and retries.
 
 use crate::profile::{Profile, read_file};
+use crate::proxy::proxy_for;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
-use ureq::Agent;
 use ureq::http::{Request, Response, StatusCode};
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
+use ureq::{Agent, AsSendBody, Body};
 
 const CONNECTING_TIME: Duration = Duration::from_secs(15);
-/// Longest wait for the head of an answer.
+/// Longest time in which a request may make no progress.
 const SILENCE: Duration = Duration::from_secs(30);
 /// Time limit for a whole request. Completing a large upload takes minutes.
 pub(crate) const REQUEST_TIME: Duration = Duration::from_secs(900);
@@ -31,6 +32,17 @@ pub(crate) type Answer = Response<Vec<u8>>;
 pub(crate) struct Http {
     agent: Agent,
     attempts: u32,
+}
+
+/// The ways in which a request differs from the usual.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Handling {
+    /// True for the agent beside a container, whose token no proxy may see.
+    pub(crate) avoids_proxy: bool,
+    /// True if a failure is not worth the time of further attempts.
+    pub(crate) is_tried_once: bool,
+    /// True for the end of an upload. A store may be silent while it works, and may send its status before it knows the result.
+    pub(crate) completes_upload: bool,
 }
 
 /// A failed attempt.
@@ -78,7 +90,7 @@ impl Http {
             .http_status_as_error(false)
             .max_redirects(0)
             .timeout_connect(Some(CONNECTING_TIME))
-            .timeout_recv_response(Some(SILENCE))
+            .timeout_per_write(Some(SILENCE))
             .timeout_global(Some(REQUEST_TIME));
         let attempts = profile
             .setting("max_attempts")
@@ -94,17 +106,18 @@ impl Http {
     /// Sends a request until it succeeds. `build` makes it anew for each attempt, so that its signature is fresh.
     ///
     /// # Errors
-    /// The last failure. Only the status 404 has the kind `NotFound`.
+    /// The last failure. Only the status 404 has the kind `NotFound`, and only 403 `PermissionDenied`.
     pub(crate) fn send<'b>(
         &self,
+        handling: Handling,
         build: &dyn Fn() -> io::Result<Request<&'b [u8]>>,
     ) -> io::Result<Answer> {
         let mut attempt = 1;
         loop {
             // A missing file with credentials must not look like a missing object.
-            match self.attempt(build().map_err(io::Error::other)?) {
+            match self.attempt(build().map_err(io::Error::other)?, handling) {
                 Ok(answer) => return Ok(answer),
-                Err(Failure::Passing(_)) if attempt < self.attempts => {
+                Err(Failure::Passing(_)) if attempt < self.attempts && !handling.is_tried_once => {
                     std::thread::sleep(FIRST_PAUSE * (1 << (attempt - 1).min(8)))
                 }
                 Err(Failure::Passing(error) | Failure::Final(error)) => return Err(error),
@@ -113,7 +126,27 @@ impl Http {
         }
     }
 
-    fn attempt(&self, request: Request<&[u8]>) -> Result<Answer, Failure> {
+    fn run(
+        &self,
+        request: Request<impl AsSendBody>,
+        handling: Handling,
+    ) -> Result<Response<Body>, ureq::Error> {
+        let proxy = if handling.avoids_proxy {
+            None
+        } else {
+            proxy_for(request.uri())
+                .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?
+        };
+        let silence = (!handling.completes_upload).then_some(SILENCE);
+        let configured = self
+            .agent
+            .configure_request(request)
+            .proxy(proxy)
+            .timeout_per_read(silence);
+        self.agent.run(configured.build())
+    }
+
+    fn attempt(&self, request: Request<&[u8]>, handling: Handling) -> Result<Answer, Failure> {
         let host = request.uri().host().unwrap_or_default().to_owned();
         let is_post = request.method() == "POST";
         let cut = |error: ureq::Error| match error {
@@ -126,9 +159,10 @@ impl Http {
             }
             error => Failure::Passing(io::Error::other(format!("{host}: {error}"))),
         };
-        let sent = match is_post || request.method() == "PUT" {
-            true => self.agent.run(request),
-            false => self.agent.run(request.map(drop)),
+        let sent = if is_post || request.method() == "PUT" {
+            self.run(request, handling)
+        } else {
+            self.run(request.map(drop), handling)
         };
         let (head, mut body) = sent.map_err(cut)?.into_parts();
         let body = body
@@ -136,11 +170,13 @@ impl Http {
             .limit(LARGEST_BODY)
             .read_to_vec()
             .map_err(cut)?;
-        let status = head.status;
         // The status of a POST is sent before its work is done.
-        if status.is_success()
-            && !(is_post && element(&String::from_utf8_lossy(&body), "Code").is_some())
-        {
+        let lacks_result = is_post && {
+            let text = String::from_utf8_lossy(&body);
+            element(&text, "Code").is_some()
+                || handling.completes_upload && !text.contains("CompleteMultipartUploadResult")
+        };
+        if head.status.is_success() && !lacks_result {
             return Ok(Response::from_parts(head, body));
         }
         Err(refusal(&host, &Response::from_parts(head, body)))
@@ -166,6 +202,7 @@ fn refusal(host: &str, answer: &Answer) -> Failure {
             Failure::Passing(io::Error::other(text))
         }
         _ if may_pass => Failure::Passing(io::Error::other(text)),
+        StatusCode::FORBIDDEN => Failure::Final(io::Error::new(ErrorKind::PermissionDenied, text)),
         _ => Failure::Final(io::Error::other(text)),
     }
 }

@@ -1,13 +1,15 @@
 //! A bucket of S3 or a compatible store, as a [`Disk`] for backups. Paths have the form `s3://BUCKET/KEY`, and a folder is a
 //! prefix of keys. All calls block, and repeat requests that fail for a reason that may pass.
 //!
-//! Invariant: only addresses from the user's variables and files, and AWS's public endpoints, are asked. A signed URL is a
+//! Invariant: only addresses that follow from the user's variables and files, and AWS's public endpoints, are asked. A signed URL is a
 //! secret, and appears in no error.
 
 mod credentials;
 mod download;
 mod http;
+mod listing;
 mod profile;
+mod proxy;
 mod store;
 mod upload;
 
@@ -26,7 +28,33 @@ pub struct Bucket {
     store: Arc<Store>,
     /// The path of the bucket itself.
     root: PathBuf,
-    part_bytes: usize,
+    options: UploadOptions,
+}
+
+/// How objects are written.
+#[derive(Clone, Debug)]
+pub struct UploadOptions {
+    /// Size of the parts of a large object.
+    pub part_bytes: usize,
+    /// The store's kind of encryption, such as `AES256` or `aws:kms`. None leaves that to the bucket's settings.
+    pub encryption: Option<String>,
+    /// The key of KMS for it.
+    pub kms_key: Option<String>,
+}
+
+impl UploadOptions {
+    /// The headers of the request that begins an object.
+    fn encryption_headers(&self) -> Vec<(&str, &str)> {
+        let kind = self
+            .encryption
+            .as_deref()
+            .map(|kind| ("x-amz-server-side-encryption", kind));
+        let key = self
+            .kms_key
+            .as_deref()
+            .map(|key| ("x-amz-server-side-encryption-aws-kms-key-id", key));
+        kind.into_iter().chain(key).collect()
+    }
 }
 
 /// True for a path that begins with `s3://`.
@@ -37,11 +65,11 @@ pub fn is_url(path: &Path) -> bool {
 }
 
 impl Bucket {
-    /// Opens the bucket of `url`, with the settings of the AWS variables and files. Uploads have parts of `part_bytes`.
+    /// Opens the bucket of `url`, with the settings of the AWS variables and files.
     ///
     /// # Errors
     /// There are no credentials, or the store does not list that prefix.
-    pub fn open(url: &Path, part_bytes: usize) -> io::Result<Bucket> {
+    pub fn open(url: &Path, options: UploadOptions) -> io::Result<Bucket> {
         let is_valid = |name: &&str| {
             !name.is_empty()
                 && name
@@ -56,7 +84,7 @@ impl Bucket {
         let bucket = Bucket {
             store: Arc::new(Store::new(name)?),
             root: format!("{SCHEME}{name}").into(),
-            part_bytes,
+            options,
         };
         // Unlike HEAD, a listing explains a wrong key or region.
         bucket.store.list(&bucket.key(url)?)?;
@@ -78,7 +106,7 @@ impl Disk for Bucket {
         Ok(Box::new(Upload::new(
             self.store.clone(),
             self.key(path)?,
-            self.part_bytes,
+            self.options.clone(),
         )))
     }
 
@@ -109,8 +137,14 @@ impl Disk for Bucket {
             match self.store.head(&key) {
                 // Some stores show a folder as an empty object.
                 Ok(object) if object.bytes > 0 => return Err(ErrorKind::NotADirectory.into()),
-                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-                _ => {}
+                // Under a policy that allows listings only below the prefix, the store does not admit that the key is missing.
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::NotFound | ErrorKind::PermissionDenied
+                    ) => {}
+                Err(error) => return Err(error),
+                Ok(_) => {}
             }
         }
         Ok(names.iter().map(|name| folder.join(name)).collect())

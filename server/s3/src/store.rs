@@ -1,18 +1,18 @@
 //! Signed requests to one bucket.
 
 use crate::credentials::Provider;
-use crate::http::{Answer, Http, REQUEST_TIME, header};
-use crate::profile::Profile;
+use crate::http::{Answer, Handling, Http, REQUEST_TIME, header};
+use crate::listing::{NextPage, Page};
+use crate::profile::{Profile, variable};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use md5::{Digest, Md5};
-use rusty_s3::actions::ListObjectsV2;
 use rusty_s3::{Method, UrlStyle};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use ureq::http::Request;
 
 pub(crate) struct Store {
-    pub(crate) bucket: rusty_s3::Bucket,
+    bucket: rusty_s3::Bucket,
     http: Http,
     credentials: Provider,
 }
@@ -23,8 +23,11 @@ pub(crate) struct Call<'c> {
     pub(crate) key: &'c str,
     /// Names and values, in the order of the names.
     pub(crate) query: &'c [(&'c str, &'c str)],
+    /// Further headers to sign: names in lower case, and values. They must be sorted, and come after `content-md5`.
+    pub(crate) headers: &'c [(&'c str, &'c str)],
     pub(crate) range: Option<&'c str>,
     pub(crate) body: &'c [u8],
+    pub(crate) handling: Handling,
 }
 
 impl<'c> Call<'c> {
@@ -33,8 +36,10 @@ impl<'c> Call<'c> {
             method,
             key,
             query: &[],
+            headers: &[],
             range: None,
             body: &[],
+            handling: Handling::default(),
         }
     }
 }
@@ -46,22 +51,38 @@ pub(crate) struct Object {
     pub(crate) tag: Option<String>,
 }
 
+/// The place of the bucket's name in a URL.
+fn url_style(profile: &Profile, bucket: &str) -> io::Result<UrlStyle> {
+    let setting =
+        variable("AWS_S3_ADDRESSING_STYLE").or_else(|| profile.value("s3.addressing_style"));
+    match setting.as_deref().unwrap_or("auto") {
+        "path" => Ok(UrlStyle::Path),
+        "virtual" => Ok(UrlStyle::VirtualHost),
+        // The certificate of AWS covers no name with further dots.
+        "auto" if profile.custom_endpoint("s3").is_some() || bucket.contains('.') => {
+            Ok(UrlStyle::Path)
+        }
+        "auto" => Ok(UrlStyle::VirtualHost),
+        other => Err(io::Error::other(format!(
+            "addressing_style is auto, path or virtual, and not {other}"
+        ))),
+    }
+}
+
 impl Store {
     pub(crate) fn new(name: &str) -> io::Result<Store> {
         let profile = Profile::load()?;
-        // The certificate of AWS covers no name with further dots.
-        let style = match profile.custom_endpoint("s3").is_some() || name.contains('.') {
-            true => UrlStyle::Path,
-            false => UrlStyle::VirtualHost,
-        };
+        let style = url_style(&profile, name)?;
         let endpoint = profile.endpoint("s3");
         let bucket = endpoint.parse().ok().and_then(|url| {
             rusty_s3::Bucket::new(url, style, name.to_owned(), profile.region()).ok()
         });
         Ok(Store {
             bucket: bucket.ok_or_else(|| {
+                // It may hold a password.
+                let shown = endpoint.rsplit('@').next().unwrap_or_default();
                 io::Error::other(format!(
-                    "the endpoint {endpoint} does not have the form https://HOST"
+                    "the endpoint {shown} does not have the form https://HOST, or is an IP address with addressing_style virtual"
                 ))
             })?,
             credentials: Provider::find(&profile)?,
@@ -72,8 +93,9 @@ impl Store {
     pub(crate) fn send(&self, call: Call<'_>) -> io::Result<Answer> {
         let digest = matches!(call.method, Method::Put)
             .then(|| BASE64_STANDARD.encode(Md5::digest(call.body)));
-        let signed = digest.as_deref().map(|digest| ("content-md5", digest));
-        self.http.send(&|| {
+        let checksum = digest.as_deref().map(|digest| ("content-md5", digest));
+        let signed = checksum.into_iter().chain(call.headers.iter().copied());
+        self.http.send(call.handling, &|| {
             let keys = self.credentials.keys(&self.http)?;
             let url = rusty_s3::signing::sign(
                 &jiff::Timestamp::now(),
@@ -85,13 +107,13 @@ impl Store {
                 self.bucket.region(),
                 REQUEST_TIME.as_secs(),
                 call.query.iter().copied(),
-                signed.into_iter(),
+                signed.clone(),
             );
             let mut request = Request::builder()
                 .method(call.method.to_str())
                 .uri(url.as_str());
             for (name, value) in signed
-                .into_iter()
+                .clone()
                 .chain(call.range.map(|range| ("range", range)))
             {
                 request = request.header(name, value);
@@ -125,41 +147,40 @@ impl Store {
             format!("{folder}/")
         };
         let mut names = BTreeSet::new();
-        let mut token: Option<String> = None;
+        let mut next: Option<NextPage> = None;
         loop {
-            let mut query =
-                Vec::from_iter(token.as_deref().map(|token| ("continuation-token", token)));
-            query.extend([
+            let mut query = vec![
                 ("delimiter", "/"),
                 ("encoding-type", "url"),
-                ("list-type", "2"),
                 ("prefix", &prefix),
-            ]);
+            ];
+            match &next {
+                None => query.push(("list-type", "2")),
+                Some(NextPage::Token(token)) => {
+                    query.extend([("continuation-token", &**token), ("list-type", "2")])
+                }
+                Some(NextPage::Marker(key)) => query.push(("marker", key)),
+            }
+            query.sort_unstable();
             let answer = self.send(Call {
                 query: &query,
                 ..Call::new(Method::Get, "")
             })?;
-            let page = ListObjectsV2::parse_response(&String::from_utf8_lossy(answer.body()))
-                .map_err(|error| {
-                    io::Error::other(format!("the answer is no listing of a bucket: {error}"))
-                })?;
-            let keys = page
-                .contents
-                .iter()
-                .map(|object| &object.key)
-                .chain(page.common_prefixes.iter().map(|folder| &folder.prefix));
+            let page = Page::parse(&String::from_utf8_lossy(answer.body()))
+                .ok_or_else(|| io::Error::other("the answer is no listing of a bucket"))?;
+            let keys = page.keys.iter();
             let found = keys.filter_map(|key| key.strip_prefix(&prefix)?.split('/').next());
             names.extend(
                 found
                     .filter(|name| !matches!(*name, "" | "." | ".."))
                     .map(str::to_owned),
             );
-            match page.next_continuation_token {
+            match page.next {
                 None => return Ok(names),
-                next if next == token => {
+                again if again == next => {
                     return Err(io::Error::other("the store repeats a page of its listing"));
                 }
-                next => token = next,
+                later => next = later,
             }
         }
     }

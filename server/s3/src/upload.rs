@@ -2,7 +2,8 @@
 //!
 //! Invariant: the object appears only when it is closed, with the bytes of all successful writes. Dropping it before aborts the upload.
 
-use crate::http::{element, header};
+use crate::UploadOptions;
+use crate::http::{Handling, element, header};
 use crate::store::{Call, Store};
 use persistence::disk::DiskFile;
 use rusty_s3::Method;
@@ -14,7 +15,7 @@ const MAX_PARTS: usize = 10_000;
 pub(crate) struct Upload {
     store: Arc<Store>,
     key: String,
-    part_bytes: usize,
+    options: UploadOptions,
     /// The bytes that are not sent yet.
     buffer: Vec<u8>,
     sent: u64,
@@ -25,11 +26,11 @@ pub(crate) struct Upload {
 }
 
 impl Upload {
-    pub(crate) fn new(store: Arc<Store>, key: String, part_bytes: usize) -> Upload {
+    pub(crate) fn new(store: Arc<Store>, key: String, options: UploadOptions) -> Upload {
         Upload {
             store,
             key,
-            part_bytes,
+            options,
             buffer: Vec::new(),
             sent: 0,
             id: None,
@@ -41,6 +42,7 @@ impl Upload {
         if self.id.is_none() {
             let answer = self.store.send(Call {
                 query: &[("uploads", "")],
+                headers: &self.options.encryption_headers(),
                 ..Call::new(Method::Post, &self.key)
             })?;
             self.id =
@@ -58,7 +60,7 @@ impl Upload {
             )));
         }
         let id = self.open_id()?;
-        let length = self.buffer.len().min(self.part_bytes);
+        let length = self.buffer.len().min(self.options.part_bytes);
         let answer = self.store.send(Call {
             query: &[
                 ("partNumber", &(self.tags.len() + 1).to_string()),
@@ -77,14 +79,19 @@ impl Upload {
 
     fn complete(&mut self) -> io::Result<()> {
         let id = self.open_id()?;
-        let parts = self
-            .store
-            .bucket
-            .complete_multipart_upload(None, &self.key, &id, self.tags.iter().map(String::as_str))
-            .body();
+        let mut parts = "<CompleteMultipartUpload>".to_owned();
+        for (number, tag) in (1..).zip(&self.tags) {
+            let tag = tag.replace('&', "&amp;").replace('<', "&lt;");
+            parts += &format!("<Part><ETag>{tag}</ETag><PartNumber>{number}</PartNumber></Part>");
+        }
+        parts += "</CompleteMultipartUpload>";
         let answer = self.store.send(Call {
             query: &[("uploadId", &id)],
             body: parts.as_bytes(),
+            handling: Handling {
+                completes_upload: true,
+                ..Handling::default()
+            },
             ..Call::new(Method::Post, &self.key)
         });
         match answer {
@@ -99,7 +106,7 @@ impl Upload {
 
 impl DiskFile for Upload {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        while self.buffer.len() >= self.part_bytes {
+        while self.buffer.len() >= self.options.part_bytes {
             self.send_part()?;
         }
         self.buffer.extend_from_slice(bytes);
@@ -112,10 +119,11 @@ impl DiskFile for Upload {
     }
 
     fn close(&mut self) -> io::Result<()> {
-        if self.id.is_none() && self.buffer.len() <= self.part_bytes {
+        if self.id.is_none() && self.buffer.len() <= self.options.part_bytes {
             return self
                 .store
                 .send(Call {
+                    headers: &self.options.encryption_headers(),
                     body: &self.buffer,
                     ..Call::new(Method::Put, &self.key)
                 })

@@ -1,19 +1,21 @@
 //! `darter backup`: a dated, verified copy of a running server's data.
 
-use super::client::{Address, Client, Credentials};
-use super::cluster::primaries::own_id;
-use super::coverage::Coverage;
 use super::for_version::{TargetArguments, convert};
-use super::identity::{ATTEMPTS, Identity, Role, is_plain_port, others_at, reach};
-use super::login::LoginArguments;
-use super::place::{PART_SIZE, Place, is_dated};
+use super::live::throttle::Memory;
+use super::place::{Place, UploadArguments};
 use super::progress::ProgressLine;
-use super::source::{BackupOptions, Brought, Method, refuses_replication, source};
-use super::{UNKNOWN_COMMAND, complain, look_at, now, say};
+use super::pruning::remove_older;
+use super::reach::client::{Client, Credentials};
+use super::reach::endpoint::{Endpoint, LoginArguments, Reached};
+use super::reach::identity::{ATTEMPTS, Identity, Mode, Role, is_plain_port, others_at, reach};
+use super::reach::location::{Address, Location};
+use super::reach::nodes::{Coverage, own_id};
+use super::reach::reply::field;
+use super::source::{BackupOptions, Brought, Failure, Method, source};
+use super::{complain, look_at, now, say};
 use persistence::backup::INVENTORY;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Inventory;
-use persistence::backup::restoration::backups;
 use std::io::{self, ErrorKind};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -25,7 +27,7 @@ Writes to DIR/DATE-TIME/ a snapshot, or a base file with the log after it, and b
 Everything is synced and verified value by value before the folder gets its final name.
 
 Without --files, the data is received as by a replica, from any host. A server that does not support replication is
-copied by its files if they are on this machine, and else key by key.
+copied by its files if its process is seen to use them. Else, or if it can't save or is too full for a snapshot, it is read key by key.
 
 Exit status: 0 the backup is complete, 1 it failed, 3 it lacks what is listed: the slots of a cluster's other nodes without --cluster, or data
 that --for-version leaves out. Only a complete backup lets --keep delete others.";
@@ -38,24 +40,23 @@ const MAX_NAME_WAIT_SECONDS: u32 = 30;
 pub(super) struct Arguments {
     /// Folder for the backups, or s3://BUCKET/PREFIX
     dir: PathBuf,
-    /// Address of the server: HOST, HOST:PORT, or the path of a socket
+    /// Address of the server: HOST, HOST:PORT, the path of a socket, or a URL. It may be that of a Sentinel
     #[arg(long, value_name = "ADDRESS", default_value_t)]
-    from: Address,
+    from: Location,
     /// Copies the files of a server on this machine, including the history in its append-only folder
     #[arg(long)]
     files: bool,
     /// Copies the whole cluster of that server into one snapshot, also while slots move
     #[arg(long, conflicts_with_all = ["files", "seconds"])]
     cluster: bool,
-    /// Then deletes all but this number of the newest complete backups in DIR
+    /// Then deletes all but this number of the newest complete and intact backups in DIR
     #[arg(long, value_name = "COUNT")]
     keep: Option<NonZeroUsize>,
     /// Also records writes for this time, for restore --to. Ctrl-C ends it early
     #[arg(long = "for", default_value_t)]
     seconds: u64,
-    /// Size of the parts of an upload to S3, of which a file has at most 10,000
-    #[arg(long, value_name = "MIB", default_value_t = PART_SIZE, value_parser = clap::value_parser!(u16).range(5..=5120))]
-    part_size: u16,
+    #[command(flatten)]
+    uploads: UploadArguments,
     #[command(flatten)]
     target: TargetArguments,
     #[command(flatten)]
@@ -67,7 +68,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         return Err("--files and --for don't go together".to_owned());
     }
     let wanted = BackupOptions {
-        address: arguments.from.clone(),
+        endpoint: arguments.login.endpoint(&arguments.from)?,
         method: if arguments.files {
             Method::Files
         } else {
@@ -77,33 +78,13 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         target: arguments.target.target(),
         follow: Duration::from_secs(arguments.seconds),
     };
-    let (folder, credentials) = (&arguments.dir, arguments.login.credentials()?);
-    let place = Place::of(folder, arguments.part_size)?;
+    let folder = &arguments.dir;
+    let place = Place::of(folder, &arguments.uploads)?;
     if let Err(error) = place.remove_leftovers(folder) {
         complain(format_args!("can't delete unfinished backups: {error}"));
     }
     let mut progress = ProgressLine::new();
-    let mut copy = |method| {
-        write(
-            &place,
-            folder,
-            &BackupOptions {
-                method,
-                ..wanted.clone()
-            },
-            &credentials,
-            &mut progress,
-        )
-    };
-    let (path, losses) = match copy(wanted.method) {
-        Err(why) if arguments.files || !refuses_replication(&why) => Err(why),
-        Err(why) if !wanted.follow.is_zero() => Err(format!("{why}: leave out --for")),
-        Err(why) if why == UNKNOWN_COMMAND && wanted.target.is_none() && !wanted.whole_cluster => {
-            copy(Method::Files).or_else(|_| copy(Method::Scan))
-        }
-        Err(why) => copy(Method::Scan).map_err(|later| format!("{why}. Key by key: {later}")),
-        result => result,
-    }?;
+    let (path, losses) = write_in_any_way(&place, folder, &wanted, &mut progress)?;
     progress.clear();
     if !losses.is_empty() {
         say(format_args!(
@@ -124,38 +105,113 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// As [`write()`], but takes another method if the server gives no snapshot.
+fn write_in_any_way(
+    place: &Place,
+    folder: &Path,
+    wanted: &BackupOptions,
+    progress: &mut ProgressLine,
+) -> Result<(PathBuf, Vec<String>), String> {
+    let with = |method| BackupOptions {
+        method,
+        ..wanted.clone()
+    };
+    let is_replicated = wanted.method == Method::Replication;
+    let failure = match write(place, folder, wanted, progress) {
+        Ok(written) => return Ok(written),
+        Err(Failure::Other(why))
+            if is_replicated && wanted.follow.is_zero() && has_failed_to_save(&wanted.endpoint) =>
+        {
+            Failure::NoSnapshot(format!("{why}, and the server can't save"))
+        }
+        Err(Failure::Other(why)) => return Err(why),
+        Err(failure) => failure,
+    };
+    let suits_files = matches!(failure, Failure::NoReplication)
+        && wanted.target.is_none()
+        && !wanted.whole_cluster;
+    let why = String::from(failure);
+    if !is_replicated {
+        return Err(why);
+    }
+    if !wanted.follow.is_zero() {
+        return Err(format!("{why}: leave out --for"));
+    }
+    if suits_files && let Ok(written) = write(place, folder, &with(Method::ProvenFiles), progress) {
+        return Ok(written);
+    }
+    progress.say(format_args!("No snapshot: {why}"));
+    write(place, folder, &with(Method::Scan), progress)
+        .map_err(|later| format!("{why}. Key by key: {}", String::from(later)))
+}
+
+/// True if the server's last snapshot has failed. One that sends snapshots from its disk then can't send any.
+fn has_failed_to_save(endpoint: &Endpoint) -> bool {
+    let status = endpoint
+        .connect()
+        .and_then(|mut reached| reached.client.info("persistence", "rdb_last_bgsave_status"));
+    status.is_ok_and(|status| status.as_deref() == Some("err"))
+}
+
+/// Fails if the server can't be copied by the wanted method.
+fn check_server(client: &mut Client, wanted: &BackupOptions) -> Result<(), Failure> {
+    let info = client
+        .info_section("default")?
+        .required()
+        .unwrap_or_default();
+    // Dragonfly takes REPLCONF for the start of its own protocol, and writes its own files.
+    if field(&info, "dragonfly_version").is_some() {
+        return if wanted.method == Method::Scan {
+            Ok(())
+        } else {
+            Err(Failure::NoReplication)
+        };
+    }
+    if is_plain_port(client)? {
+        let address = client.address();
+        return Err(Failure::Other(format!(
+            "{address} is a plain-port, which hides the server's role: use its main port"
+        )));
+    }
+    if wanted.method == Method::Replication
+        && Memory::of(&info).is_some_and(|memory| !memory.bears_full_sync())
+    {
+        let why = "the server is too full for the replication backlog that a snapshot creates";
+        if wanted.follow.is_zero() {
+            return Err(Failure::NoSnapshot(why.to_owned()));
+        }
+        complain(format_args!(
+            "{why}, so its writes may evict up to repl-backlog-size of keys"
+        ));
+    }
+    Ok(())
+}
+
 /// Writes a backup into `folder`. Returns its path, and what it lacks.
 fn write(
     place: &Place,
     folder: &Path,
     wanted: &BackupOptions,
-    credentials: &Credentials,
     progress: &mut ProgressLine,
-) -> Result<(PathBuf, Vec<String>), String> {
-    let mut client = Client::connect(&wanted.address, credentials)?;
-    // Dragonfly takes REPLCONF for the start of its own protocol, and writes its own files.
-    let is_dragonfly = matches!(client.info("server", "dragonfly_version"), Ok(Some(_)));
-    if is_dragonfly && wanted.method != Method::Scan {
-        return Err(UNKNOWN_COMMAND.to_owned());
-    }
-    if !is_dragonfly && is_plain_port(&mut client)? {
-        return Err(format!(
-            "{} is a plain-port, which hides the server's role: use its main port",
-            wanted.address
-        ));
-    }
-    let mut coverage = match (Coverage::of(&mut client)?, wanted.whole_cluster) {
-        (Coverage::Standalone, true) => {
-            return Err(format!("{} is no node of a cluster", wanted.address));
+) -> Result<(PathBuf, Vec<String>), Failure> {
+    let Reached {
+        mut client, mode, ..
+    } = wanted.endpoint.connect()?;
+    let address = &client.address().clone();
+    let credentials = &wanted.endpoint.credentials;
+    check_server(&mut client, wanted)?;
+    let mut coverage = match (mode, wanted.whole_cluster) {
+        (Mode::Single, true) => {
+            return Err(Failure::Other(format!("{address} is no node of a cluster")));
         }
         (_, true) => Coverage::Standalone,
-        (coverage, false) => coverage,
+        (_, false) => Coverage::of(&mut client, mode)?,
     };
-    if let Some(server) = Identity::of(&mut client)? {
-        if coverage == Coverage::Standalone && !wanted.whole_cluster {
-            check_data_set(&server, &wanted.address, credentials)?;
+    if let Some(server) = client.identify()? {
+        if mode == Mode::Single {
+            check_data_set(&server, address, credentials)?;
         }
-        progress.observe(|| server.reconnect(&wanted.address, credentials));
+        progress.observe(|| client.another());
     }
     let node = match coverage {
         Coverage::Slots(_) => Some(own_id(&mut client)?),
@@ -163,19 +219,24 @@ fn write(
     };
     let cannot = |error| format!("can't write to {}: {error}", folder.display());
     let mut draft = begin_draft(place, folder).map_err(cannot)?;
-    let mut brought = source(wanted, credentials).pour(&mut client, &mut draft, progress)?;
+    let mut brought = source(wanted).pour(client, &mut draft, progress)?;
     let fault = brought.fault.take();
-    drop(client);
     // Slots may have left meanwhile. A recording also ends when its server does, and stays valid.
     if let Some(node) = node {
-        let address = std::slice::from_ref(&wanted.address);
-        let again = reach(address, credentials, ATTEMPTS, |client| {
-            Ok(own_id(client)? == node)
-        });
-        match again.and_then(|mut client| Coverage::of(&mut client)) {
+        let again = reach(
+            std::slice::from_ref(address),
+            credentials,
+            ATTEMPTS,
+            |client| Ok(own_id(client)? == node),
+        );
+        match again.and_then(|mut client| Coverage::of(&mut client, mode)) {
             Ok(later) => coverage = coverage.and(later),
             Err(_) if !wanted.follow.is_zero() => {}
-            Err(why) => return Err(format!("can't confirm the slots of the node {node}: {why}")),
+            Err(why) => {
+                return Err(Failure::Other(format!(
+                    "can't confirm the slots of the node {node}: {why}"
+                )));
+            }
         }
     }
     brought.origin.missing_slots = coverage.missing();
@@ -187,17 +248,17 @@ fn write(
         .map_err(|fault| format!("can't convert the snapshot: {fault}"))?
         .unwrap_or_default();
     brought.origin.left_out.extend(left_out);
-    let inventory = inventory(brought, &wanted.address, &draft);
+    let inventory = inventory(brought, address, &draft);
     verify(&inventory, &draft, progress)?;
     let text = inventory.text().map_err(cannot)?;
     draft.write(INVENTORY, text.as_bytes()).map_err(cannot)?;
     let path = place.finish(draft).map_err(cannot)?;
     match fault {
         None => Ok((path, inventory.origin.gaps())),
-        Some(fault) => Err(format!(
+        Some(fault) => Err(Failure::Other(format!(
             "{} has only the writes before a command that no Darter could restore: {fault}",
             path.display()
-        )),
+        ))),
     }
 }
 
@@ -266,22 +327,4 @@ fn inventory(brought: Brought, address: &Address, draft: &Draft<'_>) -> Inventor
         origin,
         files: draft.files().to_vec(),
     }
-}
-
-/// Deletes the dated backups besides `newest`, except for the last `kept` of them.
-fn remove_older(place: &Place, folder: &Path, newest: &Path, mut kept: usize) -> io::Result<()> {
-    let dated = backups(place.disk(), folder)?
-        .into_iter()
-        .filter(|it| it != newest && it != folder && is_dated(it));
-    for backup in dated {
-        if kept > 0 {
-            let is_partial =
-                Inventory::read(place.disk(), &backup).is_ok_and(|it| !it.origin.gaps().is_empty());
-            kept -= usize::from(!is_partial);
-            continue;
-        }
-        place.discard(&backup)?;
-        say(format_args!("{}: deleted", backup.display()));
-    }
-    Ok(())
 }

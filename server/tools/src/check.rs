@@ -1,14 +1,15 @@
 //! `darter check`: reports one line for each file.
 
-use super::client::Address;
-use super::login::LoginArguments;
-use super::place::{PART_SIZE, Place, is_unfinished};
+use super::place::{Place, is_unfinished};
 use super::progress::ProgressLine;
+use super::reach::endpoint::LoginArguments;
+use super::reach::location::Location;
 use super::{complain, say};
 use engine::command::args::Args;
 use persistence::aof::folder::Folder;
 use persistence::aof::journal::needed_repair;
-use persistence::backup::restoration::backups;
+use persistence::backup::inventory::BackupFault;
+use persistence::backup::listing::{Backup, backups};
 use persistence::check::{
     Checked, Contents, Found, Inspector, LogFacts, Progress, SnapshotFacts, Verdict,
 };
@@ -41,9 +42,9 @@ pub(super) struct Arguments {
     /// Removes the writes after this second from an append-only file with timestamps, and keeps them in a side file. Does not ask
     #[arg(long, value_name = "TIME", conflicts_with_all = ["fix", "from"])]
     truncate_to_timestamp: Option<Moment>,
-    /// Lists the types, commands and settings of this running Redis or Valkey that Darter lacks: HOST, HOST:PORT, or a socket
+    /// Lists the types, commands and settings of this running Redis or Valkey that Darter lacks: HOST, HOST:PORT, a socket, or a URL
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["paths", "fix"])]
-    from: Option<Address>,
+    from: Option<Location>,
     #[command(flatten)]
     login: LoginArguments,
 }
@@ -74,7 +75,7 @@ pub(super) fn run(
             Outcome::Unreadable
         }
         Some(until) => super::truncate::run(path, *until),
-        None => match Place::of(path, PART_SIZE) {
+        None => match Place::for_reading(path) {
             Ok(place) => check(place.disk(), path, *fix),
             Err(why) => {
                 complain(why);
@@ -93,14 +94,60 @@ fn admits(args: &Args<'_>) -> Result<(), String> {
     })
 }
 
-/// Checks a path and reports the results. With `fixes`, truncates append-only files that are cut short.
+/// Checks a path and the backups in it, and reports the results. With `fixes`, truncates append-only files that are cut short.
 fn check(disk: &dyn Disk, path: &Path, fixes: bool) -> Outcome {
+    let mut worst = check_files(disk, path, fixes);
+    match backups(disk, path) {
+        Ok(found) => {
+            for backup in found {
+                let outcome = match &backup.inventory {
+                    Err(BackupFault::Disk(_, error)) => Some(tell_unlisted(&backup, error)),
+                    _ if backup.path == path => None,
+                    _ => check_files(disk, &backup.path, fixes),
+                };
+                worst = worst.max(outcome);
+            }
+        }
+        // It is a file, or its error was reported.
+        Err(error)
+            if error.kind() == io::ErrorKind::NotADirectory
+                || worst == Some(Outcome::Unreadable) => {}
+        Err(error) => {
+            complain(format_args!("{}: can't be read: {error}", path.display()));
+            return Outcome::Unreadable;
+        }
+    }
+    worst.unwrap_or_else(|| {
+        complain(format_args!(
+            "{}: there is no data in this folder",
+            path.display()
+        ));
+        Outcome::Unreadable
+    })
+}
+
+/// Reports a backup whose inventory is missing, or can't be read.
+fn tell_unlisted(backup: &Backup, error: &io::Error) -> Outcome {
+    let path = backup.path.display();
+    if error.kind() == io::ErrorKind::NotFound {
+        say(format_args!(
+            "{path}: FAULT: this backup has lost its backup.toml"
+        ));
+        Outcome::Broken
+    } else {
+        complain(format_args!("{path}: can't be read: {error}"));
+        Outcome::Unreadable
+    }
+}
+
+/// Checks a file, or the files of one data directory or backup. None if there are none.
+fn check_files(disk: &dyn Disk, path: &Path, fixes: bool) -> Option<Outcome> {
     if s3::is_url(path) && is_unfinished(disk, path).unwrap_or(false) {
         say(format_args!(
             "{}: FAULT: this backup was not finished",
             path.display()
         ));
-        return Outcome::Broken;
+        return Some(Outcome::Broken);
     }
     let (line, mut worst) = (RefCell::new(ProgressLine::new()), None);
     let mut progress = |path: &Path, done, all| line.borrow_mut().show(path.display(), done, all);
@@ -120,23 +167,7 @@ fn check(disk: &dyn Disk, path: &Path, fixes: bool) -> Outcome {
         worst = worst.max(Some(outcome));
         tell_journal(&checked.path);
     });
-    let worst = worst.or_else(|| {
-        let found = backups(disk, path)
-            .inspect_err(|error| complain(error))
-            .ok()?;
-        found
-            .iter()
-            .filter(|it| *it != path)
-            .map(|it| check(disk, it, fixes))
-            .max()
-    });
-    worst.unwrap_or_else(|| {
-        complain(format_args!(
-            "{}: there is no data in this folder",
-            path.display()
-        ));
-        Outcome::Unreadable
-    })
+    worst
 }
 
 /// First error of the data in a folder, as one line.

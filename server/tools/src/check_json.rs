@@ -1,6 +1,6 @@
 //! The part of `darter check --from` that examines JSON documents.
 
-use super::client::{Client, text_of};
+use super::reach::client::{Client, text_of};
 use data::resp::value::Value;
 use engine::table::HashSeed;
 use engine::value::json::{Source, parse, rounded_number};

@@ -1,12 +1,13 @@
 //! `darter check --from`: finds what a running Redis or Valkey uses and Darter lacks. It only reads.
 
-use super::client::{Address, Client, Credentials, text_of};
-use super::coverage::Coverage;
-use super::identity::{Identity, Role, is_plain_port, others_at};
 use super::key_list::KeyList;
-use super::live::reply;
-use super::login::LoginArguments;
 use super::progress::ProgressLine;
+use super::reach::client::{Client, Credentials, text_of};
+use super::reach::endpoint::LoginArguments;
+use super::reach::identity::{Identity, Mode, Role, is_plain_port, others_at};
+use super::reach::location::Location;
+use super::reach::nodes::Coverage;
+use super::reach::reply;
 use super::{check_json, complain, index_info, say};
 use acl::users::{NewChannels, Users};
 use config::parameter::Effect;
@@ -38,10 +39,10 @@ struct Findings {
     notes: Vec<String>,
 }
 
-pub(super) fn run(address: &Address, login: &LoginArguments) -> ExitCode {
-    let connected = login.credentials().and_then(|credentials| {
-        let mut client = Client::connect(address, &credentials)?;
-        let is_unique = check_address(&mut client, address, &credentials)?;
+pub(super) fn run(location: &Location, login: &LoginArguments) -> ExitCode {
+    let connected = login.endpoint(location).and_then(|endpoint| {
+        let mut client = endpoint.connect()?.client;
+        let is_unique = check_address(&mut client, &endpoint.credentials)?;
         Ok((client, is_unique))
     });
     let (mut client, is_unique) = match connected {
@@ -82,11 +83,8 @@ pub(super) fn run(address: &Address, login: &LoginArguments) -> ExitCode {
 }
 
 /// Reports if the server may stand for others. Returns false if its address also leads to other servers.
-fn check_address(
-    client: &mut Client,
-    address: &Address,
-    credentials: &Credentials,
-) -> Result<bool, String> {
+fn check_address(client: &mut Client, credentials: &Credentials) -> Result<bool, String> {
+    let address = &client.address().clone();
     if is_plain_port(client)? {
         say(format_args!(
             "other servers: NOT CHECKED, {address} is a plain-port: check each server at its main port"
@@ -227,7 +225,8 @@ fn indexes(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
 }
 
 fn types(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
-    let coverage = Coverage::of(client)?;
+    let mode = Mode::of(client)?;
+    let coverage = Coverage::of(client, mode)?;
     if coverage != Coverage::Standalone {
         client.ask(&["READONLY"])?;
     }

@@ -1,7 +1,7 @@
 //! Finds the definition of another server's search index. It turns the reply to FT.INFO into an FT.CREATE, and gives that to
 //! Darter's own parser.
 
-use crate::live::reply::{list, word};
+use crate::reach::reply::{list, word};
 use data::resp::value::Value;
 use engine::command::args::OwnedArgs;
 use engine::search::schema::{Catalog, Change, Definition, Verb};

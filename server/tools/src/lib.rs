@@ -7,23 +7,20 @@ mod backup;
 mod check;
 mod check_json;
 mod check_server;
-mod client;
 mod cluster;
-mod coverage;
 mod for_version;
-mod identity;
 mod import;
 mod index_info;
 mod key_list;
 mod leftovers;
 mod live;
-mod login;
 mod place;
 mod progress;
+mod pruning;
+mod reach;
 mod replay;
 mod restore;
 mod source;
-mod tls;
 mod truncate;
 mod upload;
 
@@ -32,15 +29,13 @@ use clap_complete::Shell;
 use persistence::backup::draft::Draft;
 use persistence::moment::Moment;
 use progress::ProgressLine;
+use reach::secrets::hide;
 use runtime::clock::unix_now;
 use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
-
-/// Error for servers that don't support replication.
-const UNKNOWN_COMMAND: &str = "the server does not replicate";
 
 /// A command-line tool. Its doc comments, and those of its arguments, are the text of `--help`.
 #[derive(Debug, Parser)]
@@ -51,14 +46,14 @@ const UNKNOWN_COMMAND: &str = "the server does not replicate";
 )]
 enum Tool {
     /// Writes a dated, verified copy of a running server or cluster
-    Backup(backup::Arguments),
+    Backup(Box<backup::Arguments>),
     /// Checks snapshots, append-only files and data folders for damage, or a running server before a move
     Check(check::Arguments),
     /// Moves slots between the primaries of a cluster, while clients continue
     #[command(subcommand)]
     Cluster(cluster::Arguments),
     /// Copies a running server or cluster into Darter, and follows its changes until the switch. Also takes RDB files
-    Import(import::Arguments),
+    Import(Box<import::Arguments>),
     /// Creates a data directory from a backup, or writes it to a running server or cluster
     Restore(restore::Arguments),
     /// Prints the completions of the tools for a shell
@@ -71,6 +66,7 @@ enum Tool {
 pub fn run(program: &OsStr, arguments: &[OsString], register: fn()) -> Option<ExitCode> {
     let (name, arguments) = select(program, arguments)?;
     register();
+    reach::secrets::remember(arguments);
     Some(match parse(name, arguments) {
         Ok(Tool::Backup(arguments)) => {
             backup::run(&arguments).unwrap_or_else(|why| ended(Err(why)))
@@ -87,7 +83,12 @@ pub fn run(program: &OsStr, arguments: &[OsString], register: fn()) -> Option<Ex
         }
         Err(message) => {
             // If the terminal is gone, the message can't be shown anywhere.
-            let _ = message.print();
+            let text = hide(message.to_string());
+            let _ = if message.use_stderr() {
+                io::stderr().write_all(text.as_bytes())
+            } else {
+                io::stdout().write_all(text.as_bytes())
+            };
             match (message.use_stderr(), name) {
                 (false, _) => ExitCode::SUCCESS,
                 // Its status 1 means that a file is damaged.
@@ -123,12 +124,12 @@ fn completions(shell: Shell) -> Vec<u8> {
 /// Prints a line to standard output.
 fn say(line: impl fmt::Display) {
     // If the terminal is gone, the line can't be shown anywhere.
-    let _ = writeln!(io::stdout(), "{line}");
+    let _ = writeln!(io::stdout(), "{}", hide(line.to_string()));
 }
 
 /// Prints a line to standard error.
 fn complain(line: impl fmt::Display) {
-    let _ = writeln!(io::stderr(), "darter: {line}");
+    let _ = writeln!(io::stderr(), "darter: {}", hide(line.to_string()));
 }
 
 /// Exit status for the result of a tool. Prints the error, if there is one.

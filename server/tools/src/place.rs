@@ -7,16 +7,17 @@ use super::{now, say};
 use persistence::backup::INVENTORY;
 use persistence::backup::claim::{UNFINISHED, discard};
 use persistence::backup::draft::Draft;
+use persistence::backup::listing::{has_unfinished_name as is_mark, time_in_name};
 use persistence::disk::{Disk, RealDisk};
 use persistence::moment::Moment;
-use s3::Bucket;
+use s3::{Bucket, UploadOptions};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Default size of an upload's parts, in MiB.
-pub(super) const PART_SIZE: u16 = 16;
+const PART_SIZE: u16 = 16;
 /// Age in seconds from which a marked backup counts as that of a killed tool.
 const ABANDONED: i64 = 7 * 86_400;
 
@@ -25,9 +26,17 @@ pub(super) enum Place {
     Bucket(Bucket),
 }
 
-fn is_mark(path: &Path) -> bool {
-    path.file_name()
-        .is_some_and(|name| name.as_encoded_bytes().starts_with(UNFINISHED.as_bytes()))
+#[derive(Debug, clap::Args)]
+pub(super) struct UploadArguments {
+    /// Size of the parts of an upload to S3, of which a file has at most 10,000
+    #[arg(long, value_name = "MIB", default_value_t = PART_SIZE, value_parser = clap::value_parser!(u16).range(5..=5120))]
+    part_size: u16,
+    /// Asks the store to encrypt the objects in this way
+    #[arg(long, value_name = "KIND", value_parser = ["AES256", "aws:kms", "aws:kms:dsse"])]
+    sse: Option<String>,
+    /// The key of KMS for that. It implies --sse aws:kms
+    #[arg(long, value_name = "ID")]
+    sse_kms_key_id: Option<String>,
 }
 
 fn random() -> u64 {
@@ -57,8 +66,28 @@ fn remove_all(bucket: &Bucket, path: &Path) -> io::Result<()> {
 }
 
 impl Place {
-    pub(super) fn of(path: &Path, part_size: u16) -> Result<Place, String> {
+    pub(super) fn for_reading(path: &Path) -> Result<Place, String> {
+        let unused = UploadArguments {
+            part_size: PART_SIZE,
+            sse: None,
+            sse_kms_key_id: None,
+        };
+        Place::of(path, &unused)
+    }
+
+    pub(super) fn of(path: &Path, uploads: &UploadArguments) -> Result<Place, String> {
+        let kms_key = uploads.sse_kms_key_id.clone();
+        let encryption = uploads
+            .sse
+            .clone()
+            .or_else(|| kms_key.as_ref().map(|_| "aws:kms".to_owned()));
+        if kms_key.is_some() && encryption.as_deref() == Some("AES256") {
+            return Err("--sse AES256 takes no key".to_owned());
+        }
         if !s3::is_url(path) {
+            if encryption.is_some() {
+                return Err("only a bucket encrypts: --sse needs s3://BUCKET/PREFIX".to_owned());
+            }
             let text = path.to_string_lossy().to_lowercase();
             return match text.starts_with("s3:") || text.contains("://") {
                 true => Err(format!(
@@ -68,7 +97,12 @@ impl Place {
                 false => Ok(Place::Local),
             };
         }
-        Bucket::open(path, usize::from(part_size) << 20)
+        let options = UploadOptions {
+            part_bytes: usize::from(uploads.part_size) << 20,
+            encryption,
+            kms_key,
+        };
+        Bucket::open(path, options)
             .map(Place::Bucket)
             .map_err(|error| format!("can't open {}: {error}", path.display()))
     }
@@ -128,11 +162,11 @@ impl Place {
             remove_leftovers(folder);
             return Ok(());
         };
-        let limit = folder.join(Moment(now().0 - ABANDONED).as_name());
+        let limit = Moment(now().0 - ABANDONED);
         for backup in bucket
             .list(folder)?
             .iter()
-            .filter(|backup| is_dated(backup) && **backup < limit)
+            .filter(|backup| time_in_name(backup).is_some_and(|time| time < limit))
         {
             if is_unfinished(bucket, backup)? {
                 remove_all(bucket, backup)?;
@@ -144,14 +178,6 @@ impl Place {
         }
         Ok(())
     }
-}
-
-/// True for a name that `darter backup` gives.
-pub(super) fn is_dated(backup: &Path) -> bool {
-    let form = |name: &str| name.replace(|letter: char| letter.is_ascii_digit(), "0");
-    backup
-        .file_name()
-        .is_some_and(|name| form(&name.to_string_lossy()) == form(&Moment(0).as_name()))
 }
 
 /// True for a folder in a bucket that a tool is writing or deleting, or was when it was killed.

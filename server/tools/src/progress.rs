@@ -1,6 +1,6 @@
 //! Progress on the terminal: a bar with the remaining time. Shows nothing if standard error is no terminal.
 
-use super::client::{Client, text_of};
+use super::reach::client::{Client, text_of};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use runtime::clock::Instant;
 use std::fmt;
@@ -42,7 +42,9 @@ impl ProgressLine {
     /// Connects for [`ProgressLine::show_server`], if there is a terminal. Without a connection that shows only the elapsed time.
     pub(super) fn observe(&mut self, connect: impl FnOnce() -> Result<Client, String>) {
         if self.is_seen && self.server.is_none() {
-            self.server = connect().ok().filter(|it| it.set_timeout(TIMEOUT).is_ok());
+            self.server = connect()
+                .ok()
+                .and_then(|mut client| client.set_timeout(TIMEOUT).ok().map(|()| client));
         }
     }
 

@@ -1,9 +1,10 @@
 //! Makes a snapshot from a restored append-only folder. A child process, this binary as a server without a port, loads the folder
 //! and saves. It works on links to the files and appends to an increment of its own, so the restored files stay as they are.
 
-use super::client::{Address, Client, Credentials};
 use super::leftovers::scratch;
 use super::progress::ProgressLine;
+use super::reach::client::{Client, Credentials};
+use super::reach::location::Address;
 use data::resp::value::Value;
 use persistence::aof::folder::Folder;
 use persistence::aof::manifest::Manifest;

@@ -1,18 +1,19 @@
 //! `darter restore`: creates a data directory from a backup, or writes its keys to a server.
 
-use super::client::Address;
-use super::coverage::lacking_slots;
 use super::leftovers::{remove_leftovers, scratch};
-use super::login::LoginArguments;
-use super::place::{PART_SIZE, Place};
+use super::live::selection::Selection;
+use super::place::Place;
 use super::progress::ProgressLine;
+use super::reach::endpoint::LoginArguments;
+use super::reach::location::Location;
 use super::replay::add_snapshot;
 use super::upload::Upload;
 use super::{look_at, say};
 use cluster::slots::SlotSet;
 use persistence::backup::draft::Draft;
-use persistence::backup::inventory::Inventory;
-use persistence::backup::restoration::{Restoration, RestoreFault, backups};
+use persistence::backup::inventory::{Inventory, Origin};
+use persistence::backup::listing::{Backup, backups};
+use persistence::backup::restoration::{Restoration, RestoreFault};
 use persistence::disk::{Disk, RealDisk, folder_of};
 use persistence::moment::Moment;
 use persistence::snapshot::LoadFault;
@@ -43,9 +44,9 @@ pub(super) struct Arguments {
     /// Prepares the data only for a server with or without an append-only file; by default for both
     #[arg(long, value_name = "yes|no", value_parser = ["yes", "no"], hide_possible_values = true)]
     appendonly: Option<String>,
-    /// Writes the keys to this running server instead, or to its whole cluster, which may have any size
+    /// Writes the keys to this running server instead, or to its whole cluster, which may have any size: an address or a URL
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["into", "appendonly"])]
-    server: Option<Address>,
+    server: Option<Location>,
     /// Accepts a server that has keys, and overwrites those that are in the backup
     #[arg(long, requires = "server")]
     replace: bool,
@@ -66,22 +67,33 @@ fn parse_slots(text: &str) -> Result<Box<SlotSet>, &'static str> {
         .ok_or("slots have the form 0-5460,9000, with numbers up to 16383")
 }
 
+fn begin_upload(server: &Location, arguments: &Arguments) -> Result<Upload, String> {
+    let selection = Selection::of_slots(arguments.slots.as_deref());
+    Upload::begin(
+        arguments.login.endpoint(server)?,
+        selection,
+        arguments.replace,
+    )
+}
+
+/// The slots of which a backup may lack keys.
+fn lacking_slots(origin: &Origin) -> SlotSet {
+    let lists = origin.unowned_slots.iter().chain(&origin.missing_slots);
+    // A node may have hidden its slots.
+    let sets = lists.map(|list| SlotSet::parse(list).unwrap_or_else(SlotSet::all));
+    sets.fold(SlotSet::default(), |all, slots| all.union(&slots))
+}
+
 pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
     let folder = &arguments.backup;
-    let place = Place::of(folder, PART_SIZE)?;
+    let place = Place::for_reading(folder)?;
     let disk = place.disk();
     if let (Some(server), None) = (&arguments.server, arguments.to)
         && disk
             .list(folder)
             .is_err_and(|error| error.kind() == ErrorKind::NotADirectory)
     {
-        let credentials = arguments.login.credentials()?;
-        let upload = Upload::begin(
-            server,
-            &credentials,
-            arguments.replace,
-            arguments.slots.as_deref(),
-        )?;
+        let upload = begin_upload(server, arguments)?;
         let keys = upload.run(disk, folder, &mut ProgressLine::new())?;
         tell_upload(folder, keys, server);
         return Ok(());
@@ -91,10 +103,15 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
     remove_leftovers(&std::env::temp_dir());
     let mut reasons = Vec::new();
     let mut newest_earlier = None;
-    for backup in found {
+    for Backup {
+        path: backup,
+        inventory,
+    } in found
+    {
         let place = backup.display();
-        let inventory =
-            Inventory::read(disk, &backup).map_err(|fault| format!("{place}: {fault}"))?;
+        let inventory = inventory.map_err(|fault| {
+            format!("{place}: {fault}. It may be the backup that you want. To restore another one, name its directory")
+        })?;
         let lacking = arguments
             .slots
             .as_ref()
@@ -220,14 +237,12 @@ fn upload(
     disk: &dyn Disk,
     backup: &Path,
     inventory: &Inventory,
-    server: &Address,
+    server: &Location,
     arguments: &Arguments,
 ) -> Result<(), Failed> {
     let place = backup.display();
-    let credentials = arguments.login.credentials().map_err(Failed::For)?;
     let slots = arguments.slots.as_deref();
-    let upload =
-        Upload::begin(server, &credentials, arguments.replace, slots).map_err(Failed::For)?;
+    let upload = begin_upload(server, arguments).map_err(Failed::For)?;
     if inventory.origin.missing_slots.is_some() && backup != arguments.backup && slots.is_none() {
         return Err(Failed::For(format!(
             "{place} has only a part of a cluster. Name the directory of the backup that you want"
@@ -261,7 +276,7 @@ fn upload(
     Ok(())
 }
 
-fn tell_upload(backup: &Path, keys: u64, server: &Address) {
+fn tell_upload(backup: &Path, keys: u64, server: &Location) {
     let noun = if keys == 1 { "key is" } else { "keys are" };
     say(format_args!(
         "{}: {keys} {noun} restored to {server}",

@@ -1,19 +1,27 @@
-//! `darter restore --server`: writes the keys of a snapshot to a running server, or to the owners of
-//! their slots. Its AOF, replicas and tier treat them as any other writes.
+//! Writes the keys of a snapshot to a running server, or to the owners of their slots: `darter restore --server`, and the import of
+//! files. Its AOF, replicas and tier treat them as any other writes.
 
-use super::client::{Address, Client, Credentials, text_of};
-use super::cluster::primaries::Finder;
-use super::coverage::Coverage;
-use super::identity::{Identity, Role, is_plain_port, others_at};
 use super::key_list::KeyList;
+use super::live::selection::Selection;
+use super::live::side::{End, Side};
+use super::live::{Key, census};
 use super::progress::ProgressLine;
-use cluster::nodes::NodeId;
-use cluster::slots::{Slot, SlotSet};
-use data::ordered::OrderedMap;
+use super::reach::client::{Credentials, text_of};
+use super::reach::endpoint::Endpoint;
+use super::reach::identity::Identity;
+use super::reach::location::Address;
+use super::reach::locator::Locator;
+use super::reach::reply::{figure, printable};
+use super::reach::{Result, Trouble};
+use data::ordered::{OrderedMap, OrderedSet};
 use data::resp::value::Value;
+use engine::command::args::OwnedArgs;
+use engine::search::schema::Definition;
+use engine::time::UnixMillis;
 use persistence::disk::Disk;
+use persistence::rdb::format::ValueType;
 use persistence::snapshot::LoadFault;
-use persistence::snapshot::reader::{Record, SnapshotReader};
+use persistence::snapshot::reader::{RawKey, Record, SnapshotReader};
 use runtime::clock::Instant;
 use std::io::Read;
 use std::path::Path;
@@ -22,22 +30,18 @@ use std::time::Duration;
 /// Limits of the keys that are sent before their replies are read.
 const BATCH_KEYS: usize = 2000;
 const BATCH_BYTES: usize = 1 << 20;
-/// Time for which keys are sent again after errors that pass, and the pause in between.
+/// Time for which a step is repeated while a cluster is unsettled, and the pause in between.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(100);
-const PASSING: [&str; 5] = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "NOREPLICAS"];
 
 /// The server or cluster that gets the keys.
-pub(super) struct Upload<'a> {
-    /// None for a single server.
-    finder: Option<Finder<'a>>,
+pub(super) struct Upload {
+    locator: Locator,
+    target: Side,
     replaces: bool,
-    /// The slots to restore. None for the whole backup, with its functions and indexes.
-    only_slots: Option<&'a SlotSet>,
-    /// The primaries so far, by their IDs. A single server has none.
-    receivers: OrderedMap<Option<NodeId>, Receiver>,
-    db: u32,
-    batch: Vec<Key>,
+    /// All primaries so far, by their run IDs.
+    receivers: OrderedMap<String, Receiver>,
+    batch: Vec<Entry>,
     batch_bytes: usize,
     /// The libraries so far. The files of a cluster's nodes all have the same.
     libraries: Vec<Vec<u8>>,
@@ -45,15 +49,14 @@ pub(super) struct Upload<'a> {
 
 struct Receiver {
     address: Address,
-    client: Client,
-    slots: SlotSet,
+    identity: Identity,
     /// Its number of evicted keys before the first write.
-    evicted: Option<String>,
+    evicted: Option<u64>,
 }
 
-struct Key {
-    name: Vec<u8>,
-    expiry: String,
+struct Entry {
+    key: Key,
+    expiry: Option<UnixMillis>,
     payload: Vec<u8>,
 }
 
@@ -62,7 +65,7 @@ struct Key {
 pub(super) struct Snapshot<'s> {
     pub(super) disk: &'s dyn Disk,
     pub(super) path: &'s Path,
-    /// True to leave out the keys of types that Darter lacks, instead of refusing the file.
+    /// True to leave out the values of modules that Darter can't hold, instead of refusing the file.
     pub(super) drops_missing_types: bool,
 }
 
@@ -75,156 +78,120 @@ impl Snapshot<'_> {
         }
         Ok((reader, size))
     }
+
+    fn may_drop(&self, raw: &RawKey<'_>) -> bool {
+        self.drops_missing_types && raw.layout == ValueType::Module
+    }
 }
 
-fn unreadable(fault: LoadFault) -> String {
-    format!("can't read the snapshot: {fault}")
+fn unreadable(fault: impl Into<LoadFault>) -> String {
+    format!("can't read the snapshot: {}", fault.into())
+}
+
+fn key_of(raw: &RawKey<'_>) -> Key {
+    Key {
+        db: raw.db,
+        name: raw.key.to_vec(),
+    }
 }
 
 /// A server closes the connection in the middle of a value that exceeds its limit of at least 1 MB.
-fn size_hint(keys: &[Key]) -> String {
-    match keys.iter().max_by_key(|it| it.payload.len()) {
-        Some(Key { name, payload, .. }) if payload.len() > 1 << 20 => format!(
-            ". \"{}\" has {} bytes, which may exceed proto-max-bulk-len",
-            name.escape_ascii(),
-            payload.len()
-        ),
+fn size_hint(batch: &[Entry]) -> String {
+    match batch.iter().max_by_key(|entry| entry.payload.len()) {
+        Some(Entry { key, payload, .. }) if payload.len() > 1 << 20 => {
+            format!(
+                ". {key} has {} bytes, which may exceed proto-max-bulk-len",
+                payload.len()
+            )
+        }
         _ => String::new(),
     }
 }
 
-/// A connection to the primary among the servers that `address` leads to. `client` has reached one of them.
-fn primary_at(
-    address: &Address,
-    credentials: &Credentials,
-    mut client: Client,
-) -> Result<Client, String> {
-    // There any server passes the keys on to their primary.
-    if is_plain_port(&mut client)? {
-        return Ok(client);
-    }
-    let Some(reached) = Identity::of(&mut client)? else {
-        return Ok(client);
-    };
-    let mut primaries = others_at(address, credentials, &reached);
-    primaries.retain(|server| server.role == Role::Primary);
-    match (reached.role, &primaries[..]) {
-        (Role::Primary, []) => Ok(client),
-        (Role::Replica | Role::DetachedReplica, [primary]) => {
-            primary.reconnect(address, credentials)
-        }
-        (_, []) => Err(format!("{address} is a replica: name its primary")),
-        _ => Err(format!(
-            "{address} leads to several primaries: name one by its own address"
-        )),
-    }
-}
-
 impl Receiver {
-    fn has_keys(&mut self) -> Result<bool, String> {
-        // On plain-port, only DBSIZE covers the other nodes.
-        Ok(
-            text_of(self.client.ask(&["INFO", "keyspace"])?)?.contains(":keys=")
-                || matches!(self.client.ask(&["DBSIZE"])?, Value::Integer(1..)),
-        )
-    }
-
-    /// True if this node has keys in those of `slots` that it owns.
-    fn has_keys_in(&mut self, slots: &SlotSet) -> Result<bool, String> {
-        let numbers: Vec<String> = slots
-            .intersection(&self.slots)
-            .iter()
-            .map(|slot| slot.index().to_string())
-            .collect();
-        for batch in numbers.chunks(BATCH_KEYS) {
-            let questions: Vec<[&[u8]; 3]> = batch
-                .iter()
-                .map(|slot| [b"CLUSTER", &b"COUNTKEYSINSLOT"[..], slot.as_bytes()])
-                .collect();
-            for reply in self.client.ask_all(&questions)? {
-                match reply {
-                    Value::Integer(0) => {}
-                    Value::Integer(_) => return Ok(true),
-                    other => return text_of(other).map(|_| true),
-                }
-            }
+    /// Fails if it may have lost keys that it got.
+    fn check(&self, credentials: &Credentials) -> Result<(), String> {
+        let address = &self.address;
+        let client = self.identity.reconnect(address, credentials);
+        let mut client =
+            client.map_err(|why| format!("{address} has ended or restarted ({why})"))?;
+        if figure(&client.info_section("stats")?.required()?, "evicted_keys") != self.evicted {
+            return Err(format!(
+                "{address} has evicted keys, as its maxmemory is too small"
+            ));
         }
-        Ok(false)
+        Ok(())
     }
 }
 
-impl<'a> Upload<'a> {
-    /// Connects to all primaries. They must be empty, or at least `only_slots` must be, unless the upload `replaces` keys.
+impl Upload {
+    /// Connects to all primaries. The selected databases or slots must be empty, unless the upload `replaces` keys.
     pub(super) fn begin(
-        address: &'a Address,
-        credentials: &'a Credentials,
+        endpoint: Endpoint,
+        selection: Selection,
         replaces: bool,
-        only_slots: Option<&'a SlotSet>,
     ) -> Result<Self, String> {
-        let mut client = Client::connect(address, credentials)?;
+        let locator = Locator::new(endpoint);
         let mut upload = Upload {
-            finder: None,
+            target: Side::connect(std::slice::from_ref(&locator), End::Target, &selection)?,
+            locator,
             replaces,
-            only_slots,
             receivers: OrderedMap::new(),
-            db: 0,
             batch: Vec::new(),
             batch_bytes: 0,
             libraries: Vec::new(),
         };
-        if Coverage::of(&mut client)? == Coverage::Standalone {
-            let client = primary_at(address, credentials, client)?;
-            upload.add_receiver(None, address.clone(), client, SlotSet::all())?;
-        } else {
-            upload.finder = Some(Finder::new(&mut client, address, credentials)?);
-            upload.find_owners()?;
-        }
-        for receiver in upload.receivers.values_mut().filter(|_| !replaces) {
-            let has_keys = match only_slots {
-                Some(slots) if upload.finder.is_some() => receiver.has_keys_in(slots)?,
-                _ => receiver.has_keys()?,
-            };
-            if has_keys {
-                return Err(format!(
-                    "{} has keys, and nothing is overwritten without --replace",
-                    receiver.address
-                ));
-            }
+        upload.note_receivers()?;
+        if !replaces && upload.persist(has_keys)? {
+            return Err(format!(
+                "{} has keys, and nothing is overwritten without --replace",
+                upload.locator.endpoint
+            ));
         }
         Ok(upload)
     }
 
-    fn add_receiver(
-        &mut self,
-        id: Option<NodeId>,
-        address: Address,
-        mut client: Client,
-        slots: SlotSet,
-    ) -> Result<(), String> {
-        let evicted = client.info("stats", "evicted_keys")?;
-        // The first connection stays: its end shows a restart, which may have lost keys.
-        let receiver = Receiver {
-            address,
-            client,
-            evicted,
-            slots: SlotSet::default(),
-        };
-        self.receivers.entry(id).or_insert(receiver).slots = slots;
+    fn note_receivers(&mut self) -> Result<()> {
+        for node in self.target.nodes() {
+            let address = self.target.address(node).clone();
+            let stats = self.target.info(node, "stats")?;
+            let Some((identity, stats)) = self.target.identity(node).cloned().zip(stats) else {
+                return Err(Trouble::Final(format!(
+                    "{address} must allow INFO, which shows whether it keeps all keys"
+                )));
+            };
+            self.receivers
+                .entry(identity.run_id.clone())
+                .or_insert(Receiver {
+                    address,
+                    identity,
+                    evicted: figure(&stats, "evicted_keys"),
+                });
+        }
         Ok(())
     }
 
-    fn find_owners(&mut self) -> Result<(), String> {
-        let Some(finder) = &mut self.finder else {
-            return Ok(());
-        };
-        for receiver in self.receivers.values_mut() {
-            receiver.slots = SlotSet::default();
+    /// Runs a step that may be done twice. While slots move or a failover runs, it is repeated with the new owners.
+    fn persist<T>(&mut self, mut step: impl FnMut(&mut Side) -> Result<T>) -> Result<T> {
+        let began = Instant::now();
+        let mut result = step(&mut self.target);
+        while matches!(result, Err(Trouble::Unsettled(_))) && began.elapsed() < PATIENCE {
+            std::thread::sleep(PAUSE);
+            let connected = Side::connect(
+                std::slice::from_ref(&self.locator),
+                End::Target,
+                &self.target.selection,
+            );
+            result = match connected {
+                Ok(target) => {
+                    self.target = target;
+                    self.note_receivers().and_then(|()| step(&mut self.target))
+                }
+                Err(Trouble::Cut(why)) => Err(Trouble::Unsettled(why)),
+                Err(trouble) => Err(trouble),
+            };
         }
-        for mut primary in finder.primaries()? {
-            let (slots, _) = primary.whole_slots()?;
-            self.add_receiver(Some(primary.id), primary.address, primary.client, slots)?;
-        }
-        Ok(())
+        result
     }
 
     /// Sends the snapshot of a backup. Returns the number of its keys.
@@ -245,26 +212,36 @@ impl<'a> Upload<'a> {
         self.send(snapshot, progress)
     }
 
-    /// Checks that a snapshot is whole, and that the server has its databases. Returns a line for each kind of data that is left out.
+    /// Checks each value of a snapshot, and that the server has its databases. Returns a line for each kind of data that is left out.
     pub(super) fn examine(
         &mut self,
         snapshot: Snapshot<'_>,
         progress: &mut ProgressLine,
     ) -> Result<Vec<String>, String> {
         let (mut reader, size) = snapshot.open().map_err(unreadable)?;
-        let mut last_db = 0;
+        let selection = &self.target.selection;
+        let mut databases = OrderedSet::new();
         let mut left_out = OrderedMap::<String, KeyList>::new();
         loop {
             match reader.next_record().map_err(unreadable)? {
-                Record::Key(key) => last_db = last_db.max(key.db),
-                Record::Dropped(what, key) => {
-                    let keys = left_out.entry(what).or_default();
-                    if let Some((name, db)) = key {
-                        keys.add(&name, db);
+                Record::Key(raw) if selection.has(&key_of(&raw)) => match raw.decode() {
+                    Ok(_) => drop(databases.insert(raw.db)),
+                    Err(fault) if snapshot.may_drop(&raw) => {
+                        let what = format!("values that Darter can't read ({})", fault.kind);
+                        left_out.entry(what).or_default().add(&raw.key, raw.db);
+                    }
+                    Err(fault) => return Err(unreadable(fault)),
+                },
+                Record::Dropped(what, None) => drop(left_out.entry(what).or_default()),
+                Record::Dropped(what, Some((name, db))) => {
+                    let key = Key { db, name };
+                    if selection.has(&key) {
+                        left_out.entry(what).or_default().add(&key.name, db);
                     }
                 }
                 Record::End => break,
-                Record::Aux(..)
+                Record::Key(_)
+                | Record::Aux(..)
                 | Record::Function(_)
                 | Record::Indexes(_)
                 | Record::Dictionaries(_) => {}
@@ -276,8 +253,9 @@ impl<'a> Upload<'a> {
                 .entry("the bytes after the snapshot, such as the commands of an AOF".to_owned())
                 .or_default();
         }
-        self.select(last_db)
-            .map_err(|why| format!("the backup has keys in database {last_db}, but {why}"))?;
+        for db in databases {
+            self.persist(|target| check_database(target, db))?;
+        }
         Ok(left_out
             .iter()
             .map(|(what, keys)| format!("{what}{keys}"))
@@ -303,38 +281,31 @@ impl<'a> Upload<'a> {
         snapshot: Snapshot<'_>,
         progress: &mut ProgressLine,
     ) -> Result<u64, String> {
-        let ((mut reader, size), mut keys) = (snapshot.open().map_err(unreadable)?, 0);
+        let (mut reader, size) = snapshot.open().map_err(unreadable)?;
         let version = reader.version();
+        let selection = self.target.selection.clone();
+        let mut keys = 0;
         loop {
             match reader.next_record().map_err(unreadable)? {
-                Record::Key(key)
-                    if self
-                        .only_slots
-                        .is_some_and(|slots| !slots.contains(Slot::of(&key.key))) => {}
+                Record::Key(raw) => {
+                    let key = key_of(&raw);
+                    if selection.has(&key) && !(snapshot.may_drop(&raw) && raw.decode().is_err()) {
+                        self.batch_bytes += raw.key.len() + raw.value.len();
+                        self.batch.push(Entry {
+                            key,
+                            expiry: raw.expiry,
+                            payload: raw.payload(version),
+                        });
+                        keys += 1;
+                    }
+                }
                 // All slots share these, so the older ones of a backup would set the other slots back.
                 Record::Indexes(_) | Record::Dictionaries(_) | Record::Function(_)
-                    if self.only_slots.is_some() => {}
-                Record::Key(key) => {
-                    self.select(key.db)?;
-                    let expiry = key.expiry.map_or(0, |it| it.0.max(1)).to_string();
-                    self.batch.push(Key {
-                        name: key.key.to_vec(),
-                        expiry,
-                        payload: key.payload(version),
-                    });
-                    self.batch_bytes += key.key.len() + key.value.len();
-                    keys += 1;
-                }
-                Record::Indexes(all) => all.iter().try_for_each(|it| self.define(it))?,
-                Record::Dictionaries(all) => self.add_words(&all)?,
-                Record::Function(source) if self.replaces => {
-                    self.on_all(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])?;
-                }
-                Record::Function(source) if self.libraries.contains(&source) => {}
-                Record::Function(source) => {
-                    self.on_all(&[b"FUNCTION", b"LOAD", &source])?;
-                    self.libraries.push(source);
-                }
+                    if selection.slots().is_some() => {}
+                Record::Indexes(_) | Record::Dictionaries(_) if !selection.has_indexes() => {}
+                Record::Indexes(all) => all.iter().try_for_each(|index| self.define(index))?,
+                Record::Dictionaries(all) => self.run_on_any(&all.commands())?,
+                Record::Function(source) => self.load_library(source)?,
                 Record::End => break,
                 Record::Aux(..) | Record::Dropped(..) => {}
             }
@@ -344,109 +315,94 @@ impl<'a> Upload<'a> {
             }
         }
         self.flush()?;
-        for receiver in self.receivers.values_mut() {
-            let address = &receiver.address;
-            if receiver.client.info("stats", "evicted_keys")? != receiver.evicted {
-                return Err(format!(
-                    "{address} has evicted keys, as its maxmemory is too small"
-                ));
-            }
-        }
+        let credentials = &self.locator.endpoint.credentials;
+        self.receivers
+            .values()
+            .try_for_each(|receiver| receiver.check(credentials))?;
         Ok(keys)
     }
 
-    /// Creates a search index. In a cluster any node passes that on to the others.
-    fn define(&mut self, index: &engine::search::schema::Definition) -> Result<(), String> {
-        self.select(0)?;
-        let Some(Receiver { client, .. }) = self.receivers.values_mut().next() else {
-            return Ok(());
-        };
+    fn define(&mut self, index: &Definition) -> Result<(), String> {
         // An index without keys is no data to protect, and its absence is no error.
-        client
-            .ask_all(&[[&b"FT.DROPINDEX"[..], &index.name]])
-            .map_err(|why| why.to_string())?;
-        index
-            .commands()
-            .iter()
-            .try_for_each(|it| text_of(client.ask(&Vec::from_iter(it.as_args().iter()))?).map(drop))
+        self.persist(|target| target.ask_node(0, &[b"FT.DROPINDEX", &index.name]))?;
+        self.run_on_any(&index.commands())
     }
 
-    /// Adds the words of dictionaries. In a cluster any node passes them on to the others.
-    fn add_words(&mut self, all: &engine::search::schema::WordLists) -> Result<(), String> {
-        let Some(Receiver { client, .. }) = self.receivers.values_mut().next() else {
-            return Ok(());
-        };
-        for command in all.commands() {
-            if let Value::Error(why) = client.ask(&Vec::from_iter(command.as_args().iter()))? {
-                return Err(format!("FT.DICTADD is refused: {}", why.escape_ascii()));
+    /// Runs commands for indexes or dictionaries. In a cluster any node passes them on to the others.
+    fn run_on_any(&mut self, commands: &[OwnedArgs]) -> Result<(), String> {
+        for command in commands {
+            let words = Vec::from_iter(command.as_args().iter());
+            if let Value::Error(why) = self.persist(|target| target.ask_node(0, &words))? {
+                return Err(format!(
+                    "{} is refused: {}",
+                    printable(words[0]),
+                    printable(&why)
+                ));
             }
         }
         Ok(())
     }
 
-    fn on_all(&mut self, words: &[&[u8]]) -> Result<(), String> {
-        self.receivers
-            .values_mut()
-            .try_for_each(|it| text_of(it.client.ask(words)?).map(drop))
-    }
-
-    fn select(&mut self, db: u32) -> Result<(), String> {
-        if std::mem::replace(&mut self.db, db) == db {
+    fn load_library(&mut self, source: Vec<u8>) -> Result<(), String> {
+        if !self.replaces && self.libraries.contains(&source) {
             return Ok(());
         }
-        self.flush()?;
-        self.on_all(&[b"SELECT", db.to_string().as_bytes()])
+        let mut replaces = self.replaces;
+        self.persist(|target| {
+            let words: &[&[u8]] = if replaces {
+                &[b"FUNCTION", b"LOAD", b"REPLACE", &source]
+            } else {
+                &[b"FUNCTION", b"LOAD", &source]
+            };
+            // A second attempt meets the library of the first.
+            replaces = true;
+            target.nodes().try_for_each(|node| {
+                text_of(target.ask_node(node, words)?)
+                    .map(drop)
+                    .map_err(Trouble::Final)
+            })
+        })?;
+        self.libraries.push(source);
+        Ok(())
     }
 
-    /// Sends the batch, until each of its keys has found its owner.
     fn flush(&mut self) -> Result<(), String> {
-        let (began, mut obstacle) = (Instant::now(), "a slot is open, or has no owner".to_owned());
+        let batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
-        loop {
-            for Receiver {
-                address,
-                client,
-                slots,
-                ..
-            } in self.receivers.values_mut()
-            {
-                let own = Vec::from_iter(
-                    self.batch
-                        .extract_if(.., |it| slots.contains(Slot::of(&it.name))),
-                );
-                let commands = Vec::from_iter(own.iter().map(|it| {
-                    [
-                        &b"RESTORE"[..],
-                        &it.name,
-                        it.expiry.as_bytes(),
-                        &it.payload,
-                        b"REPLACE",
-                        b"ABSTTL",
-                    ]
-                }));
-                let replies = client
-                    .ask_all(&commands)
-                    .map_err(|why| format!("{address}: {why}{}", size_hint(&own)))?;
-                for (key, reply) in own.into_iter().zip(replies) {
-                    let Value::Error(why) = reply else { continue };
-                    obstacle = format!(
-                        "{address} refuses \"{}\": {}",
-                        key.name.escape_ascii(),
-                        String::from_utf8_lossy(&why).replace(char::is_control, " ")
-                    );
-                    if !PASSING.iter().any(|code| why.starts_with(code.as_bytes())) {
-                        return Err(obstacle);
-                    }
-                    self.batch.push(key);
-                }
-            }
-            if self.batch.is_empty() {
-                return Ok(());
-            } else if began.elapsed() > PATIENCE {
-                return Err(obstacle);
-            }
-            std::thread::sleep(PAUSE);
-            obstacle = self.find_owners().err().unwrap_or(obstacle);
-        }
+        let sent = self.persist(|target| {
+            let queued = batch
+                .iter()
+                .try_for_each(|entry| target.restore(&entry.key, &entry.payload, entry.expiry));
+            queued
+                .and_then(|()| target.settle())
+                .inspect_err(|_| target.discard_replies())
+        });
+        sent.map_err(|trouble| String::from(trouble) + &size_hint(&batch))
     }
+}
+
+fn has_keys(target: &mut Side) -> Result<bool> {
+    match target
+        .selection
+        .slots()
+        .cloned()
+        .filter(|_| target.is_cluster())
+    {
+        Some(slots) => Ok(census::slots(target, &slots)?
+            .required()?
+            .iter()
+            .any(|keys| *keys > 0)),
+        None => Ok(census::count_keys(target)? > 0),
+    }
+}
+
+/// Fails if the target can't hold the keys of the source's database `db`.
+pub(super) fn check_database(target: &mut Side, db: u32) -> Result<()> {
+    let own = target.own_db(db);
+    if target.has_own_db(0, own)? {
+        return Ok(());
+    }
+    Err(Trouble::Final(format!(
+        "there are keys for database {own}, which the target lacks. A cluster has only database 0, into which `darter import --db {db}:0` copies them"
+    )))
 }

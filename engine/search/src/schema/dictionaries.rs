@@ -14,7 +14,7 @@ impl WordLists {
     }
 
     /// The commands that turn the dictionaries `old` into these.
-    pub(super) fn commands_from(&self, old: &WordLists) -> Vec<OwnedArgs> {
+    pub fn commands_from(&self, old: &WordLists) -> Vec<OwnedArgs> {
         let mut commands = old.commands_for_surplus(b"FT.DICTDEL", self);
         commands.extend(self.commands_for_surplus(b"FT.DICTADD", old));
         commands

@@ -2,16 +2,16 @@
 //! an interruption at any point.
 
 mod plan;
-pub(super) mod primaries;
 
-use super::client::{Address, Client, text_of};
-use super::identity::{Identity, others_at};
-use super::login::LoginArguments;
 use super::progress::{ProgressLine, parts_of};
+use super::reach::client::text_of;
+use super::reach::endpoint::LoginArguments;
+use super::reach::identity::{Identity, others_at};
+use super::reach::location::Location;
+use super::reach::primaries::{Finder, Primary, Report};
 use super::{complain, say};
 use cluster::slots::SlotSet;
 use plan::Move;
-use primaries::{Finder, Primary, Report};
 use std::num::NonZeroUsize;
 use std::thread::sleep;
 use std::time::Duration;
@@ -25,16 +25,16 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub(super) enum Arguments {
     /// Gives all primaries the same number of slots, also empty ones
     Rebalance {
-        /// HOST:PORT of any node
+        /// HOST:PORT or URL of any node
         #[arg(default_value_t)]
-        node: Address,
+        node: Location,
         #[command(flatten)]
         options: Options,
     },
     /// Moves all slots of a primary to the others that have slots
     Drain {
-        /// HOST:PORT of that primary
-        node: Address,
+        /// HOST:PORT or URL of that primary
+        node: Location,
         /// Also gives slots to primaries that have none
         #[arg(long)]
         use_empty: bool,
@@ -59,7 +59,7 @@ pub(super) struct Options {
 }
 
 struct Run<'a> {
-    node: &'a Address,
+    node: &'a Location,
     drains: bool,
     uses_empty: bool,
     options: &'a Options,
@@ -73,13 +73,13 @@ struct Run<'a> {
 pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
     let (Arguments::Rebalance { node, options } | Arguments::Drain { node, options, .. }) =
         arguments;
-    let credentials = options.login.credentials()?;
-    let mut client = Client::connect(node, &credentials)?;
-    let finder = Finder::new(&mut client, node, &credentials)?;
+    let endpoint = options.login.endpoint(node)?;
+    let mut client = endpoint.connect()?.client;
+    let finder = Finder::new(&mut client, &endpoint.credentials)?;
     let drains = matches!(arguments, Arguments::Drain { .. });
     if drains
         && let Some(reached) = Identity::of(&mut client)?
-        && !others_at(node, &credentials, &reached).is_empty()
+        && !others_at(client.address(), &endpoint.credentials, &reached).is_empty()
     {
         return Err(format!(
             "{node} leads to several nodes: name the primary by its own address"

@@ -1,13 +1,15 @@
 //! The right to overwrite a target. An import deletes all keys that its source lacks, so it takes only an empty target, or one
-//! that it has marked with `import-from` before: with the source's address, a checksum of its run IDs, and the time.
+//! that it has marked with `import-from` before: with the selected keys, the source's address, a checksum of its run IDs, and the time.
 
-use crate::client::{Address, Client, Credentials, text_of};
 use crate::complain;
-use crate::live::definitions::Definitions;
-use crate::live::losses::Losses;
-use crate::live::reply::{printable, strings};
+use crate::live::census::{count_keys, databases};
+use crate::live::definitions::{Definitions, Detail};
 use crate::live::side::Side;
 use crate::live::{Result, Trouble};
+use crate::reach::client::{Client, Credentials, text_of};
+use crate::reach::location::Address;
+use crate::reach::reply::{printable, strings};
+use crate::upload::check_database;
 use persistence::rdb::crc64::crc64;
 use runtime::clock::{Instant, unix_now};
 use std::time::Duration;
@@ -37,10 +39,17 @@ fn setting<'m>(mode: &'m [u8], mark: &'m [u8]) -> [&'m [u8]; 6] {
     ]
 }
 
-/// The value of a parameter. Empty if the server does not show it.
+/// The value of a parameter. Empty if the server has no such parameter.
 fn parameter(side: &mut Side, node: usize, name: &str) -> Result<String> {
-    let words =
-        strings(side.ask_node(node, &[b"CONFIG", b"GET", name.as_bytes()])?).unwrap_or_default();
+    let words = strings(side.ask_node(node, &[b"CONFIG", b"GET", name.as_bytes()])?).map_err(
+        |trouble| {
+            let address = side.address(node);
+            Trouble::Final(format!(
+                "{address} must be a Darter that allows CONFIG, but {}",
+                String::from(trouble)
+            ))
+        },
+    )?;
     Ok(words
         .get(1)
         .map(|value| printable(value))
@@ -57,20 +66,11 @@ fn stored_mark(target: &mut Side) -> Result<Option<String>> {
     Ok(None)
 }
 
-/// Fails if the target can't hold keys in database `db`.
-pub(super) fn check_database(target: &mut Side, db: u32) -> Result<()> {
-    match target.has_database(0, db)? {
-        true => Ok(()),
-        false => Err(Trouble::Final(format!(
-            "the source has keys in database {db}, which the target lacks. A cluster has only database 0"
-        ))),
-    }
-}
-
 impl Claim {
-    pub(super) fn new(source: &Address, replaces: bool) -> Claim {
+    /// `source` names the import, and ends with a blank.
+    pub(super) fn new(source: String, replaces: bool) -> Claim {
         Claim {
-            source: format!("{source} "),
+            source,
             replaces,
             mark: None,
             checked: Instant::now(),
@@ -84,7 +84,7 @@ impl Claim {
 
     /// Checks that nothing of value is overwritten, and puts the target into import mode.
     pub(super) fn take(&mut self, source: &mut Side, target: &mut Side) -> Result<()> {
-        for db in source.databases()?.keys() {
+        for db in databases(source)?.keys() {
             check_database(target, *db)?;
         }
         let origin = format!(
@@ -95,9 +95,9 @@ impl Claim {
         let mark = format!("{origin}{}", unix_now().0);
         // Dragonfly has none, so it may always have restarted.
         let has_run_ids = !source.run_ids().is_empty();
-        let keys = target.count_keys()?;
-        let has_data = keys > 0
-            || Definitions::read(target, &mut Losses::default())? != Definitions::default();
+        let keys = count_keys(target)?;
+        let detail = Detail::common_to(&[target]);
+        let has_data = keys > 0 || !Definitions::read(target, detail)?.is_empty();
         let obstacle = match stored_mark(target)?.filter(|former| former.starts_with(&self.source))
         {
             _ if self.replaces || !has_data => None,
@@ -107,7 +107,7 @@ impl Claim {
             ),
             Some(former)
                 if !(has_run_ids && former.starts_with(&origin))
-                    && source.count_keys()? < keys.div_ceil(2) =>
+                    && count_keys(source)? < keys.div_ceil(2) =>
             {
                 Some(
                     "the source has lost most keys, perhaps in a restart. The target keeps them, unless you add --replace",
@@ -131,6 +131,8 @@ impl Claim {
                 self.marked.push(address.clone());
             }
         }
+        // The target then keeps expired keys until the source removes them, so that both count the same ones.
+        target.prefer(&["CLIENT", "IMPORT-SOURCE", "ON"])?;
         self.replaces = false;
         self.mark = Some(mark);
         Ok(())

@@ -1,101 +1,155 @@
-//! Finds the keys that differ between the two sides, by their whole values and their expiries.
+//! Finds the keys that differ between the two sides for a client: by their whole values and their expiries. What has expired does
+//! not count, as each server removes it at its own time.
 
-use super::DIFFERENT;
 use super::streams::Streams;
-use crate::live::definitions::Definitions;
-use crate::live::dump::{self, Dump, Life};
+use crate::live::dump::{self, Batch, Dump, Life, Weighed};
 use crate::live::losses::Losses;
 use crate::live::pieces::Pieces;
-use crate::live::reply::{integer, printable};
-use crate::live::scan::Scanner;
 use crate::live::side::Side;
 use crate::live::{Key, Result, Trouble};
-use crate::progress::ProgressLine;
-use engine::search::schema::Definition;
+use crate::reach::reply::integer;
 use engine::time::UnixMillis;
-use persistence::rdb::comparison::are_equal;
-use std::process::ExitCode;
+use persistence::rdb::comparison::{are_equal, has_expired};
+use runtime::clock::unix_now;
 
 /// The difference in milliseconds up to which expiries count as equal, if the source tells only the time that is left.
 const TOLERANCE: u64 = 2000;
+/// Milliseconds by which a server's clock may be ahead of the tool's.
+const CLOCK_SKEW: i64 = 250;
+
+/// What the reads of the source have shown besides the values.
+#[derive(Default)]
+pub(super) struct Notes {
+    pub(super) streams: Streams,
+    pub(super) losses: Losses,
+}
+
+impl Notes {
+    /// Notes the present state of a key of the source.
+    pub(super) fn add(&mut self, key: &Key, dump: &Dump) {
+        match dump {
+            Dump::Missing => self.forget(key),
+            Dump::Unreadable(_) => {}
+            Dump::Value(dumped) => {
+                self.streams.note_payload(key, &dumped.payload);
+                self.losses.forget(key);
+                dumped
+                    .lacks
+                    .iter()
+                    .for_each(|what| self.losses.add((*what).to_owned(), key));
+            }
+        }
+    }
+
+    pub(super) fn forget(&mut self, key: &Key) {
+        self.streams.forget(key);
+        self.losses.forget(key);
+    }
+}
 
 pub(super) struct Comparison<'c> {
     pub(super) source: &'c mut Side,
     pub(super) target: &'c mut Side,
-    pub(super) streams: &'c mut Streams,
+    pub(super) notes: &'c mut Notes,
+}
+
+/// The time up to which keys and fields count as expired.
+fn horizon() -> UnixMillis {
+    UnixMillis(unix_now().0 + CLOCK_SKEW)
+}
+
+/// True if no client sees this value after `until`.
+fn is_gone(dump: &Dump, until: UnixMillis) -> bool {
+    match dump {
+        Dump::Missing => true,
+        Dump::Unreadable(_) => false,
+        Dump::Value(dumped) => {
+            !Life::Until(dumped.expiry).lasts_beyond(until) || has_expired(&dumped.payload, until)
+        }
+    }
 }
 
 impl Comparison<'_> {
     /// Returns the keys whose value or expiry differs between the source and the target.
     pub(super) fn differing(&mut self, keys: Vec<Key>) -> Result<Vec<Key>> {
-        let sorted = dump::sort_by_size(self.source, keys)?;
+        let mut sorted = dump::sort_by_size(self.source, keys)?;
         let mut differing = Vec::new();
-        let mut undecided = sorted.large;
-        for batch in sorted.batches {
-            for (verdict, key) in self.compare_dumps(&batch)?.into_iter().zip(batch) {
+        while let Some(batch) = sorted.next_batch(self.source)? {
+            for (verdict, key) in self.compare_dumps(&batch)?.into_iter().zip(batch.keys) {
                 match verdict {
                     Some(true) => {}
                     Some(false) => differing.push(key),
-                    None => undecided.push(key),
+                    None => sorted.large.push(Weighed { key, bytes: 0 }),
                 }
             }
         }
-        for key in undecided {
-            match self.compare_pieces(&key) {
-                Ok(true) => {}
-                Ok(false) | Err(Trouble::Replaced) => differing.push(key),
-                Err(trouble) => return Err(trouble),
+        for large in sorted.large {
+            let key = large.key.clone();
+            if !unless_replaced(self.compare_pieces(large))? {
+                differing.push(key);
             }
         }
         Ok(differing)
     }
 
     /// For each key, true if it is equal. None if DUMP does not show that.
-    fn compare_dumps(&mut self, keys: &[Key]) -> Result<Vec<Option<bool>>> {
-        dump::request(self.source, keys)?;
-        dump::request(self.target, keys)?;
-        keys.iter()
-            .map(|key| {
-                Ok(
-                    match (dump::receive(self.source)?, dump::receive(self.target)?) {
-                        (Dump::Missing, Dump::Missing) => Some(true),
-                        (Dump::Missing, _) | (_, Dump::Missing) => Some(false),
-                        (
-                            Dump::Value { payload, expiry },
-                            Dump::Value {
-                                payload: copy,
-                                expiry: copied_expiry,
-                            },
-                        ) => {
-                            self.streams.note_payload(key, &payload);
-                            Some(
-                                self.is_same_time(expiry, copied_expiry)
-                                    && are_equal(&payload, &copy),
-                            )
-                        }
-                        _ => None,
-                    },
-                )
-            })
-            .collect()
+    fn compare_dumps(&mut self, batch: &Batch) -> Result<Vec<Option<bool>>> {
+        dump::request(self.source, batch)?;
+        dump::request(self.target, batch)?;
+        let originals = dump::receive(self.source, batch)?;
+        let copies = dump::receive(self.target, batch)?;
+        let until = horizon();
+        let mut verdicts = Vec::new();
+        for ((original, copy), key) in originals.iter().zip(&copies).zip(&batch.keys) {
+            self.notes.add(key, original);
+            verdicts.push(match (original, copy) {
+                (Dump::Value(one), Dump::Value(other))
+                    if self.is_same_time(one.expiry, other.expiry)
+                        && are_equal(&one.payload, &other.payload, until) =>
+                {
+                    Some(true)
+                }
+                (Dump::Unreadable(_), Dump::Unreadable(_) | Dump::Value(_))
+                | (Dump::Value(_), Dump::Unreadable(_)) => None,
+                _ => Some(is_gone(original, until) && is_gone(copy, until)),
+            });
+        }
+        Ok(verdicts)
     }
 
-    fn compare_pieces(&mut self, key: &Key) -> Result<bool> {
-        let Some(pieces) = Pieces::open(self.source, key)? else {
-            return Ok(self.compare_dumps(std::slice::from_ref(key))? == [Some(true)]);
+    fn compare_pieces(&mut self, large: Weighed) -> Result<bool> {
+        let Some(pieces) = Pieces::open(self.source, &large)? else {
+            return Ok(self.compare_dumps(&Batch::of(large))? == [Some(true)]);
         };
-        self.streams.note_kind(key, pieces.kind());
-        match (dump::life(self.source, key)?, dump::life(self.target, key)?) {
-            (Life::Until(one), Life::Until(other)) if self.is_same_time(one, other) => {
-                pieces.equals(self.source, self.target)
-            }
-            _ => Ok(false),
-        }
+        self.notes.streams.note_hidden(&large.key, pieces.hidden);
+        Ok(self.has_same_life(&large.key)? && pieces.equals(self.source, self.target, horizon)?)
+    }
+
+    /// True if a large value has the same expiry on both sides, and as far as its type shows that cheaply, the same length and state.
+    pub(super) fn has_equal_outline(&mut self, large: &Weighed) -> Result<bool> {
+        let mut compare = || {
+            Ok(match Pieces::open(self.source, large)? {
+                Some(pieces) => pieces.has_equal_outline(self.source, self.target)?,
+                None => true,
+            })
+        };
+        Ok(unless_replaced(compare())? && self.has_same_life(&large.key)?)
+    }
+
+    fn has_same_life(&mut self, key: &Key) -> Result<bool> {
+        Ok(
+            match (dump::life(self.source, key)?, dump::life(self.target, key)?) {
+                (Life::Until(one), Life::Until(other)) => self.is_same_time(one, other),
+                _ => false,
+            },
+        )
     }
 
     fn is_same_time(&self, one: Option<UnixMillis>, other: Option<UnixMillis>) -> bool {
+        let is_exact =
+            self.source.features.has_exact_expiries && self.target.features.has_exact_expiries;
         match one.zip(other) {
-            Some((UnixMillis(one), UnixMillis(other))) if !self.source.has_exact_expiries => {
+            Some((UnixMillis(one), UnixMillis(other))) if !is_exact => {
                 one.abs_diff(other) <= TOLERANCE
             }
             _ => one == other,
@@ -103,127 +157,58 @@ impl Comparison<'_> {
     }
 }
 
+/// A key that is replaced while it is compared counts as different.
+pub(super) fn unless_replaced(is_equal: Result<bool>) -> Result<bool> {
+    match is_equal {
+        Err(Trouble::Replaced) => Ok(false),
+        other => other,
+    }
+}
+
 /// Returns the keys that do not exist on `side`. All `keys` must be of one database.
 pub(super) fn missing(side: &mut Side, keys: Vec<Key>) -> Result<Vec<Key>> {
-    if lacks_database(side, &keys)? {
+    if let Some(key) = keys.first()
+        && !side.has_own_db(0, side.own_db(key.db))?
+    {
         return Ok(keys);
     }
-    side.pace(keys.len());
-    for key in &keys {
-        side.send(key, &[b"EXISTS", &key.name]);
-    }
     let mut missing = Vec::new();
-    for key in keys {
-        if integer(side.reply()?)? == 0 {
-            missing.push(key);
+    for batch in keys.chunks(side.throttle.batch_keys()) {
+        side.begin_batch(batch)?;
+        batch
+            .iter()
+            .for_each(|key| side.send(key, &[b"EXISTS", &key.name]));
+        for key in batch {
+            if integer(side.reply()?)? == 0 {
+                missing.push(key.clone());
+            }
         }
+        side.throttle.pay(batch.len() as u64);
     }
     Ok(missing)
 }
 
-fn lacks_database(side: &mut Side, keys: &[Key]) -> Result<bool> {
-    match keys.first() {
-        Some(key) if key.db != 0 => Ok(!side.has_database(0, key.db)?),
-        _ => Ok(false),
-    }
+/// A key of the target that the source lacks.
+pub(super) struct Surplus {
+    pub(super) key: Key,
+    /// False if it has expired, so that no client sees the difference.
+    pub(super) is_alive: bool,
 }
 
-/// `--verify`: prints a line for each difference, and changes nothing.
-pub(super) fn verify(source: &mut Side, target: &mut Side) -> Result<ExitCode> {
-    let mut progress = ProgressLine::new();
-    let mut differences = 0;
-    let mut report = |progress: &ProgressLine, line: String| {
-        progress.say(line);
-        differences += 1;
-    };
-    let mut scanner = Scanner::begin(source)?;
-    while let Some(mut keys) = scanner.next(source)? {
-        if !lacks_database(target, &keys)? {
-            let mut comparison = Comparison {
-                source,
-                target,
-                streams: &mut Streams::default(),
-            };
-            // A key may have expired between the reads of the two sides.
-            for _ in 0..2 {
-                keys = comparison.differing(keys)?;
-            }
-        }
-        let mut absent = missing(target, keys.clone())?.into_iter().peekable();
-        for key in keys {
-            let what = if absent.next_if_eq(&key).is_some() {
-                "only on the source"
-            } else {
-                "differs"
-            };
-            report(&progress, format!("{what}: {key}"));
-        }
-        scanner.show("comparing", &mut progress);
-    }
-    let mut scanner = Scanner::begin(target)?;
-    while let Some(keys) = scanner.next(target)? {
-        for key in missing(source, keys)? {
-            if dump::life(target, &key)? != Life::Gone {
-                report(&progress, format!("only on the target: {key}"));
-            }
-        }
-        scanner.show("looking for further keys", &mut progress);
-    }
-    for line in differing_definitions(source, target)? {
-        report(&progress, line);
-    }
-    source.check_layout()?;
-    target.check_layout()?;
-    if differences > 0 {
-        progress.say(format_args!("Differences: {differences}"));
-        return Ok(ExitCode::from(DIFFERENT));
-    }
-    progress.say(format_args!(
-        "Both sides are equal, with {} keys",
-        source.count_keys()?
-    ));
-    Ok(ExitCode::SUCCESS)
-}
-
-fn differing_definitions(
+pub(super) fn only_on_target(
     source: &mut Side,
     target: &mut Side,
-) -> Result<data::ordered::OrderedSet<String>> {
-    let mut losses = Losses::default();
-    let (one, other) = (
-        Definitions::read(source, &mut losses)?,
-        Definitions::read(target, &mut losses)?,
-    );
-    let libraries = one
-        .libraries
-        .keys()
-        .chain(other.libraries.keys())
-        .filter(|name| one.libraries.get(*name) != other.libraries.get(*name));
-    let [ones, others] =
-        [&one, &other].map(|side| Vec::from_iter(side.indexes.iter().map(shown_words)));
-    let indexes = one.indexes.iter().chain(&other.indexes).filter(|index| {
-        let words = shown_words(index);
-        !ones.contains(&words) || !others.contains(&words)
-    });
-    Ok(libraries
-        .map(|name| format!("differs: the library {}", printable(name)))
-        .chain(indexes.map(|index| format!("differs: the index {}", printable(&index.name))))
-        .chain(
-            losses
-                .lines()
-                .iter()
-                .map(|line| format!("not compared: {line}")),
-        )
+    keys: Vec<Key>,
+) -> Result<Vec<Surplus>> {
+    let keys = missing(source, keys)?;
+    let lives = dump::lives(target, &keys)?;
+    let until = horizon();
+    Ok(keys
+        .into_iter()
+        .zip(lives)
+        .map(|(key, life)| Surplus {
+            key,
+            is_alive: life.lasts_beyond(until),
+        })
         .collect())
-}
-
-/// The words that create an index, without the value of EF_RUNTIME, which only some servers show.
-fn shown_words(index: &Definition) -> Vec<Vec<u8>> {
-    let mut words = Vec::new();
-    for command in index.commands() {
-        words.extend(command.as_args().iter().map(<[u8]>::to_vec));
-    }
-    let mut is_value = false;
-    words.retain(|word| !std::mem::replace(&mut is_value, word == b"EF_RUNTIME"));
-    words
 }

@@ -1,46 +1,44 @@
 //! Gives keys of the target the state that they have on the source now.
 
-use super::comparison::Comparison;
-use super::streams::{Scope, Streams};
-use crate::live::dump::{self, Dump, Life};
+use super::changes::ANY_DB;
+use super::comparison::{Comparison, Notes, unless_replaced};
+use super::resting::Resting;
+use super::streams::Scope;
+use crate::live::dump::{self, Batch, Dump, Life, Weighed};
 use crate::live::losses::Losses;
 use crate::live::pieces::{Kind, Pieces};
-use crate::live::reply::printable;
 use crate::live::scan::Scanner;
 use crate::live::side::Side;
-use crate::live::{Key, Result, Trouble};
+use crate::live::types::row_named;
+use crate::live::{Key, Result, Trouble, census};
 use crate::progress::ProgressLine;
-use data::value::Type;
+use crate::reach::reply::printable;
+use crate::upload::check_database;
+use data::ordered::{ColdSort, OrderedSet};
 use engine::time::UnixMillis;
 use runtime::clock::Instant;
-use std::collections::HashMap;
-use std::time::Duration;
+use std::collections::VecDeque;
 
-/// Work that is repeated for as long as the source changes rests this many times as long as it has taken.
-pub(super) const REST: u32 = 10;
-/// Least time between two copies of a large value, before the switch.
-const LARGE_REST: Duration = Duration::from_secs(10);
+/// Number of the keys that were copied last, and are remembered for the sample.
+const RECENT_KEYS: usize = 200;
 
-pub(super) struct Copier<'c> {
+pub(super) struct Copier {
     pub(super) source: Side,
     pub(super) target: Side,
-    pub(super) losses: &'c mut Losses,
-    pub(super) streams: Streams,
-    /// The large values that were copied lately.
-    resting: HashMap<Key, Rest>,
-}
-
-struct Rest {
-    until: Instant,
-    took: Duration,
-    has_changed: bool,
+    pub(super) notes: Notes,
+    pub(super) resting: Resting,
+    /// The databases that have had keys on the source. The target has them all.
+    pub(super) databases: OrderedSet<u32>,
+    /// The newest is last.
+    pub(super) recent: VecDeque<Key>,
+    /// The keys that the writes to those of the last copy may have changed, too.
+    related: Vec<Key>,
 }
 
 /// Names a type that Darter lacks.
 fn lacking(type_name: &[u8]) -> Option<String> {
-    let name = printable(type_name);
-    (Kind::named(type_name).is_none() && name != "none" && Type::named(&name).is_none())
-        .then(|| format!("values of the type {name}"))
+    (type_name != b"none" && row_named(type_name).is_none())
+        .then(|| format!("values of the type {}", printable(type_name)))
 }
 
 /// Finds the keys that can't be brought, without copying any.
@@ -48,25 +46,23 @@ pub(super) fn survey(source: &mut Side, losses: &mut Losses) -> Result<()> {
     let mut progress = ProgressLine::new();
     let mut scanner = Scanner::begin(source)?;
     while let Some(keys) = scanner.next(source)? {
-        source.pace(keys.len());
+        source.begin_batch(&keys)?;
+        let types = dump::types(source, &keys)?;
+        source.throttle.pay(keys.len() as u64);
         // For these keys only DUMP shows whether Darter can read their format.
         let mut doubtful = Vec::new();
-        for (name, key) in dump::types(source, &keys)?.into_iter().zip(keys) {
-            match Kind::named(&name) {
-                Some(Kind::Set) if source.is_dragonfly => doubtful.push(key),
-                Some(_) => {}
-                None => match lacking(&name) {
-                    Some(what) => losses.add(what, Some(&key)),
-                    None => doubtful.push(key),
-                },
+        for (name, key) in types.into_iter().zip(keys) {
+            match (lacking(&name), row_named(&name).and_then(|row| row.pieces)) {
+                (Some(what), _) => losses.add(what, &key),
+                (_, Some(kind)) if kind != Kind::Set || !source.features.is_dragonfly => {}
+                _ => doubtful.push(key),
             }
         }
-        let sorted = dump::sort_by_size(source, doubtful)?;
-        for batch in sorted.all_batches() {
-            dump::request(source, batch)?;
-            for key in batch {
-                if let Dump::Unreadable(what) = dump::receive(source)? {
-                    losses.add(what, Some(key));
+        let mut sorted = dump::sort_by_size(source, doubtful)?;
+        while let Some(batch) = sorted.next_batch_of_any(source)? {
+            for (dump, key) in dump::read(source, &batch)?.into_iter().zip(&batch.keys) {
+                if let Dump::Unreadable(what) = dump {
+                    losses.add(what, key);
                 }
             }
         }
@@ -75,64 +71,135 @@ pub(super) fn survey(source: &mut Side, losses: &mut Losses) -> Result<()> {
     Ok(())
 }
 
-impl<'c> Copier<'c> {
-    pub(super) fn new(source: Side, target: Side, losses: &'c mut Losses) -> Self {
+impl Copier {
+    pub(super) fn new(source: Side, target: Side) -> Self {
         Copier {
             source,
             target,
-            losses,
-            streams: Streams::default(),
-            resting: HashMap::new(),
+            notes: Notes::default(),
+            resting: Resting::new(),
+            databases: OrderedSet::new(),
+            recent: VecDeque::new(),
+            related: Vec::new(),
         }
     }
 
-    /// Returns the keys whose value or expiry differs between the source and the target.
-    pub(super) fn differing(&mut self, keys: Vec<Key>) -> Result<Vec<Key>> {
+    pub(super) fn comparison(&mut self) -> Comparison<'_> {
         Comparison {
             source: &mut self.source,
             target: &mut self.target,
-            streams: &mut self.streams,
+            notes: &mut self.notes,
         }
-        .differing(keys)
     }
 
-    /// Replaces or deletes the keys. A large one that was copied lately is put off, see [`Copier::copy_put_off`].
-    pub(super) fn copy(&mut self, keys: Vec<Key>) -> Result<()> {
-        let sorted = dump::sort_by_size(&mut self.source, keys)?;
-        for batch in sorted.batches {
-            dump::request(&mut self.source, &batch)?;
-            // The target has worked on the last batch while the source was asked.
-            self.target.settle()?;
-            let mut unreadable = Vec::new();
-            for key in batch {
-                if self.restore_next(&key)?.is_some() {
-                    unreadable.push(key);
+    /// Must precede the first key of a database.
+    pub(super) fn admit_database(&mut self, db: u32) -> Result<()> {
+        if self.databases.insert(db) {
+            check_database(&mut self.target, db)?;
+        }
+        Ok(())
+    }
+
+    /// The selected keys that announcements may mean. One without a database may mean the key in any.
+    pub(super) fn keys_named(&mut self, announced: &[Key]) -> Result<Vec<Key>> {
+        for db in census::databases(&mut self.source)?.keys() {
+            self.admit_database(*db)?;
+        }
+        let mut keys = Vec::new();
+        for db in self.databases.iter().copied() {
+            let possible = announced
+                .iter()
+                .filter(|key| key.db == ANY_DB || key.db == db);
+            keys.extend(possible.map(|key| Key {
+                db,
+                name: key.name.clone(),
+            }));
+        }
+        keys.retain(|key| self.source.selection.has(key));
+        Ok(keys)
+    }
+
+    /// Replaces or deletes keys that writes have named, and the further keys that those writes may have changed.
+    pub(super) fn copy_changed(&mut self, keys: Vec<Key>) -> Result<()> {
+        self.copy(keys)?;
+        let related = OrderedSet::from_iter(std::mem::take(&mut self.related));
+        self.copy(related.into_iter().collect())
+    }
+
+    /// Replaces or deletes the keys. Those that rest are put off.
+    pub(super) fn copy(&mut self, mut keys: Vec<Key>) -> Result<()> {
+        self.related.clear();
+        keys.retain(|key| !self.resting.puts_off(key));
+        if !keys.is_sorted_by_key(|key| key.db) {
+            keys.cold_sort_by_key(|key| key.db);
+        }
+        for keys in keys.chunks(self.source.throttle.batch_keys()) {
+            let mut sorted = dump::sort_by_size(&mut self.source, keys.to_vec())?;
+            while let Some(batch) = sorted.next_batch(&mut self.source)? {
+                let unreadable = self.copy_batch(&batch)?;
+                sorted.large.extend(
+                    unreadable
+                        .into_iter()
+                        .map(|(key, _)| Weighed { key, bytes: 0 }),
+                );
+            }
+            sorted
+                .large
+                .into_iter()
+                .try_for_each(|large| self.copy_large(large))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the keys whose DUMP is of no use, each with the reason.
+    fn copy_batch(&mut self, batch: &Batch) -> Result<Vec<(Key, String)>> {
+        let began = Instant::now();
+        let dumps = dump::read(&mut self.source, batch)?;
+        // The target has worked on the last batch while the source was asked.
+        self.target.settle()?;
+        let size = |dump: &Dump| match dump {
+            Dump::Value(dumped) => dumped.payload.len() as u64,
+            _ => 0,
+        };
+        let took = began.elapsed();
+        let all_bytes = dumps.iter().map(size).sum::<u64>().max(1);
+        let mut unreadable = Vec::new();
+        for (dump, key) in dumps.into_iter().zip(&batch.keys) {
+            self.notes.add(key, &dump);
+            self.resting.begin(
+                key,
+                size(&dump),
+                took.mul_f64(size(&dump) as f64 / all_bytes as f64),
+            );
+            match dump {
+                Dump::Missing => self.delete(key)?,
+                Dump::Unreadable(what) => unreadable.push((key.clone(), what)),
+                Dump::Value(dumped) => {
+                    self.restore(key, &dumped.payload, dumped.expiry)?;
+                    self.related.extend(
+                        dumped
+                            .related
+                            .into_iter()
+                            .map(|name| Key { db: key.db, name }),
+                    );
                 }
             }
-            self.target.flush()?;
-            unreadable
-                .iter()
-                .try_for_each(|key| self.copy_by_type(key))?;
         }
-        sorted
-            .large
-            .into_iter()
-            .try_for_each(|key| self.copy_large(key))
+        self.target.flush()?;
+        Ok(unreadable)
+    }
+
+    fn remember(&mut self, key: &Key) {
+        if self.recent.len() == RECENT_KEYS {
+            self.recent.pop_front();
+        }
+        self.recent.push_back(key.clone());
     }
 
     pub(super) fn delete(&mut self, key: &Key) -> Result<()> {
-        self.streams.forget(key);
+        self.notes.forget(key);
+        self.remember(key);
         self.target.write(key, &[b"UNLINK", &key.name])
-    }
-
-    /// Passes on the next reply to DUMP. Returns the reason if it can't.
-    fn restore_next(&mut self, key: &Key) -> Result<Option<String>> {
-        match dump::receive(&mut self.source)? {
-            Dump::Missing => self.delete(key)?,
-            Dump::Unreadable(what) => return Ok(Some(what)),
-            Dump::Value { payload, expiry } => self.restore(key, &payload, expiry)?,
-        }
-        Ok(None)
     }
 
     pub(super) fn restore(
@@ -141,70 +208,40 @@ impl<'c> Copier<'c> {
         payload: &[u8],
         expiry: Option<UnixMillis>,
     ) -> Result<()> {
-        self.streams.note_payload(key, payload);
-        let at = expiry.map_or(0, |UnixMillis(at)| at.max(1)).to_string();
-        self.target.write(
-            key,
-            &[
-                b"RESTORE",
-                &key.name,
-                at.as_bytes(),
-                payload,
-                b"REPLACE",
-                b"ABSTTL",
-            ],
-        )
+        self.remember(key);
+        self.target.restore(key, payload, expiry)
     }
 
-    fn copy_large(&mut self, key: Key) -> Result<()> {
-        if let Some(rest) = self.resting.get_mut(&key) {
-            rest.has_changed = true;
-            return Ok(());
-        }
+    fn copy_large(&mut self, large: Weighed) -> Result<()> {
         let began = Instant::now();
-        self.copy_by_type(&key)?;
-        let took = began.elapsed();
-        self.resting.entry(key).or_insert(Rest {
-            until: began + LARGE_REST.max(took * REST),
-            took,
-            has_changed: false,
-        });
-        Ok(())
-    }
-
-    fn copy_by_type(&mut self, key: &Key) -> Result<()> {
-        self.delete(key)?;
-        match self.build(key) {
+        let key = large.key.clone();
+        let bytes = large.bytes;
+        self.delete(&key)?;
+        match self.build(large) {
             // It may have expired, which not every source announces.
             Err(Trouble::Replaced) => {
-                self.resting.insert(
-                    key.clone(),
-                    Rest {
-                        until: Instant::now(),
-                        took: Duration::ZERO,
-                        has_changed: true,
-                    },
-                );
-                self.delete(key)
+                self.resting.repeat_soon(&key);
+                self.delete(&key)
             }
-            result => result,
+            result => result.map(|()| self.resting.begin(&key, bytes, began.elapsed())),
         }
     }
 
-    fn build(&mut self, key: &Key) -> Result<()> {
-        let only = std::slice::from_ref(key);
-        let Some(pieces) = Pieces::open(&mut self.source, key)? else {
-            let mut loss = lacking(&dump::types(&mut self.source, only)?[0]);
+    fn build(&mut self, large: Weighed) -> Result<()> {
+        let key = &large.key.clone();
+        let Some(pieces) = Pieces::open(&mut self.source, &large)? else {
+            let mut loss = lacking(&dump::types(&mut self.source, std::slice::from_ref(key))?[0]);
             if loss.is_none() {
-                dump::request(&mut self.source, only)?;
-                loss = self.restore_next(key)?;
+                loss = self
+                    .copy_batch(&Batch::of(large))?
+                    .pop()
+                    .map(|(_, what)| what);
             }
-            if let Some(what) = loss {
-                self.losses.add(what, Some(key));
-            }
+            loss.into_iter()
+                .for_each(|what| self.notes.losses.add(what, key));
             return Ok(());
         };
-        self.streams.note_kind(key, pieces.kind());
+        self.notes.streams.note_hidden(key, pieces.hidden);
         pieces.copy(&mut self.source, &mut self.target)?;
         match dump::life(&mut self.source, key)? {
             Life::Gone => self.delete(key),
@@ -215,45 +252,25 @@ impl<'c> Copier<'c> {
         }
     }
 
-    /// Copies the large values that have changed during their rest: those whose rest is over, or `all`.
-    pub(super) fn copy_put_off(&mut self, all: bool) -> Result<()> {
-        let now = Instant::now();
-        let due = self.resting.extract_if(|_, rest| all || rest.until <= now);
-        let keys = due
-            .filter(|(_, rest)| rest.has_changed)
-            .map(|(key, _)| key)
-            .collect();
-        self.copy(keys)
-    }
-
-    /// The time that the values which are put off will take. None if there are none.
-    pub(super) fn put_off_time(&self) -> Option<Duration> {
-        self.resting
-            .values()
-            .filter(|rest| rest.has_changed)
-            .map(|rest| rest.took)
-            .reduce(|sum, took| sum + took)
-    }
-
     /// Reads streams again.
     pub(super) fn refresh_streams(&mut self, scope: Scope) -> Result<()> {
-        let keys = self.streams.names(scope);
-        for keys in keys.chunks(self.source.batch_keys()) {
+        let mut keys = self.notes.streams.names(scope);
+        keys.cold_sort_by_key(|key| key.db);
+        for keys in keys.chunks(self.source.throttle.batch_keys()) {
             let sorted = dump::sort_by_size(&mut self.source, keys.to_vec())?;
-            self.copy(sorted.batches.concat())?;
+            let mut changed = Vec::from_iter(sorted.small.into_iter().map(|small| small.key));
             // Changes of entries are announced.
-            for key in sorted.large {
-                let is_equal = Pieces::open(&mut self.source, &key).and_then(|pieces| {
+            for large in sorted.large {
+                let is_equal = Pieces::open(&mut self.source, &large).and_then(|pieces| {
                     pieces.map_or(Ok(false), |pieces| {
                         pieces.has_equal_outline(&mut self.source, &mut self.target)
                     })
                 });
-                match is_equal {
-                    Ok(true) => {}
-                    Ok(false) | Err(Trouble::Replaced) => self.copy_large(key)?,
-                    Err(trouble) => return Err(trouble),
+                if !unless_replaced(is_equal)? {
+                    changed.push(large.key);
                 }
             }
+            self.copy(changed)?;
         }
         Ok(())
     }

@@ -2,8 +2,8 @@
 //! writers have stopped.
 
 use crate::live::Result;
-use crate::live::reply::{counts, elements, field, fixed, printable, strings};
 use crate::live::side::Side;
+use crate::reach::reply::{counts, elements, figure, fixed, printable, strings};
 use data::ordered::OrderedMap;
 use engine::command::flags::Flags;
 use engine::command::table::table;
@@ -22,13 +22,28 @@ struct Command {
     calls: u64,
 }
 
-/// True for a command that changes keys which it does not name.
+/// True for a write that changes function libraries, search indexes or their dictionaries.
+fn changes_definitions(name: &str) -> bool {
+    let is_of_keys = ["ft.sug", "ft.add", "ft.safeadd", "ft.del"]
+        .iter()
+        .any(|start| name.trim_start_matches('_').starts_with(start));
+    name.starts_with("function") || name.contains("ft.") && !is_of_keys
+}
+
+/// True for a write that drops a search index, perhaps with its documents.
+fn drops_index(name: &str) -> bool {
+    name.contains("ft.drop") || name.contains("ft._drop") || name == "_ft.change"
+}
+
+/// True for a write that may change keys which it does not name: any one that names none, as FLUSHALL and CLUSTER FLUSHSLOT do, and
+/// any one that Darter does not know.
 pub(super) fn changes_any_key(name: &str) -> bool {
-    matches!(
-        name,
-        "flushall" | "flushdb" | "swapdb" | "sflush" | "trimslots"
-    ) || name.contains("ft.drop")
-        || name.contains("ft._drop")
+    let row = table()
+        .by_original_name(name.as_bytes())
+        .map(|id| table().row(id));
+    // Redis 6 counts the subcommands of XGROUP together.
+    let names_keys = row.is_some_and(|row| !row.keys.is_empty()) || name == "xgroup";
+    drops_index(name) || !changes_definitions(name) && !names_keys
 }
 
 /// True for the writes of modules that send no events. RedisTimeSeries sends none for a target that a late sample changes.
@@ -48,25 +63,24 @@ fn successful_calls(line: &str) -> Option<(&str, u64)> {
     Some((name, calls.saturating_sub(failed.unwrap_or(0))))
 }
 
-fn is_write(source: &mut Side, name: &str) -> Result<bool> {
-    if let Some(row) = table()
+/// A command of which neither Darter nor the server tells anything counts as a write.
+fn is_write(side: &mut Side, name: &str) -> Result<bool> {
+    let row = table()
         .by_original_name(name.as_bytes())
-        .map(|id| table().row(id))
-        .filter(|row| !row.is_container())
-    {
+        .map(|id| table().row(id));
+    // Darter may know a command that it refuses only by its name.
+    if let Some(row) = row.filter(|row| !row.is_container() && !name.starts_with("cluster|flush")) {
         return Ok(row.flags.contains(Flags::WRITE));
     }
-    let described = fixed(source.ask_node(0, &[b"COMMAND", b"INFO", name.as_bytes()])?)
+    let described = fixed(side.ask_node(0, &[b"COMMAND", b"INFO", name.as_bytes()])?)
         .and_then(|[command]| elements(command));
     let flags = described
-        .unwrap_or_default()
-        .into_iter()
-        .nth(2)
-        .and_then(|flags| strings(flags).ok());
-    Ok(flags
-        .unwrap_or_default()
-        .iter()
-        .any(|flag| flag == b"write"))
+        .ok()
+        .and_then(|parts| strings(parts.into_iter().nth(2)?).ok());
+    Ok(match flags {
+        Some(flags) => flags.iter().any(|flag| flag == b"write"),
+        None => name == "xgroup" || !row.is_some_and(|row| row.is_container()),
+    })
 }
 
 impl Counters {
@@ -77,7 +91,10 @@ impl Counters {
             ..Counters::default()
         };
         for node in source.nodes() {
-            let info = source.info(node, "commandstats")?.to_lowercase();
+            let info = source
+                .info(node, "commandstats")?
+                .unwrap_or_default()
+                .to_lowercase();
             now.are_known &= info.contains("cmdstat_");
             for (name, calls) in info.lines().filter_map(successful_calls) {
                 let writes = match self.commands.get(name) {
@@ -90,8 +107,9 @@ impl Counters {
                     .or_insert(Command { writes, calls: 0 });
                 command.calls = command.calls.wrapping_add(calls);
             }
-            let evicted = field(&source.info(node, "stats")?, "evicted_keys")
-                .and_then(|text| text.parse().ok());
+            let evicted = source
+                .info(node, "stats")?
+                .and_then(|info| figure(&info, "evicted_keys"));
             now.evictions = now.evictions.wrapping_add(evicted.unwrap_or(0));
         }
         Ok(now)
@@ -109,12 +127,22 @@ impl Counters {
             .collect()
     }
 
+    fn sum(&self, is_counted: impl Fn(&str) -> bool) -> u64 {
+        let writes = self
+            .commands
+            .iter()
+            .filter(|(name, command)| command.writes && is_counted(name));
+        writes.fold(0, |sum, (_, command)| sum.wrapping_add(command.calls))
+    }
+
     /// The number of all writes of keys.
     pub(super) fn key_writes(&self) -> u64 {
-        let writes = self.commands.iter().filter(|(name, command)| {
-            command.writes && !name.starts_with("function") && !name.contains("ft.")
-        });
-        writes.fold(0, |sum, (_, command)| sum.wrapping_add(command.calls))
+        self.sum(|name| !changes_definitions(name))
+    }
+
+    /// The number of all writes that may have deleted the documents of an index.
+    pub(super) fn index_drops(&self) -> u64 {
+        self.sum(drops_index)
     }
 
     /// True if CONFIG SET has run since `earlier`. Events may have been off for a while.

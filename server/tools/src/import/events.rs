@@ -1,10 +1,11 @@
 //! Keyspace events. A subscription succeeds even if they are off, and services hide the setting. So a key of each type is
 //! written and deleted, to prove that they arrive.
 
-use super::feed::{BEAT, Listener, unless_silent};
-use crate::client::lost;
+use super::feed::{BEAT, unless_silent};
 use crate::live::side::Side;
 use crate::live::{Key, Result};
+use crate::reach::client::{Client, lost};
+use crate::reach::reply::integer;
 use data::resp::value::Value;
 use runtime::clock::{Instant, unix_now};
 use std::time::Duration;
@@ -55,7 +56,7 @@ pub(super) fn parse(message: &[Value]) -> Option<Event<'_>> {
 }
 
 /// None if the primary does not send the events of all types.
-pub(super) fn subscribe(source: &mut Side, node: usize) -> Result<Option<Box<dyn Listener>>> {
+pub(super) fn subscribe(source: &mut Side, node: usize) -> Result<Option<Client>> {
     let mut client = source.open(node)?;
     let is_off = client
         .parameter("notify-keyspace-events")
@@ -68,28 +69,30 @@ pub(super) fn subscribe(source: &mut Side, node: usize) -> Result<Option<Box<dyn
     {
         return Ok(None);
     }
-    let mut names = (0..1 << 20)
-        .map(|number| format!("darter-import-probe:{}:{number}", unix_now().0).into_bytes());
-    let Some(name) = names.find(|name| source.owner(name) == node) else {
+    let mut keys = (0..1 << 20).map(|number| Key {
+        db: 0,
+        name: format!("darter-import-probe:{}:{number}", unix_now().0).into_bytes(),
+    });
+    let Some(key) = keys.find(|key| !source.is_cluster() || source.owner(key) == node) else {
         return Ok(None);
     };
-    let key = Key { db: 0, name };
+    let delete: [&[u8]; 2] = [b"DEL", &key.name];
     // Nothing is written that could not be deleted.
-    if source.ask(&key, &[b"DEL", &key.name])? != Value::Integer(0) {
+    if source.ask_node(node, &delete)? != Value::Integer(0) {
         return Ok(None);
     }
     let mut expected = vec![&b"del"[..]];
     for probe in PROBES {
         let mut words: Vec<&[u8]> = probe.split(' ').map(str::as_bytes).collect();
         words.insert(1, &key.name);
-        source.send(&key, &words);
-        source.write(&key, &[b"DEL", &key.name])?;
+        source.send_node(node, &words);
+        source.send_node(node, &delete);
         // A server without the command has no such keys.
         if !matches!(source.reply()?, Value::Error(why) if why.starts_with(b"ERR unknown")) {
             expected.push(words[0]);
         }
+        integer(source.reply()?)?;
     }
-    source.settle()?;
     client.set_timeout(BEAT).map_err(lost)?;
     let began = Instant::now();
     while !expected.is_empty() && began.elapsed() < PATIENCE {
@@ -99,5 +102,5 @@ pub(super) fn subscribe(source: &mut Side, node: usize) -> Result<Option<Box<dyn
             expected.retain(|name| *name != event.name);
         }
     }
-    Ok(expected.is_empty().then(|| Box::new(client) as _))
+    Ok(expected.is_empty().then_some(client))
 }

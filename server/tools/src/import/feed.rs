@@ -1,15 +1,14 @@
 //! Learns which keys change, in the best way that the source allows. A thread for each primary listens all the time, so that
 //! nothing piles up in the source while the copy is slow.
 //!
-//! A listener sets a mark many times a second. When a mark comes back, all changes from before the previous one have arrived: a
+//! A listener sets a mark, a PING, many times a second. When a mark comes back, all changes from before the previous one have arrived: a
 //! server may announce a change only at the end of the turn in which it answers.
 
 use super::changes::{ANY_DB, Changes};
-use super::{events, replica};
-use crate::client::{Client, lost};
-use crate::live::reply::printable;
+use super::events;
 use crate::live::side::Side;
 use crate::live::{Result, Trouble};
+use crate::reach::client::{Client, lost};
 use data::resp::value::Value;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::clock::Instant;
@@ -24,18 +23,9 @@ const SILENCE: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Way {
-    Stream,
     Tracking,
     Events,
     Passes,
-}
-
-/// A connection on which one primary announces changes.
-pub(super) trait Listener: Send {
-    fn set_mark(&mut self) -> Result<(), String>;
-
-    /// Notes what arrives within a [`BEAT`]. Returns true if the last mark has come back.
-    fn listen(&mut self, changes: &Mutex<Changes>) -> Result<bool, String>;
 }
 
 /// The listeners of all primaries. They end when it is dropped.
@@ -53,22 +43,20 @@ struct Shared {
 impl Way {
     pub(super) fn name(self) -> &'static str {
         match self {
-            Way::Stream => "the replication stream",
             Way::Tracking => "client tracking",
             Way::Events => "keyspace events",
             Way::Passes => {
-                "further passes, as the source offers no replication, tracking or keyspace events (KA)"
+                "further passes, as the source offers neither client tracking nor keyspace events (KA)"
             }
         }
     }
 
     /// Begins to listen to all primaries. None if one of them does not offer this way.
-    fn open(self, source: &mut Side) -> Result<Option<Vec<Box<dyn Listener>>>> {
+    fn open(self, source: &mut Side) -> Result<Option<Vec<Client>>> {
         match self {
             Way::Passes => Ok(Some(Vec::new())),
-            // Its replication has another protocol, its tracking needs reads, and its events are only those of expiry.
-            _ if source.is_dragonfly => Ok(None),
-            Way::Stream => replica::open_all(source),
+            // Its tracking needs reads, and its events are only those of expiry.
+            _ if source.features.is_dragonfly => Ok(None),
             Way::Tracking => source
                 .nodes()
                 .map(|node| track(source.open(node)?))
@@ -83,7 +71,7 @@ impl Way {
 
 impl Feed {
     pub(super) fn open(source: &mut Side) -> Result<Feed> {
-        for way in [Way::Stream, Way::Tracking, Way::Events] {
+        for way in [Way::Tracking, Way::Events] {
             if let Some(listeners) = way.open(source)? {
                 return Ok(Feed::start(way, listeners));
             }
@@ -91,7 +79,7 @@ impl Feed {
         Ok(Feed::start(Way::Passes, Vec::new()))
     }
 
-    fn start(way: Way, listeners: Vec<Box<dyn Listener>>) -> Feed {
+    fn start(way: Way, listeners: Vec<Client>) -> Feed {
         let shared = Arc::new(Shared {
             changes: Mutex::default(),
             heard_until: Mutex::new(vec![Ok(Instant::now()); listeners.len()]),
@@ -100,7 +88,7 @@ impl Feed {
             let shared = Arc::downgrade(&shared);
             std::thread::spawn(move || {
                 if let (Err(why), Some(shared)) =
-                    (listen(&mut *listener, node, &shared), shared.upgrade())
+                    (listen(&mut listener, node, &shared), shared.upgrade())
                 {
                     shared.heard_until.lock()[node] = Err(why);
                 }
@@ -119,7 +107,7 @@ impl Feed {
             Instant::now(),
             |earliest, until| match until {
                 Ok(until) => Ok(earliest.min(*until)),
-                Err(why) => Err(Trouble::Passing(format!("{}: {why}", self.way.name()))),
+                Err(why) => Err(Trouble::Cut(format!("{}: {why}", self.way.name()))),
             },
         )
     }
@@ -136,7 +124,7 @@ impl Feed {
     /// Fails if the events were turned off meanwhile, which no subscriber is told.
     pub(super) fn confirm(&self, source: &mut Side) -> Result<()> {
         match self.way == Way::Events && self.way.open(source)?.is_none() {
-            true => Err(Trouble::Passing(
+            true => Err(Trouble::Unsettled(
                 "the source's keyspace events have stopped".to_owned(),
             )),
             false => Ok(()),
@@ -144,19 +132,19 @@ impl Feed {
     }
 }
 
-fn listen(listener: &mut dyn Listener, node: usize, shared: &Weak<Shared>) -> Result<(), String> {
+fn listen(listener: &mut Client, node: usize, shared: &Weak<Shared>) -> Result<(), String> {
     let mut previous = Instant::now();
     while let Some(shared) = shared.upgrade() {
         let marked = Instant::now();
-        listener.set_mark()?;
-        while !listener.listen(&shared.changes)? {
+        listener.send(&["PING"])?;
+        while !receive(listener, &shared.changes)? {
             if marked.elapsed() > SILENCE {
                 return Err("the source does not answer".to_owned());
             }
         }
         shared.heard_until.lock()[node] = Ok(std::mem::replace(&mut previous, marked));
         while marked.elapsed() < BEAT {
-            listener.listen(&shared.changes)?;
+            receive(listener, &shared.changes)?;
         }
     }
     Ok(())
@@ -177,44 +165,40 @@ pub(super) fn unless_silent<T>(read: io::Result<T>) -> Result<Option<T>, String>
     }
 }
 
-fn track(mut client: Client) -> Result<Option<Box<dyn Listener>>> {
+fn track(mut client: Client) -> Result<Option<Client>> {
     let is_on = matches!(client.ask(&["HELLO", "3"])?, Value::Map(_))
         && client
             .ask(&["CLIENT", "TRACKING", "ON", "BCAST"])?
             .text()
             .is_some();
     client.set_timeout(BEAT).map_err(lost)?;
-    Ok(is_on.then(|| Box::new(client) as _))
+    Ok(is_on.then_some(client))
 }
 
-/// A client that gets invalidations or events. Its marks are PINGs.
-impl Listener for Client {
-    fn set_mark(&mut self) -> Result<(), String> {
-        self.send(&["PING"])
-    }
-
-    fn listen(&mut self, changes: &Mutex<Changes>) -> Result<bool, String> {
-        let parts = match unless_silent(self.reply())? {
-            None => return Ok(false),
-            Some(Value::Error(why)) => return Err(printable(&why)),
-            Some(Value::Push(parts) | Value::Array(parts)) => parts,
-            Some(_) => return Ok(true),
-        };
-        let mut changes = changes.lock();
-        match (parts.first().and_then(Value::text), parts.get(1)) {
-            (Some(b"pong"), _) => return Ok(true),
-            (Some(b"invalidate"), Some(Value::Array(names))) => names
+/// Notes an invalidation or event that arrives within a [`BEAT`]. Returns true if the last mark has come back instead.
+fn receive(listener: &mut Client, changes: &Mutex<Changes>) -> Result<bool, String> {
+    let parts = match unless_silent(listener.reply())? {
+        None => return Ok(false),
+        Some(Value::Push(parts) | Value::Array(parts)) => parts,
+        // An error has its place among the messages, too. A server that can't save answers each PING with one.
+        Some(_) => return Ok(true),
+    };
+    let mut changes = changes.lock();
+    match (parts.first().and_then(Value::text), parts.get(1)) {
+        (Some(b"pong"), _) => return Ok(true),
+        (Some(b"invalidate"), Some(Value::Array(names))) => {
+            names
                 .iter()
                 .filter_map(Value::text)
-                .for_each(|name| changes.add(ANY_DB, name)),
-            (Some(b"invalidate"), _) => changes.needs_pass = true,
-            _ => {
-                if let Some(event) = events::parse(&parts) {
-                    changes.hears_evictions |= event.name == b"evicted";
-                    changes.add(event.db, event.key);
-                }
+                .for_each(|name| changes.add(ANY_DB, name));
+        }
+        (Some(b"invalidate"), _) => changes.needs_pass = true,
+        _ => {
+            if let Some(event) = events::parse(&parts) {
+                changes.hears_evictions |= event.name == b"evicted";
+                changes.add(event.db, event.key);
             }
         }
-        Ok(false)
     }
+    Ok(false)
 }

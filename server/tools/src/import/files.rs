@@ -1,9 +1,10 @@
 //! The import of RDB files, such as the exports of a cluster's nodes.
 
 use super::{Arguments, DIFFERENT};
-use crate::login::Endpoint;
-use crate::place::{PART_SIZE, Place};
+use crate::live::selection::Selection;
+use crate::place::Place;
 use crate::progress::ProgressLine;
+use crate::reach::endpoint::Endpoint;
 use crate::upload::{Snapshot, Upload};
 use std::path::Path;
 use std::process::ExitCode;
@@ -14,14 +15,20 @@ pub(super) fn is_file(source: &str) -> bool {
     s3::is_url(path)
         || path.is_file()
         || path.is_dir() && source.contains('/')
-        || source.ends_with(".rdb")
+        || !source.contains("://")
+            && [".rdb", ".rdb.gz", ".rdb.zst"]
+                .iter()
+                .any(|end| source.ends_with(end))
 }
 
-pub(super) fn run(arguments: &Arguments, target: &Endpoint) -> Result<ExitCode, String> {
+pub(super) fn run(
+    arguments: &Arguments,
+    target: Endpoint,
+    selection: Selection,
+) -> Result<ExitCode, String> {
     if !arguments.sources.iter().all(|source| is_file(source)) {
         return Err(
-            "several sources must all be files. Name one server, and the target with --to"
-                .to_owned(),
+            "the sources must be all files or all servers. Name the target with --to".to_owned(),
         );
     }
     if arguments.verify || arguments.rate.is_some() {
@@ -37,19 +44,14 @@ pub(super) fn run(arguments: &Arguments, target: &Endpoint) -> Result<ExitCode, 
     let paths = arguments.sources.iter().map(Path::new);
     let places = paths
         .clone()
-        .map(|path| Place::of(path, PART_SIZE))
+        .map(|path| Place::for_reading(path))
         .collect::<Result<Vec<_>, _>>()?;
     let snapshots = paths.zip(&places).map(|(path, place)| Snapshot {
         disk: place.disk(),
         path,
         drops_missing_types: true,
     });
-    let mut upload = Upload::begin(
-        &target.address,
-        &target.credentials,
-        arguments.replace,
-        None,
-    )?;
+    let mut upload = Upload::begin(target, selection, arguments.replace)?;
     let mut progress = ProgressLine::new();
     let mut status = ExitCode::SUCCESS;
     for snapshot in snapshots.clone() {
@@ -78,7 +80,7 @@ pub(super) fn run(arguments: &Arguments, target: &Endpoint) -> Result<ExitCode, 
             .map_err(|why| format!("{path}: {why}"))?;
         progress.say(format_args!(
             "{path}: imported to {}, keys: {keys}",
-            target.address
+            arguments.to
         ));
     }
     Ok(status)

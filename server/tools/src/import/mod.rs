@@ -2,13 +2,14 @@
 //!
 //! ```text
 //!   source ── SCAN ──────────────────────────────┐
-//!          └─ stream, tracking or events ─> feed ┴─> names of keys ─> copier: read the key, replace it ─> target
+//!          └─ tracking or events ─────────> feed ┴─> names of keys ─> copier: read the key, replace it ─> target
 //! ```
 //!
 //! A source that replicates may fill an empty target from a snapshot instead of the scan.
 //!
 //! No write of the source is repeated on the target: the key that it has changed is read again. So any step may be done twice or
-//! be cut off, and neither the commands nor the slots of the two sides have to match.
+//! be cut off, and neither the commands nor the slots of the two sides have to match. Nor is the tool ever a replica of the
+//! source, except for that snapshot, so the source neither counts it nor waits for it.
 
 mod changes;
 mod claim;
@@ -18,19 +19,27 @@ mod counters;
 mod events;
 mod feed;
 mod files;
-mod replica;
+mod proof;
+mod resting;
 mod session;
 mod snapshot;
 mod streams;
 mod switch;
+mod verdict;
+mod verify;
 
 use crate::live::losses::Losses;
-use crate::live::side::Side;
+use crate::live::selection::{Mapping, Selection};
+use crate::live::side::{End, Side};
 use crate::live::{Result, Trouble};
-use crate::login::{Endpoint, LoginArguments};
-use crate::tls::TlsArguments;
+use crate::reach::client::PasswordSource;
+use crate::reach::endpoint::LoginArguments;
+use crate::reach::location::Location;
+use crate::reach::locator::Locator;
+use crate::reach::tls::TlsArguments;
 use crate::{complain, say};
 use claim::Claim;
+use data::ordered::OrderedSet;
 use runtime::clock::Instant;
 use session::Session;
 use std::ffi::OsString;
@@ -46,24 +55,36 @@ equal, point the programs at the target. If the tool ends before that, the same 
 
 --user, --password-file and the options for TLS are those of the source.
 
-Exit status: 0 both sides are equal, 1 the import failed, 3 the target lacks what is listed or --verify found differences,
-4 the source got writes after the switch.";
+Exit status: 0 both sides are equal, 1 the import failed, 3 what is listed is lacking, differs or could not be checked,
+4 the source got writes during or after the switch.";
 
 const DIFFERENT: u8 = 3;
 const LATE_WRITES: u8 = 4;
 /// Number of cuts in a row after which an import with `--once` gives up.
 const MAX_CUTS: u32 = 10;
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+/// Longest pause after a cut. An attempt that has lasted ten times as long ends a row of cuts.
+const MAX_PAUSE: Duration = Duration::from_secs(10);
+const TARGET_PASSWORD: PasswordSource = PasswordSource {
+    flag: Some("--to-password-file"),
+    variable: "DARTER_TO_PASSWORD",
+};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
 pub(super) struct Arguments {
-    /// A server, or any node of a cluster: HOST:PORT, a socket, redis://USER:PASSWORD@HOST:PORT or rediss://.. Or RDB files, also s3://..
+    /// A server, a Sentinel, or any node of a cluster: HOST:PORT, a socket, redis://USER:PASSWORD@HOST:PORT or rediss://.. Or all
+    /// servers behind a proxy such as twemproxy. Or RDB files, also compressed ones and s3://..
     #[arg(value_name = "SOURCE", required = true)]
     sources: Vec<String>,
     /// The running Darter, or any node of its cluster: an address or a URL
-    #[arg(long, value_name = "TARGET", default_value = "127.0.0.1:6379")]
-    to: String,
+    #[arg(long, value_name = "TARGET", default_value_t)]
+    to: Location,
+    /// Copies only this database, or with 3:0 database 3 into database 0. May be repeated
+    #[arg(long = "db", value_name = "FROM[:TO]")]
+    databases: Vec<Mapping>,
+    /// Copies only the keys that match this pattern, and leaves the target's other keys alone. May be repeated
+    #[arg(long = "match", value_name = "PATTERN", allow_hyphen_values = true)]
+    patterns: Vec<OsString>,
     /// Accepts a target that has data. A server as the source replaces all of it, files only their own keys
     #[arg(long)]
     replace: bool,
@@ -73,7 +94,7 @@ pub(super) struct Arguments {
     /// Only compares both sides, and lists the keys that differ
     #[arg(long, conflicts_with_all = ["replace", "once", "watch"])]
     verify: bool,
-    /// Reads at most this many keys a second. Each KiB of a large value counts as one
+    /// Reads at most this many keys a second. Each KiB of a value counts as one, each time it is read
     #[arg(long, value_name = "KEYS")]
     rate: Option<NonZeroU32>,
     /// Time for which writes to the source are reported after the switch [default: 60, with --once 0]
@@ -98,15 +119,25 @@ pub(super) struct Arguments {
     to_key: Option<OsString>,
 }
 
+/// The servers of both sides, and the keys that are copied between them.
+struct Route {
+    sources: Vec<Locator>,
+    target: Locator,
+    selection: Selection,
+    rate: Option<NonZeroU32>,
+}
+
 /// The state that outlasts a cut.
 struct Import<'a> {
     arguments: &'a Arguments,
-    source: Endpoint,
-    target: Endpoint,
+    route: Route,
     switch: Switch,
     claim: Claim,
-    losses: Losses,
     needs_survey: bool,
+    /// True until a snapshot was asked for. After a cut the source must not fork again.
+    may_ask_for_snapshot: bool,
+    /// The kinds of losses that the user was told.
+    told_losses: OrderedSet<String>,
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
@@ -120,54 +151,78 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         password_file: arguments.to_password_file.clone(),
         tls,
     };
-    let target = login.endpoint(&arguments.to, "DARTER_TO_PASSWORD")?;
-    let source = match &arguments.sources[..] {
-        [only] if !files::is_file(only) => {
-            arguments.login.clone().endpoint(only, "DARTER_PASSWORD")?
-        }
-        _ => return files::run(arguments, &target),
+    let target = login.endpoint_with(&arguments.to, TARGET_PASSWORD)?;
+    let selection = Selection::new(&arguments.databases, &arguments.patterns)?;
+    if arguments
+        .sources
+        .iter()
+        .any(|source| files::is_file(source))
+    {
+        return files::run(arguments, target, selection);
+    }
+    let sources = arguments
+        .sources
+        .iter()
+        .map(|text| Ok(Locator::new(arguments.login.endpoint(&text.parse()?)?)));
+    let route = Route {
+        sources: sources.collect::<Result<_, String>>()?,
+        target: Locator::new(target),
+        selection,
+        rate: arguments.rate,
     };
     if arguments.verify {
-        let [mut source, mut target] = connect(&source, &target, arguments.rate)?;
-        return Ok(comparison::verify(&mut source, &mut target)?);
+        let [source, target] = route.connect()?;
+        return Ok(verify::run(source, target)?);
     }
     let mut import = Import {
         arguments,
-        claim: Claim::new(&source.address, arguments.replace),
-        source,
-        target,
+        claim: Claim::new(route.name(), arguments.replace),
+        route,
         switch: Switch::listen(arguments.once)?,
-        losses: Losses::default(),
         needs_survey: !arguments.no_survey,
+        may_ask_for_snapshot: true,
+        told_losses: OrderedSet::new(),
     };
-    import.run().map_err(|why| match import.claim.is_held() {
-        true => format!("{}. The same command continues the import. To give it up, set import-mode to no on the target", why.trim_end_matches('.')),
-        false => why,
+    import.run().map_err(|why| {
+        if !import.claim.is_held() {
+            return why;
+        }
+        format!("{}. The same command continues the import. To give it up, set import-mode to no on the target", why.trim_end_matches('.'))
     })
 }
 
-fn connect(source: &Endpoint, target: &Endpoint, rate: Option<NonZeroU32>) -> Result<[Side; 2]> {
-    let (mut source, target) = (
-        Side::connect(source)?,
-        Side::connect(target).map_err(|trouble| match trouble {
-            Trouble::Passing(why) => Trouble::Passing(why.replace(
-                "--password-file or DARTER_",
-                "--to-password-file or DARTER_TO_",
-            )),
-            other => other,
-        })?,
-    );
-    if source
-        .run_ids()
-        .iter()
-        .any(|id| target.run_ids().contains(id))
-    {
-        return Err(Trouble::Final(
-            "the source and the target are the same server".to_owned(),
-        ));
+impl Route {
+    /// Tells this import from others, and ends with a blank. Only the same one may go on with a target that has data.
+    fn name(&self) -> String {
+        let sources = Vec::from_iter(
+            self.sources
+                .iter()
+                .map(|source| source.endpoint.to_string()),
+        );
+        format!("{}{} ", self.selection, sources.join("+"))
     }
-    source.limit_rate(rate);
-    Ok([source, target])
+
+    /// Returns the source and the target.
+    fn connect(&self) -> Result<[Side; 2]> {
+        let source = Side::connect(&self.sources, End::Source, &self.selection)?;
+        let target = Side::connect(
+            std::slice::from_ref(&self.target),
+            End::Target,
+            &self.selection,
+        )?;
+        let source_ids = source.run_ids();
+        if target.run_ids().iter().any(|id| source_ids.contains(id)) {
+            return Err(Trouble::Final(
+                "the source and the target are the same server".to_owned(),
+            ));
+        }
+        if OrderedSet::from_iter(&source_ids).len() < source_ids.len() {
+            return Err(Trouble::Final(
+                "two of the sources are the same server".to_owned(),
+            ));
+        }
+        Ok([source.for_reading(self.rate)?, target.for_reading(None)?])
+    }
 }
 
 impl Import<'_> {
@@ -175,19 +230,23 @@ impl Import<'_> {
         let mut cuts = 0;
         loop {
             let began = Instant::now();
-            let why = match self.attempt() {
+            let result = self.attempt();
+            if began.elapsed() > 10 * MAX_PAUSE && !self.arguments.once {
+                cuts = 0;
+            }
+            let may_go_on = self.claim.is_held() && !(self.arguments.once && cuts == MAX_CUTS);
+            match result {
                 Ok(status) => return Ok(status),
-                Err(Trouble::Passing(why))
-                    if self.claim.is_held() && !(self.arguments.once && cuts == MAX_CUTS) =>
-                {
-                    why
+                Err(Trouble::Cut(why) | Trouble::Unsettled(why)) if may_go_on => {
+                    complain(format_args!(
+                        "{why}. Connecting again. The switch needs a new comparison of all keys first"
+                    ));
                 }
                 Err(trouble) => return Err(trouble.into()),
-            };
-            complain(format_args!("{why}. Connecting again"));
+            }
             cuts += 1;
             std::thread::sleep(
-                LONGEST_PAUSE
+                MAX_PAUSE
                     .min(Duration::from_secs(cuts.into()))
                     .saturating_sub(began.elapsed()),
             );
@@ -196,7 +255,7 @@ impl Import<'_> {
 
     /// Runs the import on new connections, to its end or to the next cut.
     fn attempt(&mut self) -> Result<ExitCode> {
-        let [mut source, mut target] = connect(&self.source, &self.target, self.arguments.rate)?;
+        let [mut source, mut target] = self.route.connect()?;
         source.check_roles()?;
         target.check_roles()?;
         let is_first = !self.claim.is_held();
@@ -207,7 +266,12 @@ impl Import<'_> {
             );
         }
         if self.needs_survey {
-            copier::survey(&mut source, &mut self.losses)?;
+            let mut losses = Losses::default();
+            copier::survey(&mut source, &mut losses)?;
+            losses
+                .news(&mut self.told_losses)
+                .iter()
+                .for_each(|line| say(format_args!("Can't bring {line}")));
             self.needs_survey = false;
         }
         let mut session = Session::begin(
@@ -215,39 +279,24 @@ impl Import<'_> {
             target,
             &self.switch,
             &mut self.claim,
-            &mut self.losses,
+            &mut self.told_losses,
         )?;
-        let counters = session.follow_until_switch()?;
+        session.begin_copy(&mut self.may_ask_for_snapshot)?;
+        let (verdict, counters) = session.follow_until_switch()?;
         let (mut source, mut target, feed) = session.end();
-        let keys = target.count_keys()?;
-        self.claim.release(&mut target, &self.target.credentials)?;
-        let losses = self.losses.lines();
-        match losses.is_empty() {
-            true => say(format_args!(
-                "Both sides are equal, with {keys} keys. Point the clients at {}",
-                self.target.address
-            )),
-            false => say(format_args!(
-                "{} is ready for clients, with {keys} keys. It lacks\n  {}",
-                self.target.address,
-                losses.join("\n  ")
-            )),
-        }
+        self.claim
+            .release(&mut target, &self.route.target.endpoint.credentials)?;
+        verdict.tell_switch(&self.route.target.endpoint);
         let seconds = self
             .arguments
             .watch
             .unwrap_or(if self.arguments.once { 0 } else { 60 });
-        Ok(
-            match switch::report_late_writes(
-                &mut source,
-                &feed,
-                counters,
-                Duration::from_secs(seconds),
-            ) {
-                true => ExitCode::from(LATE_WRITES),
-                false if losses.is_empty() => ExitCode::SUCCESS,
-                false => ExitCode::from(DIFFERENT),
-            },
-        )
+        let has_late_writes =
+            switch::report_late_writes(&mut source, &feed, counters, Duration::from_secs(seconds));
+        Ok(if has_late_writes {
+            ExitCode::from(LATE_WRITES)
+        } else {
+            verdict.status()
+        })
     }
 }

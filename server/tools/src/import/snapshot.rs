@@ -2,12 +2,12 @@
 //!
 //! Invariant: the snapshot is younger than the feed, and no announced key is copied meanwhile, as the snapshot could overwrite it.
 
-use super::claim::check_database;
 use super::copier::Copier;
-use super::replica::end_of_stream;
 use crate::live::{Key, Result};
 use crate::progress::ProgressLine;
-use crate::source::stream::{Request, full_sync, receive_into};
+use crate::reach::client::Client;
+use crate::source::Failure;
+use crate::source::link::{Link, Request};
 use persistence::rdb::payload::adopt;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::{Record, SnapshotReader};
@@ -38,11 +38,38 @@ impl Read for Bounded<'_> {
     }
 }
 
-/// Copies the keys of all primaries. Returns false if a pass has to bring the rest.
-pub(super) fn copy_all(copier: &mut Copier<'_>, progress: &mut ProgressLine) -> Result<bool> {
-    let (all, mut done) = (copier.source.count_keys()?, 0);
+/// Requests a snapshot. A thread passes it on, and ends when the pipe is closed.
+pub(super) fn request(mut client: Client) -> Result<PipeReader, Failure> {
+    let end_of_stream = client.identify()?.and_then(|server| server.offset);
+    let end_of_stream = end_of_stream
+        .ok_or_else(|| Failure::NoSnapshot("INFO has no master_repl_offset".to_owned()))?;
+    let mut link = Link::open(client, Request::SnapshotOnly)?;
+    if link
+        .start
+        .as_ref()
+        .is_none_or(|start| start.offset < end_of_stream)
+    {
+        return Err(Failure::Other(
+            "it was begun earlier, for another replica".to_owned(),
+        ));
+    }
+    let (reader, mut writer) = io::pipe().map_err(|error| error.to_string())?;
+    // After a cut the reader finds the snapshot too short.
+    std::thread::spawn(move || link.receive_snapshot(&mut writer, &mut |_, _| ()));
+    Ok(reader)
+}
+
+/// Copies the `all` keys of all primaries, beginning with the snapshot of the `first`. Returns false if a pass has to bring the rest.
+pub(super) fn copy_all(
+    copier: &mut Copier,
+    first: PipeReader,
+    all: u64,
+    progress: &mut ProgressLine,
+) -> Result<bool> {
+    let mut done = 0;
+    let mut first = Some(first);
     for node in copier.source.nodes() {
-        let mut count_key = |copier: &mut Copier<'_>| {
+        let mut count_key = |copier: &mut Copier| {
             done += 1;
             progress.show("copying", done.min(all), all);
             if done % BATCH_KEYS == 0 {
@@ -50,10 +77,22 @@ pub(super) fn copy_all(copier: &mut Copier<'_>, progress: &mut ProgressLine) -> 
             }
             Ok(())
         };
-        if let Some(fault) = copy_node(copier, node, &mut count_key)? {
+        // The target may be idle for long before the next snapshot begins.
+        copier.target.settle()?;
+        let pipe = match first.take() {
+            Some(pipe) => Ok(pipe),
+            None => request(copier.source.open(node)?),
+        };
+        let fault = match pipe {
+            Ok(pipe) => {
+                copy_node(copier, node, pipe, &mut count_key)?.map(|fault| fault.to_string())
+            }
+            Err(failure) => Some(failure.into()),
+        };
+        if let Some(fault) = fault {
+            let address = copier.source.address(node);
             progress.say(format_args!(
-                "Going on with SCAN and DUMP, as the snapshot of {} fails: {fault}",
-                copier.source.address(node)
+                "Going on with SCAN and DUMP, as the snapshot of {address} fails: {fault}"
             ));
             return Ok(false);
         }
@@ -61,36 +100,20 @@ pub(super) fn copy_all(copier: &mut Copier<'_>, progress: &mut ProgressLine) -> 
     Ok(true)
 }
 
-/// Requests a snapshot. A thread passes it on, and ends when the pipe is closed.
-fn request(mut link: crate::client::Client) -> Result<PipeReader, String> {
-    let now = end_of_stream(&mut link)?;
-    let (_, offset) = full_sync(&mut link, Request::SnapshotOnly)?;
-    if offset < now {
-        return Err("it was begun earlier, for another replica".to_owned());
-    }
-    let (reader, mut writer) = io::pipe().map_err(|error| error.to_string())?;
-    // After a cut the reader finds the snapshot too short.
-    std::thread::spawn(move || receive_into(&mut link, &mut writer, &mut |_, _| ()));
-    Ok(reader)
-}
-
 /// Returns the fault of the snapshot, if it has one.
 fn copy_node(
-    copier: &mut Copier<'_>,
+    copier: &mut Copier,
     node: usize,
-    count_key: &mut dyn FnMut(&mut Copier<'_>) -> Result<()>,
+    pipe: PipeReader,
+    count_key: &mut dyn FnMut(&mut Copier) -> Result<()>,
 ) -> Result<Option<LoadFault>> {
     let room = &Cell::new(MAX_VALUE_BYTES);
-    let pipe =
-        request(copier.source.open(node)?).map_err(|why| LoadFault::Disk(io::Error::other(why)));
-    let mut reader = match pipe
-        .and_then(|pipe| SnapshotReader::new(Bounded { pipe, room }, u64::MAX, u32::MAX, true))
-    {
+    let mut reader = match SnapshotReader::new(Bounded { pipe, room }, u64::MAX, u32::MAX, true) {
         Ok(reader) => reader,
         Err(fault) => return Ok(Some(fault)),
     };
     reader.drop_missing_types();
-    let (version, mut db) = (reader.version(), 0);
+    let version = reader.version();
     loop {
         room.set(MAX_VALUE_BYTES);
         let (key, value) = match reader.next_record() {
@@ -103,22 +126,16 @@ fn copy_node(
             ),
             Ok(Record::Dropped(_, Some((name, db)))) => (Key { db, name }, None),
             Ok(Record::End) => return Ok(None),
-            Ok(Record::Dictionaries(all)) => {
-                for (name, _) in all.iter() {
-                    let what = format!("the dictionary {}", name.escape_ascii());
-                    copier.losses.add(what, None);
-                }
-                continue;
-            }
-            // Functions and indexes are read by commands.
+            // Functions, indexes and dictionaries are read by commands.
             Ok(_) => continue,
             Err(fault) => return Ok(Some(fault)),
         };
-        if std::mem::replace(&mut db, key.db) != key.db {
-            check_database(&mut copier.target, db)?;
-        }
-        match value.filter(|_| copier.source.owner(&key.name) == node) {
-            Some((payload, expiry)) => copier.restore(&key, &payload, expiry)?,
+        copier.admit_database(key.db)?;
+        match value.filter(|_| copier.source.owner(&key) == node) {
+            Some((payload, expiry)) => {
+                copier.notes.streams.note_payload(&key, &payload);
+                copier.restore(&key, &payload, expiry)?;
+            }
             None => copier.copy(vec![key])?,
         }
         count_key(copier)?;

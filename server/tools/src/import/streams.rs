@@ -1,10 +1,9 @@
 //! The names of the source's streams. Their consumer groups change without an announcement, so they have to be read again.
-//! Even the replication stream lacks a consumer that has claimed nothing.
 
 use super::changes::KEY_OVERHEAD;
 use super::feed::Way;
 use crate::live::Key;
-use crate::live::pieces::Kind;
+use crate::live::types::Hidden;
 use persistence::rdb::payload::consumer_groups;
 use std::collections::HashSet;
 
@@ -64,8 +63,8 @@ impl Streams {
     }
 
     /// Notes a value that is read in pieces.
-    pub(super) fn note_kind(&mut self, key: &Key, kind: Kind) {
-        if kind == Kind::Stream {
+    pub(super) fn note_hidden(&mut self, key: &Key, hidden: Hidden) {
+        if hidden == Hidden::Groups {
             self.with_groups.add(key);
         }
     }
@@ -76,6 +75,15 @@ impl Streams {
                 names.bytes -= key.name.len() + KEY_OVERHEAD;
             }
         }
+    }
+
+    pub(super) fn len(&self, scope: Scope) -> usize {
+        self.with_groups.keys.len()
+            + if scope == Scope::All {
+                self.without_groups.keys.len()
+            } else {
+                0
+            }
     }
 
     /// False if there are too many, so that only a pass finds them.

@@ -1,11 +1,14 @@
 //! The user's request for the switch, and the watch over the source after it.
 
+use super::changes::ANY_DB;
+use super::comparison::missing;
 use super::counters::Counters;
 use super::feed::{Feed, Way};
 use crate::key_list::KeyList;
-use crate::live::Result;
 use crate::live::side::Side;
+use crate::live::{Key, Result, census};
 use crate::{complain, say};
+use data::ordered::OrderedSet;
 use nix::sys::signal::{SigSet, Signal};
 use runtime::clock::Instant;
 use std::io::{IsTerminal, stdin};
@@ -73,10 +76,8 @@ pub(super) fn report_late_writes(
     mut counters: Counters,
     time: Duration,
 ) -> bool {
+    // The verdict has said that such a source shows no writes.
     if !counters.are_known && feed.way == Way::Passes {
-        say(
-            "That holds only if the writers were stopped: the source shows nothing by which the tool could see writes",
-        );
         return false;
     }
     if !time.is_zero() {
@@ -103,6 +104,24 @@ pub(super) fn report_late_writes(
     has_writes
 }
 
+/// The selected keys of the source that these announcements may mean. Those that are gone may just have expired.
+fn present_and_selected(source: &mut Side, announced: &[Key]) -> Result<Vec<Key>> {
+    let mut present = Vec::new();
+    for db in census::databases(source)?.keys().copied() {
+        let possible = announced
+            .iter()
+            .filter(|key| key.db == ANY_DB || key.db == db);
+        let mut keys = Vec::from_iter(possible.map(|key| Key {
+            db,
+            name: key.name.clone(),
+        }));
+        keys.retain(|key| source.selection.has(key));
+        let gone = OrderedSet::from_iter(missing(source, keys.clone())?);
+        present.extend(keys.into_iter().filter(|key| !gone.contains(key)));
+    }
+    Ok(present)
+}
+
 fn report_new_writes(source: &mut Side, feed: &Feed, counters: &mut Counters) -> Result<bool> {
     let now = counters.read_again(source)?;
     let commands = now.writes_since(counters);
@@ -112,18 +131,17 @@ fn report_new_writes(source: &mut Side, feed: &Feed, counters: &mut Counters) ->
         return Ok(false);
     }
     feed.catch_up()?;
-    let keys = feed.changes().take(usize::MAX);
+    let mut keys = feed.changes().take(usize::MAX);
+    if !source.selection.is_whole() && feed.way != Way::Passes {
+        // The writers of the other keys go on.
+        keys = present_and_selected(source, &keys)?;
+        if keys.is_empty() {
+            return Ok(false);
+        }
+    }
     let mut list = KeyList::default();
-    keys.iter().for_each(|key| {
-        list.add(
-            &key.name,
-            if key.db == super::changes::ANY_DB {
-                0
-            } else {
-                key.db
-            },
-        )
-    });
+    keys.iter()
+        .for_each(|key| list.add(&key.name, if key.db == ANY_DB { 0 } else { key.db }));
     match counters.are_known {
         true => say(format_args!(
             "NOT COPIED: the source ran {} after the switch{list}",

@@ -1,34 +1,77 @@
-//! Reads whole values with DUMP, in batches whose replies have a bounded size.
+//! Reads whole values with DUMP, in batches that the source has room for.
 
 use super::pieces::Kind;
-use super::reply::{bytes, integer, printable};
-use super::series::with_rules;
 use super::side::Side;
-use super::{Key, Result};
+use super::throttle::rate_units;
+use super::types::{Hidden, hidden_in, row_named};
+use super::{Key, Result, series};
+use crate::reach::reply::{bytes, integer, printable};
 use data::resp::value::Value;
 use engine::time::UnixMillis;
 use persistence::rdb::payload::adopt;
 use runtime::clock::unix_now;
+use std::collections::VecDeque;
 
-/// Size in bytes from which a value is read in pieces, as its DUMP would hold up the server's other clients.
-const LARGE: u64 = 1 << 20;
-const BATCH_BYTES: u64 = 8 << 20;
 /// The assumed size of an element, if the server tells only their number.
 const ELEMENT_BYTES: u64 = 256;
+/// Number of elements that MEMORY USAGE looks at. Its default of 5 overlooks one large field among small ones. A value with more
+/// elements is large in any case, so all others are weighed exactly, and none holds up the server for long.
+const SAMPLES: &[u8] = b"100000";
+
+/// A key with the estimated size of its value.
+pub(crate) struct Weighed {
+    pub(crate) key: Key,
+    pub(crate) bytes: u64,
+}
 
 #[derive(Default)]
 pub(crate) struct Sorted {
-    pub(crate) batches: Vec<Vec<Key>>,
-    pub(crate) large: Vec<Key>,
+    pub(crate) small: VecDeque<Weighed>,
+    /// These should be read in pieces.
+    pub(crate) large: Vec<Weighed>,
+}
+
+/// Keys whose values are asked for at once.
+pub(crate) struct Batch {
+    pub(crate) keys: Vec<Key>,
+    estimated_bytes: u64,
+}
+
+impl Batch {
+    pub(crate) fn of(Weighed { key, bytes }: Weighed) -> Batch {
+        Batch {
+            keys: vec![key],
+            estimated_bytes: bytes,
+        }
+    }
 }
 
 impl Sorted {
-    /// The batches, and then each large key as a batch of its own.
-    pub(crate) fn all_batches(&self) -> impl Iterator<Item = &[Key]> {
-        self.batches
-            .iter()
-            .map(Vec::as_slice)
-            .chain(self.large.chunks(1))
+    /// Takes the next small keys, at least one.
+    pub(crate) fn next_batch(&mut self, source: &mut Side) -> Result<Option<Batch>> {
+        source.look_at_memory()?;
+        let Some(mut batch) = self.small.pop_front().map(Batch::of) else {
+            return Ok(None);
+        };
+        let max_bytes = source.throttle.batch_bytes();
+        while batch.keys.len() < source.throttle.batch_values()
+            && self
+                .small
+                .front()
+                .is_some_and(|next| batch.estimated_bytes + next.bytes <= max_bytes)
+            && let Some(next) = self.small.pop_front()
+        {
+            batch.keys.push(next.key);
+            batch.estimated_bytes += next.bytes;
+        }
+        Ok(Some(batch))
+    }
+
+    /// As [`Sorted::next_batch`], and then each large key as a batch of its own.
+    pub(crate) fn next_batch_of_any(&mut self, source: &mut Side) -> Result<Option<Batch>> {
+        Ok(self
+            .next_batch(source)?
+            .or_else(|| self.large.pop().map(Batch::of)))
     }
 }
 
@@ -36,16 +79,29 @@ pub(crate) enum Dump {
     Missing,
     /// The server refuses it, or Darter does not know its format. Names the kind of such values.
     Unreadable(String),
-    Value {
-        payload: Vec<u8>,
-        expiry: Option<UnixMillis>,
-    },
+    Value(Dumped),
+}
+
+pub(crate) struct Dumped {
+    pub(crate) payload: Vec<u8>,
+    pub(crate) expiry: Option<UnixMillis>,
+    /// The names of the keys that a write to this one may also change.
+    pub(crate) related: Vec<Vec<u8>>,
+    /// The kind of state that the payload lacks, as the server does not tell it.
+    pub(crate) lacks: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Life {
     Gone,
     Until(Option<UnixMillis>),
+}
+
+impl Life {
+    /// False also for a key that has expired, and is not removed yet.
+    pub(crate) fn lasts_beyond(self, time: UnixMillis) -> bool {
+        matches!(self, Life::Until(expiry) if expiry.is_none_or(|expiry| expiry > time))
+    }
 }
 
 /// The replies to TYPE.
@@ -59,13 +115,15 @@ pub(crate) fn types(side: &mut Side, keys: &[Key]) -> Result<Vec<Vec<u8>>> {
 /// Estimates in bytes. A key that is gone, or has another type by now, gets 0.
 fn sizes(side: &mut Side, keys: &[Key]) -> Result<Vec<u64>> {
     let mut units = vec![1; keys.len()];
-    if side.has_memory_usage {
+    if side.features.has_memory_usage {
+        let word_count = if side.features.has_samples { 5 } else { 3 };
         for key in keys {
-            side.send(key, &[b"MEMORY", b"USAGE", &key.name]);
+            let words: [&[u8]; 5] = [b"MEMORY", b"USAGE", &key.name, b"SAMPLES", SAMPLES];
+            side.send(key, &words[..word_count]);
         }
     } else {
         for ((name, key), unit) in types(side, keys)?.iter().zip(keys).zip(&mut units) {
-            let kind = Kind::named(name);
+            let kind = row_named(name).and_then(|row| row.pieces);
             if kind != Some(Kind::String) {
                 *unit = ELEMENT_BYTES;
             }
@@ -75,65 +133,87 @@ fn sizes(side: &mut Side, keys: &[Key]) -> Result<Vec<u64>> {
             );
         }
     }
-    units
-        .iter()
-        .map(|unit| {
-            Ok(integer(side.reply()?)
-                .map_or(0, i64::unsigned_abs)
-                .saturating_mul(*unit))
-        })
-        .collect()
+    let mut size = |unit: &u64| {
+        Ok(integer(side.reply()?)
+            .map_or(0, i64::unsigned_abs)
+            .saturating_mul(*unit))
+    };
+    units.iter().map(&mut size).collect()
 }
 
+/// Begins the work on at most [`super::throttle::Throttle::batch_keys`] keys.
 pub(crate) fn sort_by_size(side: &mut Side, keys: Vec<Key>) -> Result<Sorted> {
+    side.begin_batch(&keys)?;
     let mut sorted = Sorted::default();
-    let mut room = 0;
-    for (size, key) in sizes(side, &keys)?.into_iter().zip(keys) {
-        match sorted.batches.last_mut() {
-            _ if size >= LARGE => sorted.large.push(key),
-            Some(batch) if size <= room => {
-                batch.push(key);
-                room -= size;
-            }
-            _ => {
-                sorted.batches.push(vec![key]);
-                room = BATCH_BYTES - size;
-            }
+    for (bytes, key) in sizes(side, &keys)?.into_iter().zip(keys) {
+        if bytes >= side.throttle.large_bytes() {
+            sorted.large.push(Weighed { key, bytes });
+        } else {
+            sorted.small.push_back(Weighed { key, bytes });
         }
     }
     Ok(sorted)
 }
 
-/// Asks for values. [`receive`] then returns one after the other.
-pub(crate) fn request(side: &mut Side, keys: &[Key]) -> Result<()> {
-    side.pace(keys.len());
-    side.rules.expect(keys);
-    for key in keys {
-        side.send(key, &[b"DUMP", &key.name]);
+/// Asks for values, which [`receive`] then returns. DUMP comes last: a server evicts keys before a command, if a reply waits.
+pub(crate) fn request(side: &mut Side, batch: &Batch) -> Result<()> {
+    for key in &batch.keys {
         request_life(side, key);
+        side.send(key, &[b"DUMP", &key.name]);
     }
     side.flush()
 }
 
-pub(crate) fn receive(side: &mut Side) -> Result<Dump> {
-    let dumped = side.reply()?;
-    let info = side.rules.info_for(&dumped, &side.endpoint)?;
-    let complete = |payload| match info {
-        Some(info) => with_rules(payload, info)
-            .ok_or_else(|| "time series whose rules TS.INFO does not tell".to_owned()),
-        None => Ok(payload),
-    };
-    Ok(match (dumped, receive_life(side)?) {
-        (Value::Null, _) | (_, Life::Gone) => Dump::Missing,
-        (Value::Error(why), _) => {
-            // The rest of the error may name the key.
-            let code = why.split(|byte| *byte == b' ').next().unwrap_or_default();
-            Dump::Unreadable(format!("values whose DUMP fails with {}", printable(code)))
-        }
-        (reply, Life::Until(expiry)) => adopt(bytes(reply)?)
-            .and_then(complete)
-            .map_or_else(Dump::Unreadable, |payload| Dump::Value { payload, expiry }),
-    })
+pub(crate) fn receive(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
+    let mut dumps = Vec::new();
+    let mut real_bytes = 0;
+    let mut units = 0;
+    for _ in &batch.keys {
+        let life = receive_life(side)?;
+        let reply = side.reply()?;
+        let size = reply.text().map_or(0, <[u8]>::len) as u64;
+        real_bytes += size;
+        units += rate_units(size);
+        dumps.push(match (reply, life) {
+            (Value::Null, _) | (_, Life::Gone) => Dump::Missing,
+            (Value::Error(why), _) => {
+                // The rest of the error may name the key.
+                let code = why.split(|byte| *byte == b' ').next().unwrap_or_default();
+                Dump::Unreadable(format!("values whose DUMP fails with {}", printable(code)))
+            }
+            (reply, Life::Until(expiry)) => {
+                adopt(bytes(reply)?).map_or_else(Dump::Unreadable, |payload| {
+                    Dump::Value(Dumped {
+                        payload,
+                        expiry,
+                        related: Vec::new(),
+                        lacks: None,
+                    })
+                })
+            }
+        });
+    }
+    let with_rules = batch
+        .keys
+        .iter()
+        .zip(&mut dumps)
+        .filter_map(|(key, dump)| match dump {
+            Dump::Value(dumped) if hidden_in(&dumped.payload) == Hidden::Rules => {
+                Some((key, dumped))
+            }
+            _ => None,
+        });
+    series::add_rules(side, with_rules.collect())?;
+    side.throttle
+        .note_weight(batch.keys.len(), batch.estimated_bytes, real_bytes);
+    side.throttle.pay(units);
+    Ok(dumps)
+}
+
+/// The values of a batch, in the order of its keys.
+pub(crate) fn read(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
+    request(side, batch)?;
+    receive(side, batch)
 }
 
 pub(crate) fn life(side: &mut Side, key: &Key) -> Result<Life> {
@@ -141,25 +221,25 @@ pub(crate) fn life(side: &mut Side, key: &Key) -> Result<Life> {
     receive_life(side)
 }
 
+pub(crate) fn lives(side: &mut Side, keys: &[Key]) -> Result<Vec<Life>> {
+    keys.iter().for_each(|key| request_life(side, key));
+    keys.iter().map(|_| receive_life(side)).collect()
+}
+
 fn request_life(side: &mut Side, key: &Key) {
-    side.send(
-        key,
-        &[
-            if side.has_exact_expiries {
-                b"PEXPIRETIME"
-            } else {
-                b"PTTL"
-            },
-            &key.name,
-        ],
-    );
+    let command: &[u8] = if side.features.has_exact_expiries {
+        b"PEXPIRETIME"
+    } else {
+        b"PTTL"
+    };
+    side.send(key, &[command, &key.name]);
 }
 
 fn receive_life(side: &mut Side) -> Result<Life> {
     Ok(match integer(side.reply()?)? {
         ..-1 => Life::Gone,
         -1 => Life::Until(None),
-        at if side.has_exact_expiries => Life::Until(Some(UnixMillis(at))),
+        at if side.features.has_exact_expiries => Life::Until(Some(UnixMillis(at))),
         left => Life::Until(Some(UnixMillis(unix_now().0.saturating_add(left)))),
     })
 }

@@ -1,17 +1,19 @@
 //! Reads a value with the commands of its type, a piece at a time. A value that changes meanwhile may come out wrong; the caller
 //! learns of the change, and reads it again.
 
-use super::reply::{bytes, elements, fixed, strings, unexpected};
+use super::dump::Weighed;
 use super::side::Side;
 use super::stream_head::{StreamHead, id_text, parse_id};
+use super::throttle::rate_units;
+use super::types::{Hidden, row_named};
 use super::{Key, Result, Trouble, dump};
+use crate::reach::reply::{bytes, elements, fixed, integer, strings, unexpected};
 use data::resp::value::Value;
 use engine::table::HashSeed;
+use engine::time::UnixMillis;
 use engine::value::array::MAX_INDEX;
 use engine::value::json;
 
-/// The size that pieces aim at, in bytes.
-const PIECE_BYTES: usize = 512 << 10;
 const MAX_ELEMENTS: usize = 4000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,6 +35,9 @@ type Row = Vec<Vec<u8>>;
 pub(crate) struct Pieces<'k> {
     key: &'k Key,
     kind: Kind,
+    pub(crate) hidden: Hidden,
+    /// The mean size of an element in bytes. Small elements at the start of a value say nothing about the later ones.
+    element_bytes: usize,
     stream: Option<StreamHead>,
     /// Start of the next piece: an index, a cursor or an ID. None at the end.
     position: Option<String>,
@@ -46,21 +51,6 @@ struct Piece {
 }
 
 impl Kind {
-    /// The kind for a reply to TYPE.
-    pub(crate) fn named(name: &[u8]) -> Option<Kind> {
-        Some(match name {
-            b"string" => Kind::String,
-            b"list" => Kind::List,
-            b"set" => Kind::Set,
-            b"zset" => Kind::SortedSet,
-            b"hash" => Kind::Hash,
-            b"stream" => Kind::Stream,
-            b"array" => Kind::Array,
-            b"ReJSON-RL" | b"json" => Kind::Json,
-            _ => return None,
-        })
-    }
-
     pub(super) fn length_command(self) -> &'static [u8] {
         match self {
             Kind::String => b"STRLEN",
@@ -163,38 +153,55 @@ fn command<'w>(start: &[&'w [u8]], rest: impl IntoIterator<Item = &'w Vec<u8>>) 
 
 impl<'k> Pieces<'k> {
     /// None if the commands of its type don't show all of the value.
-    pub(crate) fn open(side: &mut Side, key: &'k Key) -> Result<Option<Self>> {
-        let name = dump::types(side, std::slice::from_ref(key))?.remove(0);
-        let kind = match Kind::named(&name) {
-            None if name == b"none" => return Err(Trouble::Replaced),
+    pub(crate) fn open(
+        side: &mut Side,
+        Weighed { key, bytes }: &'k Weighed,
+    ) -> Result<Option<Self>> {
+        let only = std::slice::from_ref(key);
+        side.locate(only)?;
+        let name = dump::types(side, only)?.remove(0);
+        if name == b"none" {
+            return Err(Trouble::Replaced);
+        }
+        let Some((kind, hidden)) = row_named(&name).and_then(|row| Some((row.pieces?, row.hidden)))
+        else {
+            return Ok(None);
+        };
+        let stream = match kind {
             // Only its DUMP has the exact expiries of members and fields.
-            Some(Kind::Set | Kind::Hash) if side.is_dragonfly => return Ok(None),
-            Some(kind) => kind,
-            None => return Ok(None),
+            Kind::Set | Kind::Hash if side.features.is_dragonfly => return Ok(None),
+            Kind::Hash if side.features.may_expire_fields && !side.features.has_field_expiries => {
+                return Ok(None);
+            }
+            Kind::Stream => match StreamHead::read(side, key)? {
+                None => return Ok(None),
+                head => head,
+            },
+            _ => None,
         };
-        let stream = if kind == Kind::Stream {
-            StreamHead::read(side, key)?
-        } else {
-            None
-        };
-        Ok((kind != Kind::Stream || stream.is_some()).then(|| Pieces {
+        let length = integer(side.ask(key, &[kind.length_command(), &key.name])?)?;
+        Ok(Some(Pieces {
             key,
             kind,
+            hidden,
+            element_bytes: (bytes / length.unsigned_abs().max(1)) as usize,
             stream,
             position: Some("0".to_owned()),
-            count: if kind == Kind::String { PIECE_BYTES } else { 4 },
+            count: 1,
         }))
-    }
-
-    pub(crate) fn kind(&self) -> Kind {
-        self.kind
     }
 
     fn next(&mut self, source: &mut Side) -> Result<Option<Piece>> {
         let Some(start) = self.position.take() else {
             return Ok(None);
         };
-        let count = self.count;
+        source.look_at_memory()?;
+        let piece_bytes = source.throttle.large_bytes() as usize / 2;
+        let count = if self.kind == Kind::String {
+            piece_bytes
+        } else {
+            self.count
+        };
         let end = start.parse().unwrap_or(0usize).saturating_add(count);
         let request = match (self.kind, &self.stream) {
             (_, Some(head)) => format!("XRANGE {start} {} COUNT {count}", head.last_id()),
@@ -217,7 +224,7 @@ impl<'k> Pieces<'k> {
         }
         let rows = self.kind.rows(reply)?;
         let size: usize = rows.iter().flatten().map(Vec::len).sum();
-        source.pace(1 + (size >> 10));
+        source.throttle.pay(rate_units(size as u64));
         match self.kind {
             Kind::String if size == count => self.position = Some(end.to_string()),
             Kind::List | Kind::SortedSet if rows.len() == count => {
@@ -232,9 +239,8 @@ impl<'k> Pieces<'k> {
             }
             _ => {}
         }
-        if self.kind != Kind::String {
-            self.count = (count * PIECE_BYTES / size.max(1)).clamp(1, MAX_ELEMENTS.min(4 * count));
-        }
+        let element_bytes = self.element_bytes.max(size / rows.len().max(1)).max(1);
+        self.count = (piece_bytes / element_bytes).clamp(1, MAX_ELEMENTS.min(4 * count));
         Ok(Some(Piece { request, rows }))
     }
 
@@ -243,16 +249,15 @@ impl<'k> Pieces<'k> {
         if self.kind != Kind::Hash || rows.is_empty() {
             return Ok(Vec::new());
         }
+        if !side.features.has_field_expiries {
+            return Ok(vec![b"-1".to_vec(); rows.len()]);
+        }
         let count = rows.len().to_string();
         let words = command(
             &[b"HPEXPIRETIME", &self.key.name, b"FIELDS", count.as_bytes()],
             rows.iter().map(|row| &row[0]),
         );
-        match side.ask(self.key, &words)? {
-            // The server has no such expiries.
-            Value::Error(why) if why.starts_with(b"ERR") => Ok(vec![b"-1".to_vec(); rows.len()]),
-            reply => strings(reply),
-        }
+        strings(side.ask(self.key, &words)?)
     }
 
     /// Builds the value on the target, where the key must be missing. It gets no expiry.
@@ -292,43 +297,112 @@ impl<'k> Pieces<'k> {
         self.stream.map_or(Ok(()), |head| head.finish(target, key))
     }
 
-    /// True if the target has a value of this kind and length, with the same counters, groups or cursor.
+    /// True if the target has a value of this kind and length, with the same counters, groups or cursor. The length of a hash
+    /// does not count, as it may include fields that have expired.
     pub(crate) fn has_equal_outline(&self, source: &mut Side, target: &mut Side) -> Result<bool> {
-        let length = [self.kind.length_command(), &self.key.name];
-        Ok(Pieces::open(target, self.key)?
-            .is_some_and(|other| other.kind == self.kind && other.stream == self.stream)
-            && source.ask(self.key, &length)? == target.ask(self.key, &length)?
+        let on_target = Weighed {
+            key: self.key.clone(),
+            bytes: 0,
+        };
+        let Some(other) = Pieces::open(target, &on_target)?.filter(|other| other.kind == self.kind)
+        else {
+            return Ok(false);
+        };
+        Ok(self
+            .stream
+            .iter()
+            .zip(&other.stream)
+            .all(|(own, other)| own.is_matched_by(other))
+            && (self.kind == Kind::Hash || self.has_equal_length(source, target)?)
             && (self.kind != Kind::Array
                 || array_cursor(source, self.key)? == array_cursor(target, self.key)?))
     }
 
-    /// True if the target has the same value.
-    pub(crate) fn equals(mut self, source: &mut Side, target: &mut Side) -> Result<bool> {
+    fn has_equal_length(&self, source: &mut Side, target: &mut Side) -> Result<bool> {
+        let length = [self.kind.length_command(), &self.key.name];
+        Ok(source.ask(self.key, &length)? == target.ask(self.key, &length)?)
+    }
+
+    /// True if the target has the same value. `horizon` gives the time up to which fields count as expired.
+    pub(crate) fn equals(
+        mut self,
+        source: &mut Side,
+        target: &mut Side,
+        horizon: fn() -> UnixMillis,
+    ) -> Result<bool> {
+        if !self.has_equal_outline(source, target)? {
+            return Ok(false);
+        }
+        let may_have_more = self.kind == Kind::Hash && !self.has_equal_length(source, target)?;
+        match self.is_contained(source, target, horizon)? {
+            Contained::No => return Ok(false),
+            Contained::Yes { has_expiries } if !(has_expiries || may_have_more) => return Ok(true),
+            Contained::Yes { .. } => {}
+        }
+        self.position = Some("0".to_owned());
+        Ok(self.is_contained(target, source, horizon)? != Contained::No)
+    }
+
+    /// Reads the value on the side `own`, and looks for each of its elements on the side `other`.
+    fn is_contained(
+        &mut self,
+        own: &mut Side,
+        other: &mut Side,
+        horizon: fn() -> UnixMillis,
+    ) -> Result<Contained> {
         let key = self.key;
-        let mut is_equal = self.has_equal_outline(source, target)?;
-        while is_equal && let Some(Piece { request, rows }) = self.next(source)? {
+        let mut has_expiries = false;
+        while let Some(Piece { request, rows }) = self.next(own)? {
             let names = rows.iter().map(|row| &row[0]);
             // Each server has its own order of members and fields.
-            is_equal = match self.kind {
+            let is_equal = match self.kind {
                 _ if rows.is_empty() => true,
                 Kind::Set => {
-                    elements(target.ask(key, &command(&[b"SMISMEMBER", &key.name], names))?)?
-                        .iter()
-                        .all(|found| *found == Value::Integer(1))
+                    let found =
+                        elements(other.ask(key, &command(&[b"SMISMEMBER", &key.name], names))?)?;
+                    found.len() == rows.len()
+                        && found.iter().all(|found| *found == Value::Integer(1))
                 }
                 Kind::Hash => {
                     let values =
-                        elements(target.ask(key, &command(&[b"HMGET", &key.name], names))?)?;
-                    values
-                        .iter()
-                        .map(Value::text)
-                        .eq(rows.iter().map(|row| Some(&row[1][..])))
-                        && self.field_expiries(source, &rows)?
-                            == self.field_expiries(target, &rows)?
+                        elements(other.ask(key, &command(&[b"HMGET", &key.name], names))?)?;
+                    let expiries = self.field_expiries(own, &rows)?;
+                    let other_expiries = self.field_expiries(other, &rows)?;
+                    has_expiries |= expiries.iter().any(|expiry| expiry != b"-1");
+                    let until = horizon();
+                    let is_gone = |expiry: Option<&Vec<u8>>| {
+                        expiry.is_some_and(|expiry| has_expired(expiry, until))
+                    };
+                    rows.iter().enumerate().all(|(index, row)| {
+                        let [expiry, other_expiry] =
+                            [&expiries, &other_expiries].map(|all| all.get(index));
+                        is_gone(expiry) && is_gone(other_expiry)
+                            || expiry == other_expiry
+                                && values.get(index).and_then(Value::text) == Some(&row[1])
+                    })
                 }
-                _ => self.kind.rows(target.ask(key, &command(&[], &request))?)? == rows,
+                _ => self.kind.rows(other.ask(key, &command(&[], &request))?)? == rows,
             };
+            if !is_equal {
+                return Ok(Contained::No);
+            }
         }
-        Ok(is_equal)
+        Ok(Contained::Yes { has_expiries })
     }
+}
+
+#[derive(PartialEq, Eq)]
+enum Contained {
+    No,
+    Yes {
+        /// True if fields expire. Equal lengths then don't show that the other side has no further ones.
+        has_expiries: bool,
+    },
+}
+
+/// True for an element of HPEXPIRETIME's reply whose field is missing, or expires by the time `until`.
+fn has_expired(expiry: &[u8], until: UnixMillis) -> bool {
+    String::from_utf8_lossy(expiry)
+        .parse()
+        .is_ok_and(|at: i64| at != -1 && at <= until.0)
 }

@@ -1,24 +1,27 @@
-//! One side of a copy: a pipeline to each primary of a server or cluster. Replies are taken in the order of their commands,
-//! whichever nodes ran them.
+//! One side of a copy: a pipeline to each primary of a server, a cluster, or a pool of servers. Replies are taken in the order of
+//! their commands, whichever nodes ran them.
 //!
-//! Invariant: a side belongs to one layout and one set of connections. After any change it fails, and is replaced as a whole.
+//! Invariant: a side belongs to one layout and one set of processes. After any change it fails, and is replaced as a whole.
 
-use super::layout::Layout;
-use super::reply::{counts, field, integer, printable};
+use super::selection::Selection;
+use super::throttle::{Memory, Throttle};
 use super::{Key, Result, Trouble};
-use crate::client::{Address, Client, encode, lost, text_of};
-use crate::identity::{Identity, is_plain_port};
-use crate::login::Endpoint;
-use data::ordered::OrderedMap;
+use crate::reach::client::{Client, encode, lost, text_of};
+use crate::reach::identity::Identity;
+use crate::reach::layout::Layout;
+use crate::reach::location::Address;
+use crate::reach::locator::{Locator, Primaries};
+use crate::reach::reply::{field, integer, printable};
+use cluster::slots::{Slot, SlotSet};
+use data::ordered::OrderedSet;
 use data::resp::value::Value;
-use runtime::clock::Instant;
-use std::collections::VecDeque;
+use engine::time::UnixMillis;
+use std::collections::{HashMap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::num::NonZeroU32;
-use std::time::Duration;
 
 /// Codes of errors after which new connections may succeed.
-const PASSING: [&str; 10] = [
+const UNSETTLED: [&str; 10] = [
     "MOVED ",
     "ASK ",
     "TRYAGAIN",
@@ -32,35 +35,71 @@ const PASSING: [&str; 10] = [
 ];
 /// Commands are sent when a node's have this many bytes, or when a reply is needed.
 const FLUSH_BYTES: usize = 256 << 10;
-/// Number of keys that are handled together.
-const BATCH_KEYS: usize = 2000;
-/// Number of databases that are tried if INFO does not list them.
-const TRIED_DATABASES: u32 = 256;
+
+/// The end of a copy at which a side is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum End {
+    Source,
+    Target,
+}
 
 pub(crate) struct Side {
-    pub(super) endpoint: Endpoint,
-    pub(super) rules: super::series::Rules,
-    layout: Layout,
+    locators: Vec<Locator>,
+    end: End,
+    pub(crate) selection: Selection,
+    routing: Routing,
     nodes: Vec<Node>,
     awaited: VecDeque<Awaited>,
     /// Number of commands at the end of `awaited` that are not sent yet.
     unsent: usize,
-    /// The limit of keys a second, and the time until which it is used up.
-    rate: Option<NonZeroU32>,
-    busy_until: Instant,
+    pub(crate) throttle: Throttle,
+    pub(crate) features: Features,
     /// Number of calls of [`Side::write`].
     pub(crate) writes: u64,
+}
+
+/// The way to the node that has a key.
+enum Routing {
+    Single,
+    PlainPort,
+    Cluster {
+        layout: Layout,
+        /// The index of each slot's node.
+        owners: Vec<usize>,
+    },
+    /// Independent servers, among which a proxy has divided the keys by a hash of its own. So each is asked for each key.
+    Pool {
+        /// The nodes of the keys that were located last.
+        owners: HashMap<Key, usize>,
+        /// The keys that several servers have. The first server counts.
+        duplicates: OrderedSet<Key>,
+    },
+}
+
+/// What the servers offer a reader. All is off until [`Side::for_reading`] has asked.
+#[derive(Default)]
+pub(crate) struct Features {
     pub(crate) is_dragonfly: bool,
     /// True if it has PEXPIRETIME. Otherwise expiries are only known to within the delay of a reply.
     pub(crate) has_exact_expiries: bool,
-    pub(crate) has_memory_usage: bool,
+    /// True if it has HPEXPIRETIME.
+    pub(super) has_field_expiries: bool,
+    /// False if its version shows that no field expires. A refusal of HPEXPIRETIME does not show that.
+    pub(super) may_expire_fields: bool,
+    pub(super) has_memory_usage: bool,
+    /// True if MEMORY USAGE takes SAMPLES.
+    pub(super) has_samples: bool,
+    /// True for a Darter that gives this user the exact definitions of its search indexes.
+    pub(crate) shows_catalog: bool,
 }
 
 struct Node {
     client: Client,
     identity: Option<Identity>,
+    /// The database that is selected after the commands in `output`, and their number.
     db: u32,
     output: Vec<u8>,
+    output_commands: usize,
 }
 
 struct Awaited {
@@ -76,66 +115,154 @@ enum Purpose {
 }
 
 impl Side {
-    pub(crate) fn connect(endpoint: &Endpoint) -> Result<Side> {
-        let Endpoint {
-            address,
-            credentials,
-        } = endpoint;
-        let mut first = Client::connect(address, credentials)?;
-        first
-            .ask(&["PING"])
-            .and_then(text_of)
-            .map_err(|why| format!("{address}: {why}"))?;
-        let info = text_of(first.ask(&["INFO", "server"])?).unwrap_or_default();
-        if field(&info, "darter_version").is_some() && is_plain_port(&mut first)? {
+    /// Connects to all primaries. Several locators make a pool.
+    pub(crate) fn connect(locators: &[Locator], end: End, selection: &Selection) -> Result<Side> {
+        let mut clients = Vec::new();
+        let mut routing = Routing::Pool {
+            owners: HashMap::new(),
+            duplicates: OrderedSet::new(),
+        };
+        for locator in locators {
+            let (own_routing, own_clients) = match locator.connect()? {
+                Primaries::Single(client) => (Routing::Single, vec![client]),
+                Primaries::PlainPort(client) => (Routing::PlainPort, vec![client]),
+                Primaries::Cluster(layout, clients) => {
+                    let owners = layout.owner_of_each_slot();
+                    (Routing::Cluster { layout, owners }, clients)
+                }
+            };
+            match own_routing {
+                _ if locators.len() == 1 => routing = own_routing,
+                Routing::Single => {}
+                _ => {
+                    return Err(Trouble::Final(format!(
+                        "several sources must be single servers, and {} is none. Of a cluster, name one node",
+                        locator.endpoint
+                    )));
+                }
+            }
+            clients.extend(own_clients);
+        }
+        Side::new(locators, end, selection, routing, clients)
+    }
+
+    /// The source that consists of the one server which `client` has reached, also if that is a replica.
+    pub(crate) fn of_server(locator: Locator, client: Client) -> Result<Side> {
+        Side::new(
+            &[locator],
+            End::Source,
+            &Selection::default(),
+            Routing::Single,
+            vec![client],
+        )
+    }
+
+    fn new(
+        locators: &[Locator],
+        end: End,
+        selection: &Selection,
+        routing: Routing,
+        clients: Vec<Client>,
+    ) -> Result<Side> {
+        let nodes = clients.into_iter().map(|mut client| {
+            Ok(Node {
+                identity: client.identify()?,
+                client,
+                db: 0,
+                output: Vec::new(),
+                output_commands: 0,
+            })
+        });
+        Ok(Side {
+            locators: locators.to_vec(),
+            end,
+            selection: selection.clone(),
+            routing,
+            nodes: nodes.collect::<Result<_>>()?,
+            awaited: VecDeque::new(),
+            unsent: 0,
+            throttle: Throttle::new(None),
+            features: Features::default(),
+            writes: 0,
+        })
+    }
+
+    /// Prepares a side whose keys are read, at most at this rate.
+    pub(crate) fn for_reading(mut self, rate: Option<NonZeroU32>) -> Result<Side> {
+        if matches!(self.routing, Routing::PlainPort) {
+            let address = self.address(0);
             return Err(Trouble::Final(format!(
                 "{address} is a plain-port: use the server's main port"
             )));
         }
-        let layout = Layout::read(&mut first, address)?;
-        let connect = |address| {
-            let mut client = Client::connect(address, credentials)?;
-            // A copy should not make all keys look used. Servers before 7.2 refuse this.
-            client.ask(&["CLIENT", "NO-TOUCH", "ON"])?;
-            Ok(Node {
-                identity: Identity::of(&mut client)?,
-                client,
-                db: 0,
-                output: Vec::new(),
-            })
-        };
-        let mut side = Side {
-            endpoint: endpoint.clone(),
-            nodes: layout
-                .primaries
-                .iter()
-                .map(connect)
-                .collect::<Result<_>>()?,
-            layout,
-            awaited: VecDeque::new(),
-            rules: Default::default(),
-            unsent: 0,
-            writes: 0,
-            rate: None,
-            busy_until: Instant::now(),
+        self.throttle = Throttle::new(rate);
+        self.check_layout()?;
+        // A copy should not make all keys look used. Servers before 7.2 refuse this.
+        self.prefer(&["CLIENT", "NO-TOUCH", "ON"])?;
+        let info = self.info(0, "server")?.unwrap_or_default();
+        self.features = Features {
             is_dragonfly: field(&info, "dragonfly_version").is_some(),
-            has_exact_expiries: false,
-            has_memory_usage: false,
+            has_exact_expiries: self.offers(&[b"PEXPIRETIME", b"darter"])?,
+            has_field_expiries: self.offers(&[
+                b"HPEXPIRETIME",
+                b"darter",
+                b"FIELDS",
+                b"1",
+                b"field",
+            ])?,
+            may_expire_fields: may_expire_fields(&info),
+            has_memory_usage: self.offers(&[b"MEMORY", b"USAGE", b"darter"])?,
+            has_samples: self.offers(&[b"MEMORY", b"USAGE", b"darter", b"SAMPLES", b"1"])?,
+            shows_catalog: matches!(self.ask_node(0, &[b"_FT.DEFINITIONS"])?, Value::Array(_)),
         };
-        let any = Key {
-            db: 0,
-            name: b"darter".to_vec(),
+        self.look_at_memory()?;
+        Ok(self)
+    }
+
+    /// True if all servers have this command for the key `darter`.
+    fn offers(&mut self, words: &[&[u8]]) -> Result<bool> {
+        let nodes = match self.routing {
+            Routing::Pool { .. } => self.nodes(),
+            _ => {
+                let owner = self.owner(&Key {
+                    db: 0,
+                    name: b"darter".to_vec(),
+                });
+                owner..owner + 1
+            }
         };
-        side.has_exact_expiries = !matches!(
-            side.ask(&any, &[b"PEXPIRETIME", &any.name])?,
-            Value::Error(_)
-        );
-        side.has_memory_usage = !matches!(
-            side.ask(&any, &[b"MEMORY", b"USAGE", &any.name])?,
-            Value::Error(_)
-        );
-        side.check_layout()?;
-        Ok(side)
+        let mut is_offered = true;
+        for node in nodes {
+            // A user may be limited to the keys that are copied.
+            let concerns_key = |why: &[u8]| {
+                why.starts_with(b"WRONGTYPE") || printable(why).contains("permissions to access")
+            };
+            is_offered &=
+                !matches!(self.ask_node(node, words)?, Value::Error(why) if !concerns_key(&why));
+        }
+        Ok(is_offered)
+    }
+
+    /// Runs [`Client::prefer`] on all connections.
+    pub(crate) fn prefer(&mut self, words: &[&str]) -> Result<()> {
+        self.settle()?;
+        Ok(self
+            .nodes
+            .iter_mut()
+            .try_for_each(|node| node.client.prefer(words))?)
+    }
+
+    /// Tells the throttle the room of a source, if its last look is too old. No question may be open.
+    pub(super) fn look_at_memory(&mut self) -> Result<()> {
+        if self.end == End::Target || !self.throttle.wants_look() {
+            return Ok(());
+        }
+        let mut servers = Vec::new();
+        for node in self.nodes() {
+            let info = text_of(self.ask_node(node, &[b"INFO"])?);
+            servers.push(info.ok().as_deref().and_then(Memory::of));
+        }
+        self.throttle.note_memory(servers)
     }
 
     /// The numbers of the primaries.
@@ -144,103 +271,165 @@ impl Side {
     }
 
     pub(crate) fn address(&self, node: usize) -> &Address {
-        &self.layout.primaries[node]
+        self.nodes[node].client.address()
     }
 
-    pub(crate) fn owner(&self, key: &[u8]) -> usize {
-        self.layout.owner(key)
+    /// None if the server hides it.
+    pub(crate) fn identity(&self, node: usize) -> Option<&Identity> {
+        self.nodes[node].identity.as_ref()
     }
 
     /// The names of its processes, as far as they tell them.
     pub(crate) fn run_ids(&self) -> Vec<&str> {
-        self.nodes
-            .iter()
-            .filter_map(|node| Some(node.identity.as_ref()?.run_id.as_str()))
+        let identities = self.nodes().filter_map(|node| self.identity(node));
+        identities
+            .map(|identity| identity.run_id.as_str())
             .collect()
+    }
+
+    /// The slots of a node. None if the side is no cluster.
+    pub(crate) fn slots(&self, node: usize) -> Option<&SlotSet> {
+        match &self.routing {
+            Routing::Cluster { layout, .. } => Some(&layout.primaries[node].slots),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_cluster(&self) -> bool {
+        matches!(self.routing, Routing::Cluster { .. })
+    }
+
+    pub(crate) fn is_pool(&self) -> bool {
+        matches!(self.routing, Routing::Pool { .. })
+    }
+
+    /// True for a cluster that does not show this user whether keys are on their way to another node.
+    pub(crate) fn hides_moves(&self) -> bool {
+        matches!(&self.routing, Routing::Cluster { layout, .. } if layout.is_moving.is_none())
+    }
+
+    /// The keys that several servers of a pool had when they were last read.
+    pub(crate) fn duplicates(&self) -> Option<&OrderedSet<Key>> {
+        match &self.routing {
+            Routing::Pool { duplicates, .. } => Some(duplicates),
+            _ => None,
+        }
+    }
+
+    /// In a pool, the key must have been located.
+    pub(crate) fn owner(&self, key: &Key) -> usize {
+        match &self.routing {
+            Routing::Single | Routing::PlainPort => 0,
+            Routing::Cluster { owners, .. } => owners[Slot::of(&key.name).index()],
+            Routing::Pool { owners, .. } => owners.get(key).copied().unwrap_or(0),
+        }
+    }
+
+    /// Begins the work on these keys. In a pool it finds their servers, and forgets those of earlier keys.
+    pub(crate) fn begin_batch(&mut self, keys: &[Key]) -> Result<()> {
+        if let Routing::Pool { owners, .. } = &mut self.routing {
+            owners.clear();
+        }
+        self.look_at_memory()?;
+        self.locate(keys)
+    }
+
+    /// In a pool, finds the servers of these keys.
+    pub(super) fn locate(&mut self, keys: &[Key]) -> Result<()> {
+        if !self.is_pool() {
+            return Ok(());
+        }
+        for key in keys {
+            self.nodes()
+                .for_each(|node| self.send_to(node, key.db, &[b"EXISTS", &key.name]));
+        }
+        for key in keys {
+            let mut holders = Vec::new();
+            for node in self.nodes() {
+                holders.extend((integer(self.reply()?)? > 0).then_some(node));
+            }
+            if let Routing::Pool { owners, duplicates } = &mut self.routing {
+                owners.insert(key.clone(), holders.first().copied().unwrap_or(0));
+                if holders.len() < 2 {
+                    duplicates.remove(key);
+                } else if duplicates.len() < super::losses::MAX_COUNTED {
+                    duplicates.insert(key.clone());
+                }
+            }
+        }
+        Ok(())
     }
 
     /// A further connection to a primary.
     pub(crate) fn open(&self, node: usize) -> Result<Client> {
-        let (address, credentials) = (self.address(node), &self.endpoint.credentials);
-        Ok(match &self.nodes[node].identity {
-            Some(identity) => identity.reconnect(address, credentials)?,
-            None => Client::connect(address, credentials)?,
-        })
+        Ok(self.nodes[node].client.another()?)
     }
 
-    /// Fails if a slot has moved or is moving, as a scan may then have missed its keys.
+    /// Fails if a slot has no owner, has moved or is moving, as a scan may then miss its keys.
     pub(crate) fn check_layout(&mut self) -> Result<()> {
         self.settle()?;
-        let named = &self.endpoint.address;
-        for Node { client, .. } in self.nodes.iter_mut().filter(|_| self.layout.is_cluster()) {
-            let is_moving = text_of(client.ask(&["CLUSTER", "NODES"])?)
-                .is_ok_and(|nodes| nodes.contains("->-"));
-            if is_moving || Layout::read(client, named)? != self.layout {
-                return Err(Trouble::Passing(format!(
-                    "slots change their owners in the cluster of {named}"
+        let Routing::Cluster { layout, .. } = &self.routing else {
+            return Ok(());
+        };
+        let endpoint = &self.locators[0].endpoint;
+        if let Some(slot) = layout.unowned_slot() {
+            return Err(Trouble::Unsettled(format!(
+                "{endpoint} knows no owner of the slot {}",
+                slot.index()
+            )));
+        }
+        for Node { client, .. } in &mut self.nodes {
+            let now = Layout::read(client, &endpoint.credentials)?.required()?;
+            if now.is_moving == Some(true) || !now.has_same_owners(layout) {
+                return Err(Trouble::Unsettled(format!(
+                    "slots change their owners in the cluster of {endpoint}"
                 )));
             }
         }
         Ok(())
     }
 
-    /// Fails if one of its servers is a replica.
+    /// Fails if one of its servers has been replaced as a primary.
     pub(crate) fn check_roles(&mut self) -> Result<()> {
-        for node in self.nodes() {
-            if matches!(
-                field(&self.info(node, "replication")?, "role"),
-                Some("slave" | "replica")
-            ) {
-                return Err(Trouble::Passing(format!(
-                    "{} is a replica: name its primary",
-                    self.address(node)
-                )));
+        self.settle()?;
+        for (index, Node { client, .. }) in self.nodes.iter_mut().enumerate() {
+            let locator = self.locators.get(index).unwrap_or(&self.locators[0]);
+            if let Some(server) = Identity::of(client)? {
+                locator.confirm(client.address(), server)?;
             }
         }
         Ok(())
     }
 
-    /// A section of INFO. Empty if the server hides it.
-    pub(crate) fn info(&mut self, node: usize, section: &str) -> Result<String> {
-        Ok(text_of(self.ask_node(node, &[b"INFO", section.as_bytes()])?).unwrap_or_default())
+    /// A section of INFO. None if the server hides it.
+    pub(crate) fn info(&mut self, node: usize, section: &str) -> Result<Option<String>> {
+        Ok(text_of(self.ask_node(node, &[b"INFO", section.as_bytes()])?).ok())
     }
 
-    /// The number of keys in database 0, and in each other one that has any.
-    pub(crate) fn databases(&mut self) -> Result<OrderedMap<u32, u64>> {
-        let mut sizes = OrderedMap::from_iter([(0, 0)]);
-        for node in self.nodes() {
-            let info = self.info(node, "keyspace")?;
-            let mut add = |db, keys: u64| {
-                if keys > 0 {
-                    let size = sizes.entry(db).or_default();
-                    *size = keys.saturating_add(*size);
-                }
-            };
-            for (db, keys) in counts(&info, "db") {
-                add(db.parse().unwrap_or(0), keys);
-            }
-            for db in (0..TRIED_DATABASES).filter(|_| !info.contains("# Keyspace")) {
-                if db > 0 && !self.has_database(node, db)? {
-                    break;
-                }
-                self.send_to(node, db, &[b"DBSIZE"]);
-                add(db, integer(self.reply()?).map_or(1, i64::unsigned_abs));
-            }
+    /// The number that a selected database has on this side.
+    pub(crate) fn own_db(&self, db: u32) -> u32 {
+        match self.end {
+            End::Source => db,
+            End::Target => self.selection.target_db(db).unwrap_or(db),
         }
-        Ok(sizes)
     }
 
-    pub(crate) fn count_keys(&mut self) -> Result<u64> {
-        Ok(self
-            .databases()?
-            .values()
-            .copied()
-            .fold(0, u64::saturating_add))
+    /// The inverse of [`Side::own_db`]. None for a database that is not selected.
+    pub(super) fn selected_db(&self, own: u32) -> Option<u32> {
+        match self.end {
+            End::Source => self.selection.target_db(own).map(|_| own),
+            End::Target => self.selection.source_db(own),
+        }
     }
 
-    pub(crate) fn has_database(&mut self, node: usize, db: u32) -> Result<bool> {
-        match self.ask_node(node, &[b"SELECT", db.to_string().as_bytes()])? {
-            Value::Error(why) if why.starts_with(b"NOPERM") && !self.layout.is_cluster() => {
+    /// True if a node has a database with this number of its own. The check must precede the commands for that database: in a
+    /// pipeline, those after a refused SELECT would go to another one.
+    pub(crate) fn has_own_db(&mut self, node: usize, own: u32) -> Result<bool> {
+        if own == 0 {
+            return Ok(true);
+        }
+        match self.ask_node(node, &[b"SELECT", own.to_string().as_bytes()])? {
+            Value::Error(why) if why.starts_with(b"NOPERM") && !self.is_cluster() => {
                 Err(Trouble::Final(format!(
                     "{} may have further databases: allow this user INFO and SELECT",
                     self.address(node)
@@ -248,44 +437,26 @@ impl Side {
             }
             Value::Error(_) => Ok(false),
             _ => {
-                self.nodes[node].db = db;
+                self.nodes[node].db = own;
+                self.nodes[node].client.db = own;
                 Ok(true)
             }
         }
     }
 
-    pub(crate) fn limit_rate(&mut self, rate: Option<NonZeroU32>) {
-        self.rate = rate;
-    }
-
-    pub(crate) fn is_rate_limited(&self) -> bool {
-        self.rate.is_some()
-    }
-
-    pub(crate) fn batch_keys(&self) -> usize {
-        self.rate.map_or(BATCH_KEYS, |rate| {
-            (rate.get() as usize / 10).clamp(1, BATCH_KEYS)
-        })
-    }
-
-    /// Waits until the rate limit allows more reads, and counts this many keys against it.
-    pub(crate) fn pace(&mut self, keys: usize) {
-        if let Some(rate) = self.rate.filter(|_| keys > 0) {
-            let now = Instant::now();
-            std::thread::sleep(self.busy_until.saturating_duration_since(now));
-            self.busy_until =
-                self.busy_until.max(now) + Duration::from_secs(keys as u64) / rate.get();
-        }
-    }
-
     /// Queues a command whose reply the caller takes with [`Side::reply`].
     pub(crate) fn send_to(&mut self, node: usize, db: u32, words: &[&[u8]]) {
-        self.queue(node, db, words, Purpose::Question);
+        self.queue(node, self.own_db(db), words, Purpose::Question);
     }
 
     /// As [`Side::send_to`], for the owner of a key.
     pub(crate) fn send(&mut self, key: &Key, words: &[&[u8]]) {
-        self.send_to(self.owner(&key.name), key.db, words);
+        self.send_to(self.owner(key), key.db, words);
+    }
+
+    /// As [`Side::send_to`], for a command about the server. It runs in the server's own database 0.
+    pub(crate) fn send_node(&mut self, node: usize, words: &[&[u8]]) {
+        self.queue(node, 0, words, Purpose::Question);
     }
 
     pub(crate) fn ask(&mut self, key: &Key, words: &[&[u8]]) -> Result<Value> {
@@ -294,14 +465,19 @@ impl Side {
     }
 
     pub(crate) fn ask_node(&mut self, node: usize, words: &[&[u8]]) -> Result<Value> {
-        self.send_to(node, 0, words);
+        self.send_node(node, words);
         self.reply()
     }
 
     /// Queues a write. If it fails, so does the next call that reads replies.
     pub(crate) fn write(&mut self, key: &Key, words: &[&[u8]]) -> Result<()> {
-        let node = self.owner(&key.name);
-        self.queue(node, key.db, words, Purpose::Write(key.clone()));
+        let node = self.owner(key);
+        self.queue(
+            node,
+            self.own_db(key.db),
+            words,
+            Purpose::Write(key.clone()),
+        );
         self.writes += 1;
         if self.nodes[node].output.len() >= FLUSH_BYTES {
             self.flush()?;
@@ -309,25 +485,49 @@ impl Side {
         Ok(())
     }
 
-    fn queue(&mut self, node: usize, db: u32, words: &[&[u8]], purpose: Purpose) {
-        if std::mem::replace(&mut self.nodes[node].db, db) != db {
-            self.queue(
-                node,
-                db,
-                &[b"SELECT", db.to_string().as_bytes()],
-                Purpose::Select(db),
-            );
+    /// Queues a write that gives a key this value, whether it exists or not.
+    pub(crate) fn restore(
+        &mut self,
+        key: &Key,
+        payload: &[u8],
+        expiry: Option<UnixMillis>,
+    ) -> Result<()> {
+        let at = expiry.map_or(0, |UnixMillis(at)| at.max(1)).to_string();
+        self.write(
+            key,
+            &[
+                b"RESTORE",
+                &key.name,
+                at.as_bytes(),
+                payload,
+                b"REPLACE",
+                b"ABSTTL",
+            ],
+        )
+    }
+
+    fn queue(&mut self, node: usize, own_db: u32, words: &[&[u8]], purpose: Purpose) {
+        if std::mem::replace(&mut self.nodes[node].db, own_db) != own_db {
+            let select: [&[u8]; 2] = [b"SELECT", &own_db.to_string().into_bytes()];
+            self.queue(node, own_db, &select, Purpose::Select(own_db));
         }
         encode(words, &mut self.nodes[node].output);
+        self.nodes[node].output_commands += 1;
         self.awaited.push_back(Awaited { node, purpose });
         self.unsent += 1;
     }
 
     pub(crate) fn flush(&mut self) -> Result<()> {
-        for (node, address) in self.nodes.iter_mut().zip(&self.layout.primaries) {
-            node.client
-                .send_encoded(&node.output)
-                .map_err(|error| broken(address, error))?;
+        for node in self
+            .nodes
+            .iter_mut()
+            .filter(|node| node.output_commands > 0)
+        {
+            let sent = node
+                .client
+                .send_encoded(&node.output, std::mem::take(&mut node.output_commands));
+            sent.map_err(|error| broken(node.client.address(), error))?;
+            node.client.db = node.db;
             node.output.clear();
             node.output.shrink_to(2 * FLUSH_BYTES);
         }
@@ -347,21 +547,26 @@ impl Side {
         Ok(())
     }
 
+    /// After an error, waits for the commands that are still under way. One of them could otherwise overtake the writes of the
+    /// side that replaces this one.
+    pub(crate) fn discard_replies(&mut self) {
+        while !self.awaited.is_empty() && !matches!(self.next_answer(), Err(Trouble::Cut(_))) {}
+    }
+
     fn next_answer(&mut self) -> Result<Option<Value>> {
         while let Some(Awaited { node, purpose }) = self.awaited.pop_front() {
             if self.awaited.len() < self.unsent {
                 self.flush()?;
             }
-            let address = &self.layout.primaries[node];
-            let reply = self.nodes[node]
-                .client
-                .reply()
-                .map_err(|error| broken(address, error))?;
-            let (what, why) = match (purpose, reply) {
+            let reply = self.nodes[node].client.reply();
+            let address = self.address(node);
+            let (what, why) = match (purpose, reply.map_err(|error| broken(address, error))?) {
                 (_, Value::Error(why))
-                    if PASSING.iter().any(|code| why.starts_with(code.as_bytes())) =>
+                    if UNSETTLED
+                        .iter()
+                        .any(|code| why.starts_with(code.as_bytes())) =>
                 {
-                    return Err(Trouble::Passing(format!(
+                    return Err(Trouble::Unsettled(format!(
                         "{address} answers {}",
                         printable(&why)
                     )));
@@ -380,9 +585,24 @@ impl Side {
     }
 }
 
+/// Fields expire from Redis 7.4 and Valkey 9 on, and in Darter.
+fn may_expire_fields(info: &str) -> bool {
+    let version = |name| {
+        let mut numbers = field(info, name)?
+            .split('.')
+            .map(|number| number.parse::<u32>().ok());
+        Some([numbers.next()??, numbers.next()??])
+    };
+    match version("valkey_version") {
+        _ if field(info, "darter_version").is_some() => true,
+        Some(version) => version >= [9, 0],
+        None => version("redis_version").is_none_or(|version| version >= [7, 4]),
+    }
+}
+
 fn broken(address: &Address, error: io::Error) -> Trouble {
     match error.kind() {
         ErrorKind::InvalidData => Trouble::Final(format!("{address}: {error}")),
-        _ => Trouble::Passing(format!("{address}: {}", lost(error))),
+        _ => Trouble::Cut(format!("{address}: {}", lost(error))),
     }
 }

@@ -1,9 +1,9 @@
 //! All of a stream but its entries, as XINFO and XPENDING show it. The groups travel as the payload of an empty stream, since
 //! no command can make an entry pending that was trimmed.
 
-use super::reply::{bytes, elements, fixed, integer, number, unexpected, word};
 use super::side::Side;
 use super::{Key, Result};
+use crate::reach::reply::{bytes, elements, fixed, integer, number, unexpected, word};
 use data::ordered::OrderedMap;
 use data::resp::value::Value;
 use persistence::rdb::comparison::are_equal;
@@ -17,7 +17,30 @@ const NO_ENTRIES: [u8; 9] = [0; 9];
 
 pub(super) struct StreamHead {
     counters: Counters,
+    /// As in a payload.
     groups: Vec<u8>,
+    /// None if the server shows none.
+    idempotence: Option<Idempotence>,
+}
+
+/// The settings of XCFGSET, and the statistics that belong to them.
+#[derive(Clone, Copy)]
+struct Idempotence {
+    seconds: i64,
+    max_tokens: i64,
+    added: i64,
+    duplicates: i64,
+}
+
+impl Idempotence {
+    fn of(info: &[Value]) -> Option<Idempotence> {
+        Some(Idempotence {
+            seconds: number(info, "idmp-duration")?,
+            max_tokens: number(info, "idmp-maxsize")?,
+            added: number(info, "iids-added").unwrap_or(0),
+            duplicates: number(info, "iids-duplicates").unwrap_or(0),
+        })
+    }
 }
 
 #[derive(PartialEq)]
@@ -59,12 +82,6 @@ fn id_in(pairs: &[Value], name: &str) -> Result<u128> {
     word(pairs, name).map_or(Ok(0), |text| parse_id(&text))
 }
 
-impl PartialEq for StreamHead {
-    fn eq(&self, other: &Self) -> bool {
-        self.counters == other.counters && are_equal(&self.groups, &other.groups)
-    }
-}
-
 impl StreamHead {
     /// None if the stream has state of IDMP or XNACK, which these commands don't show.
     pub(super) fn read(side: &mut Side, key: &Key) -> Result<Option<StreamHead>> {
@@ -73,9 +90,8 @@ impl StreamHead {
             return Ok(None);
         }
         let groups = elements(side.ask(key, &[b"XINFO", b"GROUPS", &key.name])?)?;
-        let mut payload = vec![ValueType::StreamListpacks3.code()];
-        let mut writer = Writer::new(&mut payload, Version::V11, false);
-        writer.raw(&NO_ENTRIES);
+        let mut encoded = Vec::new();
+        let mut writer = Writer::new(&mut encoded, Version::V11, false);
         writer.number(groups.len() as u64);
         for group in groups {
             if !write_group(side, key, &elements(group)?, &mut writer)? {
@@ -91,8 +107,39 @@ impl StreamHead {
         };
         Ok(Some(StreamHead {
             counters,
-            groups: seal(payload, Version::V11),
+            groups: encoded,
+            idempotence: Idempotence::of(&info),
         }))
+    }
+
+    /// The payload of a stream without entries.
+    fn payload(&self) -> Vec<u8> {
+        let layout = match self.idempotence {
+            Some(_) => ValueType::StreamListpacks4,
+            None => ValueType::StreamListpacks3,
+        };
+        let mut payload = vec![layout.code()];
+        let mut writer = Writer::new(&mut payload, Version::V11, false);
+        writer.raw(&NO_ENTRIES);
+        writer.raw(&self.groups);
+        if let Some(Idempotence {
+            seconds,
+            max_tokens,
+            added,
+            duplicates,
+        }) = self.idempotence
+        {
+            let producer_count = 0;
+            for number in [seconds, max_tokens, producer_count, added, duplicates] {
+                writer.number(number.cast_unsigned());
+            }
+        }
+        seal(payload, layout.since())
+    }
+
+    /// True if a `copy` has the same state.
+    pub(super) fn is_matched_by(&self, copy: &StreamHead) -> bool {
+        self.counters == copy.counters && are_equal(&self.payload(), &copy.payload(), unix_now())
     }
 
     pub(super) fn last_id(&self) -> String {
@@ -101,7 +148,7 @@ impl StreamHead {
 
     /// Creates the stream with its groups.
     pub(super) fn create(&self, target: &mut Side, key: &Key) -> Result<()> {
-        target.write(key, &[b"RESTORE", &key.name, b"0", &self.groups])
+        target.write(key, &[b"RESTORE", &key.name, b"0", &self.payload()])
     }
 
     /// Sets the counters, after the last entry.
@@ -148,6 +195,7 @@ fn write_group(
     }
     let mut pending = Vec::new();
     let mut next = Some(0);
+    let page = side.throttle.batch_questions().to_string();
     while let Some(start) = next.take() {
         for entry in elements(side.ask(
             key,
@@ -157,7 +205,7 @@ fn write_group(
                 &name,
                 id_text(start).as_bytes(),
                 b"+",
-                b"1000",
+                page.as_bytes(),
             ],
         )?)? {
             let [id, owner, idle, deliveries] = fixed(entry)?;

@@ -4,17 +4,18 @@
 //! before that snapshot's start until after it, and to which no primary knew a successor. Slots for which that is
 //! not certain are fetched in another round.
 
-use super::stream::{Request, full_sync, receive_into, unwritten};
-use super::{Brought, Source, origin, refuses_replication};
-use crate::client::{Address, Client, Credentials, text_of};
-use crate::cluster::primaries::{self, Finder, Primary};
-use crate::coverage::unowned_gap;
+use super::link::{Link, Request, unwritten};
+use super::{Brought, Failure, Source, origin};
 use crate::progress::ProgressLine;
+use crate::reach::client::{Client, Credentials, text_of};
+use crate::reach::nodes::nodes;
+use crate::reach::primaries::{Finder, Primary};
 use crate::{complain, now};
-use cluster::nodes::NodeInfo;
+use cluster::nodes::{NodeId, NodeInfo};
 use cluster::slots::{Slot, SlotSet};
+use data::ordered::OrderedMap;
+use parking_lot::Mutex;
 use persistence::backup::draft::Draft;
-use persistence::backup::inventory::Origin;
 use persistence::disk::{Disk, DiskFile};
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::merge::Merge;
@@ -28,11 +29,12 @@ use std::time::Duration;
 
 /// Number of rounds in a row that may bring nothing. Their pauses add up to a minute, for a failover.
 const MAX_EMPTY_ROUNDS: u32 = 6;
+/// Number of snapshots of one node that may fail on their way. Each costs the node a fork.
+const MAX_CUT_SNAPSHOTS: u32 = 2;
 const POLL: Duration = Duration::from_millis(50);
 
 /// Backup source for the cluster of a node.
 pub(super) struct Cluster<'a> {
-    pub(super) node: &'a Address,
     pub(super) credentials: &'a Credentials,
 }
 
@@ -46,51 +48,62 @@ struct Part {
 impl Source for Cluster<'_> {
     fn pour(
         &mut self,
-        client: &mut Client,
+        mut client: Client,
         draft: &mut Draft<'_>,
         progress: &mut ProgressLine,
-    ) -> Result<Brought, String> {
-        let mut origin = origin(client)?;
+    ) -> Result<Brought, Failure> {
+        let mut origin = origin(&mut client)?;
         origin.copied_from = Some(now().to_string());
         let mut copying = Copying {
-            finder: Finder::new(client, self.node, self.credentials)?,
-            owned: slots_of(&primaries::nodes(client)?),
+            finder: Finder::new(&mut client, self.credentials)?,
+            owned: slots_of(&nodes(&mut client)?.required()?),
+            cut_snapshots: Mutex::default(),
             copied: SlotSet::default(),
             parts: Vec::new(),
         };
         if copying.owned.is_empty() {
-            return Err(format!("{} knows no owner of any slot", self.node));
+            return Err(Failure::Other(format!(
+                "{} knows no owner of any slot",
+                client.address()
+            )));
         }
         let mut empty_rounds = 0;
         while !copying.missing().is_empty() {
-            let Err(why) = copying.round(draft, progress) else {
-                empty_rounds = 0;
-                continue;
+            let why = match copying.round(draft, progress) {
+                Ok(()) => {
+                    empty_rounds = 0;
+                    continue;
+                }
+                Err(Failure::Other(why)) => why,
+                Err(refusal) => return Err(refusal),
             };
-            if refuses_replication(&why) {
-                return Err(why);
-            }
             empty_rounds += 1;
             let failure = format!(
                 "can't copy the slots {}: {why}",
                 copying.missing().text(",")
             );
-            if empty_rounds > MAX_EMPTY_ROUNDS {
-                return Err(failure);
+            if empty_rounds > MAX_EMPTY_ROUNDS
+                || copying
+                    .cut_snapshots
+                    .lock()
+                    .values()
+                    .any(|count| *count == MAX_CUT_SNAPSHOTS)
+            {
+                return Err(Failure::Other(failure));
             }
             progress.clear();
             complain(format_args!("{failure}. Trying again"));
             sleep(Duration::from_millis(500 << empty_rounds));
         }
         let made = now();
-        let mut left_out = merge(&copying.parts, draft, progress)
+        origin.left_out = merge(&copying.parts, draft, progress)
             .map_err(|fault| format!("can't join the snapshots: {fault}"))?;
         let unowned = SlotSet::all().difference(&copying.owned);
         if !unowned.is_empty() {
-            left_out.push(unowned_gap(&unowned));
+            origin.set_unowned_slots(unowned.text(","));
         }
         Ok(Brought {
-            origin: Origin { left_out, ..origin },
+            origin,
             made,
             fault: None,
         })
@@ -111,6 +124,8 @@ struct Copying<'a> {
     /// The slots of `parts`, each of which is in one of them.
     copied: SlotSet,
     parts: Vec<Part>,
+    /// The number of each node's snapshots that did not arrive.
+    cut_snapshots: Mutex<OrderedMap<NodeId, u32>>,
 }
 
 impl Copying<'_> {
@@ -122,7 +137,7 @@ impl Copying<'_> {
     ///
     /// # Errors
     /// No slot was copied.
-    fn round(&mut self, draft: &Draft<'_>, progress: &mut ProgressLine) -> Result<(), String> {
+    fn round(&mut self, draft: &Draft<'_>, progress: &mut ProgressLine) -> Result<(), Failure> {
         let all = self.finder.primaries()?;
         let claims: Vec<NodeInfo> = all
             .iter()
@@ -131,6 +146,7 @@ impl Copying<'_> {
         self.owned = self.owned.union(&slots_of(&claims));
         let round = &Round {
             finder: &self.finder,
+            cut_snapshots: &self.cut_snapshots,
             missing: self.missing(),
             claims,
             disk: draft.disk(),
@@ -141,9 +157,12 @@ impl Copying<'_> {
         let results: Vec<_> = std::thread::scope(|scope| {
             let copy = |mut primary: Primary| {
                 scope.spawn(move || {
-                    round
-                        .copy(&mut primary)
-                        .map_err(|why| format!("{}: {why}", primary.address))
+                    round.copy(&mut primary).map_err(|failure| match failure {
+                        Failure::Other(why) => {
+                            Failure::Other(format!("{}: {why}", primary.address))
+                        }
+                        refusal => refusal,
+                    })
                 })
             };
             let copies = Vec::from_iter(all.into_iter().map(copy));
@@ -158,8 +177,9 @@ impl Copying<'_> {
                 .collect()
         });
         let earlier_parts = self.parts.len();
-        let mut why =
-            "they are moving. redis-cli --cluster fix ends an interrupted move".to_owned();
+        let mut why = Failure::Other(
+            "they are moving. redis-cli --cluster fix ends an interrupted move".to_owned(),
+        );
         for result in results {
             match result {
                 Ok(Part { path, size, slots }) if !slots.is_subset(&self.copied) => {
@@ -178,6 +198,7 @@ impl Copying<'_> {
 /// State shared by the threads that fetch snapshots in one attempt to get the missing slots.
 struct Round<'r> {
     finder: &'r Finder<'r>,
+    cut_snapshots: &'r Mutex<OrderedMap<NodeId, u32>>,
     missing: SlotSet,
     /// The nodes as each primary saw them at the start of the round.
     claims: Vec<NodeInfo>,
@@ -191,8 +212,8 @@ struct Round<'r> {
 
 impl Round<'_> {
     /// Copies the missing slots of a primary. None if it has none for certain.
-    fn copy(&self, primary: &mut Primary) -> Result<Option<Part>, String> {
-        let mut link = self.finder.connect(primary.id)?;
+    fn copy(&self, primary: &mut Primary) -> Result<Option<Part>, Failure> {
+        let link = self.finder.connect(primary.id)?;
         let ended = primary.reports_if_any()?;
         let migrations = Migrations::of(&mut primary.client)?;
         let (before, epoch) = primary.whole_slots()?;
@@ -203,7 +224,7 @@ impl Round<'_> {
         if wanted.is_empty() {
             return Ok(None);
         }
-        full_sync(&mut link, Request::SnapshotOnly)?;
+        let mut link = Link::open(link, Request::SnapshotOnly)?;
         let (after, later_epoch) = primary.whole_slots()?;
         let mut moves = primary.reports_if_any()?;
         moves.retain(|new| {
@@ -232,13 +253,14 @@ impl Round<'_> {
             .join(format!("{}-{}", self.earlier_parts, primary.id));
         let mut file = PartFile(self.disk.create(&path).map_err(unwritten)?);
         let mut size = 0;
-        let received = receive_into(&mut link, &mut file, &mut |done, _| {
+        let received = link.receive_snapshot(&mut file, &mut |done, _| {
             self.received.fetch_add(done - size, Ordering::Relaxed);
             size = done;
         });
         if let Err(why) = received.and_then(|()| file.0.close().map_err(unwritten)) {
+            *self.cut_snapshots.lock().entry(primary.id).or_default() += 1;
             self.disk.remove(&path).map_err(unwritten)?;
-            return Err(why);
+            return Err(Failure::Other(why));
         }
         Ok(Some(Part { path, size, slots }))
     }

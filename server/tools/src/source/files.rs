@@ -4,10 +4,11 @@
 //! Invariant: the manifest is read again after all files were opened, and must not have changed. Open files stay readable even
 //! if the server deletes them, and every prefix of a log is a state that the server had.
 
-use super::{Brought, Source, origin};
-use crate::client::{Address, Client, text_of};
+use super::{Brought, Failure, Source, origin};
 use crate::now;
 use crate::progress::ProgressLine;
+use crate::reach::client::{Client, text_of};
+use crate::reach::location::Address;
 use data::resp::value::Value;
 use persistence::aof::folder::{Folder, FolderFault};
 use persistence::aof::manifest::{Listed, Manifest};
@@ -15,7 +16,7 @@ use persistence::aof::scanner::{LogFault, LogScanner, Unit};
 use persistence::backup::draft::Draft;
 use persistence::disk::RealDisk;
 use runtime::clock::Instant;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{Read, Seek};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::MetadataExt;
@@ -33,7 +34,8 @@ const TRIES: usize = 20;
 
 /// Backup source that copies the files of a server on this machine.
 pub(super) struct Files {
-    is_local: bool,
+    /// True unless the user has asked for the files. The server's process must then be seen to have its AOF open.
+    pub(super) needs_proof: bool,
 }
 
 /// An open file, and the size of its valid part. It stays readable if it is renamed or deleted.
@@ -41,15 +43,6 @@ struct Pinned {
     name: String,
     file: File,
     size: u64,
-}
-
-impl Files {
-    /// Source for the server at `address`.
-    pub(super) fn of(address: &Address) -> Self {
-        Files {
-            is_local: is_local(address),
-        }
-    }
 }
 
 fn is_local(address: &Address) -> bool {
@@ -63,11 +56,22 @@ fn is_local(address: &Address) -> bool {
 impl Source for Files {
     fn pour(
         &mut self,
+        mut client: Client,
+        draft: &mut Draft<'_>,
+        progress: &mut ProgressLine,
+    ) -> Result<Brought, Failure> {
+        Ok(self.copy(&mut client, draft, progress)?)
+    }
+}
+
+impl Files {
+    fn copy(
+        &self,
         client: &mut Client,
         draft: &mut Draft<'_>,
         progress: &mut ProgressLine,
     ) -> Result<Brought, String> {
-        if !self.is_local {
+        if !is_local(client.address()) {
             return Err(
                 "the files of a server on another machine can't be copied: leave out --files"
                     .to_owned(),
@@ -86,7 +90,7 @@ impl Source for Files {
             origin.left_out.push(gap.to_owned());
         }
         let made = match origin.appendonly {
-            true => copy_log(client, &folder, draft, progress)?,
+            true => copy_log(self, client, &folder, draft, progress)?,
             false => copy_snapshot(client, &folder, draft, progress)?,
         };
         Ok(Brought {
@@ -166,6 +170,7 @@ fn copy_snapshot(
 }
 
 fn copy_log(
+    source: &Files,
     client: &mut Client,
     folder: &Path,
     draft: &mut Draft<'_>,
@@ -193,7 +198,15 @@ fn copy_log(
     {
         return Err(of_another_server(aof.path()));
     }
-    let (manifest, mut files) = pin(&aof)?;
+    let (manifest, mut files) = pin_own(client, &aof)?;
+    match files
+        .last()
+        .map_or(Ok(None), |last| is_open_in_server(client, last))?
+    {
+        Some(true) => {}
+        None if !source.needs_proof => {}
+        _ => return Err(of_another_server(aof.path())),
+    }
     if let (Some(last), false) = (files.last_mut(), manifest.increments.is_empty()) {
         last.cut_to_whole_units()?;
     }
@@ -205,6 +218,47 @@ fn copy_log(
     let written = draft.write(&name, manifest.text().as_bytes());
     written.map_err(|error| format!("can't write {name}: {error}"))?;
     Ok(made)
+}
+
+/// As [`pin`], but fails unless the files have the size that the server reports for its AOF.
+fn pin_own(client: &mut Client, folder: &Folder) -> Result<(Manifest, Vec<Pinned>), String> {
+    let mut reported_size = || -> Result<u64, String> {
+        let size = client.info("persistence", "aof_current_size")?;
+        size.and_then(|size| size.parse().ok())
+            .ok_or_else(|| "INFO has no aof_current_size".to_owned())
+    };
+    // A rewrite may end meanwhile, and a server may count a write a moment after it is in the file.
+    for _ in 0..TRIES {
+        let before = reported_size()?;
+        let (manifest, files) = pin(folder)?;
+        std::thread::sleep(ASK_AGAIN);
+        if (before..=reported_size()?).contains(&files.iter().map(|file| file.size).sum()) {
+            return Ok((manifest, files));
+        }
+    }
+    Err(of_another_server(folder.path()))
+}
+
+/// True if the server's process has this very file open, and false if it has another one of that name. None if the tool can't
+/// see the process, as from another container or user.
+fn is_open_in_server(client: &mut Client, pinned: &Pinned) -> Result<Option<bool>, String> {
+    let process = client
+        .info("server", "process_id")?
+        .and_then(|id| id.parse::<u32>().ok());
+    let descriptors = process.and_then(|id| std::fs::read_dir(format!("/proc/{id}/fd")).ok());
+    let paths = descriptors
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
+    let mut namesakes = paths.filter(|path| {
+        path.read_link()
+            .is_ok_and(|target| target.ends_with(&pinned.name))
+    });
+    let identity =
+        |metadata: std::io::Result<Metadata>| metadata.ok().map(|file| (file.dev(), file.ino()));
+    Ok(namesakes
+        .find_map(|path| Some(identity(path.metadata())? == identity(pinned.file.metadata())?)))
 }
 
 /// Opens all files that the manifest lists, in a consistent state.

@@ -3,12 +3,16 @@
 
 mod cluster;
 mod files;
+pub(crate) mod link;
 mod recorder;
 mod scan;
-pub(crate) mod stream;
+mod stream;
+mod watch;
 
-use super::client::{Address, Client, Credentials};
 use super::progress::ProgressLine;
+use super::reach::Trouble;
+use super::reach::client::Client;
+use super::reach::endpoint::Endpoint;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Origin;
 use persistence::moment::Moment;
@@ -25,39 +29,64 @@ pub(super) struct Brought {
     pub(super) fault: Option<String>,
 }
 
+/// A reason why a source brings nothing.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// The server has no PSYNC.
+    NoReplication,
+    /// It refuses a snapshot to this user, can't make one, or has no room for it. Its keys may still be readable.
+    NoSnapshot(String),
+    /// The final message for the user.
+    Other(String),
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Self {
+        Failure::Other(why)
+    }
+}
+
+impl From<Trouble> for Failure {
+    fn from(trouble: Trouble) -> Self {
+        Failure::Other(trouble.into())
+    }
+}
+
+impl From<Failure> for String {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::NoReplication => "the server does not replicate".to_owned(),
+            Failure::NoSnapshot(why) | Failure::Other(why) => why,
+        }
+    }
+}
+
 /// Source of a backup.
 pub(super) trait Source {
     /// Writes a consistent state of the server into the draft: a snapshot, or a base file and the log after it.
-    ///
-    /// # Errors
-    /// The final message for the user.
     fn pour(
         &mut self,
-        client: &mut Client,
+        client: Client,
         draft: &mut Draft<'_>,
         progress: &mut ProgressLine,
-    ) -> Result<Brought, String>;
+    ) -> Result<Brought, Failure>;
 }
 
 /// The way in which a server gives its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Method {
     Replication,
+    /// The user has said that the files on this machine are the server's.
     Files,
+    /// The files on this machine, if the server's process is seen to use them.
+    ProvenFiles,
     Scan,
 }
 
-/// True for an error that shows that a server has no PSYNC for this user.
-pub(super) fn refuses_replication(why: &str) -> bool {
-    let lower = why.to_lowercase();
-    why.ends_with(crate::UNKNOWN_COMMAND)
-        || lower.contains("psync") && (why.contains("NOPERM") || why.contains("ERR "))
-}
-
 /// Options of a backup.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct BackupOptions {
-    pub(super) address: Address,
+    pub(super) endpoint: Endpoint,
     pub(super) method: Method,
     /// True to copy all primaries of the server's cluster.
     pub(super) whole_cluster: bool,
@@ -68,22 +97,15 @@ pub(super) struct BackupOptions {
 }
 
 /// Source that fits the options.
-pub(super) fn source<'a>(
-    wanted: &'a BackupOptions,
-    credentials: &'a Credentials,
-) -> Box<dyn Source + 'a> {
+pub(super) fn source(wanted: &BackupOptions) -> Box<dyn Source + '_> {
+    let credentials = &wanted.endpoint.credentials;
     match wanted.method {
-        Method::Scan => Box::new(scan::Scan {
-            wanted,
-            credentials,
+        Method::Scan => Box::new(scan::Scan { wanted }),
+        _ if wanted.whole_cluster => Box::new(cluster::Cluster { credentials }),
+        Method::Files | Method::ProvenFiles => Box::new(files::Files {
+            needs_proof: wanted.method == Method::ProvenFiles,
         }),
-        _ if wanted.whole_cluster => Box::new(cluster::Cluster {
-            node: &wanted.address,
-            credentials,
-        }),
-        Method::Files => Box::new(files::Files::of(&wanted.address)),
         Method::Replication => Box::new(stream::Stream {
-            address: &wanted.address,
             credentials,
             follow: wanted.follow,
         }),

@@ -1,9 +1,8 @@
 //! `darter backup --for`: writes the replication stream to a log file. Adds timestamps, and omits commands that only concern replicas.
 //!
-//! Invariant: the file and the acknowledged offset end with a complete unit.
+//! Invariant: the file and the recorded offset end with a complete unit.
 
-use super::stream::unwritten;
-use crate::client::{Client, lost};
+use super::link::{Link, unwritten};
 use crate::progress::ProgressLine;
 use crate::{complain, now};
 use engine::command::args::Args;
@@ -13,12 +12,11 @@ use persistence::aof::units::{Item, Kind, Role, UnitReader};
 use persistence::backup::draft::DraftFile;
 use persistence::moment::Moment;
 use runtime::clock::Instant;
-use std::io::{BufRead, ErrorKind};
 use std::time::Duration;
 use storage::log::recorded::admit_anywhere;
 
-/// Interval of the acknowledgements.
-const ACKNOWLEDGE: Duration = Duration::from_secs(1);
+/// Interval of the syncs of the file.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest wait for data, after which the time limit is checked.
 const LOOK_UP: Duration = Duration::from_millis(100);
 /// Longest wait at the end for the writes that the server has made until then.
@@ -50,7 +48,7 @@ pub(super) struct Recorder {
     output: Vec<u8>,
     /// The last timestamp in the file.
     stamped: Option<Moment>,
-    acknowledged: Option<Instant>,
+    synced: Instant,
 }
 
 /// The end of the last complete unit.
@@ -75,7 +73,7 @@ impl Recorder {
             parsed: offset,
             output: Vec::new(),
             stamped: None,
-            acknowledged: None,
+            synced: Instant::now(),
         }
     }
 
@@ -83,24 +81,24 @@ impl Recorder {
     /// `server_offset` asks the server for the end of its stream.
     pub(super) fn follow(
         mut self,
-        client: &mut Client,
+        link: &mut Link,
         time: Duration,
         server_offset: impl FnOnce() -> Option<u64>,
         progress: &mut ProgressLine,
     ) -> Result<Recording, String> {
         ShutdownSignals::install().map_err(|error| format!("can't handle signals: {error}"))?;
-        client.set_timeout(LOOK_UP).map_err(lost)?;
+        link.set_timeout(LOOK_UP)?;
         let began = Instant::now();
         let mut result = self.stamp(now());
         while result.is_ok() && began.elapsed() < time && shutdown_signals::pending().is_none() {
-            result = self.record_some(client, None);
+            result = self.record_some(link, None);
             progress.show(
                 "log",
                 began.elapsed().as_millis() as u64,
                 time.as_millis() as u64,
             );
         }
-        if let Err(why) = result.and_then(|()| self.catch_up(client, server_offset)) {
+        if let Err(why) = result.and_then(|()| self.catch_up(link, server_offset)) {
             progress.clear();
             complain(format_args!(
                 "{why}; the backup ends here, at {}",
@@ -114,7 +112,7 @@ impl Recorder {
     /// network may have failed. Without an answer, the recording counts as ended when its last data arrived.
     fn catch_up(
         &mut self,
-        client: &mut Client,
+        link: &mut Link,
         server_offset: impl FnOnce() -> Option<u64>,
     ) -> Result<(), String> {
         let end = now();
@@ -126,24 +124,23 @@ impl Recorder {
             if began.elapsed() > CATCH_UP {
                 return Err("the last writes of the server don't arrive".to_owned());
             }
-            self.record_some(client, Some(end))?;
+            self.record_some(link, Some(end))?;
         }
         self.recording.until = end;
         Ok(())
     }
 
-    /// Records the received data as writes of the time `written`, by default of now. Acknowledges it once a second.
-    fn record_some(&mut self, client: &mut Client, written: Option<Moment>) -> Result<(), String> {
-        if self
-            .acknowledged
-            .is_none_or(|last| last.elapsed() >= ACKNOWLEDGE)
-        {
+    /// Records the received data as writes of the time `written`, by default of now.
+    fn record_some(&mut self, link: &mut Link, written: Option<Moment>) -> Result<(), String> {
+        if self.synced.elapsed() >= SYNC_INTERVAL {
             self.recording.file.sync().map_err(unwritten)?;
-            client.send(&["REPLCONF", "ACK", &self.recording.offset.to_string()])?;
-            self.acknowledged = Some(Instant::now());
+            self.synced = Instant::now();
         }
-        if !self.receive(client)? {
+        if !link.receive_stream(&mut self.input, self.recording.offset)? {
             return Ok(());
+        }
+        if self.input.len() > MAX_COMMAND_BYTES {
+            return Err("a command of the stream is too long".to_owned());
         }
         let time = written.unwrap_or_else(now);
         let end = self.parse();
@@ -158,30 +155,6 @@ impl Recorder {
         self.recording.offset = end.in_stream;
         self.recording.until = time;
         self.recording.fault.clone().map_or(Ok(()), Err)
-    }
-
-    /// Appends received data to the input. Returns false if there was none.
-    fn receive(&mut self, client: &mut Client) -> Result<bool, String> {
-        let read = match client.stream().fill_buf() {
-            Ok([]) => return Err(lost(ErrorKind::UnexpectedEof.into())),
-            Ok(bytes) => bytes,
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted
-                ) =>
-            {
-                return Ok(false);
-            }
-            Err(error) => return Err(lost(error)),
-        };
-        let count = read.len();
-        self.input.extend_from_slice(read);
-        client.stream().consume(count);
-        match self.input.len() > MAX_COMMAND_BYTES {
-            true => Err("a command of the stream is too long".to_owned()),
-            false => Ok(true),
-        }
     }
 
     /// Moves the complete commands from the input to the output, up to the first fault.

@@ -1,17 +1,19 @@
 //! Backup source: SCAN and DUMP, for a server or cluster that allows no replication. Each key is whole, and of its own moment.
 
-use super::stream::unwritten;
-use super::{BackupOptions, Brought, Source, origin};
-use crate::client::{Client, Credentials};
-use crate::live::definitions::Definitions;
+use super::link::unwritten;
+use super::{BackupOptions, Brought, Failure, Source, origin};
+use crate::live::definitions::{Definitions, Detail};
 use crate::live::dump::{self, Dump};
 use crate::live::losses::Losses;
 use crate::live::scan::Scanner;
-use crate::live::side::Side;
-use crate::live::{Key, Result, Trouble};
-use crate::login::Endpoint;
+use crate::live::selection::Selection;
+use crate::live::side::{End, Side};
+use crate::live::{Result, Trouble};
 use crate::now;
 use crate::progress::ProgressLine;
+use crate::reach::client::Client;
+use crate::reach::identity::{Mode, Role};
+use crate::reach::locator::Locator;
 use persistence::backup::draft::Draft;
 use persistence::rdb::format::Version;
 use persistence::snapshot::merge::Merge;
@@ -22,34 +24,38 @@ use std::io::{BufWriter, Write};
 
 pub(super) struct Scan<'a> {
     pub(super) wanted: &'a BackupOptions,
-    pub(super) credentials: &'a Credentials,
 }
 
 impl Source for Scan<'_> {
     fn pour(
         &mut self,
-        client: &mut Client,
+        mut client: Client,
         draft: &mut Draft<'_>,
         progress: &mut ProgressLine,
-    ) -> Result<Brought, String> {
-        let mut origin = origin(client).unwrap_or_default();
-        let endpoint = Endpoint {
-            address: self.wanted.address.clone(),
-            credentials: self.credentials.clone(),
-        };
-        let mut side = Side::connect(&endpoint)?;
+    ) -> Result<Brought, Failure> {
+        let mut origin = origin(&mut client).unwrap_or_default();
+        let locator = Locator::new(self.wanted.endpoint.clone());
+        let is_replica = client
+            .identify()?
+            .is_some_and(|server| server.role != Role::Primary);
+        let side =
+            if is_replica && !self.wanted.whole_cluster && Mode::of(&mut client)? == Mode::Single {
+                Side::of_server(locator, client)
+            } else {
+                drop(client);
+                Side::connect(&[locator], End::Source, &Selection::default())
+            };
+        let mut side = side?.for_reading(None)?;
         if side.nodes().len() > 1 && !self.wanted.whole_cluster {
-            return Err(
-                "a cluster without replication is only copied as a whole: add --cluster".to_owned(),
-            );
+            return Err(Failure::Other(
+                "a cluster is copied key by key only as a whole: add --cluster".to_owned(),
+            ));
         }
-        progress.say("The server allows no replication, so its keys are read one after the other, and not at one instant");
+        progress.say("The keys are read one after the other, and not at one instant");
         origin.copied_from = Some(now().to_string());
         let mut losses = Losses::default();
-        let definitions = Definitions::read(&mut side, &mut losses)?;
-        if let Some(caveat) = definitions.caveat() {
-            progress.say(caveat);
-        }
+        let detail = Detail::common_to(&[&side]);
+        let definitions = Definitions::read(&mut side, detail)?;
         let mut file = BufWriter::new(draft.create("dump.rdb").map_err(unwritten)?);
         let mut snapshot =
             Merge::begin(&mut file, &[Version::V12], unix_now()).map_err(unwritten)?;
@@ -57,12 +63,21 @@ impl Source for Scan<'_> {
             .add_definitions(
                 definitions.libraries.values().cloned().collect(),
                 definitions.indexes,
+                &definitions.dictionaries,
             )
             .map_err(unwritten)?;
         copy_keys(&mut side, &mut snapshot, &mut losses, progress)?;
         side.check_layout()?;
         origin.left_out = snapshot.finish().map_err(unwritten)?;
-        origin.left_out.extend(losses.lines());
+        origin
+            .left_out
+            .extend(losses.lines().into_iter().chain(definitions.unread));
+        origin.left_out.extend(
+            definitions
+                .unknown
+                .iter()
+                .map(|what| format!("perhaps {what}")),
+        );
         let file = file
             .into_inner()
             .map_err(|error| unwritten(error.into_error()))?;
@@ -88,19 +103,25 @@ fn copy_keys(
     let mut db = 0;
     while let Some(mut keys) = scanner.next(side)? {
         keys.retain(|key| seen.insert(hashers.each_ref().map(|hasher| hasher.hash_one(key))));
-        let sorted = dump::sort_by_size(side, keys)?;
-        for batch in sorted.all_batches() {
-            dump::request(side, batch)?;
-            for key @ Key { name, .. } in batch {
+        let mut sorted = dump::sort_by_size(side, keys)?;
+        while let Some(batch) = sorted.next_batch_of_any(side)? {
+            for (dump, key) in dump::read(side, &batch)?.into_iter().zip(&batch.keys) {
                 if std::mem::replace(&mut db, key.db) != key.db {
                     snapshot.select(db).map_err(unwritten)?;
                 }
-                match dump::receive(side)? {
+                match dump {
                     Dump::Missing => {}
-                    Dump::Unreadable(what) => losses.add(what, Some(key)),
-                    Dump::Value { payload, expiry } => snapshot
-                        .add_dumped(name, expiry, &payload)
-                        .map_err(|fault| Trouble::Final(format!("can't write {key}: {fault}")))?,
+                    Dump::Unreadable(what) => losses.add(what, key),
+                    Dump::Value(dumped) => {
+                        dumped
+                            .lacks
+                            .iter()
+                            .for_each(|what| losses.add((*what).to_owned(), key));
+                        let added = snapshot.add_dumped(&key.name, dumped.expiry, &dumped.payload);
+                        added.map_err(|fault| {
+                            Trouble::Final(format!("can't write {key}: {fault}"))
+                        })?;
+                    }
                 }
             }
         }

@@ -98,3 +98,8 @@ pub(crate) fn counts<'i>(info: &'i str, prefix: &str) -> impl Iterator<Item = (&
         Some((name, fields.split(['=', ',']).nth(1)?.parse().ok()?))
     })
 }
+
+/// A field of INFO that is a number.
+pub(crate) fn figure(info: &str, name: &str) -> Option<u64> {
+    field(info, name)?.parse().ok()
+}

@@ -3,10 +3,11 @@
 //! Invariant: a connection counts as one to a node only after it has shown that node's ID. The address that the user has named may
 //! be that of a load balancer, and that of a node may have passed to another one.
 
-use crate::client::{Address, Client, Credentials, text_of};
-use crate::identity::{ATTEMPTS, reach};
-use cluster::file::NodesFile;
-use cluster::nodes::{NodeFlags, NodeId, NodeInfo};
+use super::client::{Client, Credentials, text_of};
+use super::identity::{ATTEMPTS, reach};
+use super::location::Address;
+use super::nodes::{announced_address, is_present_primary, nodes, own_id, own_node, reach_node};
+use cluster::nodes::{NodeId, NodeInfo};
 use cluster::slots::SlotSet;
 use data::ordered::{ColdSort, OrderedMap};
 use data::resp::value::Value;
@@ -24,7 +25,7 @@ pub(crate) struct Primary {
 
 /// Connects to the nodes of one cluster.
 pub(crate) struct Finder<'a> {
-    named: &'a Address,
+    named: Address,
     credentials: &'a Credentials,
     /// The node that the first connection to `named` has reached.
     named_id: NodeId,
@@ -48,29 +49,10 @@ impl Report {
     }
 }
 
-/// All nodes that a node knows.
-pub(crate) fn nodes(client: &mut Client) -> Result<Vec<NodeInfo>, String> {
-    let text = text_of(client.ask(&["CLUSTER", "NODES"])?)?;
-    let parsed = NodesFile::parse(text.as_bytes(), false);
-    Ok(parsed
-        .map_err(|fault| format!("unexpected reply to CLUSTER NODES: {fault}"))?
-        .nodes)
-}
-
-/// ID of the node that a connection has reached.
-pub(crate) fn own_id(client: &mut Client) -> Result<NodeId, String> {
-    let me = nodes(client)?.into_iter().find(NodeInfo::is_me);
-    me.map(|me| me.id)
-        .ok_or_else(|| "CLUSTER NODES does not name the node itself".to_owned())
-}
-
 impl<'a> Finder<'a> {
-    /// The finder for the cluster of the node that `client` has reached at `named`.
-    pub(crate) fn new(
-        client: &mut Client,
-        named: &'a Address,
-        credentials: &'a Credentials,
-    ) -> Result<Self, String> {
+    /// The finder for the cluster of the node that `client` has reached.
+    pub(crate) fn new(client: &mut Client, credentials: &'a Credentials) -> Result<Self, String> {
+        let named = client.address().clone();
         let named_id =
             own_id(client).map_err(|why| match why.contains("cluster support disabled") {
                 true => format!(
@@ -79,6 +61,7 @@ impl<'a> Finder<'a> {
                 false => why,
             })?;
         let known = nodes(client)?
+            .required()?
             .into_iter()
             .map(|node| (node.id, node))
             .collect();
@@ -95,10 +78,7 @@ impl<'a> Finder<'a> {
         let mut all = self.current_nodes()?;
         self.known
             .extend(all.iter().map(|node| (node.id, node.clone())));
-        let absent = NodeFlags::FAILED | NodeFlags::HANDSHAKE | NodeFlags::NO_ADDRESS;
-        all.retain(|node| {
-            !(node.is_replica() || node.slots.is_empty() && node.flags.intersects(absent))
-        });
+        all.retain(is_present_primary);
         all.cold_sort_by_key(|node| (node.slots.iter().next(), node.id));
         let connect = |node: NodeInfo| {
             let mut client = self.connect(node.id)?;
@@ -107,7 +87,7 @@ impl<'a> Finder<'a> {
                 address: self
                     .own_address(&node)
                     .unwrap_or_else(|| self.named.clone()),
-                view: nodes(&mut client)?,
+                view: nodes(&mut client)?.required()?,
                 client,
                 is_named: node.id == self.named_id,
             })
@@ -119,16 +99,10 @@ impl<'a> Finder<'a> {
     pub(crate) fn connect(&self, id: NodeId) -> Result<Client, String> {
         let own = self.known.get(&id).and_then(|node| self.own_address(node));
         let mut addresses: Vec<Address> = own.into_iter().chain([self.named.clone()]).collect();
-        addresses.dedup();
         if id == self.named_id {
             addresses.reverse();
         }
-        // A balancer that picks at random then misses a node once in 160,000 times.
-        let attempts = ATTEMPTS.max(12 * self.known.len());
-        let reached = reach(&addresses, self.credentials, attempts, |client| {
-            Ok(own_id(client)? == id)
-        });
-        reached.map_err(|why| format!("can't reach the node {id}: {why}"))
+        reach_node(id, addresses, self.known.len(), self.credentials)
     }
 
     /// The nodes as a member of the cluster sees them now. The named one may have failed.
@@ -144,23 +118,17 @@ impl<'a> Finder<'a> {
                 .find_map(|node| reach_member(self.own_address(node)?, 1).ok())
                 .ok_or(why)
         });
-        nodes(&mut reached?)
+        nodes(&mut reached?)?.required()
     }
 
-    /// None for a node that has met no other, and so does not know its address.
     fn own_address(&self, node: &NodeInfo) -> Option<Address> {
-        let host = match &node.host_name {
-            // Certificates have names.
-            Some(name) if self.credentials.tls.is_some() => name.to_string(),
-            _ => node.endpoint.address_text().to_owned(),
-        };
-        (!host.is_empty()).then_some(Address::Tcp(host, node.endpoint.port))
+        announced_address(node, self.credentials)
     }
 }
 
 impl Primary {
     fn description(&mut self) -> Result<NodeInfo, String> {
-        let me = nodes(&mut self.client)?.into_iter().find(NodeInfo::is_me);
+        let me = Some(own_node(&mut self.client)?.required()?);
         let me = me.filter(|me| me.id == self.id && !me.is_replica());
         me.ok_or_else(|| format!("{} is not the primary {} any more", self.address, self.id))
     }

@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use tls::Connector;
 
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(super) struct TlsArguments {
+pub(crate) struct TlsArguments {
     /// Connects with TLS
     #[arg(long)]
     tls: bool,
@@ -30,7 +30,7 @@ pub(super) struct TlsArguments {
 }
 
 impl TlsArguments {
-    pub(super) fn with_files(
+    pub(crate) fn with_files(
         cacert: Option<OsString>,
         cert: Option<OsString>,
         key: Option<OsString>,
@@ -44,13 +44,13 @@ impl TlsArguments {
         }
     }
 
-    pub(super) fn demand_checked_name(&mut self) {
+    pub(crate) fn demand_checked_name(&mut self) {
         self.tls = true;
         self.check_hostname = true;
     }
 
     /// Reads the files. None without `--tls`.
-    pub(super) fn connector(&self) -> Result<Option<Connector>, String> {
+    pub(crate) fn connector(&self) -> Result<Option<Connector>, String> {
         if !self.tls {
             let has_options = self.cacert.is_some()
                 || self.cert.is_some()

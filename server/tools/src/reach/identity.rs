@@ -1,7 +1,11 @@
 //! Finds out which server a connection has reached. An address may be that of a load balancer, or a name of several servers, so
 //! two connections to it need not reach the same one.
 
-use super::client::{Address, Client, Credentials, text_of};
+use super::client::{Client, Credentials, text_of};
+use super::location::Address;
+use super::reply::{field, word};
+use super::{Answer, Trouble};
+use data::resp::value::Value;
 use runtime::clock::Instant;
 use std::time::Duration;
 
@@ -11,15 +15,66 @@ const PROBES: usize = 16;
 /// Time limit for all of these connections together, and for each step of one.
 const PROBING_TIME: Duration = Duration::from_secs(3);
 /// Number of connections by which [`reach`] should try to get through a balancer with a few servers.
-pub(super) const ATTEMPTS: usize = 64;
+pub(crate) const ATTEMPTS: usize = 64;
 /// Number of failed connections after which [`reach`] gives an address up. A balancer may pick servers that are down.
 const MAX_FAILURES: usize = 8;
 /// Time without an answer after which [`reach`] gives an address up.
-const SILENCE: Duration = Duration::from_secs(10);
+pub(super) const SILENCE: Duration = Duration::from_secs(10);
+
+/// The kind of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Single,
+    ClusterNode,
+    Sentinel,
+    /// It refuses all questions that would tell.
+    Unknown,
+}
+
+impl Mode {
+    /// Errors: the connection is lost, or needs a login.
+    pub(crate) fn of(client: &mut Client) -> Result<Mode, String> {
+        let named = |name: &[u8]| match name {
+            b"cluster" => Mode::ClusterNode,
+            b"sentinel" => Mode::Sentinel,
+            _ => Mode::Single,
+        };
+        // Every user may run HELLO, but a server may have renamed it.
+        let hello = client.ask(&["HELLO", "2"]).map_err(|why| {
+            format!("{why}. If this is a proxy such as twemproxy, name the servers behind it")
+        })?;
+        if let Value::Array(fields) = hello
+            && let Some(name) = word(&fields, "mode")
+        {
+            return Ok(named(&name));
+        }
+        if let Answer::Given(info) = client.info_section("server")?
+            && let Some(name) = field(&info, "redis_mode").or(field(&info, "server_mode"))
+        {
+            return Ok(named(name.as_bytes()));
+        }
+        // These two keys have different slots.
+        let Value::Error(why) = client.ask(&["EXISTS", "a", "b"])? else {
+            return Ok(Mode::Single);
+        };
+        let is_of_cluster = |code: &&str| why.starts_with(code.as_bytes());
+        if ["CROSSSLOT", "MOVED", "CLUSTERDOWN"]
+            .iter()
+            .any(is_of_cluster)
+        {
+            return Ok(Mode::ClusterNode);
+        }
+        Ok(match text_of(client.ask(&["CLUSTER", "NODES"])?) {
+            Ok(_) => Mode::ClusterNode,
+            Err(why) if why.contains("cluster support disabled") => Mode::Single,
+            Err(_) => Mode::Unknown,
+        })
+    }
+}
 
 /// The part that a server has in replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub(crate) enum Role {
     Primary,
     Replica,
     /// A replica whose link is down. Its data may be of any age.
@@ -28,28 +83,44 @@ pub(super) enum Role {
 
 /// A server, as INFO describes it.
 #[derive(Clone, Debug)]
-pub(super) struct Identity {
+pub(crate) struct Identity {
     /// Names the process.
-    pub(super) run_id: String,
+    pub(crate) run_id: String,
     /// Names the history of the data, which a primary shares with its replicas.
-    pub(super) replication_id: Option<String>,
+    pub(crate) replication_id: Option<String>,
     /// Position of the data in that history.
-    pub(super) offset: Option<u64>,
-    pub(super) role: Role,
+    pub(crate) offset: Option<u64>,
+    pub(crate) role: Role,
+    /// The primary of a replica.
+    pub(crate) primary: Option<Address>,
+    /// The replicas that follow it now, as far as they accept clients.
+    pub(crate) replicas: Vec<Address>,
+}
+
+/// Reads a line such as `slave0:ip=10.0.0.2,port=6379,state=online,offset=7,lag=0`.
+fn online_replica(line: &str) -> Option<Address> {
+    let (_, parts) = line.strip_prefix("slave")?.split_once(':')?;
+    let part = |name: &str| parts.split(',').find_map(|part| part.strip_prefix(name));
+    let port = part("port=")?.parse().ok().filter(|port| *port != 0)?;
+    let address = Address::Tcp(part("ip=")?.to_owned(), port);
+    (part("state=")? == "online").then_some(address)
 }
 
 impl Identity {
     /// Asks a server. None if it does not show INFO to this user. Errors: the connection is lost.
-    pub(super) fn of(client: &mut Client) -> Result<Option<Identity>, String> {
+    pub(crate) fn of(client: &mut Client) -> Result<Option<Identity>, String> {
         let replies = client.ask_all(&[[b"INFO", b"server"], [b"INFO", b"replication"]])?;
-        let sections: Vec<String> = replies.into_iter().flat_map(text_of).collect();
-        let field = |name: &str| {
-            let mut lines = sections.iter().flat_map(|section| section.lines());
-            lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+        let info = Vec::from_iter(replies.into_iter().flat_map(text_of)).join("\n");
+        let field = |name| field(&info, name);
+        let primary = || {
+            Some(Address::Tcp(
+                field("master_host")?.to_owned(),
+                field("master_port")?.parse().ok()?,
+            ))
         };
         let role = match (field("role"), field("master_link_status")) {
-            (Some("slave"), Some("up")) => Role::Replica,
-            (Some("slave"), _) => Role::DetachedReplica,
+            (Some("slave" | "replica"), Some("up")) => Role::Replica,
+            (Some("slave" | "replica"), _) => Role::DetachedReplica,
             _ => Role::Primary,
         };
         Ok(field("run_id").map(|run_id| Identity {
@@ -57,11 +128,13 @@ impl Identity {
             replication_id: field("master_replid").map(str::to_owned),
             offset: field("master_repl_offset").and_then(|offset| offset.parse().ok()),
             role,
+            primary: primary(),
+            replicas: info.lines().filter_map(online_replica).collect(),
         }))
     }
 
     /// Opens another connection to this very server.
-    pub(super) fn reconnect(
+    pub(crate) fn reconnect(
         &self,
         address: &Address,
         credentials: &Credentials,
@@ -76,14 +149,14 @@ impl Identity {
 }
 
 /// True if a connection has reached `plain-port`. Each server calls itself a single primary there, whatever part of the data it has.
-pub(super) fn is_plain_port(client: &mut Client) -> Result<bool, String> {
+pub(crate) fn is_plain_port(client: &mut Client) -> Result<bool, String> {
     // Without options this has no effect on the main port.
     let refusal = text_of(client.ask(&["REPLCONF"])?).err();
     Ok(refusal.is_some_and(|why| why.contains("plain-port")))
 }
 
 /// The servers besides `known` that further connections to `address` reach.
-pub(super) fn others_at(
+pub(crate) fn others_at(
     address: &Address,
     credentials: &Credentials,
     known: &Identity,
@@ -104,11 +177,33 @@ pub(super) fn others_at(
     others
 }
 
+/// Fails unless `client` has reached the only primary among the servers at its address, or can be replaced by a connection to it.
+pub(crate) fn only_primary(mut client: Client, credentials: &Credentials) -> super::Result<Client> {
+    let Some(reached) = client.identify()? else {
+        return Ok(client);
+    };
+    let address = client.address().clone();
+    let mut primaries = others_at(&address, credentials, &reached);
+    primaries.retain(|server| server.role == Role::Primary);
+    match (reached.role, &primaries[..]) {
+        (Role::Primary, []) => Ok(client),
+        (Role::Replica | Role::DetachedReplica, [primary]) => {
+            Ok(primary.reconnect(&address, credentials)?)
+        }
+        (_, []) => Err(Trouble::Unsettled(format!(
+            "{address} is a replica: name its primary"
+        ))),
+        _ => Err(Trouble::Unsettled(format!(
+            "{address} leads to several primaries: name one by its own address"
+        ))),
+    }
+}
+
 /// Connects to the addresses in turn, each up to `attempts` times, until `is_wanted` accepts a server.
 ///
 /// # Errors
 /// The first failure of a connection, or else that only other servers have answered.
-pub(super) fn reach(
+pub(crate) fn reach(
     addresses: &[Address],
     credentials: &Credentials,
     attempts: usize,
