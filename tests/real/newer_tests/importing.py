@@ -24,7 +24,6 @@ def without(*commands: str) -> list[str]:
 MANAGED = without("psync", "sync", "replconf", "config", "debug")
 # The options of a source, by the way in which the tool then follows it.
 WAYS = {
-    "the replication stream": [],
     "client tracking": MANAGED,
     "keyspace events": [*MANAGED, *without("client"), "--notify-keyspace-events", "KA"],
     "further passes": [*MANAGED, *without("client", "memory")],

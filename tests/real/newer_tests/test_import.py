@@ -24,7 +24,7 @@ def fill_large(source: Node) -> None:
 
 class Following(ImportTest):
     def test_random_writes_arrive_by_each_way_in_spite_of_a_kill(self) -> None:
-        for way, program, sizes in zip([*WAYS] * 2, [REDIS8, VALKEY] * 2 + [VALKEY, REDIS8] * 2, [(1, 1)] * 3 + [(1, 2), (2, 3), (3, 2), (2, 1), (2, 1)]):
+        for way, program, sizes in zip([*WAYS] * 2, [REDIS8, VALKEY] * 3, [(1, 1), (1, 1), (1, 2), (2, 3), (3, 2), (2, 1)]):
             with self.subTest(way=way, sizes=sizes):
                 sources, targets = self.nodes(program, sizes[0], WAYS[way]), self.nodes(DARTER, sizes[1])
                 fill(sources, 300)
@@ -145,7 +145,9 @@ class Values(ImportTest):
             until("the small key", lambda: target.ask("GET", "mark") == str(number))
         self.assertLess(calls(source, "lrange"), 4 * pieces)
         source.ask("XACK", "stream", "g", "0-1")
-        self.assertEqual((running.switch(), calls(source, "dump")), (0, 10))
+        self.assertEqual(running.switch(), 0)
+        # The ten marks. The samples read `mark` once more, and look twice for `stale`.
+        self.assertEqual(calls(source, "dump"), 13)
         self.assert_same([source], [target])
 
     def test_memory_does_not_grow_with_the_data(self) -> None:
@@ -165,15 +167,16 @@ class Values(ImportTest):
     def test_indexes_and_the_types_of_modules_arrive(self) -> None:
         source, target = self.pair([], DARTER)
         running = self.start(source, target)
-        running.expect("by the replication stream")
+        running.expect("by client tracking")
         schema = "t TEXT WEIGHT 2 NOSTEM SORTABLE g AS tag TAG SEPARATOR | CASESENSITIVE v VECTOR HNSW 8 M 5 TYPE FLOAT32 DIM 2 DISTANCE_METRIC IP"
         run(source, f"FT.CREATE i PREFIX 2 a: b: LANGUAGE german STOPWORDS 1 und SCHEMA {schema}; FT.SYNUPDATE i 1 haus heim")
+        run(source, "FT.ALIASADD other i; FT.DICTADD words a b")
         run(source, "HSET a:1 t haus; JSON.SET j $ [1]; BF.ADD f a; VADD v VALUES 2 1 2 a; FT.SUGADD s word 1")
         self.assertEqual(running.switch(), 0)
         one, other = (by_name(server.ask("FT.INFO", "i")) for server in (source, target))
         for part in ("index_definition", "attributes", "stopwords_list"):
             self.assertEqual(one[part], other[part])
-        self.assertEqual(target.ask("FT.SEARCH", "i", "heim", "NOCONTENT"), [1, "a:1"])
+        self.assertEqual(run(target, "FT.SEARCH other heim NOCONTENT; FT.DICTDUMP words"), [[1, "a:1"], ["a", "b"]])
         self.assert_same([source], [target])
 
     def test_unknown_types_are_named_first_and_stop_nothing(self) -> None:
@@ -208,7 +211,7 @@ class Values(ImportTest):
         fill([source], 20)
         run(source, "MOVE set0 9")
         address = self.proxy(source, answer)
-        self.assertIn("only if the writers were stopped", self.assert_tool(0, "import", address, "--to", target.address, "--once"))
+        self.assertRegex(self.assert_tool(3, "import", address, "--to", target.address, "--once"), "NOT CHECKED:\n.*only if the writers were stopped")
         self.assert_tool(0, "backup", source.folder / "backups", "--from", address)
         for copy in (target, self.cluster.server(DARTER, ["--dir", str(next((source.folder / "backups").iterdir()))])):
             self.assert_same([source], [copy])

@@ -32,7 +32,11 @@ fn changes_definitions(name: &str) -> bool {
 
 /// True for a write that drops a search index, perhaps with its documents.
 fn drops_index(name: &str) -> bool {
-    name.contains("ft.drop") || name.contains("ft._drop") || name == "_ft.change"
+    let is_of_darter = matches!(
+        name,
+        "_ft.change" | "_ft.purge" | "_ft.expire" | "_ft.adopt" | "_ft.apply"
+    );
+    is_of_darter || name.contains("ft.drop") || name.contains("ft._drop")
 }
 
 /// True for a write that may change keys which it does not name: any one that names none, as FLUSHALL and CLUSTER FLUSHSLOT do, and
@@ -68,8 +72,7 @@ fn is_write(side: &mut Side, name: &str) -> Result<bool> {
     let row = table()
         .by_original_name(name.as_bytes())
         .map(|id| table().row(id));
-    // Darter may know a command that it refuses only by its name.
-    if let Some(row) = row.filter(|row| !row.is_container() && !name.starts_with("cluster|flush")) {
+    if let Some(row) = row.filter(|row| !row.is_container()) {
         return Ok(row.flags.contains(Flags::WRITE));
     }
     let described = fixed(side.ask_node(0, &[b"COMMAND", b"INFO", name.as_bytes()])?)
