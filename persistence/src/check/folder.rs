@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::io::{ErrorKind, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::finding::{Cause, Finding};
 use super::{Checked, Contents, Inspector, ManifestPosition, Verdict};
@@ -20,10 +20,9 @@ impl Inspector<'_> {
     pub fn path(&mut self, path: &Path, found: &mut Found<'_>) {
         match self.disk.list(path) {
             Ok(entries) => {
-                if entries.iter().any(|entry| entry.ends_with(INVENTORY)) {
-                    self.backup(path, found);
-                }
-                self.folder(&entries, found);
+                let is_backup = entries.iter().any(|entry| entry.ends_with(INVENTORY));
+                let snapshot = is_backup.then(|| self.backup(path, found)).flatten();
+                self.folder(&entries, snapshot.as_deref(), found);
                 let inner: Vec<_> = entries
                     .iter()
                     .filter_map(|inner| self.disk.list(inner).ok())
@@ -32,7 +31,7 @@ impl Inspector<'_> {
                     .iter()
                     .filter(|entries| entries.iter().any(|entry| is_of_log(entry)))
                 {
-                    self.folder(entries, found);
+                    self.folder(entries, None, found);
                 }
             }
             Err(error) if error.kind() != ErrorKind::NotADirectory => {
@@ -48,8 +47,8 @@ impl Inspector<'_> {
         }
     }
 
-    /// Compares the files of a backup with its inventory.
-    fn backup(&mut self, folder: &Path, found: &mut Found<'_>) {
+    /// Compares the files of a backup with its inventory. Returns its file if it has only one, which has the server's `dbfilename`.
+    fn backup(&mut self, folder: &Path, found: &mut Found<'_>) -> Option<PathBuf> {
         let path = folder.join(INVENTORY);
         let (disk, progress) = (self.disk, &mut self.progress);
         let verified = Inventory::read(disk, folder).and_then(|inventory| {
@@ -59,6 +58,10 @@ impl Inspector<'_> {
             })?;
             Ok(inventory)
         });
+        let only_file = match verified.as_ref().map(|inventory| &inventory.files[..]) {
+            Ok([file]) => Some(folder.join(&file.name)),
+            _ => None,
+        };
         let verdict = match verified {
             Ok(inventory) => Verdict::Whole {
                 bytes: inventory.text().map_or(0, |text| text.len() as u64),
@@ -67,10 +70,17 @@ impl Inspector<'_> {
             Err(fault) => Verdict::Broken(Finding::new(0, Cause::Backup(fault))),
         };
         found(Checked { path, verdict });
+        only_file
     }
 
     /// Checks the snapshots, manifests and logs in a folder. If there is a manifest, files that it does not list are ignored.
-    fn folder(&mut self, entries: &[impl AsRef<Path>], found: &mut Found<'_>) {
+    /// `known` is a snapshot, whatever its name.
+    fn folder(
+        &mut self,
+        entries: &[impl AsRef<Path>],
+        known: Option<&Path>,
+        found: &mut Found<'_>,
+    ) {
         let entries = || entries.iter().map(AsRef::as_ref);
         let of_kind = |kind| entries().filter(move |entry| has_kind(entry, kind));
         let mut manifests = of_kind("manifest")
@@ -96,7 +106,14 @@ impl Inspector<'_> {
             let path = folder_of(part).to_owned();
             found(Checked { path, verdict });
         }
-        let snapshots = of_kind("rdb").filter(|entry| !is_temporary(entry));
+        let is_snapshot = |entry: &&Path| {
+            known == Some(entry) && !logs.contains(entry)
+                || !is_temporary(entry)
+                    && [".rdb", ".rdb.gz", ".rdb.zst"]
+                        .iter()
+                        .any(|end| has_end(entry, end))
+        };
+        let snapshots = entries().filter(is_snapshot);
         for path in snapshots.chain(logs.iter().copied()) {
             let verdict = self.file(path, ManifestPosition::Alone);
             let path = path.to_owned();

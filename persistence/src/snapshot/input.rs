@@ -18,11 +18,14 @@ const VALKEY_ZSTD: &[u8] = b"VCS\x01\x02\x00\x01";
 const GZIP: &[u8] = b"\x1f\x8b";
 const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
 
+/// True for the start of zstd. Parallel compressors begin with a frame that decoders skip.
+fn is_zstd(start: &[u8]) -> bool {
+    start.starts_with(ZSTD) || matches!(start, [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..])
+}
+
 /// True if a file with this beginning is compressed.
 pub(super) fn is_compressed(start: &[u8]) -> bool {
-    [VALKEY, GZIP, ZSTD]
-        .iter()
-        .any(|magic| start.starts_with(magic))
+    start.starts_with(VALKEY) || start.starts_with(GZIP) || is_zstd(start)
 }
 
 /// The bytes of the frame that were taken to find its kind, and the rest of the file. The limit only counts the bytes.
@@ -51,8 +54,8 @@ impl<R: Read> Input<R> {
             let packed = |start| Cursor::new(start).chain(file.take(u64::MAX - envelope));
             match &start[..] {
                 VALKEY_LZ4 => Form::Lz4(Box::new(FrameDecoder::new(packed(Vec::new())))),
-                VALKEY_ZSTD => Form::Zstd(ZstdDecoder::new(packed(Vec::new()))),
-                _ if start.starts_with(ZSTD) => Form::Zstd(ZstdDecoder::new(packed(start))),
+                VALKEY_ZSTD => Form::Zstd(ZstdDecoder::new(packed(Vec::new()), Frames::First)),
+                _ if is_zstd(&start) => Form::Zstd(ZstdDecoder::new(packed(start), Frames::All)),
                 _ if start.starts_with(GZIP) => {
                     Form::Gzip(Box::new(MultiGzDecoder::new(packed(start))))
                 }
@@ -84,12 +87,17 @@ impl<R: Read> Input<R> {
         Some(u64::MAX - file.limit())
     }
 
-    /// Reads to the end of a frame, where its checksum is.
-    pub(super) fn finish(&mut self) -> io::Result<()> {
-        match self.form {
-            Form::Plain(_) => Ok(()),
-            _ => io::copy(self, &mut io::sink()).map(drop),
+    /// Reads to the end of the compressed data, where its checksum is. `unparsed` is the number of bytes that were read beyond the
+    /// snapshot. No reader would get to see such bytes, so they are an error.
+    pub(super) fn finish(&mut self, unparsed: usize) -> io::Result<()> {
+        if matches!(self.form, Form::Plain(_))
+            || io::copy(self, &mut io::sink())? == 0 && unparsed == 0
+        {
+            return Ok(());
         }
+        Err(io::Error::other(
+            "the compressed file has more than one snapshot, or the commands of an AOF: unpack it",
+        ))
     }
 
     pub(super) fn into_file(self) -> R {
@@ -118,16 +126,24 @@ impl<R: Read> Read for Input<R> {
     }
 }
 
-/// Decodes one frame of zstd.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Frames {
+    First,
+    All,
+}
+
 struct ZstdDecoder<R> {
+    frames: Frames,
     source: BufReader<R>,
     context: DCtx<'static>,
+    /// True at the end of a frame.
     is_complete: bool,
 }
 
 impl<R: Read> ZstdDecoder<R> {
-    fn new(source: R) -> Self {
+    fn new(source: R, frames: Frames) -> Self {
         ZstdDecoder {
+            frames,
             source: BufReader::with_capacity(DCtx::in_size(), source),
             context: DCtx::create(),
             is_complete: false,
@@ -137,7 +153,12 @@ impl<R: Read> ZstdDecoder<R> {
     /// `buffer` must not be empty.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut output = OutBuffer::around(buffer);
-        while output.pos() == 0 && !self.is_complete {
+        while output.pos() == 0 {
+            if self.is_complete
+                && (self.frames == Frames::First || self.source.fill_buf()?.is_empty())
+            {
+                break;
+            }
             let mut input = InBuffer::around(self.source.fill_buf()?);
             let is_at_end = input.src.is_empty();
             let expected_bytes = self
@@ -164,18 +185,30 @@ mod tests {
     use std::io::Write;
 
     /// The files of all kinds with this content.
-    fn files(plain: &[u8]) -> [Vec<u8>; 4] {
+    fn files(plain: &[u8]) -> [Vec<u8>; 5] {
         let mut lz4 = lz4_flex::frame::FrameEncoder::new(VALKEY_LZ4.to_vec());
         lz4.write_all(plain).unwrap();
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         gzip.write_all(plain).unwrap();
-        let mut zstd = Vec::with_capacity(zstd_safe::compress_bound(plain.len()));
-        zstd_safe::compress(&mut zstd, plain, 1).unwrap();
+        let frame = |part: &[u8]| {
+            let mut frame = Vec::with_capacity(zstd_safe::compress_bound(part.len()));
+            zstd_safe::compress(&mut frame, part, 1).unwrap();
+            frame
+        };
+        let zstd = frame(plain);
+        let skipped = b"P*M\x18\x02\0\0\0ab".to_vec();
         [
             [&lz4.finish().unwrap()[..], b"further bytes"].concat(),
             [VALKEY_ZSTD, &zstd, b"further bytes"].concat(),
             gzip.finish().unwrap(),
             zstd,
+            [
+                skipped.clone(),
+                frame(&plain[..1]),
+                skipped,
+                frame(&plain[1..]),
+            ]
+            .concat(),
         ]
     }
 
@@ -183,7 +216,7 @@ mod tests {
         let mut bytes = Vec::new();
         let mut input = Input::open(file, &mut bytes).ok()?;
         input.read_to_end(&mut bytes).ok()?;
-        input.finish().ok().map(|()| bytes)
+        input.finish(0).ok().map(|()| bytes)
     }
 
     proptest! {

@@ -330,7 +330,7 @@ impl<R: Read> SnapshotReader<R> {
                 Parsed::Dictionaries(all) => return Ok(Record::Dictionaries(all)),
                 Parsed::End => {
                     self.check_end()?;
-                    self.source.finish()?;
+                    self.source.finish(self.buffer.len() - self.at)?;
                     self.is_at_end = true;
                     return Ok(Record::End);
                 }

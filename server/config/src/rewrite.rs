@@ -100,6 +100,10 @@ pub fn rewrite(settings: &Settings, source: &Source, extras: &Extras) -> Result<
     let mut settings = settings.clone();
     let is_node = settings.cluster.enabled;
     settings.replication.replicaof.take_if(|_| is_node);
+    // `darter import` ends the mode at run time only, and a restart must not bring it back.
+    if settings.memory.import_from.take().is_some() {
+        settings.memory.import_mode = false;
+    }
     let settings = &settings;
     let text = match source {
         Source::Toml(_) => toml_rewrite::text(&old, settings, extras)

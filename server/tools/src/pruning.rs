@@ -5,6 +5,7 @@
 
 use super::place::Place;
 use super::progress::ProgressLine;
+use super::reach::reply::printable;
 use super::{complain, say};
 use persistence::backup::inventory::{BackupFault, Inventory};
 use persistence::backup::listing::{Backup, backups, time_in_name};
@@ -12,17 +13,20 @@ use persistence::disk::Disk;
 use std::io;
 use std::path::Path;
 
-/// Keeps `count` backups besides `newest`, which was just verified. A backup that was renamed is neither counted nor deleted.
+/// Keeps `count` backups before `newest`, which was just verified. A backup that was renamed is neither counted nor deleted. Nor is a
+/// later one: the tool that has made it may delete `newest` at this moment.
 pub(super) fn remove_older(
     place: &Place,
     folder: &Path,
     newest: &Path,
     count: usize,
 ) -> io::Result<()> {
-    let mut older = backups(place.disk(), folder)?;
-    older.retain(|backup| {
-        backup.path != newest && backup.path != folder && time_in_name(&backup.path).is_some()
-    });
+    let mut all = backups(place.disk(), folder)?.into_iter();
+    let own = all.find(|backup| backup.path == newest);
+    let own_source = own.and_then(|backup| Some(backup.inventory.ok()?.origin.source));
+    let older = Vec::from_iter(
+        all.filter(|backup| backup.path != folder && time_in_name(&backup.path).is_some()),
+    );
     let has_surplus = older.len() > count;
     let mut kept = 0;
     for Backup { path, inventory } in older {
@@ -30,7 +34,15 @@ pub(super) fn remove_older(
             // Without an inventory nothing shows that the directory is this tool's.
             if !matches!(inventory, Err(BackupFault::Disk(..))) {
                 place.discard(&path)?;
-                say(format_args!("{}: deleted", path.display()));
+                let source = inventory.ok().map(|inventory| inventory.origin.source);
+                match source.filter(|source| own_source.as_ref() != Some(source)) {
+                    None => say(format_args!("{}: deleted", path.display())),
+                    Some(source) => complain(format_args!(
+                        "{}: deleted. It was from {}: if that is another server, give each its own directory",
+                        path.display(),
+                        printable(source.as_bytes())
+                    )),
+                }
             }
             continue;
         }

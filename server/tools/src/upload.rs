@@ -2,13 +2,14 @@
 //! files. Its AOF, replicas and tier treat them as any other writes.
 
 use super::key_list::KeyList;
+use super::live::definitions::INDEXES_LEFT_BEHIND;
 use super::live::selection::Selection;
 use super::live::side::{End, Side};
 use super::live::{Key, census};
 use super::progress::ProgressLine;
 use super::reach::client::{Credentials, text_of};
 use super::reach::endpoint::Endpoint;
-use super::reach::identity::Identity;
+use super::reach::identity::{Identity, Role};
 use super::reach::location::Address;
 use super::reach::locator::Locator;
 use super::reach::reply::{figure, printable};
@@ -23,6 +24,8 @@ use persistence::rdb::format::ValueType;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::{RawKey, Record, SnapshotReader};
 use runtime::clock::Instant;
+use std::collections::HashSet;
+use std::hash::BuildHasher;
 use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
@@ -33,6 +36,8 @@ const BATCH_BYTES: usize = 1 << 20;
 /// Time for which a step is repeated while a cluster is unsettled, and the pause in between.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(100);
+/// Number of failovers of the target at which an upload gives up.
+const MAX_FAILOVERS: usize = 3;
 
 /// The server or cluster that gets the keys.
 pub(super) struct Upload {
@@ -45,6 +50,10 @@ pub(super) struct Upload {
     batch_bytes: usize,
     /// The libraries so far. The files of a cluster's nodes all have the same.
     libraries: Vec<Vec<u8>>,
+    /// The names of the indexes so far.
+    indexes: OrderedSet<Vec<u8>>,
+    /// Hashes of the keys that were examined. None unless there are several files.
+    examined: Option<HashSet<u64>>,
 }
 
 struct Receiver {
@@ -109,8 +118,8 @@ fn size_hint(batch: &[Entry]) -> String {
 }
 
 impl Receiver {
-    /// Fails if it may have lost keys that it got.
-    fn check(&self, credentials: &Credentials) -> Result<(), String> {
+    /// Fails if it may have lost keys that it got. Returns false if it is no primary any more, as its successor may lack some.
+    fn check(&self, credentials: &Credentials) -> Result<bool, String> {
         let address = &self.address;
         let client = self.identity.reconnect(address, credentials);
         let mut client =
@@ -120,7 +129,7 @@ impl Receiver {
                 "{address} has evicted keys, as its maxmemory is too small"
             ));
         }
-        Ok(())
+        Ok(Identity::of(&mut client)?.is_some_and(|server| server.role == Role::Primary))
     }
 }
 
@@ -140,6 +149,8 @@ impl Upload {
             batch: Vec::new(),
             batch_bytes: 0,
             libraries: Vec::new(),
+            indexes: OrderedSet::new(),
+            examined: None,
         };
         upload.note_receivers()?;
         if !replaces && upload.persist(has_keys)? {
@@ -149,6 +160,11 @@ impl Upload {
             ));
         }
         Ok(upload)
+    }
+
+    /// Makes [`Upload::examine`] name the keys that an earlier file has had.
+    pub(super) fn expect_several_files(&mut self) {
+        self.examined = Some(HashSet::new());
     }
 
     fn note_receivers(&mut self) -> Result<()> {
@@ -225,7 +241,20 @@ impl Upload {
         loop {
             match reader.next_record().map_err(unreadable)? {
                 Record::Key(raw) if selection.has(&key_of(&raw)) => match raw.decode() {
-                    Ok(_) => drop(databases.insert(raw.db)),
+                    Ok(_) => {
+                        databases.insert(raw.db);
+                        if let Some(examined) = &mut self.examined
+                            && !examined.insert(examined.hasher().hash_one((raw.db, &raw.key)))
+                        {
+                            left_out
+                                .entry(
+                                    "the values that earlier files have for the same keys"
+                                        .to_owned(),
+                                )
+                                .or_default()
+                                .add(&raw.key, raw.db);
+                        }
+                    }
                     Err(fault) if snapshot.may_drop(&raw) => {
                         let what = format!("values that Darter can't read ({})", fault.kind);
                         left_out.entry(what).or_default().add(&raw.key, raw.db);
@@ -239,6 +268,9 @@ impl Upload {
                         left_out.entry(what).or_default().add(&key.name, db);
                     }
                 }
+                Record::Indexes(all) if selection.leaves_indexes_behind() && !all.is_empty() => {
+                    left_out.entry(INDEXES_LEFT_BEHIND.to_owned()).or_default();
+                }
                 Record::End => break,
                 Record::Key(_)
                 | Record::Aux(..)
@@ -249,6 +281,9 @@ impl Upload {
             progress.show("reading", reader.offset(), size);
         }
         if reader.offset() < size {
+            if !snapshot.drops_missing_types {
+                return Err("further bytes follow the snapshot. If they are the commands of an AOF, start a server with that file".to_owned());
+            }
             left_out
                 .entry("the bytes after the snapshot, such as the commands of an AOF".to_owned())
                 .or_default();
@@ -268,12 +303,37 @@ impl Upload {
         snapshot: Snapshot<'_>,
         progress: &mut ProgressLine,
     ) -> Result<u64, String> {
-        self.send_records(snapshot, progress).map_err(|why| {
-            format!(
-                "{}. Only a part is restored: mend that, and repeat with --replace",
-                why.trim_end_matches('.')
-            )
-        })
+        self.send_to_lasting_primaries(snapshot, progress)
+            .map_err(|why| {
+                format!(
+                    "{}. Only a part is restored: mend that, and repeat with --replace",
+                    why.trim_end_matches('.')
+                )
+            })
+    }
+
+    fn send_to_lasting_primaries(
+        &mut self,
+        snapshot: Snapshot<'_>,
+        progress: &mut ProgressLine,
+    ) -> Result<u64, String> {
+        for _ in 0..MAX_FAILOVERS {
+            let keys = self.send_records(snapshot, progress)?;
+            // This finds the successor of a primary that has not yet heard of its replacement.
+            self.persist(Side::check_roles)?;
+            let mut are_primaries = self.target.is_cluster() || self.receivers.len() == 1;
+            for receiver in self.receivers.values() {
+                are_primaries &= receiver.check(&self.locator.endpoint.credentials)?;
+            }
+            if are_primaries {
+                return Ok(keys);
+            }
+            progress.say("A primary was replaced, and may have taken its last writes with it. All keys are sent again");
+            self.replaces = true;
+            self.receivers.clear();
+            self.note_receivers()?;
+        }
+        Err(format!("{} keeps failing over", self.locator.endpoint))
     }
 
     fn send_records(
@@ -303,7 +363,9 @@ impl Upload {
                 Record::Indexes(_) | Record::Dictionaries(_) | Record::Function(_)
                     if selection.slots().is_some() => {}
                 Record::Indexes(_) | Record::Dictionaries(_) if !selection.has_indexes() => {}
-                Record::Indexes(all) => all.iter().try_for_each(|index| self.define(index))?,
+                Record::Indexes(all) => all
+                    .iter()
+                    .try_for_each(|index| self.define(index, progress))?,
                 Record::Dictionaries(all) => self.run_on_any(&all.commands())?,
                 Record::Function(source) => self.load_library(source)?,
                 Record::End => break,
@@ -315,16 +377,19 @@ impl Upload {
             }
         }
         self.flush()?;
-        let credentials = &self.locator.endpoint.credentials;
-        self.receivers
-            .values()
-            .try_for_each(|receiver| receiver.check(credentials))?;
         Ok(keys)
     }
 
-    fn define(&mut self, index: &Definition) -> Result<(), String> {
-        // An index without keys is no data to protect, and its absence is no error.
-        self.persist(|target| target.ask_node(0, &[b"FT.DROPINDEX", &index.name]))?;
+    fn define(&mut self, index: &Definition, progress: &mut ProgressLine) -> Result<(), String> {
+        // Programs create their indexes when they start, so one without keys is no data to protect. Its absence is no error.
+        let dropped =
+            self.persist(|target| target.ask_indexes(0, &[b"FT.DROPINDEX", &index.name]))?;
+        if self.indexes.insert(index.name.to_vec()) && !matches!(dropped, Value::Error(_)) {
+            progress.say(format_args!(
+                "The server's index {} gets the definition in the snapshot",
+                printable(&index.name)
+            ));
+        }
         self.run_on_any(&index.commands())
     }
 
@@ -332,7 +397,7 @@ impl Upload {
     fn run_on_any(&mut self, commands: &[OwnedArgs]) -> Result<(), String> {
         for command in commands {
             let words = Vec::from_iter(command.as_args().iter());
-            if let Value::Error(why) = self.persist(|target| target.ask_node(0, &words))? {
+            if let Value::Error(why) = self.persist(|target| target.ask_indexes(0, &words))? {
                 return Err(format!(
                     "{} is refused: {}",
                     printable(words[0]),

@@ -81,8 +81,9 @@ class Backups(ClusterTest):
         cluster, key = self.filled([DARTER, PEER], WRITES), f"{tag_of(0)}moved"
         (source, target), backups = cluster.nodes, cluster.folder / "backups"
         for name in "2001-01-01T00-00-00Z", "2002-01-01T00-00-00Z", "1-by-hand":
-            (backups / name).mkdir(parents=True)
-            (backups / name / "backup.toml").touch()
+            tool("backup", cluster.folder / "new", "--cluster", "--from", source.address)
+            backups.mkdir(exist_ok=True)
+            next((cluster.folder / "new").iterdir()).rename(backups / name)
         source.ask("SET", key, "value")
         open_slot(0, source, target, source.ask("CLUSTER", "GETKEYSINSLOT", 0, 100))
         command = [DARTER, "backup", backups, "--cluster", "--keep", "2", "--from", source.address]

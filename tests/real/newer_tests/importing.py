@@ -105,12 +105,12 @@ def content(nodes: list[Node]) -> dict[tuple[str, str], Any]:
 class Import(subprocess.Popen):
     """The tool, with its output in a file."""
 
-    def __init__(self, log: pathlib.Path, source: str, target: Node, *options: object):
+    def __init__(self, log: pathlib.Path, source: str, target: str, *options: object):
         self.log = log
         # An earlier tool may still write to its file.
         log.unlink(missing_ok=True)
         with log.open("w") as file:
-            command = [DARTER, "import", source, "--to", target.address, "--watch", "0", *map(str, options)]
+            command = [DARTER, "import", source, "--to", target, *["--watch", "0"] * ("--watch" not in options), *map(str, options)]
             super().__init__(command, stdin=subprocess.PIPE, stdout=file, stderr=file)
 
     def __exit__(self, *error: Any) -> None:
@@ -143,7 +143,7 @@ class ImportTest(NewerTest):
         return cluster.nodes
 
     def start(self, source: Node, target: Node, *options: object, wait_for: str = "Ready to switch") -> Import:
-        running = self.enterContext(Import(target.folder / "import.log", source.address, target, *options))
+        running = self.enterContext(Import(target.folder / "import.log", source.address, target.address, *options))
         running.expect(wait_for)
         return running
 

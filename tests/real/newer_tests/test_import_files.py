@@ -2,6 +2,7 @@
 
 import contextlib
 import grp
+import gzip
 import os
 import struct
 from typing import Any
@@ -41,6 +42,22 @@ class Files(ImportTest):
         target.ask("FLUSHALL")
         self.assert_tool(0, "restore", files[0], "--server", target.address, "--replace")
         self.assertEqual(target.ask("DBSIZE"), sources[0].ask("DBSIZE"))
+
+    def test_gzip_is_read_and_nothing_is_lost_in_silence(self) -> None:
+        source, target = self.pair([])
+        fill([source], 20)
+        source.ask("SAVE")
+        plain, packed, to = (source.folder / "dump.rdb").read_bytes(), source.folder / "dump.rdb.gz", ["--to", target.address]
+        packed.write_bytes(gzip.compress(plain))
+        self.assert_tool(0, "import", packed, *to)
+        self.assert_same([source], [target])
+        self.assertIn("earlier files have for the same keys: 120 keys", self.assert_tool(3, "import", packed, packed, *to, "--replace"))
+        for more in (plain, b"*2\r\n$3\r\nDEL\r\n$1\r\na\r\n"):
+            packed.write_bytes(gzip.compress(plain + more))
+            self.assertIn("unpack it", self.assert_tool(1, "import", packed, *to, "--replace"))
+        self.assertIn("unpack it", self.assert_tool(2, "check", source.folder))
+        (aof := source.folder / "with.aof").write_bytes(plain + more)
+        self.assertIn("further bytes", self.assert_tool(1, "restore", aof, "--server", target.address, "--replace"))
 
     def test_a_compressed_file_of_valkey_loads(self) -> None:
         source, target = self.pair([], VALKEY)

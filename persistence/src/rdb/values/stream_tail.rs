@@ -17,7 +17,7 @@ use super::{Fault, FaultKind, Reader, ValueType, Version, Writer, producers};
 use engine::value::stream::Stream;
 use engine::value::stream::group::Group;
 use engine::value::stream::id::StreamId;
-use engine::value::stream::producers::{Producers, Retention, Totals};
+use engine::value::stream::producers::{Producers, Retention};
 
 /// Name of the consumer that owns released entries in layouts without them.
 pub(super) const STAND_IN: &[u8] = b"";
@@ -96,7 +96,8 @@ pub(super) fn read(
 ) -> Result<(), Fault> {
     if has_producers(layout) {
         let producers = producers::read(reader)?;
-        if producers != Producers::new(usual, Totals::default()) {
+        // These layouts hold the defaults for a stream without limits. Any others must come out of DUMP as they went in.
+        if producers != Producers::default() || usual != Retention::default() {
             stream.set_producers(producers);
         }
     }

@@ -1,14 +1,16 @@
 //! The right to overwrite a target. An import deletes all keys that its source lacks, so it takes only an empty target, or one
 //! that it has marked with `import-from` before: with the selected keys, the source's address, a checksum of its run IDs, and the time.
 
+use super::SAME_SERVER;
 use crate::complain;
-use crate::live::census::{count_keys, databases};
+use crate::live::census::{count_selected, databases};
 use crate::live::definitions::{Definitions, Detail};
 use crate::live::side::Side;
 use crate::live::{Result, Trouble};
 use crate::reach::client::{Client, Credentials, text_of};
+use crate::reach::identity::Identity;
 use crate::reach::location::Address;
-use crate::reach::reply::{printable, strings};
+use crate::reach::reply::{field, printable, strings};
 use crate::upload::check_database;
 use persistence::rdb::crc64::crc64;
 use runtime::clock::{Instant, unix_now};
@@ -26,6 +28,8 @@ pub(super) struct Claim {
     checked: Instant,
     /// The servers that it has put into import mode.
     marked: Vec<Address>,
+    /// The first of them.
+    primary: Option<Identity>,
 }
 
 fn setting<'m>(mode: &'m [u8], mark: &'m [u8]) -> [&'m [u8]; 6] {
@@ -66,6 +70,27 @@ fn stored_mark(target: &mut Side) -> Result<Option<String>> {
     Ok(None)
 }
 
+/// True if the import would overwrite or delete something.
+fn has_data(source: &mut Side, target: &mut Side) -> Result<bool> {
+    if count_selected(target)? > 0 {
+        return Ok(true);
+    }
+    if target.selection.is_whole() {
+        let detail = Detail::common_to(&[target]);
+        return Ok(!Definitions::read(target, detail)?.is_empty());
+    }
+    let detail = Detail::common_to(&[source, target]);
+    let of_source = Definitions::read(source, detail)?;
+    let of_target = Definitions::read_target(target, detail, &[&of_source])?;
+    Ok(of_source.would_replace(&of_target, detail))
+}
+
+/// True if the source has fewer keys than the target, by more than half of what one of its servers held.
+fn has_lost_keys(source: &mut Side, target: &mut Side) -> Result<bool> {
+    let copied = count_selected(target)?;
+    Ok(count_selected(source)? < copied - copied / (2 * source.nodes().len() as u64))
+}
+
 impl Claim {
     /// `source` names the import, and ends with a blank.
     pub(super) fn new(source: String, replaces: bool) -> Claim {
@@ -75,6 +100,7 @@ impl Claim {
             mark: None,
             checked: Instant::now(),
             marked: Vec::new(),
+            primary: None,
         }
     }
 
@@ -93,29 +119,7 @@ impl Claim {
             crc64(0, source.run_ids().concat().as_bytes())
         );
         let mark = format!("{origin}{}", unix_now().0);
-        // Dragonfly has none, so it may always have restarted.
-        let has_run_ids = !source.run_ids().is_empty();
-        let keys = count_keys(target)?;
-        let detail = Detail::common_to(&[target]);
-        let has_data = keys > 0 || !Definitions::read(target, detail)?.is_empty();
-        let obstacle = match stored_mark(target)?.filter(|former| former.starts_with(&self.source))
-        {
-            _ if self.replaces || !has_data => None,
-            // After a cut the address may lead to another server, or clients may have moved in.
-            None => Some(
-                "the target has data, and no unfinished import from this source. --replace overwrites it, and deletes all that the source lacks",
-            ),
-            Some(former)
-                if !(has_run_ids && former.starts_with(&origin))
-                    && count_keys(source)? < keys.div_ceil(2) =>
-            {
-                Some(
-                    "the source has lost most keys, perhaps in a restart. The target keeps them, unless you add --replace",
-                )
-            }
-            Some(_) => None,
-        };
-        if let Some(why) = obstacle {
+        if let Some(why) = self.obstacle(source, target, &origin)? {
             self.mark = None;
             return Err(Trouble::Final(why.to_owned()));
         }
@@ -131,11 +135,65 @@ impl Claim {
                 self.marked.push(address.clone());
             }
         }
+        // A source that hides its run ID may be the target under another address.
+        if source.run_ids().is_empty()
+            && parameter(source, 0, "import-from").is_ok_and(|found| found == mark)
+        {
+            for node in target.nodes() {
+                text_of(target.ask_node(node, &setting(b"no", b""))?)?;
+            }
+            return Err(Trouble::Final(SAME_SERVER.to_owned()));
+        }
         // The target then keeps expired keys until the source removes them, so that both count the same ones.
         target.prefer(&["CLIENT", "IMPORT-SOURCE", "ON"])?;
         self.replaces = false;
         self.mark = Some(mark);
+        self.primary = target.identity(0).cloned();
         Ok(())
+    }
+
+    /// The reason why the import must not begin or go on. `origin` is the start of the mark of these very source processes.
+    fn obstacle(
+        &self,
+        source: &mut Side,
+        target: &mut Side,
+        origin: &str,
+    ) -> Result<Option<&'static str>> {
+        if self.replaces {
+            return Ok(None);
+        }
+        let stored = match stored_mark(target)? {
+            None if self.has_successor(target)? => self.mark.clone(),
+            stored => stored.filter(|mark| !mark.is_empty()),
+        };
+        Ok(match stored {
+            // Dragonfly has no run IDs, so it may always have restarted.
+            Some(mark) if mark.starts_with(origin) && !source.run_ids().is_empty() => None,
+            Some(mark) if mark.starts_with(&self.source) => has_lost_keys(source, target)?.then_some(
+                "the source has lost most keys of a server, perhaps in a restart. The target keeps them, unless you add --replace",
+            ),
+            Some(_) if !target.selection.is_whole() => Some("another import into the target is unfinished. Wait for its end, or add --replace to take over"),
+            // After a cut the address may lead to another server, or clients may have moved in.
+            _ => has_data(source, target)?.then_some(
+                "the target has data, and no unfinished import from this source. --replace overwrites it, and deletes all that the source lacks",
+            ),
+        })
+    }
+
+    /// True if the target is another server that has taken over from the one with this tool's mark. Settings are not replicated.
+    fn has_successor(&self, target: &mut Side) -> Result<bool> {
+        let Some(former) = self
+            .primary
+            .as_ref()
+            .filter(|former| !target.run_ids().contains(&former.run_id.as_str()))
+        else {
+            return Ok(false);
+        };
+        let info = target.info(0, "replication")?.unwrap_or_default();
+        Ok(former
+            .replication_id
+            .as_deref()
+            .is_some_and(|id| field(&info, "master_replid2") == Some(id)))
     }
 
     /// Fails if the user has ended the import, or another tool has taken it over. Clients may use the target since.
@@ -147,6 +205,8 @@ impl Claim {
         if stored_mark(target)? == self.mark {
             return Ok(());
         }
+        // A failover turns the mode off, too.
+        target.check_roles()?;
         self.mark = None;
         Err(Trouble::Final(
             "another import has taken over the target, or import-mode was turned off there"

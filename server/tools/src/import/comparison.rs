@@ -22,6 +22,8 @@ const CLOCK_SKEW: i64 = 250;
 pub(super) struct Notes {
     pub(super) streams: Streams,
     pub(super) losses: Losses,
+    /// Number of hashes whose fields have all expired. Their server counts them as keys without an expiry until it removes them.
+    pub(super) lapsed_hashes: u64,
 }
 
 impl Notes {
@@ -102,6 +104,8 @@ impl Comparison<'_> {
         let mut verdicts = Vec::new();
         for ((original, copy), key) in originals.iter().zip(&copies).zip(&batch.keys) {
             self.notes.add(key, original);
+            let is_lapsed = matches!(original, Dump::Value(dumped) if !matches!(copy, Dump::Value(_)) && has_expired(&dumped.payload, until));
+            self.notes.lapsed_hashes += u64::from(is_lapsed);
             verdicts.push(match (original, copy) {
                 (Dump::Value(one), Dump::Value(other))
                     if self.is_same_time(one.expiry, other.expiry)

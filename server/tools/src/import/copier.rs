@@ -119,6 +119,25 @@ impl Copier {
         Ok(keys)
     }
 
+    /// The selected keys that differ, among those that announcements may mean and these streams.
+    pub(super) fn changed(
+        &mut self,
+        announced: &[Key],
+        streams: Option<Scope>,
+    ) -> Result<Vec<Key>> {
+        let mut keys = OrderedSet::from_iter(self.keys_named(announced)?);
+        keys.extend(
+            streams
+                .into_iter()
+                .flat_map(|scope| self.notes.streams.names(scope)),
+        );
+        let mut changed = Vec::new();
+        for batch in Vec::from_iter(keys).chunks(self.source.throttle.batch_keys()) {
+            changed.extend(self.comparison().differing(batch.to_vec())?);
+        }
+        Ok(changed)
+    }
+
     /// Replaces or deletes keys that writes have named, and the further keys that those writes may have changed.
     pub(super) fn copy_changed(&mut self, keys: Vec<Key>) -> Result<()> {
         self.copy(keys)?;

@@ -171,6 +171,10 @@ fn track(mut client: Client) -> Result<Option<Client>> {
             .ask(&["CLIENT", "TRACKING", "ON", "BCAST"])?
             .text()
             .is_some();
+    if is_on {
+        // Only the buffer of a subscriber has a limit by default. The tool's machine may stall, and the source must not fill up then.
+        client.ask(&["SUBSCRIBE", "__redis__:invalidate"])?;
+    }
     client.set_timeout(BEAT).map_err(lost)?;
     Ok(is_on.then_some(client))
 }

@@ -52,6 +52,9 @@ pub(super) fn run(
         drops_missing_types: true,
     });
     let mut upload = Upload::begin(target, selection, arguments.replace)?;
+    if places.len() > 1 {
+        upload.expect_several_files();
+    }
     let mut progress = ProgressLine::new();
     let mut status = ExitCode::SUCCESS;
     for snapshot in snapshots.clone() {

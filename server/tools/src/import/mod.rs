@@ -39,6 +39,7 @@ use crate::reach::locator::Locator;
 use crate::reach::tls::TlsArguments;
 use crate::{complain, say};
 use claim::Claim;
+use counters::Counters;
 use data::ordered::OrderedSet;
 use runtime::clock::Instant;
 use session::Session;
@@ -58,6 +59,7 @@ equal, point the programs at the target. If the tool ends before that, the same 
 Exit status: 0 both sides are equal, 1 the import failed, 3 what is listed is lacking, differs or could not be checked,
 4 the source got writes during or after the switch.";
 
+const SAME_SERVER: &str = "the source and the target are the same server";
 const DIFFERENT: u8 = 3;
 const LATE_WRITES: u8 = 4;
 /// Number of cuts in a row after which an import with `--once` gives up.
@@ -211,10 +213,12 @@ impl Route {
             &self.selection,
         )?;
         let source_ids = source.run_ids();
-        if target.run_ids().iter().any(|id| source_ids.contains(id)) {
-            return Err(Trouble::Final(
-                "the source and the target are the same server".to_owned(),
-            ));
+        let is_shared =
+            |node| source.address(node) == target.address(0) && source.identity(node).is_none();
+        if target.run_ids().iter().any(|id| source_ids.contains(id))
+            || source.nodes().any(is_shared)
+        {
+            return Err(Trouble::Final(SAME_SERVER.to_owned()));
         }
         if OrderedSet::from_iter(&source_ids).len() < source_ids.len() {
             return Err(Trouble::Final(
@@ -265,6 +269,7 @@ impl Import<'_> {
                 "The target is in import mode until the switch, also if this tool is stopped. Writes of its other clients are undone",
             );
         }
+        let counters = Counters::default().read_again(&mut source)?;
         if self.needs_survey {
             let mut losses = Losses::default();
             copier::survey(&mut source, &mut losses)?;
@@ -277,22 +282,23 @@ impl Import<'_> {
         let mut session = Session::begin(
             source,
             target,
+            counters,
             &self.switch,
             &mut self.claim,
             &mut self.told_losses,
         )?;
         session.begin_copy(&mut self.may_ask_for_snapshot)?;
         let (verdict, counters) = session.follow_until_switch()?;
-        let (mut source, mut target, feed) = session.end();
+        let (mut copier, feed) = session.end();
         self.claim
-            .release(&mut target, &self.route.target.endpoint.credentials)?;
+            .release(&mut copier.target, &self.route.target.endpoint.credentials)?;
         verdict.tell_switch(&self.route.target.endpoint);
         let seconds = self
             .arguments
             .watch
             .unwrap_or(if self.arguments.once { 0 } else { 60 });
         let has_late_writes =
-            switch::report_late_writes(&mut source, &feed, counters, Duration::from_secs(seconds));
+            switch::report_late_writes(&mut copier, &feed, counters, Duration::from_secs(seconds));
         Ok(if has_late_writes {
             ExitCode::from(LATE_WRITES)
         } else {

@@ -1,14 +1,13 @@
 //! The user's request for the switch, and the watch over the source after it.
 
 use super::changes::ANY_DB;
-use super::comparison::missing;
-use super::counters::Counters;
+use super::copier::Copier;
+use super::counters::{Counters, changes_any_key, has_no_event};
 use super::feed::{Feed, Way};
+use super::streams::Scope;
 use crate::key_list::KeyList;
-use crate::live::side::Side;
-use crate::live::{Key, Result, census};
+use crate::live::Result;
 use crate::{complain, say};
-use data::ordered::OrderedSet;
 use nix::sys::signal::{SigSet, Signal};
 use runtime::clock::Instant;
 use std::io::{IsTerminal, stdin};
@@ -26,9 +25,16 @@ impl Switch {
     /// Waits for SIGUSR1 or an empty line in the background. Must be called before any other thread starts.
     pub(super) fn listen(is_requested: bool) -> Result<Switch, String> {
         // A background job that reads from its terminal then gets an error, instead of being stopped.
-        (Signal::SIGUSR1 | Signal::SIGTTIN)
+        (Signal::SIGUSR1 | Signal::SIGTTIN | Signal::SIGTSTP)
             .thread_block()
             .map_err(|error| format!("can't handle signals: {error}"))?;
+        std::thread::spawn(|| {
+            while SigSet::from(Signal::SIGTSTP).wait().is_ok() {
+                complain(
+                    "A suspended import would fill the source's memory with messages. End it instead: the same command continues it",
+                );
+            }
+        });
         let switch = Switch {
             is_requested: Arc::new(is_requested.into()),
             is_offered: Arc::default(),
@@ -71,7 +77,7 @@ impl Switch {
 /// Reports the writes that the source gets within `time`. Returns true if there were any. They are not copied, as the target
 /// may have newer ones.
 pub(super) fn report_late_writes(
-    source: &mut Side,
+    copier: &mut Copier,
     feed: &Feed,
     mut counters: Counters,
     time: Duration,
@@ -90,7 +96,7 @@ pub(super) fn report_late_writes(
     let mut has_writes = false;
     while began.elapsed() < time {
         std::thread::sleep(Duration::from_secs(1));
-        match report_new_writes(source, feed, &mut counters) {
+        match report_new_writes(copier, feed, &mut counters) {
             Ok(has_new) => has_writes |= has_new,
             Err(trouble) => {
                 complain(format_args!(
@@ -104,26 +110,8 @@ pub(super) fn report_late_writes(
     has_writes
 }
 
-/// The selected keys of the source that these announcements may mean. Those that are gone may just have expired.
-fn present_and_selected(source: &mut Side, announced: &[Key]) -> Result<Vec<Key>> {
-    let mut present = Vec::new();
-    for db in census::databases(source)?.keys().copied() {
-        let possible = announced
-            .iter()
-            .filter(|key| key.db == ANY_DB || key.db == db);
-        let mut keys = Vec::from_iter(possible.map(|key| Key {
-            db,
-            name: key.name.clone(),
-        }));
-        keys.retain(|key| source.selection.has(key));
-        let gone = OrderedSet::from_iter(missing(source, keys.clone())?);
-        present.extend(keys.into_iter().filter(|key| !gone.contains(key)));
-    }
-    Ok(present)
-}
-
-fn report_new_writes(source: &mut Side, feed: &Feed, counters: &mut Counters) -> Result<bool> {
-    let now = counters.read_again(source)?;
+fn report_new_writes(copier: &mut Copier, feed: &Feed, counters: &mut Counters) -> Result<bool> {
+    let now = counters.read_again(&mut copier.source)?;
     let commands = now.writes_since(counters);
     *counters = now;
     // Keys are also announced when they expire.
@@ -132,10 +120,12 @@ fn report_new_writes(source: &mut Side, feed: &Feed, counters: &mut Counters) ->
     }
     feed.catch_up()?;
     let mut keys = feed.changes().take(usize::MAX);
-    if !source.selection.is_whole() && feed.way != Way::Passes {
+    if !copier.source.selection.is_whole() && feed.way != Way::Passes {
         // The writers of the other keys go on.
-        keys = present_and_selected(source, &keys)?;
-        if keys.is_empty() {
+        keys = copier.changed(&keys, Scope::of(&commands, feed.way))?;
+        let is_unannounced =
+            |name: &String| changes_any_key(name) || feed.way == Way::Events && has_no_event(name);
+        if keys.is_empty() && !commands.iter().any(is_unannounced) {
             return Ok(false);
         }
     }

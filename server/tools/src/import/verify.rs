@@ -130,5 +130,5 @@ fn compare_keys(
         }
         of_target.show("looking for further keys", &mut report.progress);
     }
-    Ok(of_source.strays)
+    Ok(of_source.strays + notes.lapsed_hashes)
 }

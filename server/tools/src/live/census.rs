@@ -1,5 +1,6 @@
 //! The numbers of a side's keys, as its servers count them: for each selected database, and for each slot.
 
+use super::scan::Scanner;
 use super::side::Side;
 use super::{Result, Trouble};
 use crate::reach::Answer;
@@ -107,8 +108,23 @@ pub(crate) fn count_keys(side: &mut Side) -> Result<u64> {
     Ok(total(&databases(side)?))
 }
 
+/// The number of the selected keys. If only some names are selected, this lists all keys.
+pub(crate) fn count_selected(side: &mut Side) -> Result<u64> {
+    if !side.selection.filters_names() {
+        return count_keys(side);
+    }
+    let mut scanner = Scanner::begin(side)?;
+    let mut count = 0;
+    while let Some(keys) = scanner.next(side)? {
+        count += keys.len() as u64;
+    }
+    Ok(count)
+}
+
 /// The number of keys in each slot of a cluster, as its owner counts them. Slots that are not `wanted` get 0.
 pub(crate) fn slots(side: &mut Side, wanted: &SlotSet) -> Result<Answer<Vec<u64>>, Trouble> {
+    // Valkey counts the selected database, and a cluster of Darter has only the first.
+    let db = side.selection.source_db(0).unwrap_or(0);
     let mut all = vec![0; Slot::COUNT as usize];
     for node in side.nodes() {
         let slots = Vec::from_iter(
@@ -123,8 +139,9 @@ pub(crate) fn slots(side: &mut Side, wanted: &SlotSet) -> Result<Answer<Vec<u64>
             .chain(rest.chunks(side.throttle.batch_questions()))
         {
             for slot in batch {
-                side.send_node(
+                side.send_to(
                     node,
+                    db,
                     &[
                         b"CLUSTER",
                         b"COUNTKEYSINSLOT",

@@ -13,6 +13,8 @@ use engine::search::schema::{Catalog, Definition, WordLists};
 
 const UNSHOWN: &str = "the aliases and dictionaries of search indexes, and TEMPORARY, PHONETIC and EF_RUNTIME, as FT.INFO may hide them: set those yourself";
 
+pub(crate) const INDEXES_LEFT_BEHIND: &str = "the search indexes, as only database 0 can have any";
+
 /// The way in which indexes are read. Two sides are comparable only in the same way.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Detail {
@@ -67,13 +69,20 @@ impl Definitions {
         }
         holders.retain(|_, count| *count < side.nodes().len());
         all.partial_libraries = holders.keys().cloned().collect();
-        if side.selection.has_indexes() {
+        let loses_indexes = side.is_source() && side.selection.leaves_indexes_behind();
+        if side.selection.has_indexes() || loses_indexes {
             // The nodes of a cluster all have the same.
             for node in if side.is_pool() { side.nodes() } else { 0..1 } {
                 match detail {
                     Detail::Catalog => all.read_catalog(side, node)?,
                     Detail::Info => all.read_infos(side, node)?,
                 }
+            }
+        }
+        if loses_indexes {
+            all.dictionaries = WordLists::default();
+            if !std::mem::take(&mut all.indexes).is_empty() {
+                all.unread.insert(INDEXES_LEFT_BEHIND.to_owned());
             }
         }
         all.indexes.cold_sort_by_key(|index| index.name.clone());
@@ -141,7 +150,7 @@ impl Definitions {
     }
 
     fn read_catalog(&mut self, side: &mut Side, node: usize) -> Result<()> {
-        let words = strings(side.ask_node(node, &[b"_FT.DEFINITIONS", b"DUMP"])?)?;
+        let words = strings(side.ask_indexes(node, &[b"_FT.DEFINITIONS", b"DUMP"])?)?;
         let dump: OwnedArgs = words.iter().map(Vec::as_slice).collect();
         match Catalog::default().adopt(&dump.as_args()) {
             Ok(adoption) => {
@@ -158,14 +167,15 @@ impl Definitions {
     }
 
     fn read_infos(&mut self, side: &mut Side, node: usize) -> Result<()> {
-        let names = match side.ask_node(node, &[b"FT._LIST"])? {
+        let names = match side.ask_indexes(node, &[b"FT._LIST"])? {
             Value::Error(why) => return self.note_hidden_indexes(side, node, &why),
             reply => strings(reply)?,
         };
         for name in names {
             self.unknown.insert(UNSHOWN.to_owned());
             let shown = printable(&name);
-            let info = elements(side.ask_node(node, &[b"FT.INFO", &name])?).map_err(String::from);
+            let info =
+                elements(side.ask_indexes(node, &[b"FT.INFO", &name])?).map_err(String::from);
             let mut index = match info.and_then(|info| index_info::definition(&name, &info)) {
                 Ok(index) => index,
                 Err(why) => {
@@ -174,7 +184,7 @@ impl Definitions {
                     continue;
                 }
             };
-            match side.ask_node(node, &[b"FT.SYNDUMP", &name])? {
+            match side.ask_indexes(node, &[b"FT.SYNDUMP", &name])? {
                 Value::Array(synonyms) => {
                     for [term, groups] in synonyms.as_chunks().0.iter().cloned() {
                         let term = bytes(term)?;
@@ -242,6 +252,15 @@ impl Definitions {
     ) -> Result<Definitions> {
         let mut all = Definitions::read(target, detail)?;
         if target.selection.is_whole() {
+            // A source that hides nothing has no dictionaries, although only the catalog would show them.
+            let hides_nothing =
+                |source: &&Definitions| source.unknown.is_empty() && source.unread.is_empty();
+            if detail == Detail::Info
+                && target.features.shows_catalog
+                && of_source.iter().all(hides_nothing)
+            {
+                all.dictionaries = Definitions::read(target, Detail::Catalog)?.dictionaries;
+            }
             return Ok(all);
         }
         all.libraries.retain(|name, _| {
@@ -298,6 +317,14 @@ impl Definitions {
             .collect()
     }
 
+    /// True if a source with these definitions would change one that the `target` has.
+    pub(crate) fn would_replace(&self, target: &Definitions, detail: Detail) -> bool {
+        let present = target.differences(&Definitions::default(), detail);
+        self.differences(target, detail)
+            .iter()
+            .any(|name| present.contains(name))
+    }
+
     /// Changes a target that has the definitions `old` to these. Returns a line for each refusal.
     pub(crate) fn replace(
         &self,
@@ -308,7 +335,7 @@ impl Definitions {
         let mut refusals = OrderedSet::new();
         let nodes = target.nodes();
         let mut run = |node, name: &[u8], words: &[&[u8]]| -> Result<()> {
-            if let Value::Error(why) = target.ask_node(node, words)?
+            if let Value::Error(why) = target.ask_indexes(node, words)?
                 && words[1] != b"DELETE"
             {
                 refusals.insert(format!(

@@ -1,10 +1,10 @@
 //! Reads whole values with DUMP, in batches that the source has room for.
 
-use super::pieces::Kind;
+use super::pieces::{Kind, Pieces};
 use super::side::Side;
 use super::throttle::rate_units;
 use super::types::{Hidden, hidden_in, row_named};
-use super::{Key, Result, series};
+use super::{Key, Result, Trouble, series};
 use crate::reach::reply::{bytes, integer, printable};
 use data::resp::value::Value;
 use engine::time::UnixMillis;
@@ -17,6 +17,7 @@ const ELEMENT_BYTES: u64 = 256;
 /// Number of elements that MEMORY USAGE looks at. Its default of 5 overlooks one large field among small ones. A value with more
 /// elements is large in any case, so all others are weighed exactly, and none holds up the server for long.
 const SAMPLES: &[u8] = b"100000";
+const ATTEMPTS_IN_PIECES: usize = 3;
 
 /// A key with the estimated size of its value.
 pub(crate) struct Weighed {
@@ -80,6 +81,17 @@ pub(crate) enum Dump {
     /// The server refuses it, or Darter does not know its format. Names the kind of such values.
     Unreadable(String),
     Value(Dumped),
+}
+
+impl Dump {
+    fn of(payload: Vec<u8>, expiry: Option<UnixMillis>) -> Dump {
+        Dump::Value(Dumped {
+            payload,
+            expiry,
+            related: Vec::new(),
+            lacks: None,
+        })
+    }
 }
 
 pub(crate) struct Dumped {
@@ -181,16 +193,8 @@ pub(crate) fn receive(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
                 let code = why.split(|byte| *byte == b' ').next().unwrap_or_default();
                 Dump::Unreadable(format!("values whose DUMP fails with {}", printable(code)))
             }
-            (reply, Life::Until(expiry)) => {
-                adopt(bytes(reply)?).map_or_else(Dump::Unreadable, |payload| {
-                    Dump::Value(Dumped {
-                        payload,
-                        expiry,
-                        related: Vec::new(),
-                        lacks: None,
-                    })
-                })
-            }
+            (reply, Life::Until(expiry)) => adopt(bytes(reply)?)
+                .map_or_else(Dump::Unreadable, |payload| Dump::of(payload, expiry)),
         });
     }
     let with_rules = batch
@@ -214,6 +218,38 @@ pub(crate) fn receive(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
 pub(crate) fn read(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
     request(side, batch)?;
     receive(side, batch)
+}
+
+/// A whole value, as it was at one moment. If the source has no room for its DUMP, it is read in pieces, unless it keeps changing.
+pub(crate) fn read_large(side: &mut Side, large: Weighed) -> Result<Dump> {
+    for _ in 0..ATTEMPTS_IN_PIECES {
+        if side.throttle.has_room_for(large.bytes)
+            || !is_done(side.ask(&large.key, &[b"WATCH", &large.key.name])?)
+        {
+            break;
+        }
+        let payload = match Pieces::open(side, &large)
+            .and_then(|pieces| pieces.map_or(Ok(None), |pieces| pieces.payload(side)))
+        {
+            Err(Trouble::Replaced) => None,
+            other => other?,
+        };
+        let life = life(side, &large.key)?;
+        let is_unchanged = is_done(side.ask(&large.key, &[b"MULTI"])?)
+            && matches!(side.ask(&large.key, &[b"EXEC"])?, Value::Array(_));
+        match (payload, life) {
+            (Some(payload), Life::Until(expiry)) if is_unchanged => {
+                return Ok(Dump::of(payload, expiry));
+            }
+            (Some(_), Life::Until(_)) => {}
+            _ => break,
+        }
+    }
+    Ok(read(side, &Batch::of(large))?.remove(0))
+}
+
+fn is_done(reply: Value) -> bool {
+    reply.text() == Some(b"OK")
 }
 
 pub(crate) fn life(side: &mut Side, key: &Key) -> Result<Life> {

@@ -13,6 +13,11 @@ use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::array::MAX_INDEX;
 use engine::value::json;
+use persistence::rdb::format::{ValueType, Version};
+use persistence::rdb::payload::seal;
+use persistence::rdb::writer::Writer;
+use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
 
 const MAX_ELEMENTS: usize = 4000;
 
@@ -98,12 +103,9 @@ impl Kind {
                 .as_chunks()
                 .0
                 .iter()
-                .map(|[member, score]| {
-                    let score: f64 = String::from_utf8_lossy(score)
-                        .parse()
-                        .map_err(|_| unexpected(&Value::bulk(score)))?;
+                .map(|[member, text]| {
                     Ok(vec![
-                        format!("{:?}", score + 0.0).into_bytes(),
+                        format!("{:?}", score(text)? + 0.0).into_bytes(),
                         member.clone(),
                     ])
                 })
@@ -127,6 +129,12 @@ impl Kind {
                 .collect(),
         }
     }
+}
+
+fn score(text: &[u8]) -> Result<f64> {
+    String::from_utf8_lossy(text)
+        .parse()
+        .map_err(|_| unexpected(&Value::bulk(text)))
 }
 
 fn array_index(reply: Value) -> Result<u64> {
@@ -295,6 +303,59 @@ impl<'k> Pieces<'k> {
             target.write(key, &[b"ARSEEK", &key.name, cursor.as_bytes()])?;
         }
         self.stream.map_or(Ok(()), |head| head.finish(target, key))
+    }
+
+    /// Puts the value together as a payload of DUMP. None for a value that has more state than its elements.
+    pub(super) fn payload(mut self, source: &mut Side) -> Result<Option<Vec<u8>>> {
+        let layout = match self.kind {
+            Kind::String => ValueType::String,
+            Kind::List => ValueType::List,
+            Kind::Set => ValueType::Set,
+            Kind::SortedSet => ValueType::SortedSet2,
+            Kind::Hash => ValueType::Hash,
+            Kind::Stream | Kind::Json | Kind::Array => return Ok(None),
+        };
+        let mut body = Vec::new();
+        let mut writer = Writer::new(&mut body, Version::V10, true);
+        let mut count = 0;
+        // A scan may repeat an element.
+        let hashers = [RandomState::new(), RandomState::new()];
+        let mut seen = HashSet::new();
+        while let Some(Piece { rows, .. }) = self.next(source)? {
+            if self
+                .field_expiries(source, &rows)?
+                .iter()
+                .any(|at| at != b"-1")
+            {
+                return Ok(None);
+            }
+            for row in rows {
+                match self.kind {
+                    Kind::Set | Kind::Hash
+                        if !seen
+                            .insert(hashers.each_ref().map(|hasher| hasher.hash_one(&row[0]))) =>
+                    {
+                        continue;
+                    }
+                    Kind::String => writer.raw(&row[0]),
+                    Kind::SortedSet => {
+                        writer.string(&row[1]);
+                        writer.raw(&score(&row[0])?.to_le_bytes());
+                    }
+                    _ => row.iter().for_each(|word| writer.string(word)),
+                }
+                count += 1;
+            }
+        }
+        let mut payload = vec![layout.code()];
+        let mut writer = Writer::new(&mut payload, Version::V10, true);
+        if self.kind == Kind::String {
+            writer.string(&body);
+        } else {
+            writer.number(count);
+            writer.raw(&body);
+        }
+        Ok(Some(seal(payload, Version::V10)))
     }
 
     /// True if the target has a value of this kind and length, with the same counters, groups or cursor. The length of a hash

@@ -88,6 +88,11 @@ impl Selection {
         self.target_db(0) == Some(0)
     }
 
+    /// True if the keys of database 0 go to another one, where no index can follow them.
+    pub(crate) fn leaves_indexes_behind(&self) -> bool {
+        self.target_db(0).is_some_and(|db| db != 0)
+    }
+
     /// None for a database that is not selected.
     pub(crate) fn target_db(&self, source: u32) -> Option<u32> {
         let found = self

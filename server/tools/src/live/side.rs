@@ -254,9 +254,13 @@ impl Side {
 
     /// Tells the throttle the room of a source, if its last look is too old. No question may be open.
     pub(super) fn look_at_memory(&mut self) -> Result<()> {
-        if self.end == End::Target || !self.throttle.wants_look() {
-            return Ok(());
+        if self.is_source() && self.throttle.wants_look() {
+            self.look_at_memory_now()?;
         }
+        Ok(())
+    }
+
+    pub(crate) fn look_at_memory_now(&mut self) -> Result<()> {
         let mut servers = Vec::new();
         for node in self.nodes() {
             let info = text_of(self.ask_node(node, &[b"INFO"])?);
@@ -293,6 +297,10 @@ impl Side {
             Routing::Cluster { layout, .. } => Some(&layout.primaries[node].slots),
             _ => None,
         }
+    }
+
+    pub(super) fn is_source(&self) -> bool {
+        self.end == End::Source
     }
 
     pub(crate) fn is_cluster(&self) -> bool {
@@ -454,9 +462,9 @@ impl Side {
         self.send_to(self.owner(key), key.db, words);
     }
 
-    /// As [`Side::send_to`], for a command about the server. It runs in the server's own database 0.
+    /// As [`Side::send_to`], for a command about the server. A user may be limited to the databases that are copied, so it selects none.
     pub(crate) fn send_node(&mut self, node: usize, words: &[&[u8]]) {
-        self.queue(node, 0, words, Purpose::Question);
+        self.queue(node, self.nodes[node].db, words, Purpose::Question);
     }
 
     pub(crate) fn ask(&mut self, key: &Key, words: &[&[u8]]) -> Result<Value> {
@@ -466,6 +474,12 @@ impl Side {
 
     pub(crate) fn ask_node(&mut self, node: usize, words: &[&[u8]]) -> Result<Value> {
         self.send_node(node, words);
+        self.reply()
+    }
+
+    /// Runs a command about search indexes, which belong to the server's own database 0.
+    pub(crate) fn ask_indexes(&mut self, node: usize, words: &[&[u8]]) -> Result<Value> {
+        self.queue(node, 0, words, Purpose::Question);
         self.reply()
     }
 

@@ -26,6 +26,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 const RATE_STEP: Duration = Duration::from_millis(100);
 /// Evictions below this number stop nothing, however small the source is.
 const TOLERATED_EVICTIONS: u64 = 10;
+/// Nor do those that free this many bytes. Redis takes 24 KiB for the statistics of each command that it runs for the first time.
+const TOLERATED_BYTES: u64 = 1 << 20;
 
 /// The memory of one server, from INFO.
 #[derive(Clone, Copy)]
@@ -57,7 +59,10 @@ impl Memory {
                 limit.saturating_sub(used)
             },
             evicted_keys: figure(info, "evicted_keys").unwrap_or(0),
-            keys: counts(info, "db").fold(0, |sum, (_, keys)| keys.saturating_add(sum)),
+            // Redis 8 also has lines such as `db0_distrib_strings_sizes`.
+            keys: counts(info, "db")
+                .filter(|(db, _)| db.parse::<u32>().is_ok())
+                .fold(0, |sum, (_, keys)| keys.saturating_add(sum)),
             changes: figure(info, "rdb_changes_since_last_save"),
             new_backlog: figure(info, "repl_backlog_size")
                 .filter(|_| lacks_backlog)
@@ -160,6 +165,16 @@ impl Throttle {
         (self.batch_questions() as u64).min(self.units_within(RATE_STEP)) as usize
     }
 
+    /// True if the source can spare the memory for one reply of this size.
+    pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
+        bytes <= self.spare_bytes()
+    }
+
+    /// Number of keys that the source has evicted while nobody wrote.
+    pub(crate) fn displaced_keys(&self) -> u64 {
+        self.displaced_keys
+    }
+
     /// Size in bytes from which a value is read in pieces.
     pub(super) fn large_bytes(&self) -> u64 {
         self.spare_bytes().min(LARGE_BYTES)
@@ -231,11 +246,23 @@ impl Throttle {
             .flatten()
             .fold(0, |sum: u64, memory| sum.saturating_add(memory.keys));
         self.most_keys = self.most_keys.max(keys);
+        let tolerated = servers
+            .iter()
+            .flatten()
+            .fold(TOLERATED_EVICTIONS, |sum, memory| {
+                sum.saturating_add(
+                    memory
+                        .keys
+                        .saturating_mul(TOLERATED_BYTES)
+                        .checked_div(memory.limit)
+                        .unwrap_or(0),
+                )
+            });
         self.servers = servers;
         self.looked = Some(Instant::now());
         // A cache that has been filled up again has lost nothing that it would have kept.
         let lost = self.displaced_keys.min(self.most_keys - keys);
-        if lost > (self.most_keys / 100).max(TOLERATED_EVICTIONS) {
+        if lost > (self.most_keys / 100).max(tolerated) {
             return Err(Trouble::Final(format!(
                 "the source is so full that it has evicted {lost} of its {} keys while they were only read: raise its maxmemory by some MB",
                 self.most_keys
@@ -281,6 +308,6 @@ mod tests {
         assert_eq!(throttle.batch_bytes(), 52_428);
         throttle.note_memory(source(0, 600, 1)).unwrap();
         assert_eq!(throttle.batch_bytes(), MIN_BYTES);
-        assert!(throttle.note_memory(source(0, 601, 1)).is_err());
+        assert!(throttle.note_memory(source(0, 610, 1)).is_err());
     }
 }

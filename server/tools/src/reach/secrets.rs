@@ -34,6 +34,31 @@ fn secrets_in(word: &str) -> Vec<Secret> {
             replacement: "?***",
         });
     }
+    // The form of StackExchange.Redis.
+    if let Some(start) = word
+        .to_ascii_lowercase()
+        .find("password=")
+        .filter(|start| word[..*start].ends_with([',', ';']))
+    {
+        secrets.push(Secret {
+            text: word[start..].to_owned(),
+            replacement: "password=***",
+        });
+    }
+    // A login whose host is missing.
+    if let Some(rest) =
+        after_scheme.filter(|rest| !rest.contains(['@', '[']) && !word.contains("s3://"))
+        && let Some((_, port)) = rest.split_once(':')
+        && port
+            .split(['/', '?', ',', ';'])
+            .next()
+            .is_some_and(|port| port.parse::<u16>().is_err() && !port.is_empty())
+    {
+        secrets.push(Secret {
+            text: format!("://{rest}"),
+            replacement: "://***",
+        });
+    }
     secrets
 }
 
@@ -66,6 +91,12 @@ mod tests {
             ("me:secret@host", "***@host"),
             ("redis://host?password=secret", "redis://host?***"),
             ("s3://key:se/cret@bucket", "s3://***@bucket"),
+            ("host:1,Password=se,cret", "host:1,password=***"),
+            ("redis://:secret", "redis://***"),
+            (
+                "redis+sentinel://a:1,b:2/group",
+                "redis+sentinel://a:1,b:2/group",
+            ),
             ("s3://bucket/a@b", "s3://bucket/a@b"),
             ("/backups/12:00@home", "/backups/12:00@home"),
         ] {

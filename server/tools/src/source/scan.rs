@@ -8,7 +8,7 @@ use crate::live::losses::Losses;
 use crate::live::scan::Scanner;
 use crate::live::selection::Selection;
 use crate::live::side::{End, Side};
-use crate::live::{Result, Trouble};
+use crate::live::{Key, Result, Trouble};
 use crate::now;
 use crate::progress::ProgressLine;
 use crate::reach::client::Client;
@@ -101,31 +101,44 @@ fn copy_keys(
     let mut seen = HashSet::new();
     let mut scanner = Scanner::begin(side)?;
     let mut db = 0;
+    let mut add = |key: &Key, dump: Dump| {
+        if std::mem::replace(&mut db, key.db) != key.db {
+            snapshot.select(db).map_err(unwritten)?;
+        }
+        match dump {
+            Dump::Missing => {}
+            Dump::Unreadable(what) => losses.add(what, key),
+            Dump::Value(dumped) => {
+                dumped
+                    .lacks
+                    .iter()
+                    .for_each(|what| losses.add((*what).to_owned(), key));
+                let added = snapshot.add_dumped(&key.name, dumped.expiry, &dumped.payload);
+                added
+                    .map_err(|fault| format!("can't write {key}: {fault}"))
+                    .map_err(Trouble::Final)?;
+            }
+        }
+        Ok::<_, Trouble>(())
+    };
     while let Some(mut keys) = scanner.next(side)? {
         keys.retain(|key| seen.insert(hashers.each_ref().map(|hasher| hasher.hash_one(key))));
         let mut sorted = dump::sort_by_size(side, keys)?;
-        while let Some(batch) = sorted.next_batch_of_any(side)? {
+        while let Some(batch) = sorted.next_batch(side)? {
             for (dump, key) in dump::read(side, &batch)?.into_iter().zip(&batch.keys) {
-                if std::mem::replace(&mut db, key.db) != key.db {
-                    snapshot.select(db).map_err(unwritten)?;
-                }
-                match dump {
-                    Dump::Missing => {}
-                    Dump::Unreadable(what) => losses.add(what, key),
-                    Dump::Value(dumped) => {
-                        dumped
-                            .lacks
-                            .iter()
-                            .for_each(|what| losses.add((*what).to_owned(), key));
-                        let added = snapshot.add_dumped(&key.name, dumped.expiry, &dumped.payload);
-                        added.map_err(|fault| {
-                            Trouble::Final(format!("can't write {key}: {fault}"))
-                        })?;
-                    }
-                }
+                add(key, dump)?;
             }
         }
+        for large in sorted.large {
+            add(&large.key.clone(), dump::read_large(side, large)?)?;
+        }
         scanner.show("keys", progress);
+    }
+    side.look_at_memory_now()?;
+    if let evicted @ 1.. = side.throttle.displaced_keys() {
+        progress.say(format_args!(
+            "The source is full, and has evicted {evicted} keys while they were read"
+        ));
     }
     Ok(())
 }

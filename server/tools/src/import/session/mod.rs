@@ -85,15 +85,17 @@ struct Findings {
 }
 
 impl<'s> Session<'s> {
+    /// `first_counters` are the source's from before the tool has read any key.
     pub(super) fn begin(
         mut source: Side,
         mut target: Side,
+        first_counters: Counters,
         switch: &'s Switch,
         claim: &'s mut Claim,
         told_losses: &'s mut OrderedSet<String>,
     ) -> Result<Self> {
         let feed = Feed::open(&mut source)?;
-        let counters = Counters::default().read_again(&mut source)?;
+        let counters = first_counters.read_again(&mut source)?;
         let mut session = Session {
             depth: Depth::common_to(&mut source, &mut target)?,
             review: Review::new(&source, &target, counters.clone()),
@@ -105,7 +107,7 @@ impl<'s> Session<'s> {
             progress: ProgressLine::new(),
             is_switching: false,
             setbacks: Setbacks::default(),
-            first_evictions: counters.evictions,
+            first_evictions: first_counters.evictions,
             counters,
             last_pass: None,
             forecast: Forecast::default(),
@@ -166,24 +168,30 @@ impl<'s> Session<'s> {
         Ok(())
     }
 
-    /// Returns the source, the target and the feed.
-    pub(super) fn end(self) -> (Side, Side, Feed) {
-        (self.copier.source, self.copier.target, self.feed)
+    pub(super) fn end(self) -> (Copier, Feed) {
+        (self.copier, self.feed)
     }
 
     /// Runs rounds until a switch has succeeded. Returns its verdict, and the source's counters of that moment.
     pub(super) fn follow_until_switch(&mut self) -> Result<(Verdict, Counters)> {
         // The writes that hold up the switch. As long as there are any, busy values keep their rests.
         let mut writes = Vec::new();
+        // If only some keys are copied, the other ones may have writers that never stop. Only an attempt tells them apart.
+        let mut next_attempt = None;
         loop {
             let is_requested = self.switch.is_requested();
-            if is_requested && writes.is_empty() {
+            let is_due = next_attempt.is_some_and(|time| time <= Instant::now());
+            if is_requested && (writes.is_empty() || is_due) {
+                let began = Instant::now();
                 self.is_switching = true;
                 match self.try_switch()? {
                     Attempt::Done(verdict, counters) => return Ok((verdict, counters)),
                     Attempt::Again(found) => writes = found,
                 }
                 self.is_switching = false;
+                if !self.copier.source.selection.is_whole() {
+                    next_attempt = Some(Instant::now() + REVIEW.max(began.elapsed()));
+                }
             } else {
                 let earlier = self.counters.clone();
                 self.round()?;

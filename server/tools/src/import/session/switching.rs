@@ -103,20 +103,10 @@ impl Session<'_> {
             return Ok(false);
         }
         let announced = self.feed.changes().take(usize::MAX);
-        let mut keys = self.copier.keys_named(&announced)?;
-        keys.extend(
-            Scope::of(writes, self.feed.way)
-                .into_iter()
-                .flat_map(|scope| self.copier.notes.streams.names(scope)),
-        );
-        let mut is_spared = true;
-        for batch in keys.chunks(self.copier.source.throttle.batch_keys()) {
-            is_spared &= self
-                .copier
-                .comparison()
-                .differing(batch.to_vec())?
-                .is_empty();
-        }
+        let is_spared = self
+            .copier
+            .changed(&announced, Scope::of(writes, self.feed.way))?
+            .is_empty();
         announced
             .iter()
             .for_each(|key| self.feed.changes().add(key.db, &key.name));
@@ -210,7 +200,8 @@ impl Session<'_> {
             };
             doubts.extend(match findings {
                 Some(found) => {
-                    copy.lasting_mismatch(&before, &after, allowance.saturating_add(found.strays))
+                    let unreachable = found.strays + notes.lapsed_hashes;
+                    copy.lasting_mismatch(&before, &after, allowance.saturating_add(unreachable))
                 }
                 None => copy.mismatch(&before, &after, allowance),
             });

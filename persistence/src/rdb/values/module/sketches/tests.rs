@@ -147,8 +147,8 @@ fn a_count_min_sketch_with_any_size_of_counters_has_the_same_counts() {
     use crate::rdb::values::module::dumps;
     let value = |encoding: u64, rest: &[Field<'_>]| {
         let fields = [&[Number(2), Number(1)], rest].concat();
-        let contents = dumps::decoded(&Field::encode_all(super::COUNT_MIN | encoding, &fields));
-        contents.as_ref().map(dumps::encoded)
+        let contents = decoded(&Field::encode_all(COUNT_MIN | encoding, &fields));
+        contents.as_ref().map(encoded)
     };
     let counters = |size: usize, first: u64| {
         let bytes = [first, 1].map(|count| count.to_le_bytes()[..size].to_vec());

@@ -1,0 +1,317 @@
+"""The tools harm no source, and find it in each form in which people run one."""
+
+import contextlib
+import random
+import signal
+import subprocess
+import threading
+from collections.abc import Iterator
+
+from cluster_nodes import DARTER, PATIENCE, Node, until
+from common import LATE, REDIS8, VALKEY, BinaryLink, by_name, run, tool
+from importing import Import, ImportTest, encoded, fill
+from resp_link import ReplyError, slot_of
+from server_process import ServerProcess, free_port, reply
+
+LIBRARY = "#!lua name=mine\nredis.register_function('one', function() return 1 end)"
+
+
+def figure(server: Node, name: str) -> int:
+    return int(server.fields("INFO")[name])
+
+
+@contextlib.contextmanager
+def repeating(server: Node, command: str) -> Iterator[None]:
+    """Another client sends this command about a thousand times a second meanwhile."""
+    stop = threading.Event()
+    with contextlib.closing(BinaryLink(server.port, PATIENCE)) as link:
+
+        def repeat() -> None:
+            while not stop.wait(0.001):
+                run(link, command)
+
+        run(link, command)
+        thread = threading.Thread(target=repeat)
+        thread.start()
+        try:
+            yield
+        finally:
+            stop.set()
+            thread.join()
+
+
+class Harm(ImportTest):
+    def fill_cache(self, source: Node) -> int:
+        """Writes 60 MB, in values of 20 bytes to 1 MB that don't compress. Returns the number of keys."""
+        link, dice = self.connect(source), random.Random(1)
+
+        def text(size: int) -> str:
+            return dice.randbytes(size).decode("latin-1")
+
+        commands = [["SET", f"small{number}", text(dice.choice([20, 20, 100, 2000]))] for number in range(20000)]
+        commands += [["SET", f"page{number}", text(dice.choice([20_000, 100_000]))] for number in range(400)]
+        commands += [["SET", f"file{number}", text(1_000_000)] for number in range(10)]
+        commands += [["HSET", f"hash{number}", *(text(size) for size in [9, 1] * 50 + [9, 90_000])] for number in range(50)]
+        commands += [[name, name, *(text(1000) for _ in range(1000))] for name in ("RPUSH", "SADD", "HSET")]
+        commands += [["ZADD", "ZADD", *(word for number in range(1000) for word in (f"0.{number}", text(1000)))]]
+        for start in range(0, len(commands), 100):
+            link.socket.sendall(b"".join(map(encoded, commands[start : start + 100])))
+            for _ in commands[start : start + 100]:
+                link.read()
+        link.close()
+        return len(commands)
+
+    def test_a_full_cache_keeps_its_keys(self) -> None:
+        # The histograms of commands that are new to a server take 0.6 MB, which is 1 % of so small a cache.
+        for program, room, allowed, histograms in ((REDIS8, 0, 0.01, "no"), (VALKEY, 0.05, 0, "yes")):
+            source, target = self.pair(["--maxmemory-policy", "allkeys-lru", "--latency-tracking", histograms], program)
+            keys, backups = self.fill_cache(source), source.folder / "backups"
+            both = ["import", source.address, "--to", target.address]
+            for words in ([*both, "--once"], [*both, "--verify"], ["backup", backups, "--from", source.address]):
+                with self.subTest(program=program, tool=words), repeating(source, "GET small0"):
+                    source.ask("CONFIG", "SET", "maxmemory", int(figure(source, "used_memory") * (1 + room)))
+                    before = figure(source, "evicted_keys")
+                    # The target keeps what the source evicts later.
+                    status, text = tool(*words)
+                    self.assertIn(status, (0, 3) if allowed and "--verify" in words else (0,), text)
+                    self.assertLessEqual(figure(source, "evicted_keys") - before, keys * allowed, text)
+            source.ask("CONFIG", "SET", "maxmemory", 0)
+            copy = self.cluster.server(DARTER, ["--dir", str(next(backups.iterdir()))])
+            self.assertLessEqual({*self.connect(source).ask("KEYS", "*")}, {*copy.ask("KEYS", "*")})
+            copy.ask("DEL", "", *{*copy.ask("KEYS", "*")} - {*source.ask("KEYS", "*")})
+            self.assert_import(0, source, copy, "--verify")
+
+    def test_busy_values_are_not_sent_for_each_write(self) -> None:
+        source, target = self.pair()
+        link = self.connect(source)
+        link.ask("ZADD", "board", *(word for number in range(7000) for word in (number, random.Random(number).randbytes(12).hex())))
+        running, before = self.start(source, target), figure(source, "total_net_output_bytes")
+        for number in range(20):
+            run(link, f"ZINCRBY board 1 player; SET mark {number}")
+            until("the small key", lambda: target.ask("GET", "mark") == str(number))
+        self.assertLess(figure(source, "total_net_output_bytes") - before, 10 * len(link.ask("DUMP", "board")))
+        self.assertEqual(running.switch(), 0)
+        self.assert_same([source], [target])
+
+    def test_an_import_is_no_replica_and_cannot_be_suspended(self) -> None:
+        source, target = self.pair([])
+        running = self.start(source, target)
+        self.assertEqual((figure(source, "connected_slaves"), figure(source, "total_forks")), (0, 0))
+        self.assertIn("flags=Pt", source.ask("CLIENT", "LIST", "TYPE", "pubsub"))
+        running.send_signal(signal.SIGTSTP)
+        running.expect("A suspended import")
+        self.assertEqual(running.switch(), 0)
+
+    def record(self, source: Node) -> subprocess.Popen:
+        command = [DARTER, "backup", source.folder / "backups", "--from", source.address, "--for", str(10 * PATIENCE)]
+        recording = self.enterContext(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+        self.addCleanup(recording.kill)
+        until("the recording", lambda: any((source.folder / "backups").glob("*/appendonlydir/*.incr.aof")))
+        return recording
+
+    def test_a_recording_is_no_copy_for_wait_failover_or_shutdown(self) -> None:
+        for program in (REDIS8, VALKEY, DARTER):
+            with self.subTest(program=program):
+                source = self.cluster.server(program, ["--shutdown-timeout", str(2 * PATIENCE)])
+                self.record(source)
+                self.assertEqual(run(self.connect(source), "SET a 1; WAIT 1 1500"), ["OK", 0])
+                replica = self.follow(program, source)
+                source.ask("FAILOVER")
+                until("the failover", lambda: replica.primary_port() is None)
+                source.stop()
+                self.record(replica)
+                replica.ask("SET", "a", 2)
+                replica.process.terminate()
+                replica.process.wait(PATIENCE)
+
+    def test_a_recording_does_not_stand_in_for_a_lost_replica(self) -> None:
+        for program in (REDIS8, DARTER):
+            source = self.cluster.server(program, ["--min-replicas-to-write", "1"])
+            replica = self.follow(program, source)
+            until("a good replica", lambda: figure(source, "min_slaves_good_slaves"))
+            self.record(source)
+            replica.stop()
+            until("no good replica", lambda: figure(source, "min_slaves_good_slaves") == 0)
+            self.assertRaisesRegex(ReplyError, "NOREPLICAS", source.ask, "SET", "a", 1)
+
+
+class Reaching(ImportTest):
+    def sentinel(self, primary: Node) -> ServerProcess:
+        file = primary.folder / "sentinel.conf"
+        file.write_text(f"sentinel monitor group 127.0.0.1 {primary.port} 1\n")
+        sentinel = self.enterContext(ServerProcess(REDIS8, primary.folder / "sentinel", free_port(primary.port + 600), [str(file), "--sentinel"]))
+        until("the replica to be known", lambda: "master-link-status\r\n$2\r\nok" in reply(sentinel.port, b"SENTINEL REPLICAS group").decode())
+        return sentinel
+
+    def test_both_sides_may_fail_over_by_their_sentinels(self) -> None:
+        primaries = self.pair([])
+        replicas = [self.follow(primary.program, primary) for primary in primaries]
+        sentinels = [self.sentinel(primary) for primary in primaries]
+        fill(primaries[:1], 5)
+        running = self.enterContext(Import(self.cluster.folder / "log", sentinels[0].address, f"redis+sentinel://{sentinels[1].address}/group"))
+        running.expect("Ready to switch")
+        for times, sentinel in enumerate(sentinels, 2):
+            until("the failover", lambda: reply(sentinel.port, b"SENTINEL FAILOVER group") == b"+OK\r\n")
+            running.expect("Ready to switch", times)
+            replicas[0].ask("INCR", "later")
+        self.assertEqual(running.switch(), 0)
+        self.assert_same(replicas[:1], replicas[1:])
+
+    def test_files_are_sent_again_after_a_failover(self) -> None:
+        source, target = self.pair([])
+        run(source, "DEBUG POPULATE 20000; SAVE")
+        replica = self.follow(DARTER, target)
+        sentinel = self.sentinel(target)
+        # The upload is held from its first write until the replica has taken over.
+        target.ask("CLIENT", "PAUSE", 1000 * PATIENCE, "WRITE")
+        running = self.enterContext(Import(self.cluster.folder / "log", str(source.folder / "dump.rdb"), f"redis+sentinel://{sentinel.address}/group"))
+        until("the first write", lambda: "flags=b" in target.ask("CLIENT", "LIST"))
+        until("the failover", lambda: reply(sentinel.port, b"SENTINEL FAILOVER group") == b"+OK\r\n")
+        until("the new primary", lambda: str(replica.port).encode() in reply(sentinel.port, b"SENTINEL GET-MASTER-ADDR-BY-NAME group"))
+        target.ask("CLIENT", "UNPAUSE")
+        self.assertEqual((running.wait(PATIENCE), replica.ask("DBSIZE")), (0, 20000), running.log.read_text())
+
+    def test_the_successor_of_a_named_node_is_found(self) -> None:
+        self.cluster.form([REDIS8] * 2, [REDIS8])
+        named, other, spare = self.cluster.nodes
+        running = self.start(named, target := self.cluster.server(DARTER))
+        named.stop()
+        spare.ask("CLUSTER", "FAILOVER", "TAKEOVER")
+        until("the takeover", lambda: spare.primary_port() is None)
+        spare.ask("SET", "b", "after")
+        self.assertEqual(running.switch(), 0)
+        self.assert_same([spare, other], [target])
+
+    def test_an_idle_timeout_and_a_failed_disk_stop_nothing(self) -> None:
+        source, target = self.pair(["--timeout", "1", "--repl-diskless-sync-delay", "3", "--save", "3600 1"])
+        source.ask("DEBUG", "POPULATE", 100000)
+        (source.folder / "dump.rdb").mkdir()
+        source.ask("BGSAVE")
+        until("the failure", lambda: b"MISCONF" in reply(source.port, b"PING"))
+        self.assertNotIn("Connecting again", self.assert_import(0, source, target, "--once"))
+        self.assertEqual((target.ask("DBSIZE"), figure(source, "sync_full")), (100000, 1))
+
+    def test_no_output_has_a_password(self) -> None:
+        source = self.cluster.server(REDIS8, ["--requirepass", "secret"])
+        backups = source.folder / "backups"
+        self.assertNotIn("secret", self.assert_tool(0, "backup", backups, "--from", f"redis://:secret@{source.address}"))
+        self.assertNotIn("secret", next(backups.glob("*/backup.toml")).read_text())
+        for address in (f"redis://me:secret@{source.address}", f"{source.address},password=secret", "redis://:secret"):
+            for words in (["backup", backups, "--from", address], ["restore", backups, "--server", address], ["check", address], ["import", address]):
+                status, text = tool(*words, *["--to", source.address] * (words[0] == "import"))
+                self.assertTrue(status != 0 and "secret" not in text, text)
+
+    def test_what_is_denied_is_not_absent(self) -> None:
+        source, target = self.pair(["--rename-command", "function", "renamed"])
+        source.ask("renamed", "LOAD", LIBRARY)
+        self.assertIn("lacks\n  the function libraries", self.assert_import(3, source, target, "--once"))
+        for node in (nodes := self.nodes(REDIS8, 2)):
+            node.ask("ACL", "SETUSER", "reader", "on", ">p", "~*", "+@read", "+@connection")
+        self.assertIn("cluster|slots", self.assert_tool(1, "import", f"redis://reader:p@{nodes[0].address}", "--to", target.address, "--once"))
+        target.ask("ACL", "SETUSER", "blind", "on", ">p", "~*", "+@all", "-info")
+        for host in ("127.0.0.1", "localhost"):
+            self.assertIn("same server", self.assert_tool(1, "import", f"redis://blind:p@{host}:{target.port}", "--to", target.address, "--replace"))
+        self.assertEqual(target.ask("CONFIG", "GET", "import-mode")[1], "no")
+
+    def test_import_mode_outlasts_neither_a_failover_nor_a_rewrite(self) -> None:
+        source, target = self.pair()
+        (file := target.folder / "darter.conf").touch()
+        target.stop()
+        target.arguments = lambda: [str(file)]
+        target.start()
+        replica = self.follow(DARTER, target)
+        self.start(source, target).kill()
+        run(target, "CONFIG REWRITE; FAILOVER")
+        until("the failover", lambda: replica.primary_port() is None and target.ask("CONFIG", "GET", "import-mode")[1] == "no")
+        self.assertNotIn("import-", file.read_text())
+
+
+class UnnamedState(ImportTest):
+    def test_rules_arrive_with_their_targets_and_open_buckets(self) -> None:
+        source, target = self.pair([], DARTER)
+        link = self.connect(source)
+        run(link, "TS.CREATE sales RETENTION 10; TS.CREATE sums; TS.CREATERULE sales sums AGGREGATION sum 100")
+        running = self.start(source, target)
+        run(link, ";".join(f"TS.ADD sales {time} 1" for time in range(290)))
+        self.assertEqual(running.switch(), 0)
+        bucket = by_name(by_name(target.ask("TS.INFO", "sales", "BUCKETS"))["openBuckets"][0])
+        self.assertEqual((bucket["startTimestamp"], bucket["sum"]), (200, "90"))
+        self.assertEqual(run(target, "TS.ADD sales 300 1; TS.RANGE sums - +")[1], [[0, "100"], [100, "100"], [200, "90"]])
+
+    def test_the_settings_of_small_and_large_streams_arrive(self) -> None:
+        options = ["--stream-idmp-maxsize", "7"]
+        source, target = (self.cluster.server(program, options) for program in (REDIS8, DARTER))
+        run(source, "XADD small 1-1 a b" + f"; XADD large * a {'b' * 50000}" * 30 + "; XCFGSET large IDMP-DURATION 86400")
+        self.assert_import(0, source, target, "--once")
+        self.assertEqual(by_name(target.ask("XINFO", "STREAM", "large"))["idmp-duration"], 86400)
+        self.assert_same([source], [target])
+
+    def test_a_flushed_slot_and_a_dropped_index_are_seen(self) -> None:
+        self.cluster.form([VALKEY])
+        source, target = self.cluster.nodes[0], self.cluster.server(DARTER)
+        run(source, "SET gone 1; HSET kept a b")
+        running = self.start(source, target)
+        source.ask("CLUSTER", "FLUSHSLOT", slot_of("gone"))
+        run(target, "FT.CREATE i SCHEMA a TEXT; FT.DROPINDEX i DD; FT.DICTADD words a")
+        self.assertEqual((running.switch(), run(target, "KEYS *; FT.DICTDUMP words")), (0, [["kept"], []]))
+
+    def test_fields_that_have_expired_make_no_difference(self) -> None:
+        source, target = self.pair([])
+        run(source, "DEBUG SET-ACTIVE-EXPIRE 0; HSET some a 1 b 2; HSET all a 1; HPEXPIRE some 1 FIELDS 1 a; HPEXPIRE all 1 FIELDS 1 a")
+        run(target, "HSET some b 2")
+        self.assert_import(0, source, target, "--verify")
+
+
+class Parts(ImportTest):
+    def test_a_pool_becomes_one_target(self) -> None:
+        pool, target = [self.cluster.server(REDIS8) for _ in range(3)], self.cluster.server(DARTER)
+        fill(pool, 50)
+        addresses = [server.address for server in pool]
+        running = self.enterContext(Import(target.folder / "import.log", addresses[0], target.address, *addresses[1:]))
+        running.expect("Ready to switch")
+        run(pool[2], "SET twice last")
+        run(pool[1], "SET twice first")
+        self.assertEqual((running.switch(), run(target, "DBSIZE; GET twice")), (3, [301, "first"]))
+        running.expect('several sources have, of which the first counts: 1 key, "twice"')
+        running = self.enterContext(Import(target.folder / "import.log", addresses[0], target.address, *addresses[1:], "--replace"))
+        running.expect("Ready to switch")
+        pool[2].stop()
+        pool[2].start()
+        running.expect("has lost most keys")
+        self.assertEqual((running.wait(PATIENCE), target.ask("DBSIZE")), (1, 301))
+
+    def test_a_database_becomes_the_first_of_a_cluster(self) -> None:
+        for size in (1, 2):
+            sources, targets = self.nodes(VALKEY, size, ["--cluster-databases", "4"]), self.nodes(DARTER, 2)
+            run(self.connect(sources[0]), "SET {b}other 1; SELECT 3; SET b 3")
+            for node in sources:
+                node.ask("ACL", "SETUSER", "mover", "on", ">p", "~*", "&*", "+@all", "db=3")
+            self.assert_tool(0, "import", f"redis://mover:p@{sources[0].address}", "--to", targets[0].address, "--db", "3:0", "--once")
+            self.assertEqual(run(targets[0], "KEYS *; GET b"), [["b"], "3"])
+
+    def test_parts_come_one_after_the_other(self) -> None:
+        source, target = self.pair([], DARTER)
+        source.ask("FUNCTION", "LOAD", LIBRARY)
+        run(source, "MSET a:1 1 b:1 2 c 3; MOVE c 1; FT.CREATE i SCHEMA a TEXT")
+        for options in (["--match", "a:*"], ["--match", "b:*"], ["--db", 1]):
+            self.assert_import(0, source, target, "--once", *options)
+        self.assert_same([source], [target])
+        self.assertIn("--replace", self.assert_import(1, source, target, "--once", "--match", "a:*"))
+        self.assertIn("the search indexes", self.assert_import(3, source, target, "--once", "--db", "0:5"))
+        first = self.start(source, target, "--db", 6)
+        self.assertIn("another import", self.assert_import(1, source, target, "--once", "--db", 7))
+        self.assertEqual(first.switch(), 0)
+
+    def test_the_writers_of_other_keys_go_on(self) -> None:
+        source, target = self.pair()
+        run(source, f"SET app:1 1 PXAT {LATE}; SET app:2 2")
+        with repeating(source, "INCR other"):
+            running = self.start(source, target, "--match", "app:*", "--watch", PATIENCE)
+            with repeating(source, "INCR app:count"):
+                running.send_signal(signal.SIGUSR1)
+                running.expect("The switch waits")
+            running.expect("Both sides are equal")
+            self.assertEqual(run(target, "DBSIZE; GET app:count"), [3, source.ask("GET", "app:count")])
+            source.ask("DEL", "app:2")
+            running.expect('after the switch: 1 key, "app:2"')
+        self.assertEqual(running.log.read_text().count("NOT COPIED"), 1)
