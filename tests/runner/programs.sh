@@ -34,7 +34,7 @@ script_steps() {
         [[ $script = tests/long/@(kubernetes|portable) ]] && seconds=3600 || seconds=900
         # Scripts side by side would take the same ports. Those that download something enter a namespace afterwards.
         [[ $script = tests/real/!(container) ]] && network=(tests/suite/own_network --if-possible) || network=()
-        [ "$script" != tests/real/newer ] || has_newer_servers "$script" || continue
+        [[ $script != tests/real/@(newer|sources) ]] || has_newer_servers "$script" || continue
         [ "$script" != tests/real/s3 ] || has_object_store "$script" || continue
         [[ $script != tests/real/@(tls|plain) ]] || find_newer_servers
         [[ $script != tests/clients/*_programs ]] || has_program npm "$script" || continue

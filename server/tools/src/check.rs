@@ -170,10 +170,11 @@ fn check_files(disk: &dyn Disk, path: &Path, fixes: bool) -> Option<Outcome> {
     worst
 }
 
-/// First error of the data in a folder, as one line.
+/// First error of the data in a folder and in these further files, as one line.
 pub(super) fn first_fault(
     disk: &dyn Disk,
     folder: &Path,
+    files: &[PathBuf],
     line: &mut ProgressLine,
 ) -> Option<String> {
     let (mut first, mut is_empty) = (None, true);
@@ -185,20 +186,18 @@ pub(super) fn first_fault(
     };
     let mut progress =
         |path: &Path, done, all| line.show(format_args!("checking {}", name(path)), done, all);
-    inspect(
-        disk,
-        folder,
-        &mut progress,
-        &mut |Checked { path, verdict }| {
-            is_empty = false;
-            let fault = match verdict {
-                Verdict::Whole { .. } => return,
-                Verdict::Broken(finding) => format!("at byte {}: {finding}", finding.offset),
-                Verdict::Unreadable(error) => error.to_string(),
-            };
-            first.get_or_insert_with(|| format!("{} can't be loaded {fault}", name(&path)));
-        },
-    );
+    let mut found = |Checked { path, verdict }| {
+        is_empty = false;
+        let fault = match verdict {
+            Verdict::Whole { .. } => return,
+            Verdict::Broken(finding) => format!("at byte {}: {finding}", finding.offset),
+            Verdict::Unreadable(error) => error.to_string(),
+        };
+        first.get_or_insert_with(|| format!("{} can't be loaded {fault}", name(&path)));
+    };
+    for path in files.iter().map(PathBuf::as_path).chain([folder]) {
+        inspect(disk, path, &mut progress, &mut found);
+    }
     match is_empty {
         true => Some("there is no data".to_owned()),
         false => first,

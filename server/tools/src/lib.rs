@@ -26,6 +26,7 @@ mod upload;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
+use persistence::backup::INVENTORY;
 use persistence::backup::draft::Draft;
 use persistence::moment::Moment;
 use progress::ProgressLine;
@@ -148,7 +149,12 @@ fn ended(result: Result<(), String>) -> ExitCode {
 /// # Errors
 /// The first error found.
 fn look_at(draft: &Draft<'_>, progress: &mut ProgressLine) -> Result<(), String> {
-    check::first_fault(draft.disk(), draft.folder(), progress).map_or(Ok(()), Err)
+    // The check of a folder knows a snapshot by its extension, and `dbfilename` may have any.
+    let names = draft.files().iter().map(|file| &file.name);
+    let unusual =
+        names.filter(|name| !name.contains('/') && !name.ends_with(".rdb") && *name != INVENTORY);
+    let paths = Vec::from_iter(unusual.map(|name| draft.folder().join(name)));
+    check::first_fault(draft.disk(), draft.folder(), &paths, progress).map_or(Ok(()), Err)
 }
 
 fn now() -> Moment {

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from cluster_nodes import DARTER, PATIENCE, Cluster, Node, until
-from common import LATE, REDIS8, BinaryLink, NewerTest, tool, value
+from common import LATE, REDIS8, BinaryLink, NewerTest, run, tool, value
 from resp_link import ReplyError, slot_of
 
 
@@ -90,6 +90,51 @@ def writing(nodes: list[Node], keys: int) -> Iterator[None]:
         stop.set()
         thread.join()
     assert ended.is_set(), "the writer has failed"
+
+
+def figure(server: Node, name: str) -> int:
+    return int(server.fields("INFO")[name])
+
+
+@contextlib.contextmanager
+def repeating(server: Node, command: str) -> Iterator[None]:
+    """Another client sends this command about a thousand times a second meanwhile."""
+    stop = threading.Event()
+    with contextlib.closing(BinaryLink(server.port, PATIENCE)) as link:
+
+        def repeat() -> None:
+            while not stop.wait(0.001):
+                run(link, command)
+
+        run(link, command)
+        thread = threading.Thread(target=repeat)
+        thread.start()
+        try:
+            yield
+        finally:
+            stop.set()
+            thread.join()
+
+
+def fill_cache(server: Node, scale: int) -> int:
+    """Writes `scale` times 60 MB, in values of 20 bytes to 1 MB that don't compress. Returns the number of keys."""
+    dice = random.Random(1)
+
+    def text(size: int) -> str:
+        return dice.randbytes(size).decode("latin-1")
+
+    commands = [["SET", f"small{number}", text(dice.choice([20, 20, 100, 2000]))] for number in range(20000 * scale)]
+    commands += [["SET", f"page{number}", text(dice.choice([20_000, 100_000]))] for number in range(400 * scale)]
+    commands += [["SET", f"file{number}", text(1_000_000)] for number in range(10 * scale)]
+    commands += [["HSET", f"hash{number}", *map(text, [9, 1] * 50 + [9, 90_000])] for number in range(50 * scale)]
+    commands += [[name, name, *map(text, [1000] * 1000)] for name in ("RPUSH", "SADD", "HSET")]
+    commands += [["ZADD", "ZADD", *(word for number in range(1000) for word in (f"0.{number}", text(1000)))]]
+    with contextlib.closing(BinaryLink(server.port, PATIENCE)) as link:
+        for batch in (commands[start : start + 100] for start in range(0, len(commands), 100)):
+            link.socket.sendall(b"".join(map(encoded, batch)))
+            for _ in batch:
+                link.read()
+    return len(commands)
 
 
 def content(nodes: list[Node]) -> dict[tuple[str, str], Any]:

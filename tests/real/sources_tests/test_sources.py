@@ -1,71 +1,24 @@
 """The tools harm no source, and find it in each form in which people run one."""
 
-import contextlib
 import random
 import signal
 import subprocess
-import threading
-from collections.abc import Iterator
 
 from cluster_nodes import DARTER, PATIENCE, Node, until
-from common import LATE, REDIS8, VALKEY, BinaryLink, by_name, run, tool
-from importing import Import, ImportTest, encoded, fill
+from common import LATE, REDIS8, VALKEY, by_name, run, tool
+from importing import Import, ImportTest, figure, fill, fill_cache, repeating
 from resp_link import ReplyError, slot_of
 from server_process import ServerProcess, free_port, reply
 
 LIBRARY = "#!lua name=mine\nredis.register_function('one', function() return 1 end)"
 
 
-def figure(server: Node, name: str) -> int:
-    return int(server.fields("INFO")[name])
-
-
-@contextlib.contextmanager
-def repeating(server: Node, command: str) -> Iterator[None]:
-    """Another client sends this command about a thousand times a second meanwhile."""
-    stop = threading.Event()
-    with contextlib.closing(BinaryLink(server.port, PATIENCE)) as link:
-
-        def repeat() -> None:
-            while not stop.wait(0.001):
-                run(link, command)
-
-        run(link, command)
-        thread = threading.Thread(target=repeat)
-        thread.start()
-        try:
-            yield
-        finally:
-            stop.set()
-            thread.join()
-
-
 class Harm(ImportTest):
-    def fill_cache(self, source: Node) -> int:
-        """Writes 60 MB, in values of 20 bytes to 1 MB that don't compress. Returns the number of keys."""
-        link, dice = self.connect(source), random.Random(1)
-
-        def text(size: int) -> str:
-            return dice.randbytes(size).decode("latin-1")
-
-        commands = [["SET", f"small{number}", text(dice.choice([20, 20, 100, 2000]))] for number in range(20000)]
-        commands += [["SET", f"page{number}", text(dice.choice([20_000, 100_000]))] for number in range(400)]
-        commands += [["SET", f"file{number}", text(1_000_000)] for number in range(10)]
-        commands += [["HSET", f"hash{number}", *(text(size) for size in [9, 1] * 50 + [9, 90_000])] for number in range(50)]
-        commands += [[name, name, *(text(1000) for _ in range(1000))] for name in ("RPUSH", "SADD", "HSET")]
-        commands += [["ZADD", "ZADD", *(word for number in range(1000) for word in (f"0.{number}", text(1000)))]]
-        for start in range(0, len(commands), 100):
-            link.socket.sendall(b"".join(map(encoded, commands[start : start + 100])))
-            for _ in commands[start : start + 100]:
-                link.read()
-        link.close()
-        return len(commands)
-
     def test_a_full_cache_keeps_its_keys(self) -> None:
         # The histograms of commands that are new to a server take 0.6 MB, which is 1 % of so small a cache.
         for program, room, allowed, histograms in ((REDIS8, 0, 0.01, "no"), (VALKEY, 0.05, 0, "yes")):
             source, target = self.pair(["--maxmemory-policy", "allkeys-lru", "--latency-tracking", histograms], program)
-            keys, backups = self.fill_cache(source), source.folder / "backups"
+            keys, backups = fill_cache(source, 1), source.folder / "backups"
             both = ["import", source.address, "--to", target.address]
             for words in ([*both, "--once"], [*both, "--verify"], ["backup", backups, "--from", source.address]):
                 with self.subTest(program=program, tool=words), repeating(source, "GET small0"):
