@@ -4,7 +4,7 @@ import contextlib
 import dataclasses
 import random
 import re
-from typing import Any
+from typing import Any, NamedTuple
 
 from cluster_nodes import DARTER, PATIENCE, Node
 from common import LATE, BinaryLink, by_name, run, value
@@ -169,6 +169,12 @@ class Client(contextlib.ExitStack):
         return has_run
 
 
+class KeyState(NamedTuple):
+    expiry: int
+    value: Any
+    hidden: Any
+
+
 def stream_state(link: BinaryLink, key: str) -> Any:
     """All that has no time in it. A server that lacks IDMP counts as one without such entries."""
     info = by_name(link.ask("XINFO", "STREAM", key, "FULL", "COUNT", 0))
@@ -177,7 +183,8 @@ def stream_state(link: BinaryLink, key: str) -> Any:
         for group in map(by_name, info["groups"])
     }
     counts = [info[name] for name in ("last-generated-id", "max-deleted-entry-id", "entries-added")]
-    return counts, groups, info.get("idmp-maxsize", 100), info.get("iids-tracked", 0)
+    # The other streams have IDs of 1970, whose tokens have expired. Each server removes those at its own time.
+    return counts, groups, info.get("idmp-maxsize", 100), key.startswith("events") and info.get("iids-tracked", 0)
 
 
 def hidden_state(link: BinaryLink, key: str) -> Any:
@@ -188,6 +195,10 @@ def hidden_state(link: BinaryLink, key: str) -> Any:
             info = by_name(link.ask("TS.INFO", key))
             return info["rules"], info["sourceKey"], link.ask("TS.RANGE", key, "-", "+", "LATEST")
     return None
+
+
+def libraries(node: Node) -> list[tuple[str, str]]:
+    return sorted((library["library_name"], library["library_code"]) for library in map(by_name, node.ask("FUNCTION", "LIST", "WITHCODE")))
 
 
 def indexes(node: Node) -> dict[str, Any]:
@@ -207,9 +218,9 @@ def state(primaries: list[Node]) -> dict[tuple[str, str], Any]:
             for db in node.fields("INFO", "keyspace"):
                 link.ask("SELECT", db[2:])
                 for key in link.ask("KEYS", "*"):
-                    found[db, key] = link.ask("PEXPIRETIME", key), value(link, key), hidden_state(link, key)
-            for library in map(by_name, link.ask("FUNCTION", "LIST", "WITHCODE")):
-                found.setdefault(("function", library["library_name"]), set()).add(library["library_code"])
+                    found[db, key] = KeyState(link.ask("PEXPIRETIME", key), value(link, key), hidden_state(link, key))
+        for name, code in libraries(node):
+            found.setdefault(("function", name), set()).add(code)
     if primaries[0].program == DARTER:
         found |= {("index", name): definition for name, definition in indexes(primaries[0]).items()}
     return found

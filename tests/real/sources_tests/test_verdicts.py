@@ -4,12 +4,14 @@ import collections
 import contextlib
 import os
 import random
+import re
 import signal
 import threading
 import time
 from collections.abc import Iterable, Iterator
+from typing import Any
 
-from all_writes import AMONG_SERVERS, TAGS, Client, Writes, state
+from all_writes import AMONG_SERVERS, TAGS, Client, KeyState, Writes, libraries, state
 from cluster_nodes import DARTER, FIRST_PORT, PATIENCE, Cluster, Node, until
 from common import REDIS8, VALKEY, NewerTest, tool
 from importing import Import
@@ -225,10 +227,18 @@ class Run(contextlib.ExitStack):
 
     def differences(self) -> dict:
         expected, found = state(self.source.primaries()), state(self.target.primaries())
-        return {name: (expected.get(name), found.get(name)) for name in expected | found if expected.get(name) != found.get(name)}
+
+        def is_equal(one: Any, other: Any) -> bool:
+            # From PTTL an expiry is only known to within the delay of the reply.
+            if "pexpiretime" in self.denied and isinstance(one, KeyState) and isinstance(other, KeyState) and abs(one.expiry - other.expiry) < 2000:
+                return one._replace(expiry=other.expiry) == other
+            return one == other
+
+        return {name: (expected.get(name), found.get(name)) for name in expected | found if not is_equal(expected.get(name), found.get(name))}
 
     def assert_none(self, differences: dict, when: str) -> None:
-        self.test.assertFalse(bool(differences), f"{when}: {[f'{name}: {str(both)[:600]}' for name, both in differences.items()][:3]}\n{self}")
+        shown = re.sub("[0-9a-f]{40,}", "..", str(differences))[:2000]
+        self.test.assertFalse(bool(differences), f"{when}: {shown}\n{self}")
 
     def verify(self) -> tuple[int, str]:
         return tool("import", self.url(self.source), "--to", self.url(self.target), "--verify")
@@ -238,9 +248,11 @@ class Run(contextlib.ExitStack):
         test.assertEqual("Both sides are equal" in verdict, status == 0, self)
         if status != 0:
             test.assertIn(status, (1, 3), self)
-            test.assertTrue(self.denied, self)
+            # A node that has restarted with older data may have another version of a library than the others.
+            has_split_library = len({*map(str, map(libraries, self.source.primaries()))}) > 1
+            test.assertTrue(self.denied or has_split_library and status == 3, self)
             if status == 3:
-                excused = tuple(start for starts in self.denied.values() for start in starts)
+                excused = (*(start for starts in self.denied.values() for start in starts), *["function"] * has_split_library)
                 self.assert_none({name: both for name, both in self.differences().items() if not name[0].startswith(excused)}, "not named")
             return
         self.assert_none(self.differences(), "called equal")
