@@ -121,7 +121,7 @@ impl Restoration<'_> {
         let lacks = |what: &str| RestoreFault::Backup(BackupFault::Inventory(what.to_owned()));
         let mut names = self.inventory.files.iter().map(|file| &file.name);
         let Some(name) = names.clone().find(|name| name.ends_with(".manifest")) else {
-            let name = names.find(|name| name.ends_with(".rdb"));
+            let name = names.find(|name| !name.contains('/'));
             let name = name.ok_or_else(|| lacks("it lists no data"))?;
             return Ok(Layout::Snapshot(name.clone()));
         };

@@ -257,7 +257,7 @@ fn existing_files_are_kept_and_changed_backups_refused() {
         "Authentication required",
     );
     assert!(
-        std::fs::read_dir(&backups).is_ok_and(|mut entries| entries.next().is_none()),
+        !Path::new(&backups).exists(),
         "the failed backup left files behind"
     );
     let password = scene.path("password");

@@ -198,13 +198,13 @@ fn copy_log(
     {
         return Err(of_another_server(aof.path()));
     }
-    let (manifest, mut files) = pin_own(client, &aof)?;
+    let (mut manifest, mut files) = pin(&aof)?;
     match files
         .last()
         .map_or(Ok(None), |last| is_open_in_server(client, last))?
     {
         Some(true) => {}
-        None if !source.needs_proof => {}
+        None if !source.needs_proof => (manifest, files) = pin_with_reported_size(client, &aof)?,
         _ => return Err(of_another_server(aof.path())),
     }
     if let (Some(last), false) = (files.last_mut(), manifest.increments.is_empty()) {
@@ -221,7 +221,10 @@ fn copy_log(
 }
 
 /// As [`pin`], but fails unless the files have the size that the server reports for its AOF.
-fn pin_own(client: &mut Client, folder: &Folder) -> Result<(Manifest, Vec<Pinned>), String> {
+fn pin_with_reported_size(
+    client: &mut Client,
+    folder: &Folder,
+) -> Result<(Manifest, Vec<Pinned>), String> {
     let mut reported_size = || -> Result<u64, String> {
         let size = client.info("persistence", "aof_current_size")?;
         size.and_then(|size| size.parse().ok())
@@ -232,7 +235,12 @@ fn pin_own(client: &mut Client, folder: &Folder) -> Result<(Manifest, Vec<Pinned
         let before = reported_size()?;
         let (manifest, files) = pin(folder)?;
         std::thread::sleep(ASK_AGAIN);
-        if (before..=reported_size()?).contains(&files.iter().map(|file| file.size).sum()) {
+        let reported = before..=reported_size()?;
+        // Redis does not count the empty base of a new AOF.
+        let mut sizes = [0, 1]
+            .into_iter()
+            .map(|skipped| files.iter().skip(skipped).map(|file| file.size).sum());
+        if sizes.any(|size: u64| reported.contains(&size)) {
             return Ok((manifest, files));
         }
     }
