@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import functools
 import random
 import re
 from typing import Any, NamedTuple
@@ -94,7 +95,7 @@ class Writes:
         self.rare = self.of_each_node + templates(RARE + RARE_OF_DATABASES * has_databases)
         with contextlib.closing(BinaryLink(sink.port, PATIENCE)) as link:
             link.ask("FUNCTION", "LOAD", "REPLACE", self.library("restored"))
-            *_, dump, functions, bloom, cuckoo = run(link, "SET s 1; BF.ADD b a; CF.ADD c a; DUMP s; FUNCTION DUMP; BF.SCANDUMP b 0; CF.SCANDUMP c 0")
+            *_, dump, functions, bloom, cuckoo = run(link, "SET s 1; BF.ADD b a; CF.ADDNX c a; DUMP s; FUNCTION DUMP; BF.SCANDUMP b 0; CF.SCANDUMP c 0")
         texts = {"<dump>": dump, "<functions>": functions, "<bloom>": bloom[1], "<cuckoo>": cuckoo[1], "<sink>": str(sink.port)}
         self.constants = {name: text.encode("latin-1") for name, text in (texts | {"<store>": "ms k 1 F7", "<touch>": "touch k 9000"}).items()}
 
@@ -210,6 +211,16 @@ def indexes(node: Node) -> dict[str, Any]:
     return {name: state for name, state in found.items() if state}
 
 
+def is_served(link: BinaryLink, key: str) -> bool:
+    try:
+        link.ask("EXISTS", key)
+    except ReplyError as error:
+        if str(error).startswith("MOVED"):
+            return False
+        raise
+    return True
+
+
 def state(primaries: list[Node]) -> dict[tuple[str, str], Any]:
     """Keys by database and name, and definitions by "function" or "index" and name. It shares no code with the tools."""
     found = {}
@@ -217,7 +228,8 @@ def state(primaries: list[Node]) -> dict[tuple[str, str], Any]:
         with contextlib.closing(BinaryLink(node.port, PATIENCE)) as link:
             for db in node.fields("INFO", "keyspace"):
                 link.ask("SELECT", db[2:])
-                for key in link.ask("KEYS", "*"):
+                # Valkey also lists the keys that a cancelled move has left behind, which no client can reach.
+                for key in filter(functools.partial(is_served, link), link.ask("KEYS", "*")):
                     found[db, key] = KeyState(link.ask("PEXPIRETIME", key), value(link, key), hidden_state(link, key))
         for name, code in libraries(node):
             found.setdefault(("function", name), set()).add(code)
