@@ -80,7 +80,7 @@ class Side:
         def has_moved() -> bool:
             # FLUSHALL cancels a move, and a second one is refused while the first runs.
             with contextlib.suppress(ReplyError):
-                if self.program == VALKEY:
+                if self.program != REDIS8:
                     owner.ask("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", other.id)
                 else:
                     other.ask("CLUSTER", "MIGRATION", "IMPORT", slot, slot)
