@@ -44,7 +44,7 @@ pub(super) fn run(
     let paths = arguments.sources.iter().map(Path::new);
     let places = paths
         .clone()
-        .map(|path| Place::for_reading(path))
+        .map(Place::for_reading)
         .collect::<Result<Vec<_>, _>>()?;
     let snapshots = paths.zip(&places).map(|(path, place)| Snapshot {
         disk: place.disk(),

@@ -190,7 +190,7 @@ impl Definitions {
                         let term = bytes(term)?;
                         strings(groups)?
                             .iter()
-                            .for_each(|group| _ = index.synonyms.add(group, &term));
+                            .for_each(|group| index.synonyms.add(group, &term));
                     }
                 }
                 _ => drop(

@@ -24,10 +24,9 @@ const QUESTION_BYTES: u64 = 128;
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// Under a rate limit, one batch takes about this long.
 const RATE_STEP: Duration = Duration::from_millis(100);
-/// Evictions below this number stop nothing, however small the source is.
-const TOLERATED_EVICTIONS: u64 = 10;
-/// Nor do those that free this many bytes. Redis takes 24 KiB for the statistics of each command that it runs for the first time.
-const TOLERATED_BYTES: u64 = 1 << 20;
+/// Evictions at this many looks stop nothing. Redis takes 24 KiB for the statistics of each command that it runs for the first time,
+/// and a stop would not give that back.
+const TOLERATED_LOOKS: u32 = 30;
 
 /// The memory of one server, from INFO.
 #[derive(Clone, Copy)]
@@ -91,6 +90,8 @@ pub(crate) struct Throttle {
     /// The most keys that the source has had, and those that it has evicted while nobody wrote.
     most_keys: u64,
     displaced_keys: u64,
+    /// Number of the looks that have shown such evictions.
+    evicting_looks: u32,
     /// The bytes under way are halved this many times.
     slowdown: u32,
     /// The real weight of recent replies divided by its estimate, at least 1.
@@ -114,6 +115,7 @@ impl Throttle {
             looked: None,
             most_keys: 0,
             displaced_keys: 0,
+            evicting_looks: 0,
             slowdown: 0,
             underestimation: 1.0,
             weighed_keys: 0,
@@ -223,7 +225,7 @@ impl Throttle {
             .is_none_or(|looked| looked.elapsed() >= interval)
     }
 
-    /// Takes a look at each server. Slows down if they evict keys although nobody writes, and fails if that has cost them 1 % of their keys.
+    /// Takes a look at each server. Slows down if they evict keys although nobody writes, and fails if that goes on, and has cost them 1 % of their keys.
     pub(super) fn note_memory(&mut self, servers: Vec<Option<Memory>>) -> Result<()> {
         let pairs = self
             .servers
@@ -240,29 +242,18 @@ impl Throttle {
         } else {
             self.slowdown.saturating_sub(1)
         };
+        self.evicting_looks = self.evicting_looks.saturating_add(u32::from(displaced > 0));
         self.displaced_keys = self.displaced_keys.saturating_add(displaced);
         let keys = servers
             .iter()
             .flatten()
             .fold(0, |sum: u64, memory| sum.saturating_add(memory.keys));
         self.most_keys = self.most_keys.max(keys);
-        let tolerated = servers
-            .iter()
-            .flatten()
-            .fold(TOLERATED_EVICTIONS, |sum, memory| {
-                sum.saturating_add(
-                    memory
-                        .keys
-                        .saturating_mul(TOLERATED_BYTES)
-                        .checked_div(memory.limit)
-                        .unwrap_or(0),
-                )
-            });
         self.servers = servers;
         self.looked = Some(Instant::now());
         // A cache that has been filled up again has lost nothing that it would have kept.
         let lost = self.displaced_keys.min(self.most_keys - keys);
-        if lost > (self.most_keys / 100).max(tolerated) {
+        if lost > self.most_keys / 100 && self.evicting_looks > TOLERATED_LOOKS {
             return Err(Trouble::Final(format!(
                 "the source is so full that it has evicted {lost} of its {} keys while they were only read: raise its maxmemory by some MB",
                 self.most_keys
@@ -308,6 +299,9 @@ mod tests {
         assert_eq!(throttle.batch_bytes(), 52_428);
         throttle.note_memory(source(0, 600, 1)).unwrap();
         assert_eq!(throttle.batch_bytes(), MIN_BYTES);
-        assert!(throttle.note_memory(source(0, 610, 1)).is_err());
+        for look in 1..u64::from(TOLERATED_LOOKS) {
+            throttle.note_memory(source(0, 600 + look, 1)).unwrap();
+        }
+        assert!(throttle.note_memory(source(0, 700, 1)).is_err());
     }
 }

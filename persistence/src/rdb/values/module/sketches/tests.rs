@@ -144,10 +144,9 @@ fn damaged_bytes_are_refused_or_give_a_usable_sketch() {
 #[test]
 fn a_count_min_sketch_with_any_size_of_counters_has_the_same_counts() {
     use crate::rdb::values::module::Field::{self, Number};
-    use crate::rdb::values::module::dumps;
     let value = |encoding: u64, rest: &[Field<'_>]| {
         let fields = [&[Number(2), Number(1)], rest].concat();
-        let contents = decoded(&Field::encode_all(COUNT_MIN | encoding, &fields));
+        let contents = decoded(&Field::encode_all(super::COUNT_MIN | encoding, &fields));
         contents.as_ref().map(encoded)
     };
     let counters = |size: usize, first: u64| {
