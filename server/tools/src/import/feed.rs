@@ -5,6 +5,7 @@
 //! server may announce a change only at the end of the turn in which it answers.
 
 use super::changes::{ANY_DB, Changes};
+use super::counters::{changes_any_key, has_no_event};
 use super::events;
 use crate::live::side::Side;
 use crate::live::{Result, Trouble};
@@ -49,6 +50,11 @@ impl Way {
                 "further passes, as the source offers neither client tracking nor keyspace events (KA)"
             }
         }
+    }
+
+    /// True if this write command may change keys that the feed does not name.
+    pub(super) fn misses_keys_of(self, command: &str) -> bool {
+        changes_any_key(command) || self == Way::Events && has_no_event(command)
     }
 
     /// Begins to listen to all primaries. None if one of them does not offer this way.

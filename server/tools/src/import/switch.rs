@@ -2,7 +2,7 @@
 
 use super::changes::ANY_DB;
 use super::copier::Copier;
-use super::counters::{Counters, changes_any_key, has_no_event};
+use super::counters::Counters;
 use super::feed::{Feed, Way};
 use super::streams::Scope;
 use crate::key_list::KeyList;
@@ -123,9 +123,7 @@ fn report_new_writes(copier: &mut Copier, feed: &Feed, counters: &mut Counters) 
     if !copier.source.selection.is_whole() && feed.way != Way::Passes {
         // The writers of the other keys go on.
         keys = copier.changed(&keys, Scope::of(&commands, feed.way))?;
-        let is_unannounced =
-            |name: &String| changes_any_key(name) || feed.way == Way::Events && has_no_event(name);
-        if keys.is_empty() && !commands.iter().any(is_unannounced) {
+        if keys.is_empty() && !commands.iter().any(|name| feed.way.misses_keys_of(name)) {
             return Ok(false);
         }
     }

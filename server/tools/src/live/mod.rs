@@ -6,6 +6,7 @@ pub(crate) mod dump;
 pub(crate) mod losses;
 pub(crate) mod pieces;
 pub(crate) mod scan;
+pub(crate) mod seen;
 pub(crate) mod selection;
 mod series;
 pub(crate) mod side;

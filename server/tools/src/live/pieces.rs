@@ -2,6 +2,7 @@
 //! learns of the change, and reads it again.
 
 use super::dump::Weighed;
+use super::seen::Seen;
 use super::side::Side;
 use super::stream_head::{StreamHead, id_text, parse_id};
 use super::throttle::rate_units;
@@ -16,8 +17,6 @@ use engine::value::json;
 use persistence::rdb::format::{ValueType, Version};
 use persistence::rdb::payload::seal;
 use persistence::rdb::writer::Writer;
-use std::collections::HashSet;
-use std::hash::{BuildHasher, RandomState};
 
 const MAX_ELEMENTS: usize = 4000;
 
@@ -319,8 +318,7 @@ impl<'k> Pieces<'k> {
         let mut writer = Writer::new(&mut body, Version::V10, true);
         let mut count = 0;
         // A scan may repeat an element.
-        let hashers = [RandomState::new(), RandomState::new()];
-        let mut seen = HashSet::new();
+        let mut seen = Seen::default();
         while let Some(Piece { rows, .. }) = self.next(source)? {
             if self
                 .field_expiries(source, &rows)?
@@ -331,10 +329,7 @@ impl<'k> Pieces<'k> {
             }
             for row in rows {
                 match self.kind {
-                    Kind::Set | Kind::Hash
-                        if !seen
-                            .insert(hashers.each_ref().map(|hasher| hasher.hash_one(&row[0]))) =>
-                    {
+                    Kind::Set | Kind::Hash if !seen.insert(&row[0]) => {
                         continue;
                     }
                     Kind::String => writer.raw(&row[0]),

@@ -6,6 +6,7 @@ use crate::live::definitions::{Definitions, Detail};
 use crate::live::dump::{self, Dump};
 use crate::live::losses::Losses;
 use crate::live::scan::Scanner;
+use crate::live::seen::Seen;
 use crate::live::selection::Selection;
 use crate::live::side::{End, Side};
 use crate::live::{Key, Result, Trouble};
@@ -18,8 +19,6 @@ use persistence::backup::draft::Draft;
 use persistence::rdb::format::Version;
 use persistence::snapshot::merge::Merge;
 use runtime::clock::unix_now;
-use std::collections::HashSet;
-use std::hash::{BuildHasher, RandomState};
 use std::io::{BufWriter, Write};
 
 pub(super) struct Scan<'a> {
@@ -97,8 +96,7 @@ fn copy_keys(
     progress: &mut ProgressLine,
 ) -> Result<()> {
     // SCAN may repeat a key, and a snapshot must not.
-    let hashers = [RandomState::new(), RandomState::new()];
-    let mut seen = HashSet::new();
+    let mut seen = Seen::default();
     let mut scanner = Scanner::begin(side)?;
     let mut db = 0;
     let mut add = |key: &Key, dump: Dump| {
@@ -122,7 +120,7 @@ fn copy_keys(
         Ok::<_, Trouble>(())
     };
     while let Some(mut keys) = scanner.next(side)? {
-        keys.retain(|key| seen.insert(hashers.each_ref().map(|hasher| hasher.hash_one(key))));
+        keys.retain(|key| seen.insert(key));
         let mut sorted = dump::sort_by_size(side, keys)?;
         while let Some(batch) = sorted.next_batch(side)? {
             for (dump, key) in dump::read(side, &batch)?.into_iter().zip(&batch.keys) {

@@ -10,7 +10,7 @@ mod switching;
 use super::claim::Claim;
 use super::comparison::{Notes, missing, only_on_target};
 use super::copier::Copier;
-use super::counters::{Counters, changes_any_key, has_no_event};
+use super::counters::Counters;
 use super::feed::{Feed, Way};
 use super::proof::Depth;
 use super::resting::REST;
@@ -229,17 +229,15 @@ impl<'s> Session<'s> {
     fn has_missed_changes(&self, pass: &Pass, counters: &Counters) -> bool {
         let changes = self.feed.changes();
         let writes = counters.writes_since(&pass.counters);
-        let has_run = |is_kind: fn(&str) -> bool| writes.iter().any(|name| is_kind(name));
         changes.needs_pass
-            || has_run(changes_any_key)
+            || writes.iter().any(|name| self.feed.way.misses_keys_of(name))
             || Scope::of(&writes, self.feed.way)
                 .is_some_and(|scope| !self.copier.notes.streams.knows(scope))
             || counters.were_reset_since(&pass.counters)
             || match self.feed.way {
                 Way::Tracking => false,
                 Way::Events => {
-                    has_run(has_no_event)
-                        || counters.was_configured_since(&pass.counters)
+                    counters.was_configured_since(&pass.counters)
                         || counters.evictions != pass.counters.evictions && !changes.hears_evictions
                 }
                 Way::Passes => !writes.is_empty() || !counters.are_known,
@@ -344,9 +342,10 @@ impl<'s> Session<'s> {
             return Ok(true);
         }
         let now = self.counters.read_again(&mut self.copier.source)?;
-        let has_unannounced_writes = now.writes_since(&self.counters).iter().any(|name| {
-            changes_any_key(name) || self.feed.way == Way::Events && has_no_event(name)
-        });
+        let has_unannounced_writes = now
+            .writes_since(&self.counters)
+            .iter()
+            .any(|name| self.feed.way.misses_keys_of(name));
         Ok(self.feed.way != Way::Passes && now.are_known && !has_unannounced_writes)
     }
 
