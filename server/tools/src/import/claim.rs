@@ -28,7 +28,7 @@ pub(super) struct Claim {
     checked: Instant,
     /// The servers that it has put into import mode.
     marked: Vec<Address>,
-    /// The first of them.
+    /// The target's first primary when it was last marked. Its replication ID identifies a successor.
     primary: Option<Identity>,
 }
 

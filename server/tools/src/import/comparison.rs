@@ -17,7 +17,7 @@ const TOLERANCE: u64 = 2000;
 /// Milliseconds by which a server's clock may be ahead of the tool's.
 const CLOCK_SKEW: i64 = 250;
 
-/// What the reads of the source have shown besides the values.
+/// Facts that are collected while the source's keys are read: which keys are streams, and which data can't be copied.
 #[derive(Default)]
 pub(super) struct Notes {
     pub(super) streams: Streams,

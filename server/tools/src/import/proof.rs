@@ -1,6 +1,7 @@
 //! The checks that precede "Both sides are equal". They don't rely on the feed, and their cost does not grow with the data.
 //!
-//! Keys also expire while nobody writes. So the source is counted before and after the target, whose counts must lie in between.
+//! Expiry lowers the number of keys even after the writers have stopped. So the source's keys are counted twice, before and after
+//! the target's, and the target's count must lie between the two.
 
 use super::copier::Copier;
 use crate::key_list::KeyList;

@@ -20,7 +20,7 @@ pub(crate) const INDEXES_LEFT_BEHIND: &str = "the search indexes, as only databa
 pub(crate) enum Detail {
     /// The whole catalog, which only Darter shows.
     Catalog,
-    /// What FT.INFO and FT.SYNDUMP show.
+    /// Only the schemas and synonyms, from FT.INFO and FT.SYNDUMP. Aliases and dictionaries are missing.
     Info,
 }
 

@@ -17,6 +17,7 @@ const ELEMENT_BYTES: u64 = 256;
 /// Number of elements that MEMORY USAGE looks at. Its default of 5 overlooks one large field among small ones. A value with more
 /// elements is large in any case, so all others are weighed exactly, and none holds up the server for long.
 const SAMPLES: &[u8] = b"100000";
+/// Number of times that a changing value is read in pieces before one DUMP reads it whole.
 const ATTEMPTS_IN_PIECES: usize = 3;
 
 /// A key with the estimated size of its value.

@@ -76,7 +76,7 @@ enum Routing {
     },
 }
 
-/// What the servers offer a reader. All is off until [`Side::for_reading`] has asked.
+/// The optional commands that the servers support. All fields are false until [`Side::for_reading`] has probed the servers.
 #[derive(Default)]
 pub(crate) struct Features {
     pub(crate) is_dragonfly: bool,

@@ -87,8 +87,9 @@ pub(crate) struct Throttle {
     /// The last look at each server, and its time.
     servers: Vec<Option<Memory>>,
     looked: Option<Instant>,
-    /// The most keys that the source has had, and those that it has evicted while nobody wrote.
+    /// The highest number of keys that the source has reported.
     most_keys: u64,
+    /// See [`Throttle::displaced_keys`].
     displaced_keys: u64,
     /// Number of the looks that have shown such evictions.
     evicting_looks: u32,
@@ -172,7 +173,7 @@ impl Throttle {
         bytes <= self.spare_bytes()
     }
 
-    /// Number of keys that the source has evicted while nobody wrote.
+    /// Number of keys that the source has evicted in intervals without writes. The tool is taken to have caused these evictions.
     pub(crate) fn displaced_keys(&self) -> u64 {
         self.displaced_keys
     }
@@ -225,7 +226,8 @@ impl Throttle {
             .is_none_or(|looked| looked.elapsed() >= interval)
     }
 
-    /// Takes a look at each server. Slows down if they evict keys although nobody writes, and fails if that goes on, and has cost them 1 % of their keys.
+    /// Records the memory of each server. Evictions in an interval without writes make the batches smaller.
+    /// Errors: such evictions keep happening, and the source has lost more than 1 % of its keys to them.
     pub(super) fn note_memory(&mut self, servers: Vec<Option<Memory>>) -> Result<()> {
         let pairs = self
             .servers

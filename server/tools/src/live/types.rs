@@ -1,4 +1,5 @@
-//! How the values of each type are copied. A new type does not compile until it has its row here.
+//! The table of value types, with the commands and the extra state that a copy of each type needs. The match in [`row`] has no
+//! wildcard, so the compiler asks for the row of a new type.
 
 use super::pieces::Kind;
 use data::value::Type;

@@ -19,7 +19,7 @@ pub(crate) struct Locator {
     known: Rc<RefCell<Known>>,
 }
 
-/// What the last connections have shown.
+/// The servers that earlier connections have learned of, and among which a new primary is looked for after a failover.
 #[derive(Clone, Default)]
 enum Known {
     #[default]

@@ -111,7 +111,7 @@ impl Source for Stream<'_> {
     }
 }
 
-/// What the header of a snapshot says about the stream that follows it.
+/// The fields of a snapshot's header that describe the replication stream after the snapshot.
 #[derive(Default)]
 struct Header {
     /// The start of the AOF: the database in which the stream continues, and the source of its JSON writes. A replica passes on the

@@ -37,7 +37,7 @@ impl Watch {
         let reason = Arc::new(OnceLock::new());
         let weak = Arc::downgrade(&reason);
         std::thread::spawn(move || {
-            // A server that does not answer any more waits for nobody.
+            // The watch ends when the server stops answering, as such a server no longer waits for the link.
             while let (Some(reason), Ok(objection)) = (weak.upgrade(), observer.objection()) {
                 if let Some(why) = objection {
                     reason.get_or_init(|| why);

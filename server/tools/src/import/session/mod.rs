@@ -65,7 +65,7 @@ struct Pass {
     took: Duration,
 }
 
-/// What a pass compares before it copies a key.
+/// The comparison by which a pass over all keys decides whether a key must be copied.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Compared {
     /// The target is empty.
@@ -74,7 +74,7 @@ enum Compared {
     Values,
 }
 
-/// What a pass has found.
+/// The counts from one pass over all keys.
 #[derive(Default)]
 struct Findings {
     /// Number of the keys that the source has listed.
