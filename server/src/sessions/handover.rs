@@ -16,6 +16,7 @@ use super::blocked::moving::resume_wait;
 use super::core_state::CoreSessions;
 use super::users::update_user;
 use super::{Connection, Hold};
+use crate::cluster::core_state::check_wait;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::mail::{Mail, Request};
@@ -87,6 +88,8 @@ pub struct Handover {
     connection: Box<Connection>,
     /// Revision of the ACL users on the old core.
     users: u64,
+    /// `replica-read-only` on the old core. Core 0 gets a new configuration before the others.
+    was_read_only: bool,
     wait: Option<MovingWait>,
 }
 
@@ -180,10 +183,12 @@ impl CoreSessions {
             false => _ = core.context.connections.remove_stand_in(conn),
         });
         let users = context.users.revision;
+        let was_read_only = context.settings.replication.read_only;
         let handover = Handover {
             socket,
             connection,
             users,
+            was_read_only,
             wait,
         };
         context.send_mail(to, Mail::Request(Request::Handover(Box::new(handover))));
@@ -292,6 +297,7 @@ impl ServerCore {
             socket,
             mut connection,
             users,
+            was_read_only,
             wait,
         } = handover;
         let conn = adopt(socket);
@@ -306,7 +312,14 @@ impl ServerCore {
         let is_arriving = connection.is_arriving();
         self.context.connections.put(connection);
         if let Some(wait) = wait {
-            self.adopt_wait(conn, wait, users);
+            self.adopt_wait(conn, wait);
+            // This core has checked its blocked clients before this one came, and the old core does so after it has left.
+            if users < self.context.users.revision
+                || was_read_only != self.context.settings.replication.read_only
+            {
+                self.check_wait_again(conn);
+            }
+            check_wait(self, conn);
         }
         if !may_stay {
             self.kill(conn);

@@ -155,6 +155,34 @@ fn a_moving_client_loses_permissions() {
 }
 
 #[test]
+fn a_blocked_client_that_moves_ahead_of_a_new_configuration_is_checked() {
+    let mut server = HandDriven::new(3, Settings::default());
+    server.connect();
+    let mover = server.connect();
+    let operator = server.connect();
+    server.ask(operator, "REPLICAOF 127.0.0.1 1");
+    server.ask(operator, "CONFIG SET replica-read-only no");
+    assert_eq!(server.ask(mover, "BLPOP b 0"), "");
+    server.ask(operator, "WATCH to-stay");
+    server.ask(
+        operator,
+        "CONFIG SET replica-read-only yes local-client-shards 1",
+    );
+
+    // Core 0 makes the change, but the operator's core does not spread it yet.
+    server.hang_before_flush(2);
+    server.ask(operator, "CONFIG SET replica-read-only no");
+    server.allow_one_flush(2);
+    assert_eq!(server.core_of(mover), 1);
+    (0..20).for_each(|_| server.pass(50));
+    assert_eq!(server.core_of(mover), 0);
+    server.hang(None);
+
+    assert_eq!(server.ask(operator, "RPUSH b x"), "+OK\r\n:1\r\n");
+    assert_eq!(server.take_text(mover), "*2\r\n$1\r\nb\r\n$1\r\nx\r\n");
+}
+
+#[test]
 fn a_moving_client_becomes_a_target_of_invalidations() {
     let mut scene = Scene::after(&["HELLO 3"]);
     assert_eq!(

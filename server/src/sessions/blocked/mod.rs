@@ -326,7 +326,7 @@ impl ServerCore {
         }
     }
 
-    fn check_wait_again(&mut self, conn: ConnId) {
+    pub(super) fn check_wait_again(&mut self, conn: ConnId) {
         let Some(mut connection) = self.context.connections.take(conn) else {
             return self.check_departed_wait_again(conn);
         };

@@ -4,7 +4,6 @@
 //! Invariant: whatever would end or bar the wait of a stand-in is passed on to its client, at a later position than the move.
 
 use super::{Awaited, Refusal, blocked_mut};
-use crate::cluster::core_state::check_wait;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::core_state::CoreSessions;
@@ -86,18 +85,13 @@ pub(in crate::sessions) fn resume_wait(context: &mut CoreContext, conn: ConnId) 
 }
 
 impl ServerCore {
-    /// Takes over the wait of a client that has just arrived. `users` is the revision of the ACL users on its former core.
-    pub(in crate::sessions) fn adopt_wait(&mut self, conn: ConnId, wait: MovingWait, users: u64) {
+    /// Takes over the wait of a client that has just arrived.
+    pub(in crate::sessions) fn adopt_wait(&mut self, conn: ConnId, wait: MovingWait) {
         self.context.engine.adopt_wait(wait, conn.bits());
         if let Some(blocked) = blocked_mut(&mut self.context, conn) {
             self.sessions.deadlines.add(blocked.deadline, conn);
         }
         resume_wait(&mut self.context, conn);
-        // This core may have newer users or a newer view of the cluster than the former one had.
-        if users < self.context.users.revision {
-            self.check_wait_again(conn);
-        }
-        check_wait(self, conn);
     }
 
     /// If `conn` stands in for a blocked client, runs `action` on that client's core, unless the command has ended by then.
