@@ -16,8 +16,8 @@ pub mod shard;
 pub mod tier;
 
 pub use data::{
-    appender, defrag, geo, hyperloglog, key, keyspace, memory, nearest, ordered, packed, random,
-    ranked, resp, series, spares, table, time, value,
+    appender, budget, defrag, geo, hyperloglog, key, keyspace, memory, nearest, ordered, packed,
+    random, ranked, resp, series, spares, table, time, value,
 };
 /// The layer below, under the paths of this crate: whoever runs commands needs both.
 pub use search;

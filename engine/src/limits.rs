@@ -107,6 +107,8 @@ pub struct Limits {
     pub cuckoo: CuckooSettings,
     /// The `search-*` parameters.
     pub search: search::Settings,
+    /// The [budget](crate::budget::Budget) for one step of any long work: `search-step`.
+    pub step: usize,
     /// True if OBJECT REFCOUNT reports small integers as shared. False if `maxmemory` is set with a policy that tracks
     /// the accesses of each key.
     pub shared_integers: bool,
@@ -188,6 +190,7 @@ impl Default for Limits {
                 most_tables: 32,
             },
             search: search::Settings::default(),
+            step: 50_000,
             shared_integers: true,
             notify: EventMask::default(),
             max_memory: 0,

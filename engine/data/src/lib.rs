@@ -2,6 +2,7 @@
 //! nor the order among cores. Like the crates above it, it has no I/O, no clocks and no threads.
 
 pub mod appender;
+pub mod budget;
 #[cfg(test)]
 mod cases;
 pub mod defrag;

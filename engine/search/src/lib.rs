@@ -21,7 +21,6 @@
 //! | `run/` | tasks, rounds, cursors and replies |
 
 mod arguments;
-mod budget;
 mod document;
 mod error;
 mod expression;
@@ -37,12 +36,13 @@ mod shared;
 mod tests;
 mod text;
 
-pub use budget::Budget;
+use data::budget::Budget;
+use data::key::node_slots::NodeSlots;
 pub use error::Error;
 pub use expression::AttributeFilter;
 pub use filter::Scorer;
 pub use plan::{Plan, Request};
-pub use run::{Content, Cursors, Fetch, Next, Query, Readiness, Scene, Slots, Source, Start, Task};
+pub use run::{Content, Cursors, Fetch, Next, Query, Readiness, Scene, Source, Start, Task};
 pub use settings::Settings;
 pub use shared::{
     Access, Counts, DefragPass, Edition, Feed, GraphExport, KeysToDelete, Patience, Registry,

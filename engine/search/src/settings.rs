@@ -30,8 +30,6 @@ pub struct Settings {
     pub cursor_idle_ms: u64,
     /// Most memory of all cursors, in bytes.
     pub cursor_bytes: usize,
-    /// The [`crate::Budget`] of a step.
-    pub step: usize,
 }
 
 impl Default for Settings {
@@ -46,7 +44,6 @@ impl Default for Settings {
             min_prefix: 2,
             cursor_idle_ms: 300_000,
             cursor_bytes: crate::Cursors::budget(0),
-            step: 50_000,
         }
     }
 }

@@ -11,6 +11,7 @@ use super::keys::{Begin, KeySpec};
 use super::look::look;
 use super::payload::Payload;
 use super::spec::{Command, Following, Handler, Join, Reach, Run, Steps};
+use super::task::{DataAccess, run_at_once};
 use super::waits::Waits;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::resp::reply_bound::ReplyBound;
@@ -132,11 +133,8 @@ fn execute_any(
             }
             result
         }
-        Run::Query(begin) => begin(context, args)
-            .map(|query| super::query::run_at_once(query, context, reply.buffer())),
-        Run::Select(parse) => parse(args).and_then(|selected| {
-            crate::commands::series::selection::run_at_once(selected, context, args, &mut reply)
-        }),
+        Run::Task(begin) => begin(context, args, DataAccess::Direct)
+            .and_then(|mut task| run_at_once(&mut *task, context, args, reply.buffer())),
         Run::Publish(scope) => {
             let db = context.db();
             reply.count(context.shard().publish_message(scope, db, caller, args));
@@ -174,7 +172,7 @@ pub fn attempt(
     let keys = key_positions(command.keys, args);
     context.may_repeat_keys = may_repeat_keys(command, args, keys.iter().copied());
     let gather = |key: &usize| match is_open(*key) {
-        true => (steps.gather)(context, args, *key),
+        true => gather_at_once(steps, context, args, *key),
         false => Payload::Nothing,
     };
     let mut payloads: Vec<Payload> = keys.iter().map(gather).collect();
@@ -210,7 +208,7 @@ pub(crate) fn remember_read(
 
 /// As [`remember_read`], for all keys of a command.
 #[inline(always)]
-fn remember_reads(context: &mut ShardContext<'_>, command: &Command, args: &Args<'_>) {
+pub(crate) fn remember_reads(context: &mut ShardContext<'_>, command: &Command, args: &Args<'_>) {
     if is_tracked_read(context, command) {
         remember_keys(context, command, args);
     }
@@ -253,7 +251,7 @@ fn steps_in_a_row(
     context.may_repeat_keys = may_repeat_keys(command, args, keys.iter().copied());
     let mut payloads: Vec<Payload> = keys
         .iter()
-        .map(|key| (steps.gather)(context, args, *key))
+        .map(|key| gather_at_once(steps, context, args, *key))
         .collect();
     if let Some(following) = following {
         loop {
@@ -269,6 +267,22 @@ fn steps_in_a_row(
         (steps.apply)(context, args, key, payload);
     }
     result
+}
+
+/// Gathers a key, with all steps of the task that this may begin.
+fn gather_at_once(
+    steps: &Steps,
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    key: usize,
+) -> Payload {
+    let mut payload = (steps.gather)(context, args, key);
+    if let Payload::Task(task) = &mut payload
+        && let Err(error) = run_at_once(&mut **task, context, args, &mut Vec::new())
+    {
+        return Payload::Refused(error);
+    }
+    payload
 }
 
 /// False if a write is known to name no key twice. Some gather steps search the earlier keys for

@@ -13,6 +13,7 @@ use super::relation::Relation;
 pub use super::route::{Merge, Route};
 use super::spec::{Command, Run};
 use super::syntax::Check;
+use super::task::ChoosePace;
 use super::traits::{Channels, Databases, FindKeys, Requires, Secrets, Traits};
 pub use super::value_use::Needs;
 
@@ -120,7 +121,8 @@ pub struct Head {
     channels: Option<Channels>,
     databases: Option<Databases>,
     find_keys: Option<FindKeys>,
-    relation: Option<Relation>,
+    relation: Option<&'static Relation>,
+    pace: Option<ChoosePace>,
     requires: Option<Requires>,
     secrets: Option<Secrets>,
 }
@@ -149,6 +151,7 @@ impl Head {
             databases: None,
             find_keys: None,
             relation: None,
+            pace: None,
             requires: None,
             secrets: None,
         }
@@ -210,9 +213,15 @@ impl Head {
         self
     }
 
-    /// Declares that the command concerns keys which rules of time series tie to its own.
-    pub const fn relating(mut self, relation: Relation) -> Head {
+    /// Declares that the command may need keys that it does not name.
+    pub const fn relating(mut self, relation: &'static Relation) -> Head {
         self.relation = Some(relation);
+        self
+    }
+
+    /// Declares that long calls run [in steps](super::task).
+    pub const fn paced(mut self, choose: ChoosePace) -> Head {
+        self.pace = Some(choose);
         self
     }
 
@@ -295,8 +304,13 @@ impl Command {
 
     /// See [`Head::relating`].
     #[inline]
-    pub const fn relation(&self) -> Option<Relation> {
+    pub const fn relation(&self) -> Option<&'static Relation> {
         self.head.relation
+    }
+
+    /// See [`Head::paced`].
+    pub const fn pace(&self) -> Option<ChoosePace> {
+        self.head.pace
     }
 
     /// The arguments that may be secret.

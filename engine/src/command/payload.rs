@@ -1,23 +1,18 @@
 //! Payloads that a hop of a transaction moves between shards. Values are moved, not copied: the allocation changes its
 //! owner.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use super::args::OwnedArgs;
 use super::error::CommandError;
 use super::look::Found;
-use crate::hyperloglog::Registers;
+use super::task::{Subtask, Task};
 use crate::order::{Registration, ShardTurn};
 use crate::shard::context::Ttl;
 use crate::shard::parcel::{Loan, Parcel};
 use crate::shard::shard_task::ShardTask;
 use crate::time::UnixMillis;
-use crate::value::set::PackedMembers;
-#[cfg(doc)]
-use crate::value::set::Set;
-use crate::value::sorted_set::Draft;
-use crate::value::stream::delivery::Delivery;
-use crate::value::stream::id::StreamId;
 use crate::value::string::shared::SharedBytes;
 
 /// The payload of an operation: the result of reading a key, or a decision about the key.
@@ -55,21 +50,8 @@ pub enum Payload {
     ///
     /// [`Following`]: crate::command::spec::Following
     Found(Found),
-    /// Read: the registers of a HyperLogLog. Decision: merge them into the key.
-    Registers {
-        /// The registers.
-        registers: Registers,
-        /// True if one of the sources used the dense form; the result then uses it, too.
-        is_dense: bool,
-    },
-    /// Members of a set to store, and whether they come from intsets; see [`Set::of_result`].
-    Members(PackedMembers, bool),
-    /// Members with scores. Decision: store them as a sorted set, or remove them from the key.
-    Scored(Draft),
-    /// Read: the stream has no entry after this id.
-    After(StreamId),
-    /// Read: entries of a stream for a member of a consumer group. Decision: record them as delivered.
-    Delivery(Box<Delivery>),
+    /// Data of a type that only the command's own steps know.
+    Custom(Box<dyn Any + Send>),
     /// A shard has granted the locks of a transaction.
     Grant {
         /// The shard's time.
@@ -79,18 +61,10 @@ pub enum Payload {
     },
     /// For a part of a split command: the rank of each of its keys among all keys, by which keyspace notifications are ordered.
     Ranks(Vec<u32>),
-    /// A query that has just been parsed.
-    Query(Box<search::Query>),
-    /// A task of a query, before or after one of its steps.
-    Task(Box<search::Task>),
-    /// Read: a copy of a time series, if the key has one. Decision: store it.
-    Series(Box<crate::commands::series::related::Copied>),
-    /// A query over time series that has just been parsed.
-    Selection(Box<crate::commands::series::selection::Selection>),
-    /// A task of such a query, before or after it has run.
-    SeriesTask(Box<crate::commands::series::task::Task>),
-    /// A read between two steps.
-    Pausing(Box<crate::command::pausing::Pausing>),
+    /// A command between two steps.
+    Task(Box<dyn Task>),
+    /// Work of a task for one shard, before or after it has run.
+    Subtask(Box<dyn Subtask>),
     /// A task of the server, see [`crate::order::block::OpKind::ShardTask`].
     ShardTask(ShardTask),
     /// The link of a blocked command, see [`crate::order::block::OpKind::Unlink`].
@@ -106,6 +80,36 @@ pub enum Payload {
 }
 
 impl Payload {
+    /// Creates a [`Payload::Custom`].
+    pub fn custom(data: impl Any + Send) -> Payload {
+        Payload::Custom(Box::new(data))
+    }
+
+    /// The custom data, if it has this type.
+    pub fn as_custom<T: Any>(&self) -> Option<&T> {
+        match self {
+            Payload::Custom(data) => data.downcast_ref(),
+            _ => None,
+        }
+    }
+
+    /// The custom data or the task, if it has this type.
+    pub fn as_custom_mut<T: Any>(&mut self) -> Option<&mut T> {
+        match self {
+            Payload::Custom(data) => data.downcast_mut(),
+            Payload::Task(task) => <dyn Any>::downcast_mut(&mut **task),
+            _ => None,
+        }
+    }
+
+    /// Unpacks the custom data, if it has this type.
+    pub fn into_custom<T: Any>(self) -> Option<T> {
+        match self {
+            Payload::Custom(data) => data.downcast().ok().map(|data| *data),
+            _ => None,
+        }
+    }
+
     /// The bytes of a string that was read.
     pub fn bytes(&self) -> Option<&[u8]> {
         match self {

@@ -1,76 +1,84 @@
-//! Commands that need keys which they don't name, as the rules of time series tie these to their own.
-//! [`crate::order::widening`] adds such keys.
+//! Commands that need keys which they don't name, as the [`Directory`] relates these to their own. Such a call is replaced by a
+//! **wide command**, which names all keys; see [`crate::order::widening`]. Its words are:
+//!
+//! ```text
+//! number of the client's command | number of keys | all keys, in ascending order | the words of the client's command
+//! ```
 
-use super::args::Args;
+use std::sync::Arc;
+
+use super::args::{Args, OwnedArgs};
 use super::error::CommandError;
-use crate::effect::event::Event;
-use crate::resp::reply::ReplyWriter;
-use crate::series::Name;
-use crate::series::settings::Tuning;
-use crate::value::series::Series;
+use super::id::CommandId;
+use super::spec::Command;
+pub use crate::series::directory::{Directory, Registration};
+use crate::shard::{DbIndex, Shard};
+use crate::time::UnixMillis;
 
 /// `plain-port` and scripts allow keys of several slots on one node, but these may part at any time. The code is not CROSSSLOT, as no client
 /// can mend this by sending the command in another way.
 pub const RULE_ACROSS_SLOTS: CommandError =
     CommandError::new("ERR TSDB: the keys of a compaction rule must hash to the same slot");
 
-/// The way in which a command concerns related keys.
+/// The hooks of a row for related keys.
+pub struct Relation {
+    /// Enters the pairs of keys that a call may relate.
+    pub creates: fn(&Arc<Directory>, &Args<'_>) -> Vec<Registration>,
+    /// The calls that the wide command replaces.
+    pub widens: Widens,
+    /// The row of the wide command. None if the command only creates relations.
+    pub wide: Option<&'static Command>,
+    /// True if the value of the first key shows that a call which runs now needs no other key.
+    pub spares_related: Option<fn(&Args<'_>, &Shard, DbIndex, UnixMillis) -> bool>,
+}
+
+/// See [`Relation::widens`].
 #[derive(Clone, Copy)]
-pub enum Relation {
-    /// It runs this handler on its keys and their related ones.
-    Uses(SeriesHandler),
-    /// The same, but it needs related keys only with the option LATEST.
-    UsesForLatest(SeriesHandler),
-    /// The same as `Uses`, and it relates its first key to its second.
-    Creates(SeriesHandler),
-    /// Its second key takes over the relations of its first.
-    Renames,
-    /// It stores a value at its first key, whose related keys the function finds.
-    Restores(fn(&Args<'_>) -> Vec<Name>),
+pub enum Widens {
+    /// All calls.
+    Always,
+    /// The calls whose keys have related ones, and for which the function returns true.
+    IfRelated(fn(&Args<'_>) -> bool),
+    /// The calls that create relations.
+    IfCreating,
 }
 
-/// Runs a command on time series, wherever they are.
-pub type SeriesHandler =
-    fn(&mut dyn Store, &Args<'_>, &mut ReplyWriter<'_>) -> Result<(), CommandError>;
-
-/// The circumstances of such a command.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Circumstances {
-    /// The timestamp for `*`.
-    pub now: u64,
-    /// The properties of a new series.
-    pub defaults: Tuning,
-    /// True if writes go to an AOF or to replicas.
-    pub is_logged: bool,
-    /// True in a cluster, unless the command is from a primary or an AOF.
-    pub minds_slots: bool,
+/// The parts of a wide command.
+pub struct WideCall<'a> {
+    /// The client's command.
+    pub command: CommandId,
+    /// The named and the related keys.
+    pub keys: Args<'a>,
+    /// The words of the client's command.
+    pub args: Args<'a>,
 }
 
-/// The series of a command: those of one shard, or copies from several.
-pub trait Store {
-    /// See [`Circumstances`].
-    fn circumstances(&mut self) -> Circumstances;
-
-    /// True if the command may use this related key. Otherwise its rule is newer than the command's plan, or MIGRATE
-    /// may have left the key on another node.
-    fn has_key(&mut self, key: &[u8]) -> bool;
-
-    /// The series of a key. Errors: WRONGTYPE.
-    fn get(&mut self, key: &[u8]) -> Result<Option<&Series>, CommandError>;
-
-    /// As [`Store::get`], and counts as a use of the key.
-    fn read(&mut self, key: &[u8]) -> Result<Option<&Series>, CommandError> {
-        self.get(key)
+impl<'a> WideCall<'a> {
+    pub(crate) fn words(command: CommandId, mut keys: Vec<&[u8]>, args: &Args<'_>) -> OwnedArgs {
+        keys.sort_unstable();
+        keys.dedup();
+        let number = (command.index() as u16).to_le_bytes();
+        let count = keys.len().to_string();
+        let all = || {
+            [&number[..], count.as_bytes()]
+                .into_iter()
+                .chain(keys.iter().copied())
+                .chain(args.iter())
+        };
+        let mut words = OwnedArgs::with_capacity(all().count(), all().map(<[u8]>::len).sum());
+        all().for_each(|word| words.push(word));
+        words
     }
 
-    /// Changes a series, or an empty one for a missing key. If `change` fails, it must have changed nothing.
-    fn change(
-        &mut self,
-        key: &[u8],
-        event: Event,
-        change: &mut dyn FnMut(&mut Series) -> crate::series::Done,
-    ) -> Result<(), CommandError>;
-
-    /// Logs these words instead of the command. Further calls add further commands.
-    fn log(&mut self, words: &[&[u8]]);
+    /// Invariant: these are the words of a wide command.
+    pub fn of(wide: &Args<'a>) -> WideCall<'a> {
+        let number = wide.at(0).try_into().expect("it begins with a command");
+        let count =
+            crate::command::number::integer(wide.at(1)).expect("it counts its keys") as usize;
+        WideCall {
+            command: CommandId::from_index(u16::from_le_bytes(number)),
+            keys: wide.few(2, count),
+            args: wide.skip(2 + count),
+        }
+    }
 }

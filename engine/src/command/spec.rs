@@ -9,6 +9,7 @@ use super::head::Head;
 use super::keys::KeySpec;
 use super::payload::Payload;
 pub use super::steps::Steps;
+use super::task::BeginTask;
 use super::waits::Waits;
 use crate::effect::message::Scope;
 use crate::key::placement::Placement;
@@ -270,19 +271,6 @@ pub enum HandlerKind {
     OnReport,
 }
 
-/// Parses a query on a shard, which has the definitions of the indexes.
-pub type BeginQuery =
-    fn(&mut ShardContext<'_>, &Args<'_>) -> Result<Box<search::Query>, CommandError>;
-
-/// A parsed query over time series.
-#[derive(Debug)]
-pub struct Selected {
-    /// What it asks.
-    pub request: crate::series::options::Request,
-    /// True if another node of the cluster asks, which then makes the reply.
-    pub is_for_node: bool,
-}
-
 /// Checks the arguments before the command is sent to any shard.
 pub type Validate = fn(&Args<'_>) -> Result<(), CommandError>;
 
@@ -382,10 +370,8 @@ pub enum Run {
     Blocking(&'static Waits),
     /// Scans the keyspace in batches.
     Walk(&'static Walk),
-    /// Reads a search index on the client's core, in steps; see [`crate::order::queries`].
-    Query(BeginQuery),
-    /// Finds time series by their labels, and reads them on the client's core, in steps; see [`crate::order::selections`].
-    Select(fn(&Args<'_>) -> Result<Selected, CommandError>),
+    /// Names no keys, and reads any, in steps; see [`super::task`].
+    Task(BeginTask),
     /// Publishes a message, on the shard of the client's core or of its transaction; see [`crate::effect::message`].
     Publish(Scope),
     /// A script or function, whose accesses are not known in advance; see [`crate::order::script`].
@@ -418,9 +404,7 @@ impl Run {
     /// Keys that the command can access in addition to those it names.
     pub fn reach(&self, args: &Args<'_>) -> Reach {
         match self {
-            Run::EveryShard { .. } | Run::Walk(_) | Run::Query(_) | Run::Select(_) => {
-                Reach::Anywhere
-            }
+            Run::EveryShard { .. } | Run::Walk(_) | Run::Task(_) => Reach::Anywhere,
             Run::Follow(following) => (following.reach)(args),
             _ => Reach::Nowhere,
         }

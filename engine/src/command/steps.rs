@@ -11,6 +11,7 @@ use crate::shard::context::ShardContext;
 pub struct Steps {
     /// Called on the shard of each key, in the order of the keys. Returns the data that the decision needs. It may take the
     /// value out of the keyspace, which the lock hides from others; the decision must then return or move it.
+    /// Long work on the first key can return a [`Payload::Task`], which the decision gets when the task is done.
     pub gather: fn(&mut ShardContext<'_>, &Args<'_>, key: usize) -> Payload,
     /// Called once with the gathered data of all keys. Writes the reply, and replaces each payload by the change for its key
     /// ([`Payload::Nothing`] for none), even if it returns an error.

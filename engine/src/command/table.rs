@@ -17,7 +17,6 @@ use super::id::Known;
 use super::keys::{Begin, KeySpec};
 use super::name::Name;
 use super::spec::{Arity, Command, Handler, Run};
-use crate::commands::series::related::Wide;
 
 /// A command of the table, with the facts that follow from its row and that each request needs.
 pub struct Registered {
@@ -27,6 +26,8 @@ pub struct Registered {
     pub row: &'static Command,
     /// Its handler, if the slot of its first key is its whole plan.
     pub(crate) keyed_handler: Option<Handler>,
+    /// The number of its [wide command](super::relation::Relation::wide).
+    pub(crate) wide: Option<CommandId>,
     /// Index of its first key among the words; beyond all words if that is not fixed.
     first_key_index: usize,
     /// The numbers of words with which the name alone selects this command. Empty for containers and their subcommands.
@@ -103,8 +104,10 @@ pub enum RenameError {
 pub struct CommandTable {
     /// All top-level rows, including those that the mode lacks.
     in_any_mode: Vec<&'static Command>,
-    /// The rows of all commands, and then those of [`Wide`], which nobody can call or list.
+    /// The rows of all commands, and then their wide commands, which nobody can call or list.
     rows: Vec<Registered>,
+    /// Number of the rows before the wide commands.
+    len: usize,
     /// Rows by the name that clients use, hashed by [`hash_name`].
     by_name: HashTable<CommandId>,
     /// Rows by the number of their [`Known`].
@@ -173,6 +176,7 @@ impl CommandTable {
         let mut table = CommandTable {
             in_any_mode: Vec::new(),
             rows: Vec::new(),
+            len: 0,
             by_name: HashTable::new(),
             known: Vec::new(),
         };
@@ -196,19 +200,17 @@ impl CommandTable {
                 );
             }
         }
-        for wide in Wide::ALL {
-            let row = wide.row();
-            table.add(row, row.name().0.into(), None);
-            table
-                .rename(row.name().0.as_bytes(), b"")
-                .expect("it was just added");
+        table.len = table.rows.len();
+        for id in table.ids() {
+            if let Some(wide) = table.row(id).relation().and_then(|relation| relation.wide) {
+                let name = format!("wide {}", table.full_name(id));
+                table.rows[id.index()].wide = Some(table.add(wide, name.as_str().into(), None));
+                table
+                    .rename(name.as_bytes(), b"")
+                    .expect("it was just added");
+            }
         }
         table
-    }
-
-    /// The number of a row that stands for a command with further keys.
-    pub(crate) fn wide(&self, wide: Wide) -> CommandId {
-        CommandId(self.len() as u16 + wide as u16)
     }
 
     fn add(
@@ -238,10 +240,10 @@ impl CommandTable {
         self.rows.push(Registered {
             id,
             row: command,
+            wide: None,
             keyed_handler: match command.run {
                 Run::OneShard(handler)
-                    if !command.has(super::traits::Traits::MAY_PAUSE)
-                        && command.relation().is_none() =>
+                    if command.pace().is_none() && command.relation().is_none() =>
                 {
                     first_key.and_then(KeySpec::only_index).and(Some(handler))
                 }
@@ -432,7 +434,7 @@ impl CommandTable {
 
     /// Number of rows, subcommands included.
     pub fn len(&self) -> usize {
-        self.rows.len() - Wide::ALL.len()
+        self.len
     }
 
     /// True if there are no rows.

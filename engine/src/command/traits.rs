@@ -41,14 +41,6 @@ bitflags::bitflags! {
         const EXPIRES_IN_SECONDS = 1 << 15 | Self::EXPIRES.bits();
         /// That argument is a Unix time, not a duration.
         const EXPIRES_AT = 1 << 16 | Self::EXPIRES.bits();
-        /// Depending on its arguments it runs in several steps: VSIM, AROP, ARGREP, TS.RANGE and TS.REVRANGE.
-        const MAY_PAUSE = 1 << 17;
-        /// Reads a range of a time series from its newest sample back.
-        const REVERSES = 1 << 18;
-/// Looks at each element of an array between the indexes after its key.
-const SCANS_ARRAY = 1 << 19 | Self::MAY_PAUSE.bits();
-/// Adds a sample to a time series, at the time after its key.
-const ADDS_SAMPLE = 1 << 20;
     }
 }
 

@@ -8,6 +8,8 @@ use super::args::Args;
 use super::error::CommandError;
 use super::keys::{KeyFlags, KeySpec};
 use super::spec::Command;
+use crate::value::ValueRef;
+use crate::value::collection::Variant;
 use crate::value::list::List;
 use crate::value::piece::Wants;
 use crate::value::series::Series;
@@ -65,4 +67,31 @@ pub fn needs_value(row: &Command, spec: &KeySpec, args: &Args<'_>) -> bool {
             | Needs::Series(_)
             | Needs::Everything => true,
         }
+}
+
+/// False for a command that never looks into a list or stream. It may move, copy or delete one.
+pub(crate) fn may_touch_pieces(row: &Command) -> bool {
+    matches!(
+        row.needs(),
+        Needs::List(_) | Needs::Stream(_) | Needs::Series(_) | Needs::Everything
+    )
+}
+
+/// The pieces that a command lacks of the `value` of one of its keys.
+pub(crate) fn wanted_pieces(row: &Command, key: &KeyUse<'_>, value: ValueRef<'_>) -> Wants {
+    let mut wants = Wants::default();
+    // A command with wrong arguments touches nothing, and reports them by itself.
+    let _ = match (row.needs(), value) {
+        (Needs::List(want), ValueRef::List(list)) => want(list, key, &mut wants),
+        (Needs::Stream(want), ValueRef::Stream(stream)) => want(stream, key, &mut wants),
+        (Needs::Series(want), _) => {
+            Series::of(value).map_or(Ok(()), |series| want(series, key, &mut wants))
+        }
+        (Needs::Everything, _) => {
+            value.want_all_pieces(&mut wants);
+            Ok(())
+        }
+        _ => Ok(()),
+    };
+    wants
 }

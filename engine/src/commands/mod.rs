@@ -18,7 +18,6 @@ mod keyed;
 pub mod keyspace_admin;
 mod lending;
 mod list;
-mod pieces;
 pub mod search;
 pub(crate) mod series;
 mod set;
@@ -29,8 +28,6 @@ mod stream;
 mod string;
 mod throttle;
 pub(crate) mod vector_set;
-
-pub(crate) use pieces::{may_touch_pieces, wanted_pieces};
 
 use crate::command::head::checked;
 use crate::command::spec::Command;

@@ -525,6 +525,11 @@ impl Block {
         self.payloads.get(op.payload?.get() as usize - 1)
     }
 
+    /// True if an operation brings a task for a visit.
+    pub(super) fn has_task(&self, op: usize) -> bool {
+        matches!(self.payload(&self.ops[op]), Some(Payload::Task(_)))
+    }
+
     /// Takes the payload of an operation.
     pub fn take_payload(&mut self, op: usize) -> Payload {
         self.ops[op]

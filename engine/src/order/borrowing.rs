@@ -157,14 +157,16 @@ impl Core {
         let (mut errand, mut most_words) = (None, 0);
         for (to, block) in self.requests.iter() {
             let (is_own, mut words) = (to == self.me(), 0);
-            for op in &block.ops {
+            for (index, op) in block.ops.iter().enumerate() {
                 match op.kind {
+                    // Deliveries follow each other at once, so no client would be served between the steps.
+                    OpKind::Gather { .. } if block.has_task(index) => return None,
                     // It may depend on the thread of its core.
                     OpKind::ShardTask => return None,
                     // The thread of their reader is the bottleneck.
                     OpKind::Packed if !is_own => return None,
                     OpKind::Script(_) if !is_own && self.script_times.are_long() => return None,
-                    OpKind::Step(_) if !is_own && !self.queries.are_brief() => return None,
+                    OpKind::Step(_) if !is_own && !self.tasks.are_brief() => return None,
                     OpKind::Run(_) if !is_own => words += op.words(),
                     _ => {}
                 }

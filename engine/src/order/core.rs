@@ -25,6 +25,7 @@ use super::requests::Requests;
 use super::scattered::ScatteredTable;
 use super::slow::Slow;
 use super::stamp::{ShardId, Stamp, Tag};
+use super::tasks::is_task;
 use super::transaction::{Outcome, Stage, Transaction, Unit};
 use super::turns::Linked;
 use super::undo::REFUSED;
@@ -59,7 +60,7 @@ pub enum Submitted {
     Pending,
     /// As `Pending`, for a command that may block. The id is needed to unblock it, see [`Core::leave`].
     Waiting(WaiterId),
-    /// As `Pending`, for a query, a SCAN, or a script that may have to run again. Until it is answered, the caller must not
+    /// As `Pending`, for a task, a SCAN, or a script that may have to run again. Until it is answered, the caller must not
     /// submit later commands of its connection.
     PendingAlone,
     /// A script that needs more than one shard. The caller has to run it under all locks, see
@@ -150,8 +151,8 @@ pub struct Core {
     pub(super) intake: Intake,
     pub(super) transactions: HashMap<TransactionId, Box<Transaction>, foldhash::fast::RandomState>,
     pub(super) scattered: ScatteredTable,
-    /// The queries of this core's clients.
-    pub queries: super::queries::Queries,
+    /// The commands of this core's clients that run in steps.
+    pub tasks: super::tasks::Tasks,
     pub(super) next_transaction: u64,
     pub(super) finished: Vec<(Client, Outcome)>,
     pub(super) slow: Vec<Slow>,
@@ -190,7 +191,7 @@ impl Core {
             intake: Intake::default(),
             transactions: HashMap::default(),
             scattered: ScatteredTable::default(),
-            queries: Default::default(),
+            tasks: Default::default(),
             next_transaction: u64::from(me.0) << 48,
             finished: Vec::new(),
             slow: Vec::new(),
@@ -235,7 +236,7 @@ impl Core {
 
     /// Number of unfinished transactions and of other commands with several parts.
     pub fn open_transactions(&self) -> usize {
-        self.transactions.len() + self.scattered.len() + self.queries.under_way()
+        self.transactions.len() + self.scattered.len() + self.tasks.under_way()
     }
 
     /// True if this shard has no lock requests.
@@ -365,7 +366,7 @@ impl Core {
                 ReplyTo::Waiter(waiter) => {
                     self.take_wait_answer(waiter, op.kind, done.took, block.reply(index))
                 }
-                ReplyTo::Query(id) => self.take_step(id, block.take_payload(index), done.took),
+                ReplyTo::Task(id) => self.take_step(id, block.take_payload(index), done.took),
                 ReplyTo::Part { of, part } => self.gather(of, part, &mut block, index, reply),
                 ReplyTo::Transaction { id, unit, part } => {
                     let payload = block.take_payload(index);
@@ -663,16 +664,10 @@ impl Core {
             unit.ended = unit.ended.max(ended);
             match (&unit.plan, &mut unit.lookups, payload) {
                 (_, _, Payload::Unavailable(why)) => unit.unavailable = Some(why),
-                (_, _, Payload::Task(task)) => {
-                    if let Payload::Query(query) = &mut unit.payloads[0] {
-                        query.put_task(*task);
-                    }
-                }
-                (_, _, Payload::SeriesTask(task)) => {
-                    if let Payload::Selection(selection) = &mut unit.payloads[0] {
-                        selection.put_task(*task);
-                    }
-                }
+                (_, _, Payload::Subtask(subtask)) => match &mut unit.payloads[0] {
+                    Payload::Task(task) => task.take_back(subtask),
+                    _ => unreachable!("a task waits for its subtasks"),
+                },
                 (_, Some(lookups), Payload::Found(found)) => {
                     lookups.take((part - LOOKED_UP) as usize, found)
                 }
@@ -733,11 +728,17 @@ impl Core {
             self.walk_on(transaction, index);
             return transaction.remaining == 0;
         }
-        if transaction.units[index]
-            .command
-            .is_some_and(super::queries::is_query)
-        {
-            return self.settle_query(transaction, index);
+        self.continue_locked_task(transaction, index);
+        if transaction.remaining > 0 {
+            return false;
+        }
+        let unit = &mut transaction.units[index];
+        if let Some(command) = unit.command.filter(|command| is_task(*command)) {
+            if let Payload::Refused(error) = unit.payloads[0].take() {
+                answer_error(&error, &mut unit.reply);
+            }
+            self.shard().meter.record(command, unit.took);
+            return true;
         }
         if transaction.units[index].look_further(&self.placement) {
             self.send_lookups(transaction, index);

@@ -32,7 +32,7 @@ pub struct LinkDirectory {
     most_followed: usize,
     graph: RwLock<Graph>,
     /// The other reason for which a write needs further keys, see [`super::widening`].
-    pub(super) related_keys: Arc<crate::series::directory::Directory>,
+    pub(super) related_keys: Arc<crate::command::relation::Directory>,
 }
 
 /// The alignment keeps the lock out of the cache lines that every write reads.

@@ -233,7 +233,7 @@ impl Participant {
             index += count;
         }
         self.lookahead = Some(lookahead);
-        let batch = (self.shard.limits.search.step * block.ops.len())
+        let batch = (self.shard.limits.step * block.ops.len())
             .checked_div(std::mem::replace(&mut self.shard.heavy_work, own_work));
         block.heavy_batch = batch.and_then(|it| u16::try_from(it + 1).ok()?.try_into().ok());
         if self.shard.has_memory_limit() {
@@ -604,11 +604,11 @@ impl Participant {
             OpKind::Run(command) | OpKind::RunHeld(command) => {
                 self.run_command(command, block, index, &[], now, false)
             }
-            OpKind::Step(command) => self.run_query_op(command, block, index, now),
+            OpKind::Step(command) => self.run_task_op(command, block, index, now),
             OpKind::Gather { command, .. } | OpKind::LookUp(command)
-                if super::queries::is_query(command) =>
+                if super::tasks::is_task(command) || block.has_task(index) =>
             {
-                self.run_query_op(command, block, index, now)
+                self.run_task_op(command, block, index, now)
             }
             OpKind::Group(group) => {
                 if block.group(group).keep_for.is_some() {

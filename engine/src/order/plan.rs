@@ -99,9 +99,9 @@ pub fn plan(
                 None => Plan::One(placement.holder(first)),
             })
         }
-        Run::Query(_) | Run::Select(_) if placement.shards() == 1 => Ok(Plan::One(here)),
-        // It is parsed where another command would gather its first key.
-        Run::Query(_) | Run::Select(_) => Ok(Plan::Steps(vec![(1, here)])),
+        Run::Task(_) if placement.shards() == 1 => Ok(Plan::One(here)),
+        // The task begins where another command would gather its first key.
+        Run::Task(_) => Ok(Plan::Steps(vec![(1, here)])),
         Run::Publish(_) => Ok(Plan::One(here)),
         Run::Script => Ok(steps(command, args, placement, here)),
         Run::Session(_) => Err(CommandError::new("ERR this command needs a connection")),

@@ -3,7 +3,7 @@
 use super::block::{OpKind, ReplyTo};
 use super::cold::needs_cold;
 use super::core::{Core, Request, Submitted, answer_error};
-use super::plan::{Plan, plan_on};
+use super::plan::{Plan, placed_keys, plan_on};
 use super::prepared::{Keyed, Prepared};
 use super::script::is_script;
 use super::stamp::ShardId;
@@ -13,10 +13,8 @@ use crate::command::execute::{execute_handler, execute_in};
 use crate::command::flags::Flags;
 use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
+use crate::command::task::{DataAccess, Pace};
 use crate::command::timeout::Timeout;
-use crate::command::traits::Traits;
-use crate::commands::array::scan;
-use crate::commands::vector_set::similar;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::shard::known_key::KnownKey;
@@ -114,7 +112,9 @@ impl Core {
                 self.placement.of_slot(slot)
             }
             (_, Run::Publish(_)) => self.me(),
-            (_, Run::Query(_)) => return self.submit_query(request, command.id, args, out),
+            (_, Run::Task(begin)) => {
+                return self.submit_task(request, command.id, begin, args, out);
+            }
             _ => return self.submit_planned(request, prepared, args, out),
         };
         self.submit_to(shard, request, prepared, args, out)
@@ -134,14 +134,11 @@ impl Core {
         if is_script(row) {
             return self.submit_script(request, command, args, out);
         }
-        if row.has(Traits::ADDS_SAMPLE) && self.can_add_alone(request, row, args) {
+        if self.spares_related_keys(request, row, args) {
             return self.run_now(request, row, args, out);
         }
         if let Some(widened) = super::widening::widen(self.shard_ref(), command, args) {
             return self.submit_widened(request, widened, out);
-        }
-        if let Run::Select(parse) = row.run {
-            return self.submit_selection(request, command, parse(args), args, out);
         }
         let plan = match plan_on(self.shard_ref(), row, args) {
             Ok(plan) => plan,
@@ -152,36 +149,49 @@ impl Core {
         }
         match plan {
             Plan::Walk(_) => self.begin_walk(request, command, args, plan),
+            Plan::One(shard) if row.pace().is_some() => {
+                self.submit_paced(shard, request, prepared, args, out)
+            }
             plan if self.is_linked(row, args) => self.begin_single(request, command, args, plan),
-            Plan::One(shard) if row.has(Traits::MAY_PAUSE) && row.relation().is_some() => {
-                self.submit_range(shard, request, command, args, out)
-            }
-            Plan::One(shard)
-                if row.has(Traits::MAY_PAUSE) && self.may_take_long(shard, request, row, args) =>
-            {
-                self.submit_pausing(shard, request, command, args)
-            }
             Plan::One(shard) => self.submit_to(shard, request, prepared, args, out),
             Plan::Split(_) | Plan::Everywhere => self.scatter(request, command, args, plan),
             Plan::Steps(_) => self.begin_single(request, command, args, plan),
         }
     }
 
+    /// Begins a command for one shard that may have to run in steps.
     #[inline(never)]
-    fn may_take_long(
-        &self,
+    fn submit_paced(
+        &mut self,
         shard: ShardId,
         request: Request,
-        row: &Command,
+        prepared: &Prepared,
         args: &Args<'_>,
-    ) -> bool {
-        if !row.has(Traits::SCANS_ARRAY) {
-            return similar::may_take_long(args);
+        out: &mut Vec<u8>,
+    ) -> Submitted {
+        let command = prepared.command.id;
+        let row = prepared.command.row;
+        let choose = row.pace().expect("the caller has checked");
+        let access = if self.runs_at_once(shard, request, row, args) {
+            DataAccess::Direct
+        } else {
+            DataAccess::Later
+        };
+        match choose(&mut self.context_for(request), args, access) {
+            Err(error) => answer_error(&error, out),
+            Ok(Pace::UnderLocks) => {
+                let plan = Plan::Steps(placed_keys(row, args, &self.placement));
+                self.begin_single(request, command, args, plan)
+            }
+            Ok(_) if self.is_linked(row, args) => {
+                self.begin_single(request, command, args, Plan::One(shard))
+            }
+            Ok(Pace::AtOnce) => self.submit_to(shard, request, prepared, args, out),
+            Ok(Pace::InSteps(task)) => {
+                let began = self.shard_ref().meter.now();
+                self.start_task(request, command, task, began, args, out)
+            }
         }
-        let own = self
-            .runs_at_once(shard, request, row, args)
-            .then(|| self.shard_ref());
-        scan::may_take_long(args, own, request.db)
     }
 
     /// Runs or sends a command that concerns `shard` alone.

@@ -101,7 +101,7 @@ pub(super) struct Unit {
     /// Set if it does not get one of its cold values.
     pub unavailable: Option<Unavailable>,
     /// See [`super::widening::Widened::registrations`].
-    pub registrations: Vec<crate::series::directory::Registration>,
+    pub registrations: Vec<crate::command::relation::Registration>,
 }
 
 impl Unit {

@@ -1,4 +1,4 @@
-//! Adds keys to a command that it does not name: the targets and sources of the rules of its time series.
+//! Adds keys to a command that it does not name, as its [`Relation`] asks. For example:
 //!
 //! ```text
 //!   TS.ADD raw 5 1.5  ──the directory has (raw, hourly)──>  a hidden command on the keys hourly and raw, which carries these words
@@ -19,13 +19,9 @@ use super::plan::{Plan, plan_on};
 use super::transaction::{Transaction, Unit};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::key_positions;
-use crate::command::flags::Flags;
-use crate::command::relation::Relation;
-use crate::command::spec::{Command, Run};
+use crate::command::relation::{Registration, Relation, WideCall, Widens};
+use crate::command::spec::Command;
 use crate::command::table::{CommandId, table};
-use crate::commands::series::add::spares_targets;
-use crate::commands::series::related::{Wide, WideCall};
-use crate::series::directory::Registration;
 use crate::shard::Shard;
 
 /// The command that runs instead of a client's.
@@ -36,27 +32,6 @@ pub(super) struct Widened {
     pub registrations: Vec<Registration>,
 }
 
-fn register(shard: &Shard, relation: Relation, args: &Args<'_>) -> Vec<Registration> {
-    let directory = &shard.related_keys;
-    match relation {
-        Relation::Uses(_) | Relation::UsesForLatest(_) => Vec::new(),
-        Relation::Creates(_) => vec![directory.register(args.at(1), args.at(2))],
-        Relation::Restores(find) => find(args)
-            .iter()
-            .map(|other| directory.register(args.at(1), other))
-            .collect(),
-        Relation::Renames if directory.is_empty() || args.at(1) == args.at(2) => Vec::new(),
-        Relation::Renames => {
-            let mut related = Vec::new();
-            directory.related(args.at(1), &mut related);
-            related
-                .iter()
-                .map(|other| directory.register(args.at(2), other))
-                .collect()
-        }
-    }
-}
-
 /// None if the command can run as it is.
 #[inline]
 pub(super) fn widen(shard: &Shard, command: CommandId, args: &Args<'_>) -> Option<Widened> {
@@ -64,38 +39,34 @@ pub(super) fn widen(shard: &Shard, command: CommandId, args: &Args<'_>) -> Optio
 }
 
 fn widen_by(
-    relation: Relation,
+    relation: &Relation,
     shard: &Shard,
     command: CommandId,
     args: &Args<'_>,
 ) -> Option<Widened> {
     let row = table().row(command);
-    let registrations = register(shard, relation, args);
-    // The steps of such a row understand only the words of a wide command.
-    let is_joint = matches!(row.run, Run::Joint(..));
-    let wide = match relation {
-        Relation::Renames | Relation::Restores(_) if registrations.is_empty() => return None,
-        Relation::Restores(_) => {
-            return Some(Widened {
-                command,
-                args: OwnedArgs::copy(args),
-                registrations,
-            });
-        }
-        Relation::Renames => Wide::Rename,
-        _ if shard.related_keys.is_empty() && !is_joint => return None,
-        Relation::UsesForLatest(_) if !(2..args.len()).any(|at| args.is(at, "latest")) => {
-            return None;
-        }
-        _ if row.flags.contains(Flags::WRITE) => Wide::Write,
-        _ => Wide::Read,
+    let registrations = (relation.creates)(&shard.related_keys, args);
+    let may_need_keys = match relation.widens {
+        Widens::Always => true,
+        Widens::IfRelated(applies) => !shard.related_keys.is_empty() && applies(args),
+        Widens::IfCreating => !registrations.is_empty(),
+    };
+    if !may_need_keys {
+        return None;
+    }
+    let Some(wide) = table().registered(command).wide else {
+        return Some(Widened {
+            command,
+            args: OwnedArgs::copy(args),
+            registrations,
+        });
     };
     let named = key_positions(row.keys, args);
     let mut related: Vec<Arc<[u8]>> = Vec::new();
     for at in &named {
         shard.related_keys.related(args.at(*at), &mut related);
     }
-    if related.is_empty() && !is_joint {
+    if related.is_empty() && !matches!(relation.widens, Widens::Always) {
         return None;
     }
     let keys = named
@@ -104,7 +75,7 @@ fn widen_by(
         .chain(related.iter().map(|key| &**key))
         .collect();
     Some(Widened {
-        command: table().wide(wide),
+        command: wide,
         args: WideCall::words(command, keys, args),
         registrations,
     })
@@ -114,15 +85,24 @@ impl Core {
     /// Enters the relations that a command may create. If all cores answer a question before it is submitted, no write can miss them.
     pub fn relate_early(&self, row: &Command, args: &Args<'_>) -> Vec<Registration> {
         row.relation().map_or_else(Vec::new, |relation| {
-            register(self.shard_ref(), relation, args)
+            (relation.creates)(&self.shard_ref().related_keys, args)
         })
     }
 
-    /// True if TS.ADD can run at once without the targets of its rules. Most samples close no bucket.
-    pub(super) fn can_add_alone(&self, request: Request, row: &Command, args: &Args<'_>) -> bool {
+    /// True if a command can run at once without its related keys, see [`Relation::spares_related`].
+    #[inline]
+    pub(super) fn spares_related_keys(
+        &self,
+        request: Request,
+        row: &Command,
+        args: &Args<'_>,
+    ) -> bool {
+        let Some(spares) = row.relation().and_then(|relation| relation.spares_related) else {
+            return false;
+        };
         !self.shard_ref().related_keys.is_empty()
             && self.runs_at_once(self.placement.of_key(args.at(1)), request, row, args)
-            && spares_targets(args, self.shard_ref(), request.db, request.now)
+            && spares(args, self.shard_ref(), request.db, request.now)
     }
 
     pub(super) fn submit_widened(

@@ -93,6 +93,11 @@ impl<'a> ShardContext<'a> {
         }
     }
 
+    /// The same access, for a shorter time.
+    pub(crate) fn reborrow(&mut self) -> ShardContext<'_> {
+        ShardContext::new(self.shard, self.db, self.now, self.caller)
+    }
+
     /// Provides the keys of the command that are hashed and prefetched already.
     #[inline]
     pub(crate) fn knowing(self, known: &'a [KnownKey]) -> Self {
@@ -197,7 +202,7 @@ impl<'a> ShardContext<'a> {
 
     /// True in a cluster, unless the command is from a primary or an AOF.
     pub fn minds_slots(&self) -> bool {
-        self.shard.indexes.slots.is_some() && !self.caller().applies()
+        self.shard.host.slots.is_some() && !self.caller().applies()
     }
 
     /// The slots that commands on the whole keyspace skip.

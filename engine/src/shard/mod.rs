@@ -13,6 +13,7 @@ pub mod expiry;
 pub mod garbage;
 pub mod guard;
 pub mod hidden;
+pub mod host;
 pub mod indexes;
 pub mod known_key;
 pub mod load;
@@ -91,13 +92,13 @@ pub struct Shard {
     pub tracking: TrackTable,
     /// Search indexes over database 0.
     pub indexes: indexes::Indexes,
-    /// The keys that rules of time series tie together. All shards have the same directory.
-    pub(crate) related_keys: std::sync::Arc<crate::series::directory::Directory>,
-    /// Work of indexing, queries and vector sets, in the units of [`search::Budget`]. A long pipeline of
+    /// The keys that commands have to use together. All shards have the same directory.
+    pub(crate) related_keys: std::sync::Arc<crate::command::relation::Directory>,
+    /// Work of indexing, queries and vector sets, in the units of [`crate::budget::Budget`]. A long pipeline of
     /// such commands has to pause, or it would delay other clients by milliseconds.
     pub heavy_work: usize,
-    /// Set during a step of a read that may pause.
-    pub(crate) pausing: Option<Box<crate::command::pausing::Pausing>>,
+    /// The clock, the permissions and the cluster.
+    pub host: host::Host,
     /// Log entries of the running command.
     pub log: ShardLog,
     /// Number of writes since start. A difference shows that a command has written.
@@ -171,7 +172,7 @@ impl Shard {
             indexes: Default::default(),
             related_keys: Default::default(),
             heavy_work: 0,
-            pausing: None,
+            host: Default::default(),
             log: ShardLog::default(),
             changes: 0,
             more_elements: 0,
@@ -470,7 +471,7 @@ impl Shard {
     /// True if [`Shard::ends_turn`] will be.
     #[inline]
     pub fn has_done_heavy_step(&self) -> bool {
-        self.heavy_work >= self.limits.search.step
+        self.heavy_work >= self.limits.step
     }
 
     /// True once after each step of [heavy work](Shard::heavy_work).

@@ -66,7 +66,7 @@ impl Shard {
             keep_expired_until,
             own_expiries,
             hidden,
-            indexes,
+            host,
             active_expire,
             stats,
             meter,
@@ -79,6 +79,7 @@ impl Shard {
             // These follow the partitions.
             databases: _,
             stage: _,
+            indexes: _,
             watch: _,
             waiting: _,
             refills: _,
@@ -88,7 +89,6 @@ impl Shard {
             related_keys: _,
             shared_reply: _,
             heavy_work: _,
-            pausing: _,
             wall_clock: _,
             reading: _,
             has_hung_up: _,
@@ -111,7 +111,7 @@ impl Shard {
         log.copy_readers(&first.log);
         tracking.copy_prefixes(&first.tracking);
         own_expiries.keep(first.own_expiries.is_kept());
-        indexes.slots.clone_from(&first.indexes.slots);
+        host.slots.clone_from(&first.host.slots);
         hidden.slots.clone_from(&first.hidden.slots);
         *is_relieved = first.is_relieved;
         *spares_cold = first.spares_cold;

@@ -14,7 +14,7 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::number::integer;
-use engine::command::relation::{RULE_ACROSS_SLOTS, Relation};
+use engine::command::relation::{RULE_ACROSS_SLOTS, Relation, Widens};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::traits::Requires;
 use engine::effect::event::Event;
@@ -34,7 +34,18 @@ use engine::value::Value;
 
 const EFFECT: WriteEffect = WriteEffect::by_copy(Some(check));
 
-const RELATION: Relation = Relation::Restores(|args| related_keys(args.at(3)).unwrap_or_default());
+const RELATION: &Relation = &Relation {
+    creates: |directory, args| {
+        let related = related_keys(args.at(3)).unwrap_or_default();
+        related
+            .iter()
+            .map(|other| directory.register(args.at(1), other))
+            .collect()
+    },
+    widens: Widens::IfCreating,
+    wide: None,
+    spares_related: None,
+};
 
 const BUSY_KEY: CommandError = CommandError::new("BUSYKEY Target key name already exists.");
 const BAD_PAYLOAD: CommandError =

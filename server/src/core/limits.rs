@@ -50,6 +50,7 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         },
         series: series(settings),
         search: search(settings),
+        step: settings.search.step as usize,
         shared_integers: settings.memory.maxmemory.bytes() == 0 || !policy.looks_at_use(),
         max_memory: match is_spared {
             true => 0,
@@ -140,7 +141,6 @@ fn search(settings: &Settings) -> engine::search::Settings {
         min_prefix: settings.search.min_prefix as usize,
         cursor_idle_ms: settings.search.cursor_max_idle.into(),
         cursor_bytes: engine::search::Cursors::budget(settings.memory.maxmemory.bytes()),
-        step: settings.search.step as usize,
     }
 }
 

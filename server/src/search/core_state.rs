@@ -11,11 +11,11 @@ use acl::log::{Context, Denied, Reason};
 use cluster::forwarding::Reach;
 use cluster::view::View;
 use engine::command::route::Merge;
+use engine::command::task::{Budget, Question};
+use engine::key::node_slots::NodeSlots;
 use engine::key::placement::ShardId;
 use engine::order::core::Core;
-use engine::order::queries::Question;
-use engine::search::{Budget, Slots};
-use engine::shard::indexes::Denial;
+use engine::shard::host::Denial;
 use engine::time::SteadyMillis;
 use runtime::clock::{Instant, uptime};
 use std::sync::Arc;
@@ -56,7 +56,7 @@ pub(crate) struct CoreSearch {
 /// also ends in time on a slow machine.
 fn work_for_share(context: &mut CoreContext, mut work: impl FnMut(&mut Core, &mut Budget)) -> bool {
     const PARTS: usize = 4;
-    let step = context.engine.shard_ref().limits.search.step;
+    let step = context.engine.shard_ref().limits.step;
     let began = Instant::now();
     let end_of_share = began + context.share_of_tick();
     let end_of_step = began + Duration::from_nanos(step as u64);
@@ -83,7 +83,11 @@ pub(super) fn apply_updates(core: &mut ServerCore) {
     search.end_pause(context);
     search.keep_horizon(context);
     let is_updating = context.process.ledger.indexes.has_updates()
-        && work_for_share(context, |engine, budget| engine.update_indexes(budget));
+        && work_for_share(context, |engine, budget| {
+            engine
+                .shard_ref()
+                .update_indexes(engine.logged_horizon(), budget)
+        });
     if search.holds_writers && !context.process.ledger.indexes.has_congestion() {
         search.holds_writers = false;
         search.waited = Duration::ZERO;
@@ -92,7 +96,7 @@ pub(super) fn apply_updates(core: &mut ServerCore) {
     if std::mem::take(&mut search.is_indexing) || is_updating {
         search.pause = None;
         search.waited = Duration::ZERO;
-        context.engine.queries.wake();
+        context.engine.tasks.wake();
     } else if context.engine.shard_ref().lacks_room_for_scans() {
         search.begin_pause(MEMORY_PAUSE);
     } else {
@@ -105,7 +109,6 @@ impl CoreSearch {
     #[inline(never)]
     pub(super) fn index_some(&mut self, context: &mut CoreContext) {
         self.keep_horizon(context);
-        log_denials(context);
         // The replies of this tick leave first, but only every other time.
         let reads = context.statistics.counts.reads;
         if self
@@ -128,7 +131,7 @@ impl CoreSearch {
                 engine.shard().index_some(now, budget)
             });
         let shard = context.engine.shard_ref();
-        if !shard.indexes.has_work() && !context.engine.queries.are_resting() {
+        if !shard.indexes.has_work() && !context.engine.tasks.are_resting() {
             self.pause = None;
             self.waited = Duration::ZERO;
         }
@@ -168,16 +171,17 @@ impl CoreSearch {
 
     fn end_pause(&mut self, context: &mut CoreContext) {
         if self.pause.take_if(|end| *end <= Instant::now()).is_some() {
-            context.engine.queries.wake();
+            context.engine.tasks.wake();
         }
     }
 }
 
-fn log_denials(context: &mut CoreContext) {
+#[inline(never)]
+pub(super) fn log_denials(context: &mut CoreContext) {
     for Denial {
         caller,
         pattern: object,
-    } in std::mem::take(&mut context.engine.shard().indexes.denials)
+    } in std::mem::take(&mut context.engine.shard().host.denials)
     {
         let users = context.process.acl.users(&context.settings).newest().users;
         let Some(user) = caller.user.and_then(|it| users.of_ticket(it)) else {
@@ -206,18 +210,15 @@ fn log_denials(context: &mut CoreContext) {
 }
 
 #[inline(never)]
-pub(super) fn continue_queries(core: &mut ServerCore) {
+pub(super) fn continue_tasks(core: &mut ServerCore) {
     core.search.end_pause(&mut core.context);
     if !core.context.is_paused() {
-        core.context.engine.continue_queries(core.context.now);
+        core.context.engine.continue_tasks(core.context.now);
     }
     // A question that is refused again and again must not be repeated at once.
-    let asks = !core.context.engine.queries.questions.is_empty();
-    for Question {
-        id,
-        words,
-        asks_all,
-    } in std::mem::take(&mut core.context.engine.queries.questions)
+    let asks = !core.context.engine.tasks.questions.is_empty();
+    for (id, Question { words, asks_all }) in
+        std::mem::take(&mut core.context.engine.tasks.questions)
     {
         ask_primaries(
             core,
@@ -236,7 +237,7 @@ pub(super) fn continue_queries(core: &mut ServerCore) {
             },
         );
     }
-    if core.context.engine.queries.are_resting() {
+    if core.context.engine.tasks.are_resting() {
         core.search.begin_pause(QUERY_PAUSE);
     } else if !asks {
         core.search.waited = Duration::ZERO;
@@ -275,7 +276,7 @@ pub(super) fn run_periodic(core: &mut ServerCore) {
 
 /// Tells the shard for which slots it answers.
 pub(crate) fn take_view(core: &mut ServerCore, view: &View) {
-    core.context.engine.shard().indexes.slots = Some(slots_of(view));
+    core.context.engine.shard().host.slots = Some(slots_of(view));
 }
 
 /// Tells the queries of all cores, before any core has taken the view.
@@ -283,13 +284,13 @@ pub(crate) fn announce_view(context: &CoreContext, view: &View) {
     context.process.ledger.indexes.set_slots(slots_of(view));
 }
 
-fn slots_of(view: &View) -> Arc<Slots> {
+fn slots_of(view: &View) -> Arc<NodeSlots> {
     // While the claim to a slot is being saved, the view has neither its import nor an owner for it.
     let unsaved = view.claiming.difference(&view.paused);
-    let mut slots = Slots {
+    let mut slots = NodeSlots {
         in_cluster: view.owned() + unsaved.iter().count(),
         owners: view.digest_of_owners(),
-        ..Slots::default()
+        ..NodeSlots::default()
     };
     for slot in view.mine.iter().chain(view.copied.iter()) {
         let number = slot.index() as u32;

@@ -1,4 +1,4 @@
-//! The adapter of search and of time series: gives queries and indexing their time in a tick, and connects them with
+//! The adapter of search and of time series: gives tasks and indexing their time in a tick, and connects them with
 //! users and with the other nodes of a cluster. The rest is in [`engine::search`].
 
 mod changes;
@@ -14,7 +14,7 @@ pub(crate) use core_state::{CoreSearch, announce_view, take_view};
 use engine::command::args::Args;
 use engine::order::Stamp;
 use engine::search::Cursors;
-use engine::shard::indexes::Host;
+use engine::shard::indexes::Common;
 use runtime::clock;
 use runtime::mesh::{Clock, MonotonicClock};
 use std::sync::Arc;
@@ -22,6 +22,9 @@ use std::sync::Arc;
 pub(crate) const MODULE: Module = Module {
     start: connect_shard,
     background: |core| {
+        if has_denials(core) {
+            core_state::log_denials(&mut core.context);
+        }
         if can_index(core) {
             core.search.index_some(&mut core.context)
         }
@@ -37,29 +40,35 @@ pub(crate) const MODULE: Module = Module {
         if core.context.engine.shard_ref().indexes.has_work() || core.search.holds_writers {
             core_state::apply_updates(core);
         }
-        if core.context.engine.queries.need_core() {
-            core_state::continue_queries(core)
+        if core.context.engine.tasks.need_core() {
+            core_state::continue_tasks(core)
         }
     },
     has_work: |core| {
-        core.search.temporary.has_work()
+        has_denials(core)
+            || core.search.temporary.has_work()
             || !core.search.changes.is_empty() && core.search.changes.is_due(core.context.steady)
-            || core.context.engine.queries.are_ready() && !core.context.is_paused()
+            || core.context.engine.tasks.are_ready() && !core.context.is_paused()
             || may_have_work(core) && core.search.pause.is_none()
     },
     deadline: |core| core.search.changes.deadline(),
     short_deadline: |core| core.search.pause.filter(|_| may_have_work(core)),
-    client_closed: |core, client| core.context.engine.queries.cancel(client.conn.bits()),
-    is_needed: |core| core.context.engine.queries.need_core() || !core.search.changes.is_empty(),
+    client_closed: |core, client| core.context.engine.tasks.cancel(client.conn.bits()),
+    is_needed: |core| core.context.engine.tasks.need_core() || !core.search.changes.is_empty(),
     ..Module::IDLE
 };
+
+#[inline]
+fn has_denials(core: &ServerCore) -> bool {
+    !core.context.engine.shard_ref().host.denials.is_empty()
+}
 
 /// True if there is work for the next tick, or for the end of the pause.
 #[inline]
 fn may_have_work(core: &ServerCore) -> bool {
     let engine = &core.context.engine;
     let indexes = &engine.shard_ref().indexes;
-    engine.queries.are_resting()
+    engine.tasks.are_resting()
         || core.search.holds_writers
         || indexes.has_work()
             && (can_index(core) && !core.cron.paused || indexes.registry.has_updates())
@@ -76,7 +85,7 @@ fn can_index(core: &ServerCore) -> bool {
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) cursors: Arc<Cursors>,
-    /// See [`Host::epoch`].
+    /// See [`Common::epoch`].
     epoch: u64,
 }
 
@@ -102,9 +111,9 @@ fn connect_shard(core: &mut ServerCore) {
         }
     };
     let with_horizon = process.clone();
-    core.context.engine.shard().indexes.host = Host {
+    let shard = core.context.engine.shard();
+    shard.indexes.common = Common {
         cursors: process.search.cursors.clone(),
-        clock: clock::uptime,
         epoch: process.search.epoch,
         passed_by_others: Box::new(move |holders, me| {
             // With a coarse clock, an idle core could still take the present reading as its time.
@@ -114,12 +123,13 @@ fn connect_shard(core: &mut ServerCore) {
                 .horizon
                 .passed_among(holders.into(), me, past)
         }),
-        permits_key: Box::new(permits_key),
-        permits: Box::new(move |ticket, args, prefix, writes| {
-            let users = process.acl.users(&settings).newest().users;
-            users
-                .of_ticket(ticket)
-                .is_some_and(|user| may_use_prefix(user, args, prefix, writes))
-        }),
     };
+    shard.host.clock = clock::uptime;
+    shard.host.permits_key = Box::new(permits_key);
+    shard.host.permits_prefix = Box::new(move |ticket, args, prefix, writes| {
+        let users = process.acl.users(&settings).newest().users;
+        users
+            .of_ticket(ticket)
+            .is_some_and(|user| may_use_prefix(user, args, prefix, writes))
+    });
 }

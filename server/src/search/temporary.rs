@@ -105,7 +105,7 @@ fn may_expire(context: &CoreContext) -> bool {
     let shard = context.engine.shard_ref();
     !shard.keeps_expired(context.now)
         && !context.process.storage.loading.is_under_way()
-        && !shard.indexes.are_on_several_nodes()
+        && !shard.host.has_other_nodes()
 }
 
 /// Takes the next step in the deletion of an index that has ended.
@@ -120,7 +120,7 @@ pub(super) fn continue_deletion(core: &mut ServerCore) {
         .map(|index| index.serial);
     // Other servers still have the index, and go on using it.
     let is_cancelled =
-        context.process.replication.following.is_replica() || shard.indexes.are_on_several_nodes();
+        context.process.replication.following.is_replica() || shard.host.has_other_nodes();
     let Some(serial) = ended.filter(|_| is_cancelled || may_expire(context)) else {
         return state.deletion = Deletion::Idle;
     };

@@ -56,10 +56,8 @@ impl ServerCore {
         let id = prepared.command.id;
         let row = prepared.command.row;
         let is_session = matches!(row.run, Run::Session(_));
-        if matches!(
-            row.run,
-            Run::Session(_) | Run::Query(_) | Run::Select(_) | Run::Blocking(_)
-        ) && let Some(reason) = self.wait_for_turn(connection, id, args)
+        if matches!(row.run, Run::Session(_) | Run::Task(_) | Run::Blocking(_))
+            && let Some(reason) = self.wait_for_turn(connection, id, args)
         {
             return hold_back(connection, id, args, muted, reason);
         }

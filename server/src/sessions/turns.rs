@@ -79,7 +79,7 @@ impl ServerCore {
         let has_earlier = || connection.pipeline.unanswered().any(runs_on_shards);
         match row.run {
             // A query reads its index on this core or asks other nodes, and has to find the client's earlier writes there.
-            Run::Query(_) | Run::Select(_) => return has_earlier().then_some(Hold::Earlier),
+            Run::Task(_) => return has_earlier().then_some(Hold::Earlier),
             // A timeout must not run while a slow command before it does.
             Run::Blocking(waits) => {
                 let is_timed = || matches!((waits.timeout)(args), Ok(Timeout::Millis(_)));

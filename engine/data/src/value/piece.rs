@@ -30,6 +30,7 @@ pub use wants::{Want, Wants};
 use super::collection::Variant;
 use super::list::NodeRef;
 use super::series::Series;
+use super::stream::id::StreamId;
 use super::{ValueMut, ValueRef};
 use crate::packed::element::Wanted;
 use crate::packed::listpack::Listpack;
@@ -273,6 +274,21 @@ impl ValueRef<'_> {
             ValueRef::List(list) => list.may_have_pieces(),
             ValueRef::Stream(stream) => stream.may_have_pieces(),
             other => Series::of(*other).is_some_and(Series::may_have_pieces),
+        }
+    }
+
+    /// Asks for all its pieces.
+    pub fn want_all_pieces(self, wants: &mut Wants) {
+        match self {
+            ValueRef::List(list) => list.want_range(0, usize::MAX, wants),
+            ValueRef::Stream(stream) => {
+                _ = stream.want_range(StreamId::MIN, StreamId::MAX, usize::MAX, wants)
+            }
+            other => {
+                if let Some(series) = Series::of(other) {
+                    series.want_span(series::Span::ALL, wants);
+                }
+            }
         }
     }
 

@@ -50,6 +50,7 @@ use data::time::UnixMillis;
 use data::value::{Value, ValueRef};
 use parking_lot::Mutex;
 
+use crate::NodeSlots;
 use crate::filter::Statistics;
 use crate::pipeline::{Row, Sort, Step};
 use crate::plan::{Leg, Output, Plan};
@@ -124,30 +125,6 @@ pub enum Content<'a> {
     Hot(ValueRef<'a>),
     /// On a disk.
     Cold,
-}
-
-/// The slots for which a node of a cluster answers.
-#[derive(Debug, Default)]
-pub struct Slots {
-    /// Their numbers.
-    pub served: IdSet,
-    /// The same without those that move key by key, of which another node may have a part.
-    pub stable: IdSet,
-    /// The served slots, and those that it imports key by key or is about to serve.
-    pub with_keys: IdSet,
-    /// The same without those that move to a node which might not be asked.
-    pub vouched: IdSet,
-    /// Number of the slots that all nodes serve together.
-    pub in_cluster: usize,
-    /// A digest of the nodes that own them.
-    pub owners: u64,
-}
-
-impl Slots {
-    /// True if this node alone has all keys of the cluster.
-    pub fn are_all_stable(&self) -> bool {
-        self.stable.len() >= self.in_cluster
-    }
 }
 
 /// A value that is on its way from a disk.

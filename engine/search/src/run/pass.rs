@@ -11,7 +11,7 @@ use super::page::Page;
 use super::query::SLOTS_MOVE;
 use super::scan::{Collector, Position, Scan, Visibility};
 use super::terms::TermListing;
-use super::{Aim, Job, Partial, Progress, Scene, Slots};
+use super::{Aim, Job, NodeSlots, Partial, Progress, Scene};
 use crate::error::Result;
 use crate::filter::{PatternProgress, Statistics};
 use crate::pipeline::{Pipeline, Role, Row, Sort, Step};
@@ -61,7 +61,7 @@ pub(super) struct Pass {
     /// Number of the rows that have left the page.
     emitted: usize,
     /// In a cluster, the slots at its first step.
-    pub slots: Option<Arc<Slots>>,
+    pub slots: Option<Arc<NodeSlots>>,
     /// The rows are taken as they come, and the rest at the end.
     pub result: Partial,
     is_cut_short: bool,

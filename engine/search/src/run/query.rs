@@ -14,7 +14,7 @@ use super::pass::Pass;
 use super::reply::Reply;
 use super::strays::Strays;
 use super::task::{Task, Work};
-use super::{Aim, Cursors, Job, Partial, Progress, Round, Scene, Slots, wire};
+use super::{Aim, Cursors, Job, NodeSlots, Partial, Progress, Round, Scene, wire};
 use crate::error::{Error, Result};
 use crate::expression::Value;
 use crate::filter::{Scorer, Statistics};
@@ -96,7 +96,7 @@ pub struct Query {
     /// The answers of nodes whose rows are not read yet.
     answers: Vec<wire::Rows>,
     /// The slots that the last pass has seen.
-    slots: Option<Arc<Slots>>,
+    slots: Option<Arc<NodeSlots>>,
     sum: Partial,
     /// None if the rows of the round are final.
     merge: Option<Pipeline>,

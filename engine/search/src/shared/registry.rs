@@ -17,7 +17,7 @@ use super::linker::Saved;
 use super::totals::{Chore, Counts, Queue, Totals};
 use crate::index::saved_graph::{self, Chunk, Restoration};
 use crate::schema::{Catalog, Index, Serial};
-use crate::{Budget, Slots};
+use crate::{Budget, NodeSlots};
 
 /// Number of entries of garbage that are freed at once, and the work of that.
 const GARBAGE_SLICE: usize = 256;
@@ -93,7 +93,7 @@ pub struct Registry {
     pub(super) totals: Arc<Totals>,
     /// The edition of the first partition, for cores that hold none.
     current: RwLock<Arc<Edition>>,
-    slots: RwLock<Option<Arc<Slots>>>,
+    slots: RwLock<Option<Arc<NodeSlots>>>,
     proposals: Mutex<Vec<Proposal>>,
     /// Parts of saved graphs, until the data is loaded.
     offered: Queue<Chunk>,
@@ -148,12 +148,12 @@ impl Registry {
     }
 
     /// In a cluster, the newest slots of this node. An index may already show the moves of keys that a core's own view does not explain.
-    pub fn slots(&self) -> Option<Arc<Slots>> {
+    pub fn slots(&self) -> Option<Arc<NodeSlots>> {
         self.slots.read().clone()
     }
 
     /// Sets them, before any core acts on them.
-    pub fn set_slots(&self, slots: Arc<Slots>) {
+    pub fn set_slots(&self, slots: Arc<NodeSlots>) {
         *self.slots.write() = Some(slots);
     }
 

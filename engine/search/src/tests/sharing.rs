@@ -158,7 +158,7 @@ fn a_key_that_moves_between_any_two_answers_is_found_once() {
     const LINE: &str = "FT.SEARCH i * SORTBY n";
     let slot = |key: &[u8]| Slot::of(key).index() as u32;
     let node = |own: &[u8]| {
-        let mut slots = Slots::default();
+        let mut slots = NodeSlots::default();
         slots.stable.insert(slot(own));
         slots.with_keys.insert(slot(b"1"));
         slots.vouched.insert(slot(b"1"));

@@ -2,20 +2,18 @@
 
 use std::cmp::Ordering;
 
-use search::Budget;
+use crate::budget::Budget;
 
 use super::arguments::{END, START, Span, VALUE, docs};
-use super::scan::{self, Visitor};
+use super::scan::{self, Visited, Visitor};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::long_double::LongDouble;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Run};
-use crate::command::traits::Traits;
 use crate::packed::element::{Element, Wanted};
 use crate::resp::reply::ReplyWriter;
-use crate::shard::context::ShardContext;
-use crate::value::array::{Elements, text_of_double};
+use crate::value::array::{Array, Elements, text_of_double};
 
 const OPERATIONS: &[Argument] = &[
     Argument::word("sum", "SUM"),
@@ -32,7 +30,7 @@ const OPERATIONS: &[Argument] = &[
 ];
 
 pub(super) const AROP: Command = Command {
-    head: Head::read("arop", Needs::Value, Route::ByKey).with(Traits::SCANS_ARRAY),
+    head: Head::read("arop", Needs::Value, Route::ByKey).paced(scan::pace::<Aggregation>),
     arity: Arity::AtLeast(5),
     docs: docs(
         "O(N) for N elements in the range",
@@ -44,13 +42,15 @@ pub(super) const AROP: Command = Command {
         END,
         Argument::new("operation", ArgumentKind::OneOf(OPERATIONS)),
     ]),
-    run: Run::OneShard(arop),
+    run: Run::OneShard(scan::at_once::<Aggregation>),
     ..super::get::ARSCAN
 };
 
 /// About the nanoseconds for an element, and for one that has to be parsed.
 const ELEMENT_WORK: usize = 5;
 const PARSING_WORK: usize = 150;
+/// About this many bytes are compared in a nanosecond.
+const COMPARED_BYTES: usize = 16;
 
 /// An operation with its result so far.
 enum Operation {
@@ -174,24 +174,30 @@ fn parse_float(text: &[u8]) -> Option<LongDouble> {
     Some(number)
 }
 
-fn arop(
-    context: &mut ShardContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<(), CommandError> {
-    let span = Span::parse(args.at(2), args.at(3))?.ascending();
-    let operation = Operation::parse(args)?;
-    scan::run(context, args.at(1), reply, |_| (span, Box::new(operation)))
+struct Aggregation {
+    span: Span,
+    operation: Operation,
 }
 
-impl Visitor for Operation {
+impl Visitor for Aggregation {
+    fn parse(args: &Args<'_>) -> Result<Self, CommandError> {
+        Ok(Aggregation {
+            span: Span::parse(args.at(2), args.at(3))?.ascending(),
+            operation: Operation::parse(args)?,
+        })
+    }
+
+    fn begin(&mut self, _: &Array) -> Span {
+        self.span
+    }
+
     fn visit(
         &mut self,
         elements: Elements<'_>,
         budget: &mut Budget,
         _: &mut ReplyWriter<'_>,
-    ) -> Result<bool, CommandError> {
-        budget.spend(match self {
+    ) -> Result<Visited, CommandError> {
+        budget.spend(match &mut self.operation {
             Operation::Sum { sum, is_nan } => {
                 reduce(sum, elements, i64::checked_add, &mut |sum, number| {
                     let next = sum.map_or(Some(number), |sum| sum.plus(number));
@@ -231,7 +237,7 @@ impl Visitor for Operation {
                 let mut work = 0;
                 elements.visit(|element| {
                     *count += usize::from(element.matches(&wanted));
-                    work += ELEMENT_WORK;
+                    work += ELEMENT_WORK + value.len() / COMPARED_BYTES;
                 });
                 work
             }
@@ -240,11 +246,11 @@ impl Visitor for Operation {
                 0
             }
         });
-        Ok(true)
+        Ok(Visited::All)
     }
 
     fn finish(&self, _: usize, reply: &mut ReplyWriter<'_>) {
-        match *self {
+        match self.operation {
             Operation::Sum { is_nan: true, .. } => reply.bulk(b"nan"),
             Operation::Sum {
                 sum: Some(number), ..

@@ -73,6 +73,11 @@ impl Span {
         })
     }
 
+    /// Number of the indexes in it.
+    pub(super) fn indexes(self) -> u64 {
+        self.start.abs_diff(self.end) + 1
+    }
+
     pub(super) fn ascending(self) -> Span {
         Span {
             start: self.start.min(self.end),

@@ -100,7 +100,7 @@ fn argetrange(
 ) -> Result<(), CommandError> {
     let span = Span::parse(args.at(2), args.at(3))?;
     let array = context.read_as::<Array>(args.at(1))?;
-    let len = span.start.abs_diff(span.end) + 1;
+    let len = span.indexes();
     if len > MAX_RANGE_INDEXES {
         return Err(CommandError::with(format!(
             "ERR range exceeds maximum of {MAX_RANGE_INDEXES} items"

@@ -1,17 +1,15 @@
 //! ARGREP: finds the elements of an array that pass tests of their text.
 
 use super::arguments::{LIMIT, Span, docs, parse_index, parse_limit, reply_index, reply_indexed};
-use super::scan::{self, Visitor};
+use super::scan::{self, Visited, Visitor};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Run};
-use crate::command::traits::Traits;
 use crate::key::glob::Case;
 use crate::resp::reply::ReplyWriter;
-use crate::shard::context::ShardContext;
-use crate::value::array::Elements;
 use crate::value::array::filter::{Budget, Comparison, Predicate, Refusal, TooCostly};
+use crate::value::array::{Array, Elements};
 use crate::value::paged::PagedType;
 
 const STRING: Argument = Argument::new("string", ArgumentKind::String);
@@ -43,7 +41,7 @@ const OPTIONS: &[Argument] = &[
 ];
 
 pub(super) const ARGREP: Command = Command {
-    head: Head::read("argrep", Needs::Value, Route::ByKey).with(Traits::SCANS_ARRAY),
+    head: Head::read("argrep", Needs::Value, Route::ByKey).paced(scan::pace::<Search>),
     arity: Arity::AtLeast(6),
     docs: docs(
         "O(N*M) for N bytes in the range and M predicates",
@@ -58,7 +56,7 @@ pub(super) const ARGREP: Command = Command {
             .optional()
             .multiple(),
     ]),
-    run: Run::OneShard(argrep),
+    run: Run::OneShard(scan::at_once::<Search>),
     ..super::get::ARSCAN
 };
 
@@ -75,6 +73,9 @@ const COMPARISONS: [(&str, Comparison); 4] = [
 ];
 
 struct Search {
+    /// The ends of the range; see [`parse_bound`].
+    start: Option<u64>,
+    end: Option<u64>,
     predicates: Vec<Predicate>,
     /// False if one predicate suffices.
     needs_all: bool,
@@ -86,8 +87,21 @@ struct Search {
 }
 
 impl Search {
-    fn parse(options: &Args<'_>) -> Result<Self, CommandError> {
+    fn accepts(&mut self, element: &[u8]) -> Result<bool, TooCostly> {
+        for predicate in &mut self.predicates {
+            if predicate.holds(element, &mut self.allowance)? != self.needs_all {
+                return Ok(!self.needs_all);
+            }
+        }
+        Ok(self.needs_all)
+    }
+}
+
+impl Visitor for Search {
+    fn parse(args: &Args<'_>) -> Result<Self, CommandError> {
         let mut search = Search {
+            start: parse_bound(args.at(2))?,
+            end: parse_bound(args.at(3))?,
             predicates: Vec::new(),
             needs_all: false,
             limit: usize::MAX,
@@ -97,7 +111,7 @@ impl Search {
         };
         let mut case = Case::Exact;
         let mut tests = Vec::new();
-        let mut words = options.iter();
+        let mut words = args.skip(4).iter();
         while let Some(word) = words.next() {
             let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
             if let Some(&(_, comparison)) = COMPARISONS.iter().find(|(name, _)| is(name)) {
@@ -137,38 +151,44 @@ impl Search {
         Ok(search)
     }
 
-    fn accepts(&mut self, element: &[u8]) -> Result<bool, TooCostly> {
-        for predicate in &mut self.predicates {
-            if predicate.holds(element, &mut self.allowance)? != self.needs_all {
-                return Ok(!self.needs_all);
-            }
+    fn begin(&mut self, array: &Array) -> Span {
+        let last = array.end().saturating_sub(1);
+        self.allowance = Budget::of_bytes(PagedType::heap_bytes(array));
+        Span {
+            start: self.start.unwrap_or(last),
+            end: self.end.unwrap_or(last),
         }
-        Ok(self.needs_all)
     }
-}
 
-impl Visitor for Search {
     fn visit(
         &mut self,
         elements: Elements<'_>,
-        budget: &mut search::Budget,
+        budget: &mut crate::budget::Budget,
         reply: &mut ReplyWriter<'_>,
-    ) -> Result<bool, CommandError> {
-        let steps = self.allowance.left();
+    ) -> Result<Visited, CommandError> {
         for found in elements {
-            match found.element.with_bytes(|text| self.accepts(text)) {
-                Ok(false) => continue,
-                Ok(true) if self.with_values => reply_indexed(reply, found),
-                Ok(true) => reply_index(reply, found.index),
-                Err(TooCostly) => return Err(TOO_COSTLY),
+            let index = found.index;
+            let steps = self.allowance.left();
+            let accepted = found.element.with_bytes(|text| self.accepts(text));
+            budget.spend((steps - self.allowance.left()) * STEP_WORK);
+            if accepted.map_err(|TooCostly| TOO_COSTLY)? {
+                let position = reply.position();
+                if self.with_values {
+                    reply_indexed(reply, found);
+                } else {
+                    reply_index(reply, index);
+                }
+                budget.spend_on_memory(reply.position() - position);
+                self.found += 1;
+                if self.found == self.limit {
+                    return Ok(Visited::Enough);
+                }
             }
-            self.found += 1;
-            if self.found == self.limit {
-                return Ok(false);
+            if budget.is_spent() {
+                return Ok(Visited::UpTo(index));
             }
         }
-        budget.spend((steps - self.allowance.left()) * STEP_WORK);
-        Ok(true)
+        Ok(Visited::All)
     }
 
     fn finish(&self, start: usize, reply: &mut ReplyWriter<'_>) {
@@ -196,25 +216,4 @@ fn parse_bound(word: &[u8]) -> Result<Option<u64>, CommandError> {
         b"+" => Ok(None),
         _ => parse_index(word).map(Some),
     }
-}
-
-fn argrep(
-    context: &mut ShardContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<(), CommandError> {
-    let start = parse_bound(args.at(2))?;
-    let end = parse_bound(args.at(3))?;
-    let mut search = Search::parse(&args.skip(4))?;
-    scan::run(context, args.at(1), reply, |array| {
-        let last = array.end().saturating_sub(1);
-        search.allowance = Budget::of_bytes(PagedType::heap_bytes(array));
-        (
-            Span {
-                start: start.unwrap_or(last),
-                end: end.unwrap_or(last),
-            },
-            Box::new(search),
-        )
-    })
 }

@@ -7,7 +7,7 @@ mod delete;
 mod get;
 mod grep;
 mod info;
-pub(crate) mod scan;
+mod scan;
 mod set;
 
 use crate::command::spec::Command;

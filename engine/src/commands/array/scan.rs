@@ -1,110 +1,151 @@
-//! AROP and ARGREP read far more elements than they return. So the client's core scans a clone of a large array, in steps.
-
-use search::Budget;
+//! Reads of a range of an array. The client's core scans a clone of a large array, in steps.
 
 use super::arguments::Span;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::command::pausing::Progress;
+use crate::command::task::{Budget, DataAccess, Next, Pace, Step, Task};
 use crate::resp::reply::ReplyWriter;
-use crate::shard::context::{Caller, ShardContext};
-use crate::shard::{DbIndex, Shard};
+use crate::shard::context::ShardContext;
 use crate::value::array::{Array, Elements};
+use crate::value::paged::PagedType;
 
-/// Most elements of a scan that runs without a pause.
-const SHORT_SCAN: u64 = 2048;
+/// A scan runs without a pause if it reads at most this many elements, and about this many bytes.
+const MAX_SHORT_ELEMENTS: u64 = 2048;
+const MAX_SHORT_BYTES: u64 = 256 << 10;
 /// About the nanoseconds for finding a page.
 const PAGE_WORK: usize = 100;
 
-/// The aggregation of AROP or the search of ARGREP, which gets the elements of its range in batches.
-pub(super) trait Visitor: Send {
-    /// Processes the next elements, and charges their estimated time to `budget`. Returns false if no more elements are needed.
+/// A parsed command, which gets the elements of its range in batches.
+pub(super) trait Visitor: Send + Sized + 'static {
+    fn parse(args: &Args<'_>) -> Result<Self, CommandError>;
+
+    /// The largest number of elements that a call reads of any array.
+    fn max_elements(args: &Args<'_>) -> u64 {
+        Span::parse(args.at(2), args.at(3)).map_or(u64::MAX, Span::indexes)
+    }
+
+    /// Returns the range to read of this array.
+    fn begin(&mut self, array: &Array) -> Span;
+
+    /// Processes the next elements, and charges their estimated time to `budget`.
     fn visit(
         &mut self,
         elements: Elements<'_>,
         budget: &mut Budget,
         reply: &mut ReplyWriter<'_>,
-    ) -> Result<bool, CommandError>;
+    ) -> Result<Visited, CommandError>;
 
     /// Completes the reply, which began at the position `start`.
     fn finish(&self, start: usize, reply: &mut ReplyWriter<'_>);
 }
 
-/// A scan between two steps.
-pub(crate) struct Scan {
-    array: Array,
-    unread: Span,
-    visitor: Box<dyn Visitor>,
-    reply: Vec<u8>,
+/// The point to which a visitor has come in a batch.
+pub(super) enum Visited {
+    All,
+    /// The budget was spent with the element at this index.
+    UpTo(u64),
+    /// It needs no more elements.
+    Enough,
 }
 
-/// False if the range is short, or if the shard is at hand and has no large array there.
-pub(crate) fn may_take_long(args: &Args<'_>, shard: Option<&Shard>, db: DbIndex) -> bool {
-    let has_large_array = |shard: &Shard| {
-        shard
-            .hot_value_as::<Array>(db, args.at(1))
-            .is_some_and(|array| array.count() as u64 > SHORT_SCAN)
-    };
-    !Span::parse(args.at(2), args.at(3))
-        .is_ok_and(|span| span.start.abs_diff(span.end) < SHORT_SCAN)
-        && shard.is_none_or(has_large_array)
-}
-
-/// Scans the array of a key, or an empty one. Writes no reply if it leaves that to the client's core.
-pub(super) fn run(
+/// The handler: scans the array of a key, or an empty one, without a pause.
+pub(super) fn at_once<V: Visitor>(
     context: &mut ShardContext<'_>,
-    key: &[u8],
+    args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-    begin: impl FnOnce(&Array) -> (Span, Box<dyn Visitor>),
 ) -> Result<(), CommandError> {
-    let pausing = context.shard().pausing.take();
+    let mut visitor = V::parse(args)?;
     let missing = Array::default();
-    let array = context.read_as::<Array>(key)?.unwrap_or(&missing);
-    let (span, mut visitor) = begin(array);
-    if let Some(mut pausing) = pausing.filter(|_| array.count() as u64 > SHORT_SCAN) {
-        pausing.progress = Progress::Array(Box::new(Scan {
-            array: array.clone(),
-            unread: span,
-            visitor,
-            reply: Vec::new(),
-        }));
-        context.shard().pausing = Some(pausing);
-    } else {
-        let start = reply.position();
-        visitor.visit(
-            array.elements(span.start, span.end),
-            &mut Budget::new(usize::MAX),
-            reply,
-        )?;
-        visitor.finish(start, reply);
-    }
+    let array = context.read_as::<Array>(args.at(1))?.unwrap_or(&missing);
+    let span = visitor.begin(array);
+    let start = reply.position();
+    let budget = &mut Budget::new(usize::MAX);
+    visitor.visit(array.elements(span.start, span.end), budget, reply)?;
+    visitor.finish(start, reply);
     Ok(())
 }
 
-impl Scan {
-    /// Reads pages until the budget is spent. Returns the reply at the end.
-    pub(crate) fn advance(&mut self, caller: Caller, budget: &mut Budget) -> Option<Vec<u8>> {
+pub(super) fn pace<V: Visitor>(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    access: DataAccess,
+) -> Result<Pace, CommandError> {
+    let mut elements = V::max_elements(args);
+    let mut bytes = 0;
+    if access == DataAccess::Direct {
+        let db = context.db();
+        let Some(array) = context.shard().hot_value_as::<Array>(db, args.at(1)) else {
+            return Ok(Pace::AtOnce);
+        };
+        elements = elements.min(array.count() as u64);
+        bytes = elements * (PagedType::heap_bytes(array) / array.count().max(1)) as u64;
+    }
+    if elements <= MAX_SHORT_ELEMENTS && bytes <= MAX_SHORT_BYTES {
+        return Ok(Pace::AtOnce);
+    }
+    Ok(Pace::InSteps(Box::new(Scan {
+        visitor: V::parse(args)?,
+        unread: None,
+        reply: Vec::new(),
+    })))
+}
+
+struct Scan<V> {
+    visitor: V,
+    /// None until the array is cloned.
+    unread: Option<Unread>,
+    reply: Vec<u8>,
+}
+
+struct Unread {
+    array: Array,
+    span: Span,
+}
+
+impl<V: Visitor> Task for Scan<V> {
+    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> Result<Next, CommandError> {
+        let Some(Unread { array, span }) = &mut self.unread else {
+            return Ok(Next::Visit);
+        };
+        let caller = step.context.caller();
         let reply = &mut ReplyWriter::bounded(&mut self.reply, caller.protocol, caller.bound);
-        while !budget.is_spent() {
-            let Span { start, end } = self.unread;
-            let edge = self.array.edge_of_page(start, end);
-            budget.spend(PAGE_WORK);
-            match self
-                .visitor
-                .visit(self.array.elements(start, edge), budget, reply)
-            {
-                Ok(true) if edge != end && reply.position() <= caller.bound.bytes() => {
-                    self.unread.start = if start < end { edge + 1 } else { edge - 1 };
-                    continue;
-                }
-                Ok(_) => self.visitor.finish(0, reply),
-                Err(error) => {
-                    reply.truncate(0);
-                    reply.error(error.line());
-                }
+        loop {
+            if budget.is_spent() {
+                return Ok(Next::Again);
             }
-            return Some(std::mem::take(&mut self.reply));
+            budget.spend(PAGE_WORK);
+            let edge = array.edge_of_page(span.start, span.end);
+            let elements = array.elements(span.start, edge);
+            let last = match self.visitor.visit(elements, budget, reply)? {
+                Visited::All => edge,
+                Visited::UpTo(index) => index,
+                Visited::Enough => break,
+            };
+            // The server closes a connection whose reply is beyond its bound, so the rest is of no use.
+            if last == span.end || reply.position() > caller.bound.bytes() {
+                break;
+            }
+            span.start = if last < span.end { last + 1 } else { last - 1 };
         }
-        None
+        self.visitor.finish(0, reply);
+        Ok(step.reply(std::mem::take(&mut self.reply)))
+    }
+
+    fn visit(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        _: &mut Budget,
+    ) -> Result<(), CommandError> {
+        let found = context.read_as::<Array>(args.at(1))?;
+        let array = found.cloned().unwrap_or_default();
+        let span = self.visitor.begin(&array);
+        self.unread = Some(Unread { array, span });
+        Ok(())
+    }
+
+    /// The shard only clones the array.
+    fn is_brief(&self) -> bool {
+        true
     }
 }

@@ -8,8 +8,8 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
-use crate::command::relation::Relation;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::commands::series::related::RENAMES;
 use crate::commands::series::{RULE_OUT_OF_REACH, related::would_lose_rules};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -26,7 +26,7 @@ const ARGUMENTS: &[Argument] = &[
 pub(super) const RENAME: Command = Command {
     head: Head::write("rename", Needs::Value, Route::ByKey)
         .effect(WriteEffect::by_copy(None))
-        .relating(Relation::Renames),
+        .relating(RENAMES),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::RELATES_KEYS),
     acl: Acl::KEYSPACE,
@@ -50,7 +50,7 @@ pub(super) const RENAME: Command = Command {
 pub(super) const RENAMENX: Command = Command {
     head: Head::write("renamenx", Needs::Value, Route::ByKey)
         .effect(WriteEffect::by_copy(None))
-        .relating(Relation::Renames),
+        .relating(RENAMES),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::RELATES_KEYS).union(Flags::FAST),
     keys: &[

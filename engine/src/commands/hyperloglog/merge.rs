@@ -71,19 +71,26 @@ fn decide(
             _ => {}
         }
     }
-    payloads[0] = Payload::Registers {
+    payloads[0] = Payload::custom(Merged {
         registers,
         is_dense,
-    };
+    });
     reply.ok();
     Ok(())
 }
 
+/// The registers of all sources.
+struct Merged {
+    registers: Registers,
+    /// True if one of the sources used the dense form; the result then uses it, too.
+    is_dense: bool,
+}
+
 fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: Payload) {
-    let Payload::Registers {
+    let Some(Merged {
         registers,
         is_dense,
-    } = payload
+    }) = payload.into_custom()
     else {
         return;
     };

@@ -95,7 +95,7 @@ fn definitions(
     let catalog = context.shard().catalog();
     match args.len() {
         1 => {
-            let slots = context.shard().indexes.slots.as_ref();
+            let slots = context.shard().host.slots.as_ref();
             let owners = slots.map_or(0, |slots| slots.owners);
             reply_with(&[catalog.version().to_string(), owners.to_string()], reply);
         }

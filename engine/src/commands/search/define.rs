@@ -261,7 +261,7 @@ pub(super) fn check(
     if verb == Verb::Create && context.db() != INDEXED {
         return Err(CommandError::new("Cannot create index on db != 0"));
     }
-    let is_shared = context.shard().indexes.are_on_several_nodes();
+    let is_shared = context.shard().host.has_other_nodes();
     if context.caller().is_script() && is_shared {
         return Err(CommandError::new(
             "CROSSSLOT A script can't change an index on several nodes",

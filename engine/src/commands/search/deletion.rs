@@ -1,6 +1,6 @@
 //! The deletion of an index's documents, at once or in batches that the server sends.
 
-use search::Budget;
+use crate::budget::Budget;
 use search::schema::{Index, Serial};
 
 use super::define::{everywhere, head};
@@ -152,12 +152,7 @@ fn delete_some(
         ));
     }
     let (now, shard) = (context.now(), context.shard());
-    let is_complete = shard.complete_index(
-        serial,
-        now,
-        disk,
-        &mut Budget::new(shard.limits.search.step),
-    );
+    let is_complete = shard.complete_index(serial, now, disk, &mut Budget::new(shard.limits.step));
     let count = match is_complete {
         true => count,
         // Delete more documents than one step of indexing adds, so that the index stops growing.

@@ -4,6 +4,7 @@ mod agreement;
 mod define;
 mod deletion;
 mod documents;
+mod query_task;
 mod read;
 mod suggestions;
 
@@ -105,10 +106,7 @@ fn denied_prefix<'d>(
     definition: &'d Definition,
     writes: bool,
 ) -> Option<&'d Vec<u8>> {
-    let (user, permits) = (
-        context.caller().user?,
-        &context.shard().indexes.host.permits,
-    );
+    let (user, permits) = (context.caller().user?, &context.shard().host.permits_prefix);
     definition
         .prefixes
         .iter()
@@ -140,7 +138,7 @@ fn check_access(
     if purpose == Use::Query || context.shard().first_partition() == Some(Partition(0)) {
         context
             .shard()
-            .indexes
+            .host
             .note_denial(caller, [prefix, &b"*"[..]].concat());
     }
     Err(CommandError::new(match purpose {

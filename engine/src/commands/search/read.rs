@@ -29,17 +29,24 @@ const fn reading(name: &'static str, arity: Arity, run: Run, docs: Docs) -> Comm
     )
 }
 
+/// The way to run a query that `$parse` reads.
+macro_rules! query {
+    ($parse:expr) => {
+        Run::Task(|context, args, access| super::query_task::begin($parse, context, args, access))
+    };
+}
+
 pub(super) const SEARCH: Command = reading(
     "ft.search",
     Arity::AtLeast(3),
-    Run::Query(|context, args| begin(Request::Search, context, args)),
+    query!(|context, args| begin(Request::Search, context, args)),
     docs(IN_STEPS, "Finds documents in a search index", QUERY),
 );
 
 pub(super) const AGGREGATE: Command = reading(
     "ft.aggregate",
     Arity::AtLeast(3),
-    Run::Query(|context, args| begin(Request::Aggregate, context, args)),
+    query!(|context, args| begin(Request::Aggregate, context, args)),
     docs(
         IN_STEPS,
         "Computes, groups and sorts the documents that a query finds",
@@ -50,7 +57,7 @@ pub(super) const AGGREGATE: Command = reading(
 pub(super) const HYBRID: Command = reading(
     "ft.hybrid",
     Arity::AtLeast(7),
-    Run::Query(|context, args| begin(Request::Hybrid, context, args)),
+    query!(|context, args| begin(Request::Hybrid, context, args)),
     docs(
         IN_STEPS,
         "Fuses the rankings of a text search and a vector search",
@@ -67,7 +74,7 @@ pub(super) const HYBRID: Command = reading(
 pub(super) const PROFILE: Command = reading(
     "ft.profile",
     Arity::AtLeast(5),
-    Run::Query(|context, args| begin(Request::Profile, context, args)),
+    query!(|context, args| begin(Request::Profile, context, args)),
     docs(
         IN_STEPS,
         "Runs a query, and reports its plan and its duration",
@@ -83,7 +90,7 @@ pub(super) const PROFILE: Command = reading(
 pub(super) const INFO: Command = reading(
     "ft.info",
     Arity::Exactly(2),
-    Run::Query(|context, args| begin(Request::Info, context, args)),
+    query!(|context, args| begin(Request::Info, context, args)),
     docs(
         "O(1)",
         "Reports the definition, size and progress of a search index",
@@ -94,7 +101,7 @@ pub(super) const INFO: Command = reading(
 pub(super) const TAGVALS: Command = reading(
     "ft.tagvals",
     Arity::Exactly(3),
-    Run::Query(|context, args| begin(Request::TagValues, context, args)),
+    query!(|context, args| begin(Request::TagValues, context, args)),
     docs(
         "O(N) for N tags, in steps",
         "Lists the tags of a field",
@@ -105,7 +112,7 @@ pub(super) const TAGVALS: Command = reading(
 pub(super) const SPELLCHECK: Command = reading(
     "ft.spellcheck",
     Arity::AtLeast(3),
-    Run::Query(|context, args| begin(Request::SpellCheck, context, args)),
+    query!(|context, args| begin(Request::SpellCheck, context, args)),
     docs(
         "O(N) for N similar words, in steps",
         "Suggests words for those of a query that no document has",
@@ -131,7 +138,7 @@ pub(super) const CURSOR: Command = Command {
 const READ: Command = reading(
     "read",
     Arity::AtLeast(4),
-    Run::Query(|context, args| cursor(context, args)?.ok_or(CommandError::new("Cursor not found"))),
+    query!(|context, args| cursor(context, args)?.ok_or(CommandError::new("Cursor not found"))),
     docs(
         IN_STEPS,
         "Returns the next rows of an aggregation",
@@ -158,7 +165,7 @@ pub(super) const PART: Command = row(
     Head::read("_ft.part", Needs::Nothing, Route::ByKey),
     Arity::AtLeast(4),
     Flags::READONLY.union(Flags::ADMIN).union(Flags::NOSCRIPT),
-    Run::Query(part),
+    query!(part),
     docs(
         IN_STEPS,
         "Runs one round of another node's query",
@@ -247,7 +254,7 @@ fn start(context: &mut ShardContext<'_>) -> Start {
     Start {
         protocol: context.caller().protocol,
         now: context.now(),
-        steady: (context.shard().indexes.host.clock)(),
+        steady: (context.shard().host.clock)(),
     }
 }
 
@@ -262,7 +269,7 @@ fn begin(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> D
     let edition = context.shard().edition();
     let plan = plan_in(&edition, request, context, args)?;
     let shared = contents(&edition, &plan);
-    Ok(match &context.shard().indexes.slots {
+    Ok(match &context.shard().host.slots {
         Some(slots) if !slots.are_all_stable() => Query::of_cluster(plan, shared, start(context)),
         _ => Query::local(plan, shared, start(context)),
     })
@@ -297,8 +304,7 @@ fn cursor(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Option<Box<Qu
     };
     check_access(context, args, &index.definition, Use::Query)?;
     context.shard().note_index_use(index.serial, 1);
-    let host = &context.shard().indexes.host;
-    Ok(host.cursors.take(
+    Ok(context.shard().indexes.common.cursors.take(
         index,
         id as u64,
         (count > 0).then_some(count as usize),

@@ -4,11 +4,8 @@ use super::define::{new_series, store_new};
 use super::*;
 use crate::command::head::{Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
-use crate::command::relation::Relation;
-use crate::command::relation::SeriesHandler;
-use crate::command::spec::{Join, Run};
+use crate::command::spec::Join;
 use crate::command::syntax::Check;
-use crate::command::traits::Traits;
 use crate::command::value_use::WantPieces;
 use crate::effect::event::Event;
 use crate::resp::double::DoubleText;
@@ -31,11 +28,11 @@ const fn head(
     name: &'static str,
     pieces: WantPieces<Series>,
     check: Check,
-    handler: SeriesHandler,
+    relation: &'static Relation,
 ) -> Head {
     Head::write(name, Needs::Series(pieces), Route::ByKey)
         .effect(WriteEffect::keeps_key_in_place(Some(check)))
-        .relating(Relation::Uses(handler))
+        .relating(relation)
 }
 
 pub(super) const ADD: Command = row(
@@ -43,9 +40,11 @@ pub(super) const ADD: Command = row(
         "ts.add",
         pieces::added,
         |args, _| parse_sample(args, 1, 0).map(drop),
-        add,
-    )
-    .with(Traits::ADDS_SAMPLE),
+        &Relation {
+            spares_related: Some(spares_targets),
+            ..uses_related!(WRITE, add)
+        },
+    ),
     Arity::AtLeast(4),
     WRITES,
     alone!(add),
@@ -61,7 +60,7 @@ pub(super) const MADD: Command = Command {
         "ts.madd",
         pieces::added,
         |args, _| check_triples(args),
-        add_many,
+        &uses_related!(WRITE, add_many),
     ),
     keys: &[KeySpec::range(
         1,
@@ -93,7 +92,7 @@ pub(super) const INCRBY: Command = row(
         "ts.incrby",
         pieces::shifted,
         |args, _| parse_amount(args).map(drop),
-        INCREASE,
+        &uses_related!(WRITE, INCREASE),
     ),
     Arity::AtLeast(3),
     WRITES,
@@ -110,7 +109,7 @@ pub(super) const DECRBY: Command = row(
         "ts.decrby",
         pieces::shifted,
         |args, _| parse_amount(args).map(drop),
-        DECREASE,
+        &uses_related!(WRITE, DECREASE),
     ),
     Arity::AtLeast(3),
     WRITES,
@@ -127,7 +126,7 @@ pub(super) const DEL: Command = row(
         "ts.del",
         pieces::deleted,
         |args, _| parse_span(args).map(drop),
-        delete,
+        &uses_related!(WRITE, delete),
     ),
     Arity::Exactly(4),
     Flags::WRITE,
@@ -148,7 +147,7 @@ fn parse_sample(args: &Args<'_>, key: usize, now: u64) -> Done<Sample> {
 }
 
 /// True if a TS.ADD that runs now needs no other key, as its sample stays within the open buckets.
-pub(crate) fn spares_targets(args: &Args<'_>, shard: &Shard, db: DbIndex, now: UnixMillis) -> bool {
+fn spares_targets(args: &Args<'_>, shard: &Shard, db: DbIndex, now: UnixMillis) -> bool {
     shard
         .hot_value_as::<Series>(db, args.at(1))
         .zip(options::timestamp(args.at(2), now.0.max(0) as u64).ok())

@@ -1,10 +1,9 @@
 //! TS.CREATE, TS.ALTER, TS.CREATERULE and TS.DELETERULE: the properties of a series.
 
-use super::related::{OnShard, STEPS};
+use super::related::OnShard;
 use super::*;
 use crate::command::head::{Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
-use crate::command::relation::Relation;
 use crate::command::spec::Run;
 use crate::effect::event::Event;
 use crate::limits::Limits;
@@ -48,7 +47,11 @@ pub(super) const CREATERULE: Command = Command {
         .effect(WriteEffect::keeps_key_in_place(Some(|args, _| {
             parse_rule(args).map(drop)
         })))
-        .relating(Relation::Creates(create_rule)),
+        .relating(&Relation {
+            creates: |directory, args| vec![directory.register(args.at(1), args.at(2))],
+            widens: Widens::Always,
+            ..uses_related!(WRITE, create_rule)
+        }),
     arity: Arity::AtLeast(6),
     flags: WRITES.union(Flags::RELATES_KEYS),
     // The target shows what the source holds.
@@ -60,7 +63,7 @@ pub(super) const CREATERULE: Command = Command {
         |context, args, reply| {
             create_rule(&mut OnShard::with(context, args.few(1, 2)), args, reply)
         },
-        &STEPS,
+        wide_steps!(create_rule),
     ),
     docs: docs(
         "O(N) for N rules",
@@ -79,14 +82,17 @@ pub(super) const CREATERULE: Command = Command {
 pub(super) const DELETERULE: Command = Command {
     head: Head::write("ts.deleterule", Needs::Value, Route::ByKey)
         .effect(WriteEffect::keeps_key_in_place(None))
-        .relating(Relation::Uses(delete_rule)),
+        .relating(&Relation {
+            widens: Widens::Always,
+            ..uses_related!(WRITE, delete_rule)
+        }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE,
     run: Run::Joint(
         |context, args, reply| {
             delete_rule(&mut OnShard::with(context, args.few(1, 2)), args, reply)
         },
-        &STEPS,
+        wide_steps!(delete_rule),
     ),
     docs: docs(
         "O(N) for N rules",

@@ -1,24 +1,27 @@
 //! `TS.*`: time series. `engine/series/README.md` has the way of a sample and of a query.
 
-pub(crate) mod add;
+mod add;
 mod define;
 mod nodes;
 mod output;
-pub(super) mod pieces;
+mod pieces;
 mod query;
-pub(crate) mod read;
+mod read;
 pub(crate) mod related;
-pub(crate) mod selection;
-pub(crate) mod task;
+mod selection;
+mod shard_search;
+mod store;
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::Head;
-use crate::command::relation::{Circumstances, RULE_ACROSS_SLOTS, Store};
-use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler};
+use crate::command::relation::{RULE_ACROSS_SLOTS, Relation, Widens};
+use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run, Steps};
 use crate::key::slot::Slot;
 use crate::value::series::Series;
+use related::{uses_related, wide_steps};
+use store::{Circumstances, SeriesHandler, Store};
 
 pub(super) const FAMILY: &[&Command] = &[
     &define::CREATE,

@@ -11,15 +11,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::budget::Budget;
+use crate::key::node_slots::NodeSlots;
 use data::ids::IdSet;
-use search::{Budget, Slots};
 
 use super::output::{Output, Row};
-use super::selection::{Next, ROW_WORK};
+use super::selection::ROW_WORK;
 use super::{Done, query};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::resp::elements::{array_elements, bulk};
+use crate::command::task::{Next, Question};
+use crate::resp::elements::bulk;
 use crate::series::options::{Request, Wanted};
 use crate::series::range::Table;
 use crate::series::settings::{Labels, Settings};
@@ -41,7 +43,7 @@ pub(super) struct Coverage {
 
 impl Coverage {
     /// For a search that began and ended with these slots.
-    pub(super) fn between(first: Option<&Slots>, last: Option<&Slots>) -> Coverage {
+    pub(super) fn between(first: Option<&NodeSlots>, last: Option<&NodeSlots>) -> Coverage {
         let Some((first, last)) = first.zip(last) else {
             return Coverage::default();
         };
@@ -119,7 +121,6 @@ pub(super) struct Asking {
     /// Number of rounds that have covered all slots.
     complete_rounds: usize,
     has_moving_keys: bool,
-    must_pause: bool,
     /// The rows of the last round, and the number of their bytes that were read.
     rows: Vec<u8>,
     read: usize,
@@ -128,10 +129,9 @@ pub(super) struct Asking {
 impl Asking {
     pub(super) fn new(shard: &Shard) -> Asking {
         Asking {
-            deadline: (shard.indexes.host.clock)() + TIMEOUT,
+            deadline: (shard.host.clock)() + TIMEOUT,
             complete_rounds: 0,
             has_moving_keys: false,
-            must_pause: false,
             rows: Vec::new(),
             read: 0,
         }
@@ -142,20 +142,10 @@ impl Asking {
             && self.complete_rounds >= if self.has_moving_keys { 2 } else { 1 }
     }
 
-    pub(super) fn take_replies(&mut self, reply: &[u8], shard: &Shard) -> Done {
+    pub(super) fn take_answers(&mut self, answers: &[&[u8]], shard: &Shard) -> Done {
         let mut vouched = IdSet::default();
         let mut rows = Vec::new();
-        if let Some(line) = reply.strip_prefix(b"-") {
-            let error =
-                CommandError::with(String::from_utf8_lossy(line.trim_ascii_end()).into_owned());
-            self.must_pause = true;
-            return if matches!(error.code(), "TRYAGAIN" | "UNCERTAIN") {
-                Ok(())
-            } else {
-                Err(error)
-            };
-        }
-        for answer in array_elements(reply) {
+        for answer in answers {
             let (has_moving_keys, mut rest) = bulk(answer)
                 .and_then(<[u8]>::split_first)
                 .ok_or(MALFORMED)?;
@@ -164,18 +154,17 @@ impl Asking {
             rows.extend_from_slice(rest);
         }
         if shard
-            .indexes
+            .host
             .slots
             .as_ref()
             .is_some_and(|slots| vouched.len() < slots.in_cluster)
         {
-            self.must_pause = true;
             self.has_moving_keys = true;
-        } else {
-            self.complete_rounds += 1;
-            self.rows = rows;
-            self.read = 0;
+            return Err(SLOTS_MOVED);
         }
+        self.complete_rounds += 1;
+        self.rows = rows;
+        self.read = 0;
         Ok(())
     }
 
@@ -198,17 +187,14 @@ impl Asking {
             output.add(row);
             return Ok(None);
         }
-        if std::mem::take(&mut self.must_pause) {
-            return Ok(Some(Next::Pause));
-        }
         let words = [b"_TS.PART", query::kind_of(request)]
             .into_iter()
             .chain(args.skip(1).iter())
             .collect();
-        Ok(Some(Next::Ask {
+        Ok(Some(Next::Ask(Question {
             words,
             asks_all: self.has_moving_keys,
-        }))
+        })))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use search::Budget;
+use crate::budget::Budget;
 
 use super::Done;
 use super::nodes::{Coverage, write_row};
@@ -265,13 +265,13 @@ impl Output {
         args: &Args<'_>,
     ) -> Done {
         if let Some(user) = self.caller.user.filter(|_| self.shape != Shape::Samples)
-            && !(shard.indexes.host.permits_key)(user, args, self.db, &key)
+            && !(shard.host.permits_key)(user, args, self.db, &key)
         {
             // A list of keys is useful without those of others, but a sum would be wrong.
             if self.shape == Shape::Entries && matches!(request.wanted, Wanted::Key) {
                 return Ok(());
             }
-            shard.indexes.note_denial(self.caller, key.into());
+            shard.host.note_denial(self.caller, key.into());
             return Err(DENIED);
         }
         match (&request.grouping, &request.wanted) {

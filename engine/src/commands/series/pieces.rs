@@ -1,22 +1,16 @@
 //! The cold chunks of a series that commands touch. Each row names one of these functions.
 
 use super::add::parse_span;
-use super::related::WideCall;
+use super::selection::Selected;
 use super::{Done, words_from};
-use crate::command::spec::Run;
+use crate::command::args::Args;
+use crate::command::relation::WideCall;
 use crate::command::table::table;
 use crate::command::value_use::{KeyUse, Needs};
-use crate::series::Span;
 use crate::series::options::{self, Wanted};
 use crate::series::range::{Direction, Range};
 use crate::value::piece::Wants;
 use crate::value::series::Series;
-
-fn want_span(series: &Series, span: Span, wants: &mut Wants) {
-    series
-        .chunks(span)
-        .for_each(|chunk| series.want_chunk(chunk.head().first.time, wants));
-}
 
 fn want_range(series: &Series, range: &Range, wants: &mut Wants) {
     range
@@ -35,14 +29,9 @@ fn want_change(series: &Series, time: u64, wants: &mut Wants) {
         series.want_chunk(bucket.from.max(series.retention_start()), wants);
         series.want_chunk(bucket.to, wants);
         if rule.aggregator.needs_samples() {
-            want_span(series, bucket, wants);
+            series.want_span(bucket, wants);
         }
     }
-}
-
-pub(in crate::commands) fn all(series: &Series, _: &KeyUse<'_>, wants: &mut Wants) -> Done {
-    want_span(series, Span::ALL, wants);
-    Ok(())
 }
 
 pub(super) fn added(series: &Series, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
@@ -90,18 +79,27 @@ pub(super) fn in_range(
     Ok(())
 }
 
+/// For a subtask of the query that `parse` reads.
+pub(super) fn selected(
+    parse: fn(&Args<'_>) -> Done<Selected>,
+    series: &Series,
+    key: &KeyUse<'_>,
+    wants: &mut Wants,
+) -> Done {
+    let request = parse(&WideCall::of(key.args).args)?.request;
+    if let Wanted::Range(range) = &request.wanted
+        && request.filter.admits(&series.settings().labels)
+    {
+        want_range(series, range, wants);
+    }
+    Ok(())
+}
+
 /// Asks the row of the command that a wide one stands for. A write to a source touches its targets at about the same times.
 pub(super) fn of_wide(series: &Series, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
     let WideCall { command, args, .. } = WideCall::of(key.args);
     let row = table().row(command);
     let settings = series.settings();
-    if let Run::Select(parse) = row.run
-        && let request = parse(&args)?.request
-        && let Wanted::Range(range) = &request.wanted
-        && request.filter.admits(&settings.labels)
-    {
-        want_range(series, range, wants);
-    }
     if let (Needs::Series(want), [spec]) = (row.needs(), row.keys) {
         spec.each(&args, &mut |at| {
             if *args.at(at) == *settings.key

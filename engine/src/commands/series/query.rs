@@ -1,8 +1,8 @@
 //! TS.MGET, TS.MRANGE, TS.MREVRANGE and TS.QUERYINDEX: the rows of the commands that a [`selection`] runs.
 
+use super::selection::{Selected, Selection};
 use super::*;
 use crate::command::head::{Needs, Route};
-use crate::command::spec::{Run, Selected};
 use crate::series::filter::Filter;
 use crate::series::options::{Request, Wanted};
 use crate::series::range::Direction;
@@ -25,27 +25,33 @@ const RANGE_ARGUMENTS: &[Argument] = &[
     .optional(),
 ];
 
-const fn query(
-    name: &'static str,
-    words: usize,
-    parse: fn(&Args<'_>) -> Done<Selected>,
-    docs: Docs,
-) -> Command {
-    Command {
-        head: Head::read(name, Needs::Nothing, Route::Search),
-        arity: Arity::AtLeast(words),
-        flags: Flags::READONLY,
-        acl: Acl::TIMESERIES,
-        keys: &[],
-        tips: &["dont_cache"],
-        docs,
-        run: Run::Select(parse),
-        subcommands: &[],
-    }
+/// The row of a query that `$parse` reads.
+macro_rules! query {
+    ($name:expr, $route:expr, $words:expr, $parse:expr, $docs:expr $(,)?) => {{
+        const PARSE: fn(&Args<'_>) -> Done<Selected> = $parse;
+        const NEEDS: Needs =
+            Needs::Series(|series, key, wants| pieces::selected(PARSE, series, key, wants));
+        const SUBTASKS: Relation = related::relation(&Command {
+            head: Head::read("wide query", NEEDS, Route::Refused),
+            ..related::READ
+        });
+        Command {
+            head: Head::read($name, Needs::Nothing, $route).relating(&SUBTASKS),
+            arity: Arity::AtLeast($words),
+            flags: Flags::READONLY,
+            acl: Acl::TIMESERIES,
+            keys: &[],
+            tips: &["dont_cache"],
+            docs: $docs,
+            run: Run::Task(|context, args, _| Ok(Selection::new(PARSE(args)?, context))),
+            subcommands: &[],
+        }
+    }};
 }
 
-pub(super) const MGET: Command = query(
+pub(super) const MGET: Command = query!(
     "ts.mget",
+    Route::Search,
     3,
     |args| parse(b"mget", args),
     docs(
@@ -55,8 +61,9 @@ pub(super) const MGET: Command = query(
     ),
 );
 
-pub(super) const MRANGE: Command = query(
+pub(super) const MRANGE: Command = query!(
     "ts.mrange",
+    Route::Search,
     4,
     |args| parse(b"mrange", args),
     docs(
@@ -66,8 +73,9 @@ pub(super) const MRANGE: Command = query(
     ),
 );
 
-pub(super) const MREVRANGE: Command = query(
+pub(super) const MREVRANGE: Command = query!(
     "ts.mrevrange",
+    Route::Search,
     4,
     |args| parse(b"mrevrange", args),
     docs(
@@ -77,8 +85,9 @@ pub(super) const MREVRANGE: Command = query(
     ),
 );
 
-pub(super) const QUERYINDEX: Command = query(
+pub(super) const QUERYINDEX: Command = query!(
     "ts.queryindex",
+    Route::Search,
     2,
     |args| parse(b"queryindex", args),
     docs(
@@ -89,22 +98,24 @@ pub(super) const QUERYINDEX: Command = query(
 );
 
 pub(super) const PART: Command = Command {
-    head: Head::read("_ts.part", Needs::Nothing, Route::ByKey),
-    arity: Arity::AtLeast(3),
     flags: Flags::READONLY.union(Flags::ADMIN).union(Flags::NOSCRIPT),
-    run: Run::Select(|args| {
-        Ok(Selected {
-            is_for_node: true,
-            ..parse(args.at(1), &args.skip(1))?
-        })
-    }),
-    docs: docs(
-        PER_SAMPLE,
-        "Runs this node's part of another node's query over time series",
-        &[text("query"), OPTIONS],
+    ..query!(
+        "_ts.part",
+        Route::ByKey,
+        3,
+        |args| {
+            Ok(Selected {
+                is_for_node: true,
+                ..parse(args.at(1), &args.skip(1))?
+            })
+        },
+        docs(
+            PER_SAMPLE,
+            "Runs this node's part of another node's query over time series",
+            &[text("query"), OPTIONS],
+        )
+        .internal()
     )
-    .internal(),
-    ..MGET
 };
 
 /// The first argument of `_TS.PART` for a query, which does not depend on `rename-command`.

@@ -2,24 +2,25 @@
 
 use super::define::form_name;
 use super::output::{write_labels, write_newest, write_samples};
+use super::selection::Selection;
 use super::*;
 use crate::command::head::{Needs, Route};
-use crate::command::relation::{Relation, SeriesHandler};
-use crate::command::traits::Traits;
+use crate::command::task::{DataAccess, Pace};
 use crate::resp::reply::ReplyWriter;
 use crate::series::Span;
 use crate::series::cursor::{Chunks, Cursor};
 use crate::series::options::{self, Shown};
-use crate::series::range::{Direction, MAX_EMPTY_VALUES, Range, Reader};
+use crate::series::range::{Direction, MAX_EMPTY_VALUES, Reader};
 use crate::series::rule::{OpenBucket, Rule};
-use crate::shard::{DbIndex, Shard};
+use crate::shard::context::ShardContext;
 use crate::value::collection::Collection;
 
 /// Most samples in the chunks of a range that runs without a pause.
 const SHORT_RANGE: usize = 4096;
 
 pub(super) const GET: Command = row(
-    Head::read("ts.get", Needs::Value, Route::ByKey).relating(Relation::UsesForLatest(get)),
+    Head::read("ts.get", Needs::Value, Route::ByKey)
+        .relating(&for_latest(uses_related!(READ, get))),
     Arity::AtLeast(2),
     Flags::READONLY.union(Flags::FAST),
     alone!(get),
@@ -37,7 +38,7 @@ const DETAILS: &[Argument] = &[
 
 pub(super) const INFO: Command = row(
     Head::read("ts.info", Needs::Series(pieces::described), Route::ByKey)
-        .relating(Relation::Uses(info)),
+        .relating(&uses_related!(READ, info)),
     Arity::AtLeast(2),
     Flags::READONLY.union(Flags::FAST),
     alone!(info),
@@ -62,8 +63,8 @@ pub(super) const RANGE: Command = row(
         }),
         Route::ByKey,
     )
-    .relating(Relation::UsesForLatest(FORWARD))
-    .with(Traits::MAY_PAUSE),
+    .relating(&for_latest(uses_related!(READ, FORWARD)))
+    .paced(|context, args, access| pace(context, args, access, Direction::Forward)),
     Arity::AtLeast(4),
     Flags::READONLY,
     alone!(FORWARD),
@@ -82,8 +83,8 @@ pub(super) const REVRANGE: Command = row(
         }),
         Route::ByKey,
     )
-    .relating(Relation::UsesForLatest(REVERSE))
-    .with(Traits::MAY_PAUSE.union(Traits::REVERSES)),
+    .relating(&for_latest(uses_related!(READ, REVERSE)))
+    .paced(|context, args, access| pace(context, args, access, Direction::Reverse)),
     Arity::AtLeast(4),
     Flags::READONLY,
     alone!(REVERSE),
@@ -94,33 +95,42 @@ pub(super) const REVRANGE: Command = row(
     ),
 );
 
-/// Parses TS.RANGE or TS.REVRANGE. Returns None if the shard is at hand, and shows that the command is short.
-pub(crate) fn long_range(
-    row: &Command,
+fn has_latest(args: &Args<'_>) -> bool {
+    (2..args.len()).any(|at| args.is(at, "latest"))
+}
+
+/// Only LATEST reads the source of a series.
+const fn for_latest(relation: Relation) -> Relation {
+    Relation {
+        widens: Widens::IfRelated(has_latest),
+        ..relation
+    }
+}
+
+/// A range runs at once if it is known to be short. Otherwise the client's core reads a clone of the series.
+fn pace(
+    context: &mut ShardContext<'_>,
     args: &Args<'_>,
-    shard: Option<&Shard>,
-    db: DbIndex,
-) -> Done<Option<Range>> {
-    let direction = if row.has(Traits::REVERSES) {
-        Direction::Reverse
-    } else {
-        Direction::Forward
-    };
+    access: DataAccess,
+    direction: Direction,
+) -> Done<Pace> {
     let range = options::range(&words_from(args, 2), direction)?;
-    let Some(shard) = shard else {
-        return Ok(Some(range));
-    };
-    let is_long = shard
-        .hot_value_as::<Series>(db, args.at(1))
-        .is_some_and(|series| range.may_exceed(series, SHORT_RANGE));
-    Ok(is_long.then_some(range))
+    let db = context.db();
+    if access == DataAccess::Direct
+        && let series = context.shard().hot_value_as::<Series>(db, args.at(1))
+        && series.is_none_or(|series| !range.may_exceed(series, SHORT_RANGE))
+    {
+        return Ok(Pace::AtOnce);
+    }
+    let selection = Selection::of_key(args.at(1), range, db, context.caller());
+    Ok(Pace::InSteps(selection))
 }
 
 /// A clone of the command's series. With LATEST it ends with the open bucket of its source's rule.
 fn read_series(store: &mut dyn Store, args: &Args<'_>) -> Done<Series> {
     let series = store.read(args.at(1))?.ok_or(MISSING)?.clone();
     match series.settings().source() {
-        Some(source) if (2..args.len()).any(|at| args.is(at, "latest")) => Ok(series.with_latest(
+        Some(source) if has_latest(args) => Ok(series.with_latest(
             related_series(store, source)?.and_then(|source| source.latest_for(args.at(1))),
         )),
         _ => Ok(series),

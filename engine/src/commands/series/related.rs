@@ -1,8 +1,4 @@
-//! Wide commands: those that run on the related keys of a command, too; see [`crate::order::widening`].
-//!
-//! ```text
-//! number of the client's command | number of keys | all keys, in ascending order | the words of the client's command
-//! ```
+//! The [wide commands](crate::command::relation) of time series, which also run on the sources and targets of their rules.
 //!
 //! On one shard the handler works on the keys themselves. Across shards it works on clones, which cost next to nothing, and those that it
 //! has changed go back.
@@ -14,30 +10,66 @@ use crate::command::args::OwnedArgs;
 use crate::command::head::{Needs, Route, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
-use crate::command::relation::{Relation, SeriesHandler};
-use crate::command::spec::{Run, Steps};
-use crate::command::table::{CommandId, table};
+use crate::command::relation::WideCall;
+use crate::command::table::table;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::Value;
 use crate::value::collection::Variant;
 
-/// The kinds of wide commands.
-#[derive(Clone, Copy)]
-pub(crate) enum Wide {
-    Read,
-    Write,
-    Rename,
+/// The steps of a wide command with this [`SeriesHandler`].
+macro_rules! wide_steps {
+    ($handler:expr) => {
+        &Steps {
+            gather: related::gather,
+            decide: |wide, payloads, reply| related::decide($handler, wide, payloads, reply),
+            apply: related::apply,
+        }
+    };
+}
+pub(super) use wide_steps;
+
+/// The relation of a command that runs a handler on its keys and their related ones. `$row` is [`READ`] or [`WRITE`].
+macro_rules! uses_related {
+    ($row:ident, $handler:expr) => {
+        related::relation(&Command {
+            run: Run::Joint(
+                |context, wide, reply| related::run_on_shard($handler, context, wide, reply),
+                wide_steps!($handler),
+            ),
+            ..related::$row
+        })
+    };
+}
+pub(super) use uses_related;
+
+pub(super) const fn relation(wide: &'static Command) -> Relation {
+    Relation {
+        creates: |_, _| Vec::new(),
+        widens: Widens::IfRelated(|_| true),
+        wide: Some(wide),
+        spares_related: None,
+    }
 }
 
-pub(super) const STEPS: Steps = Steps {
-    gather,
-    decide,
-    apply,
+/// The relation of RENAME and RENAMENX: the second key takes over the relations of the first.
+pub(crate) const RENAMES: &Relation = &Relation {
+    creates: |directory, args| {
+        let mut related = Vec::new();
+        if !directory.is_empty() && args.at(1) != args.at(2) {
+            directory.related(args.at(1), &mut related);
+        }
+        related
+            .iter()
+            .map(|other| directory.register(args.at(2), other))
+            .collect()
+    },
+    widens: Widens::IfCreating,
+    ..relation(&RENAME)
 };
 
-const READ: Command = Command {
+pub(super) const READ: Command = Command {
     head: Head::read("wide read", Needs::Series(pieces::of_wide), Route::Refused),
     arity: Arity::AtLeast(4),
     flags: Flags::READONLY,
@@ -45,11 +77,13 @@ const READ: Command = Command {
     keys: &[KeySpec::counted(1, KeyFlags::RO_ACCESS)],
     tips: &[],
     docs: docs("", "", &[]).internal(),
-    run: Run::Joint(run_on_shard, &STEPS),
+    run: Run::OneShard(|_, _, _| {
+        unreachable!("without a handler, the row only names the keys of a subtask")
+    }),
     subcommands: &[],
 };
 
-const WRITE: Command = Command {
+pub(super) const WRITE: Command = Command {
     head: Head::write("wide write", Needs::Series(pieces::of_wide), Route::Refused)
         .effect(WriteEffect::keeps_key_in_place(None)),
     flags: Flags::WRITE,
@@ -69,70 +103,6 @@ const RENAME: Command = Command {
     }),
     ..WRITE
 };
-
-impl Wide {
-    pub(crate) const ALL: [Wide; 3] = [Wide::Read, Wide::Write, Wide::Rename];
-
-    pub(crate) fn row(self) -> &'static Command {
-        [&READ, &WRITE, &RENAME][self as usize]
-    }
-}
-
-/// The parts of a wide command.
-pub(crate) struct WideCall<'a> {
-    pub command: CommandId,
-    keys: Args<'a>,
-    pub args: Args<'a>,
-}
-
-impl<'a> WideCall<'a> {
-    pub(crate) fn words(command: CommandId, mut keys: Vec<&[u8]>, args: &Args<'_>) -> OwnedArgs {
-        keys.sort_unstable();
-        keys.dedup();
-        let number = (command.index() as u16).to_le_bytes();
-        let count = keys.len().to_string();
-        let all = || {
-            [&number[..], count.as_bytes()]
-                .into_iter()
-                .chain(keys.iter().copied())
-                .chain(args.iter())
-        };
-        let mut words = OwnedArgs::with_capacity(all().count(), all().map(<[u8]>::len).sum());
-        all().for_each(|word| words.push(word));
-        words
-    }
-
-    /// Invariant: the words are from [`WideCall::words`].
-    pub(crate) fn of(wide: &Args<'a>) -> WideCall<'a> {
-        let number = wide.at(0).try_into().expect("it begins with a command");
-        let count =
-            crate::command::number::integer(wide.at(1)).expect("it counts its keys") as usize;
-        WideCall {
-            command: CommandId::from_index(u16::from_le_bytes(number)),
-            keys: wide.few(2, count),
-            args: wide.skip(2 + count),
-        }
-    }
-
-    fn handler(&self) -> SeriesHandler {
-        match table().row(self.command).relation() {
-            Some(
-                Relation::Uses(handler)
-                | Relation::UsesForLatest(handler)
-                | Relation::Creates(handler),
-            ) => handler,
-            _ => unreachable!("other commands are widened in other ways"),
-        }
-    }
-
-    fn steps(&self) -> &'static Steps {
-        table()
-            .row(self.command)
-            .run
-            .steps()
-            .expect("RENAME has steps")
-    }
-}
 
 /// The index of a key. Invariant: more than two are in ascending order.
 fn position(keys: &Args<'_>, key: &[u8]) -> Option<usize> {
@@ -176,7 +146,7 @@ impl<'a, 's> OnShard<'a, 's> {
         let is_moving = self
             .context
             .shard()
-            .indexes
+            .host
             .slots
             .as_ref()
             .is_some_and(|slots| {
@@ -242,14 +212,15 @@ impl Store for OnShard<'_, '_> {
     }
 }
 
-fn run_on_shard(
+pub(super) fn run_on_shard(
+    handler: SeriesHandler,
     context: &mut ShardContext<'_>,
     wide: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Done {
     let call = WideCall::of(wide);
     let mut store = OnShard::with(context, call.keys);
-    let result = call.handler()(&mut store, &call.args, reply);
+    let result = handler(&mut store, &call.args, reply);
     if !store.has_logged && store.context.log().is_read {
         store.log(&words_from(&call.args, 0));
     }
@@ -258,7 +229,7 @@ fn run_on_shard(
 
 /// A key of a wide command on its way between the shards.
 #[derive(Debug)]
-pub struct Copied {
+struct Copied {
     series: Done<Option<Series>>,
     may_be_elsewhere: bool,
     circumstances: Circumstances,
@@ -283,18 +254,17 @@ struct Gathered<'a> {
 
 impl Gathered<'_> {
     fn copy_of(&mut self, key: &[u8]) -> Done<&mut Copied> {
-        match position(&self.keys, key).map(|at| &mut self.payloads[at]) {
-            Some(Payload::Series(copied)) => Ok(copied),
-            _ => Err(WRONG_TYPE),
-        }
+        position(&self.keys, key)
+            .and_then(|at| self.payloads[at].as_custom_mut())
+            .ok_or(WRONG_TYPE)
     }
 
     /// Leaves only the changed clones.
     fn finish(mut self) {
         for payload in self.payloads {
-            match payload {
-                Payload::Series(copied) if copied.events.is_empty() => *payload = Payload::Nothing,
-                Payload::Series(copied) => copied.logged = std::mem::take(&mut self.logged),
+            match payload.as_custom_mut::<Copied>() {
+                Some(copied) if copied.events.is_empty() => *payload = Payload::Nothing,
+                Some(copied) => copied.logged = std::mem::take(&mut self.logged),
                 _ => {}
             }
         }
@@ -346,7 +316,7 @@ impl Store for Gathered<'_> {
     }
 }
 
-fn gather(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize) -> Payload {
+pub(super) fn gather(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize) -> Payload {
     let call = WideCall::of(wide);
     let mut store = OnShard::alone(context);
     // The log may get a reader before the decision is applied.
@@ -360,23 +330,28 @@ fn gather(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize) -> Payloa
     } else {
         store.get(wide.at(key))
     };
-    Payload::Series(Box::new(Copied {
+    Payload::custom(Copied {
         series: series.map(|series| series.cloned()),
         may_be_elsewhere: store.may_be_elsewhere(wide.at(key)),
         circumstances,
         events: Vec::new(),
         logged: Vec::new(),
-    }))
+    })
 }
 
-fn decide(wide: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -> Done {
+pub(super) fn decide(
+    handler: SeriesHandler,
+    wide: &Args<'_>,
+    payloads: &mut [Payload],
+    reply: &mut ReplyWriter<'_>,
+) -> Done {
     let call = WideCall::of(wide);
     let mut store = Gathered {
         keys: call.keys,
         payloads,
         logged: Vec::new(),
     };
-    let result = call.handler()(&mut store, &call.args, reply);
+    let result = handler(&mut store, &call.args, reply);
     if store.logged.is_empty() {
         store.logged.push(OwnedArgs::copy(&call.args));
     }
@@ -384,8 +359,8 @@ fn decide(wide: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>
     result
 }
 
-fn apply(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize, payload: Payload) {
-    let Payload::Series(copied) = payload else {
+pub(super) fn apply(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize, payload: Payload) {
+    let Some(copied) = payload.into_custom() else {
         return;
     };
     let Copied {
@@ -393,7 +368,7 @@ fn apply(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize, payload: P
         events,
         logged,
         ..
-    } = *copied
+    } = copied
     else {
         unreachable!("only changed series return")
     };
@@ -419,10 +394,15 @@ pub(crate) fn would_lose_rules(value: &Value, new_key: &[u8]) -> bool {
         .is_some_and(|settings| *settings.key != *new_key && settings.related().next().is_some())
 }
 
+fn steps_of(call: &WideCall<'_>) -> &'static Steps {
+    let row = table().row(call.command);
+    row.run.steps().expect("RENAME has steps")
+}
+
 fn gather_renamed(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize) -> Payload {
     let call = WideCall::of(wide);
     match position(&call.args.skip(1), wide.at(key)) {
-        Some(at) => (call.steps().gather)(context, &call.args, at + 1),
+        Some(at) => (steps_of(&call).gather)(context, &call.args, at + 1),
         None => gather(context, wide, key),
     }
 }
@@ -459,7 +439,7 @@ fn decide_rename(wide: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWri
         }
         before
     });
-    let result = (call.steps().decide)(&call.args, &mut named, reply);
+    let result = (steps_of(&call).decide)(&call.args, &mut named, reply);
     match (before, moved_series(&mut named[0])) {
         (Some(before), Some(returned)) => *returned = before,
         (Some(before), None) => {
@@ -498,5 +478,5 @@ fn apply_renamed(context: &mut ShardContext<'_>, wide: &Args<'_>, key: usize, pa
         Payload::Value(_) => context.log().instead(&words_from(&call.args, 0)),
         _ => context.log().nothing(),
     }
-    (call.steps().apply)(context, &call.args, at + 1, payload);
+    (steps_of(&call).apply)(context, &call.args, at + 1, payload);
 }

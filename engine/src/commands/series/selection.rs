@@ -9,22 +9,18 @@
 //!
 //! Invariant: each series is read as it was at one moment between the start of the query and its end.
 
+use std::any::Any;
 use std::sync::Arc;
-use std::time::Duration;
-
-use search::Budget;
 
 use super::Done;
 use super::nodes::{self, Asking, Coverage};
 use super::output::{Output, Row, Shape};
-use super::task::{Match, Task, Unsearched};
-use crate::command::args::{Args, OwnedArgs};
+use super::shard_search::{Match, ShardSearch, Unsearched};
 use crate::command::error::CommandError;
-use crate::command::query::LOCKED_STEP;
-use crate::command::spec::Selected;
+use crate::command::task::{Budget, Next, Step, Subtask, Task};
+use crate::key::node_slots::NodeSlots;
 use crate::key::placement::{Placement, ShardId};
 use crate::ordered::OrderedMap;
-use crate::resp::reply::ReplyWriter;
 use crate::series::options::{Request, Wanted};
 use crate::series::range::{MAX_EMPTY_VALUES, Range, Reader};
 use crate::shard::context::{Caller, ShardContext};
@@ -38,20 +34,11 @@ const HOT_BATCH: usize = 256;
 /// About the nanoseconds that a series takes without its samples.
 pub(super) const ROW_WORK: usize = 500;
 
-/// What the caller has to do for a selection.
-pub(crate) enum Next {
-    /// Advance it again, after other work.
-    Again,
-    /// The same after a short pause.
-    Pause,
-    /// Run these, and put them back.
-    Tasks(Vec<Task>),
-    /// Send this command to the primaries, with `asks_all` also to those without slots.
-    Ask {
-        words: OwnedArgs,
-        asks_all: bool,
-    },
-    Reply(Vec<u8>),
+/// A parsed query.
+pub(super) struct Selected {
+    pub request: Request,
+    /// True if another node of the cluster asks, which then makes the reply.
+    pub is_for_node: bool,
 }
 
 #[derive(Debug)]
@@ -71,7 +58,7 @@ struct Collecting {
     /// Number of values for empty buckets so far.
     empty_values: usize,
     /// In a cluster, the slots of this node at the start.
-    slots: Option<Arc<search::Slots>>,
+    slots: Option<Arc<NodeSlots>>,
 }
 
 #[derive(Debug)]
@@ -84,7 +71,7 @@ enum Stage {
 
 /// A running query.
 #[derive(Debug)]
-pub struct Selection {
+pub(super) struct Selection {
     request: Arc<Request>,
     stage: Stage,
     output: Output,
@@ -93,13 +80,9 @@ pub struct Selection {
 }
 
 impl Selection {
-    pub(crate) fn new(
-        selected: Selected,
-        shard: &Shard,
-        db: DbIndex,
-        caller: Caller,
-    ) -> Box<Selection> {
-        let slots = shard.indexes.slots.clone();
+    pub(super) fn new(selected: Selected, context: &mut ShardContext<'_>) -> Box<Selection> {
+        let shard = context.shard();
+        let slots = shard.host.slots.clone();
         let stage = if !selected.is_for_node
             && slots.as_ref().is_some_and(|slots| !slots.are_all_stable())
         {
@@ -122,29 +105,13 @@ impl Selection {
         Box::new(Selection {
             request: Arc::new(selected.request),
             stage,
-            output: Output::new(shape, db, caller),
+            output: Output::new(shape, context.db(), context.caller()),
             rounds: 0,
         })
     }
 
-    /// As [`Selection::new`], for a query that can't ask other nodes.
-    pub(crate) fn in_transaction(
-        selected: Selected,
-        shard: &Shard,
-        db: DbIndex,
-        caller: Caller,
-    ) -> Done<Box<Selection>> {
-        let selection = Selection::new(selected, shard, db, caller);
-        match selection.stage {
-            Stage::Asking(_) => Err(CommandError::new(
-                "CROSSSLOT A query of several nodes can't be a part of a transaction or a script",
-            )),
-            _ => Ok(selection),
-        }
-    }
-
     /// TS.RANGE or TS.REVRANGE.
-    pub(crate) fn of_key(key: &[u8], range: Range, db: DbIndex, caller: Caller) -> Box<Selection> {
+    pub(super) fn of_key(key: &[u8], range: Range, db: DbIndex, caller: Caller) -> Box<Selection> {
         Box::new(Selection {
             request: Arc::new(Request::new(Default::default(), Wanted::Range(range))),
             stage: Stage::Collecting(Collecting {
@@ -156,68 +123,10 @@ impl Selection {
         })
     }
 
-    /// True if its tasks are worth waking the shards.
-    pub(crate) fn is_long(&self) -> bool {
-        self.rounds > 1
-    }
-
-    /// True if it has waited too long for other nodes.
-    pub(crate) fn is_late(&self, now: Duration) -> bool {
-        matches!(&self.stage, Stage::Asking(asking) if asking.deadline < now)
-    }
-
-    /// Takes a task back that has run.
-    pub(crate) fn put_task(&mut self, task: Task) {
-        if let Err(error) = task.outcome {
-            self.stage = Stage::Failed(error);
-        }
-        if let Stage::Collecting(collecting) = &mut self.stage {
-            collecting.unsearched.extend(task.unsearched);
-            for found in task.matches {
-                match found.awaited() {
-                    Some(_) => collecting.awaiting.push(found),
-                    None => collecting.complete.push(found),
-                }
-            }
-        }
-    }
-
-    /// Takes the joined replies to [`Next::Ask`].
-    pub(crate) fn take_replies_of_nodes(&mut self, reply: &[u8], shard: &Shard) {
-        if let Stage::Asking(asking) = &mut self.stage
-            && let Err(error) = asking.take_replies(reply, shard)
-        {
-            self.stage = Stage::Failed(error);
-        }
-    }
-
-    /// Works until the budget is spent, or it needs its caller. `shard` is that of its own core.
-    pub(crate) fn advance(
-        &mut self,
-        shard: &mut Shard,
-        args: &Args<'_>,
-        budget: &mut Budget,
-    ) -> Next {
-        while !budget.is_spent() {
-            match self.step(shard, args, budget) {
-                Ok(None) => {}
-                Ok(Some(next)) => return next,
-                Err(error) => {
-                    let mut reply = Vec::new();
-                    ReplyWriter::new(&mut reply, Default::default()).error(error.line());
-                    return Next::Reply(reply);
-                }
-            }
-        }
-        Next::Again
-    }
-
-    fn step(
-        &mut self,
-        shard: &mut Shard,
-        args: &Args<'_>,
-        budget: &mut Budget,
-    ) -> Done<Option<Next>> {
+    /// Does a small piece of work. Returns None if more can follow at once.
+    fn work(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> Done<Option<Next>> {
+        let shard = step.context.shard();
+        let args = &step.args;
         let Selection {
             request,
             stage,
@@ -227,7 +136,8 @@ impl Selection {
         match stage {
             Stage::Failed(error) => return Err(error.clone()),
             Stage::Replying => {
-                return Ok(output.step(request, shard, args, budget)?.map(Next::Reply));
+                let reply = output.step(request, shard, args, budget)?;
+                return Ok(reply.map(|reply| step.reply(reply)));
             }
             Stage::Asking(asking) if asking.is_done() => *stage = Stage::Replying,
             Stage::Asking(asking) => return asking.step(request, args, output, budget),
@@ -240,7 +150,7 @@ impl Selection {
                 if collecting.awaiting.is_empty() && collecting.unsearched.is_empty() =>
             {
                 let coverage =
-                    Coverage::between(collecting.slots.as_deref(), shard.indexes.slots.as_deref());
+                    Coverage::between(collecting.slots.as_deref(), shard.host.slots.as_deref());
                 match output.shape {
                     Shape::ForNode => output.coverage = coverage,
                     Shape::Entries if coverage.has_moving_keys => return Err(nodes::SLOTS_MOVED),
@@ -255,7 +165,7 @@ impl Selection {
                 } else {
                     HOT_BATCH
                 };
-                return Ok(Some(Next::Tasks(collecting.tasks(
+                return Ok(Some(Next::Subtasks(collecting.subtasks(
                     request,
                     shard.owned_slots().placement(),
                     batch,
@@ -263,6 +173,49 @@ impl Selection {
             }
         }
         Ok(None)
+    }
+}
+
+impl Task for Selection {
+    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> Done<Next> {
+        while !budget.is_spent() {
+            if let Some(next) = self.work(step, budget)? {
+                return Ok(next);
+            }
+        }
+        Ok(Next::Again)
+    }
+
+    fn take_back(&mut self, subtask: Box<dyn Subtask>) {
+        let search =
+            Box::<dyn Any>::downcast::<ShardSearch>(subtask).expect("it has no other subtasks");
+        if let Err(error) = search.outcome {
+            self.stage = Stage::Failed(error);
+        }
+        if let Stage::Collecting(collecting) = &mut self.stage {
+            collecting.unsearched.extend(search.unsearched);
+            for found in search.matches {
+                match found.awaited() {
+                    Some(_) => collecting.awaiting.push(found),
+                    None => collecting.complete.push(found),
+                }
+            }
+        }
+    }
+
+    fn take_answers(&mut self, answers: &[&[u8]], shard: &Shard) -> Done {
+        match &mut self.stage {
+            Stage::Asking(asking) => asking.take_answers(answers, shard),
+            _ => unreachable!("no other stage asks"),
+        }
+    }
+
+    fn is_overdue(&self, shard: &Shard) -> bool {
+        matches!(&self.stage, Stage::Asking(asking) if asking.deadline < (shard.host.clock)())
+    }
+
+    fn is_brief(&self) -> bool {
+        self.rounds <= 1
     }
 }
 
@@ -301,9 +254,14 @@ impl Collecting {
     }
 
     /// Matches are read before further ones are searched, so that few wait at a time.
-    fn tasks(&mut self, request: &Arc<Request>, placement: &Placement, batch: usize) -> Vec<Task> {
-        let mut tasks = OrderedMap::<ShardId, Task>::new();
-        let new = |shard| Task {
+    fn subtasks(
+        &mut self,
+        request: &Arc<Request>,
+        placement: &Placement,
+        batch: usize,
+    ) -> Vec<Box<dyn Subtask>> {
+        let mut tasks = OrderedMap::<ShardId, ShardSearch>::new();
+        let new = |shard| ShardSearch {
             shard,
             request: request.clone(),
             unsearched: Vec::new(),
@@ -331,34 +289,9 @@ impl Collecting {
                 .matches
                 .push(found);
         }
-        tasks.into_values().collect()
-    }
-}
-
-/// Runs a whole query on a shard that holds all partitions, for a transaction or a script.
-pub(crate) fn run_at_once(
-    selected: Selected,
-    context: &mut ShardContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    let db = context.db();
-    let caller = context.caller();
-    let mut selection = Selection::in_transaction(selected, context.shard(), db, caller)?;
-    loop {
-        match selection.advance(context.shard(), args, &mut Budget::new(LOCKED_STEP)) {
-            Next::Again => {}
-            Next::Pause | Next::Ask { .. } => unreachable!("a transaction asks no other nodes"),
-            Next::Tasks(tasks) => {
-                for mut task in tasks {
-                    task.run(context, LOCKED_STEP);
-                    selection.put_task(task);
-                }
-            }
-            Next::Reply(whole) => {
-                reply.raw(&whole);
-                return Ok(());
-            }
-        }
+        tasks
+            .into_values()
+            .map(|task| Box::new(task) as _)
+            .collect()
     }
 }

@@ -106,7 +106,7 @@ pub(super) fn store(
     let decision = if members.is_empty() {
         Payload::Present
     } else {
-        Payload::Members(members, is_intset)
+        Payload::custom(NewSet { members, is_intset })
     };
     let destination = args.at(1);
     // If the destination is also a source, its lent value is given back first and the result replaces it afterwards.
@@ -126,7 +126,9 @@ pub(super) fn apply(
     event: Event,
 ) {
     match payload {
-        Payload::Members(members, is_intset) => {
+        Payload::Custom(_) => {
+            let NewSet { members, is_intset } =
+                payload.into_custom().expect("the decision is a set");
             let set = Set::of_result(
                 &members,
                 is_intset,
@@ -141,4 +143,10 @@ pub(super) fn apply(
         }
         other => give_back(context, args, key, other),
     }
+}
+
+/// The arguments of [`Set::of_result`], on their way to the destination.
+struct NewSet {
+    members: PackedMembers,
+    is_intset: bool,
 }

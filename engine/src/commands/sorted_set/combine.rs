@@ -18,6 +18,7 @@ use crate::effect::event::Event;
 use crate::packed::element::Element;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
+use crate::value::sorted_set::Draft;
 
 /// Index of the destination key.
 const TARGET: usize = 1;
@@ -309,7 +310,7 @@ fn decide_store(
     let is_target = |source: &usize| args.at(grammar.first_key() + source) == args.at(TARGET);
     let named: Vec<usize> = (0..keys).filter(is_target).collect();
     let Some(last) = named.last() else {
-        payloads[0] = Payload::Scored(draft);
+        payloads[0] = Payload::custom(draft);
         return Ok(());
     };
     // The first payload of the key returns the lent value, then the last one replaces it.
@@ -318,7 +319,7 @@ fn decide_store(
     named
         .iter()
         .for_each(|source| drop(payloads[source + 1].take()));
-    payloads[last + 1] = Payload::Scored(draft);
+    payloads[last + 1] = Payload::custom(draft);
     Ok(())
 }
 
@@ -330,7 +331,8 @@ fn apply(
     event: &'static str,
 ) {
     match payload {
-        Payload::Scored(draft) => {
+        Payload::Custom(_) => {
+            let draft: Draft = payload.into_custom().expect("the decision is a draft");
             let counts = |at| args.is(at - 1, "aggregate") && args.is(at, "count");
             let logs_result = context.log().is_read
                 && (5..args.len()).any(counts)

@@ -166,7 +166,7 @@ fn pop(
 }
 
 /// Gather step of a command that pops from one of several keys: returns up to `count` members from `end` as
-/// [`Payload::Scored`]. They stay in the set until [`take`] removes them.
+/// a [`Draft`]. They stay in the set until [`take`] removes them.
 pub fn offer(context: &mut ShardContext<'_>, key: &[u8], end: End, count: usize) -> Payload {
     let Some(entry) = context.peek(key) else {
         return Payload::Nothing;
@@ -179,7 +179,7 @@ pub fn offer(context: &mut ShardContext<'_>, key: &[u8], end: End, count: usize)
             members.for_each(|(member, score)| {
                 member.with_bytes(|bytes| draft.push(score, bytes));
             });
-            Payload::Scored(draft)
+            Payload::custom(draft)
         }
     }
 }
@@ -188,14 +188,14 @@ pub fn offer(context: &mut ShardContext<'_>, key: &[u8], end: End, count: usize)
 pub fn choose(payloads: &mut [Payload]) -> Result<Option<(usize, &Draft)>, CommandError> {
     let first = payloads
         .iter()
-        .position(|payload| matches!(payload, Payload::Scored(_) | Payload::WrongType));
+        .position(|payload| matches!(payload, Payload::Custom(_) | Payload::WrongType));
     for (index, payload) in payloads.iter_mut().enumerate() {
         if Some(index) != first {
             payload.take();
         }
     }
-    match first.map(|index| (index, &payloads[index])) {
-        Some((index, Payload::Scored(draft))) => Ok(Some((index, draft))),
+    match first.map(|index| (index, payloads[index].as_custom())) {
+        Some((index, Some(draft))) => Ok(Some((index, draft))),
         Some(_) => Err(CommandError::WRONG_TYPE),
         None => Ok(None),
     }
@@ -212,7 +212,7 @@ pub enum PopLog {
 
 /// Apply step: removes the members that [`offer`] returned.
 pub fn take(context: &mut ShardContext<'_>, key: &[u8], end: End, payload: Payload, log: PopLog) {
-    let Payload::Scored(draft) = payload else {
+    let Some(draft) = payload.into_custom::<Draft>() else {
         return;
     };
     let Ok(Some(mut guard)) = context.edit::<SortedSet>(key) else {

@@ -73,9 +73,9 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
             members.for_each(|(member, score)| {
                 member.with_bytes(|bytes| draft.push(score, bytes));
             });
-            Payload::Scored(draft)
+            Payload::custom(draft)
         }
-        Ok(None) => Payload::Scored(Draft::new()),
+        Ok(None) => Payload::custom(Draft::new()),
         Err(error) => Payload::Refused(error),
     }
 }
@@ -89,19 +89,21 @@ fn decide(
     let [target, source] = payloads else {
         unreachable!("two keys were gathered")
     };
-    match source.take() {
-        Payload::Scored(draft) => {
-            reply.count(draft.len());
-            *target = Payload::Scored(draft);
-            Ok(())
-        }
-        Payload::Refused(error) => Err(error),
-        _ => unreachable!("a source was gathered"),
-    }
+    *target = match source.take() {
+        Payload::Refused(error) => return Err(error),
+        members => members,
+    };
+    reply.count(
+        target
+            .as_custom::<Draft>()
+            .expect("a source was gathered")
+            .len(),
+    );
+    Ok(())
 }
 
 fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: Payload) {
-    if let Payload::Scored(draft) = payload {
+    if let Some(draft) = payload.into_custom::<Draft>() {
         store(
             context,
             args.at(key),

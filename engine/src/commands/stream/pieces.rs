@@ -19,11 +19,6 @@ pub(super) fn none(_: &Stream, _: &KeyUse<'_>, _: &mut Wants) -> Done {
     Ok(())
 }
 
-pub(in crate::commands) fn all(stream: &Stream, _: &KeyUse<'_>, wants: &mut Wants) -> Done {
-    stream.want_range(StreamId::MIN, StreamId::MAX, usize::MAX, wants);
-    Ok(())
-}
-
 pub(super) fn described(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
     let count = info::full_count(key.args)?.unwrap_or(0);
     stream.want_range(StreamId::MIN, StreamId::MAX, count, wants);

@@ -57,7 +57,7 @@ fn timeout(args: &Args<'_>) -> Result<Timeout, CommandError> {
     ReadOptions::parse(args, Reader::Anybody).map(|options| options.timeout)
 }
 
-/// Gather step: the encoded entries of a stream, or [`Payload::After`] with the id after which there are none.
+/// Gather step: the encoded entries of a stream, or the id after which there are none.
 fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {
     let protocol = context.caller().protocol;
     let stream = match context.read_as::<Stream>(args.at(key)) {
@@ -78,7 +78,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
         Err(_) => return Payload::Nothing,
     };
     match after.next().filter(|_| stream.has_entries_after(after)) {
-        None => Payload::After(after),
+        None => Payload::custom(after),
         Some(first) => {
             let mut bytes = Vec::new();
             let mut reply = ReplyWriter::new(&mut bytes, protocol);
@@ -151,10 +151,10 @@ fn words(args: &Args<'_>, payloads: &mut [Payload]) -> OwnedArgs {
     for (at, word) in args.iter().enumerate() {
         match (word, at.checked_sub(first_id)) {
             (b"$", Some(number)) => {
-                let after = match payloads.get(number) {
-                    Some(Payload::After(id)) => *id,
-                    _ => StreamId::MIN,
-                };
+                let after = payloads
+                    .get(number)
+                    .and_then(Payload::as_custom)
+                    .unwrap_or(&StreamId::MIN);
                 words.push(after.text().bytes());
             }
             _ => words.push(word),

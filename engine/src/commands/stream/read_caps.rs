@@ -163,8 +163,7 @@ pub(super) fn cut(caps: Caps, payloads: &mut [Payload], protocol: Protocol) {
     for payload in payloads {
         let encoded = match &*payload {
             Payload::Bytes(encoded) => Some(encoded.as_slice()),
-            Payload::Delivery(delivery) => delivery.reply(),
-            _ => None,
+            other => other.as_custom().and_then(Delivery::reply),
         };
         let Some(encoded) = encoded else { continue };
         let mut kept = Part::default();
@@ -175,8 +174,8 @@ pub(super) fn cut(caps: Caps, payloads: &mut [Payload], protocol: Protocol) {
                 continue;
             }
         }
-        *payload = match &*payload {
-            Payload::Delivery(delivery) => Payload::Delivery(Box::new(kept.delivery(delivery))),
+        *payload = match payload.as_custom() {
+            Some(delivery) => Payload::custom(kept.delivery(delivery)),
             _ if kept.entries.is_empty() => Payload::Nothing,
             _ => Payload::Bytes(kept.encode()),
         };

@@ -161,7 +161,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
             Delivery::new(Kind::New, ids, bytes)
         }
     };
-    Payload::Delivery(Box::new(delivery))
+    Payload::custom(delivery)
 }
 
 /// A stream and a group while the reply is written.
@@ -298,10 +298,9 @@ fn decide(
     if caps.any() {
         cut(caps, payloads, reply.protocol());
     }
-    let found = payloads.iter().filter_map(|payload| match payload {
-        Payload::Delivery(delivery) => delivery.reply(),
-        _ => None,
-    });
+    let found = payloads
+        .iter()
+        .filter_map(|payload| payload.as_custom::<Delivery>()?.reply());
     write_streams(found, reply);
     Ok(())
 }
@@ -322,7 +321,7 @@ fn check(args: &Args<'_>, payloads: &mut [Payload]) -> Result<Caps, CommandError
 
 /// Delivers the gathered entries. Creates the consumer if it is new, even if there are no entries for it.
 fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: Payload) {
-    let Payload::Delivery(delivery) = payload else {
+    let Some(delivery) = payload.into_custom::<Delivery>() else {
         return;
     };
     let Ok(options) = ReadOptions::parse(args, Reader::Member) else {

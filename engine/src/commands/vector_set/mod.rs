@@ -1,7 +1,7 @@
 //! Commands of vector sets, with the replies of Redis 8.8. [`crate::value::vector_set`] has the data structure.
 
 mod inspect;
-pub(crate) mod similar;
+mod similar;
 mod update;
 
 use crate::command::error::CommandError;

@@ -1,10 +1,10 @@
-//! VSIM. A long search takes several [steps](crate::order::queries), between which other commands run.
+//! VSIM. A long search takes several [steps](crate::command::task), between which other commands run.
 
-use crate::command::pausing::Progress;
-use crate::command::traits::Traits;
+use crate::budget::Budget;
+use crate::command::task::{DataAccess, Next, Pace, Step, Task};
 use crate::keyspace::key::HashSeed;
 use data::nearest::Near;
-use search::{AttributeFilter, Budget};
+use search::AttributeFilter;
 
 use super::*;
 use crate::command::head::{Needs, Route};
@@ -23,7 +23,7 @@ const BATCH: usize = 16;
 const MAX_RESTARTS: usize = 2;
 
 pub(super) const VSIM: Command = row(
-    Head::read("vsim", Needs::Value, Route::ByKey).with(Traits::MAY_PAUSE),
+    Head::read("vsim", Needs::Value, Route::ByKey).paced(pace),
     Arity::AtLeast(4),
     Flags::READONLY,
     similar,
@@ -116,7 +116,7 @@ impl Options {
 }
 
 /// True if a VSIM should run in steps. An element with the name of an option only makes it take the other way.
-pub(crate) fn may_take_long(args: &Args<'_>) -> bool {
+fn may_take_long(args: &Args<'_>) -> bool {
     let is_wide = |at| {
         (args.is(at, "ef") || args.is(at, "count"))
             && args
@@ -130,8 +130,8 @@ pub(crate) fn may_take_long(args: &Args<'_>) -> bool {
         && !options.any(|at| args.is(at, "nothread"))
 }
 
-/// A VSIM that runs in steps.
-pub(crate) struct Running {
+/// A search that has begun.
+struct Running {
     target: Vector,
     options: Options,
     search: Search,
@@ -210,62 +210,100 @@ impl Running {
     }
 }
 
-/// Writes no reply if it has paused.
 fn similar(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let seed = context.seed();
-    let mut pausing = context.shard().pausing.take();
-    let mut budget = match &pausing {
-        Some(pausing) if pausing.restarts < MAX_RESTARTS => {
-            Budget::new(context.limits().search.step)
+    Similar::default().search(context, args, &mut Budget::new(usize::MAX), reply)
+}
+
+fn pace(_: &mut ShardContext<'_>, args: &Args<'_>, _: DataAccess) -> Done<Pace> {
+    if may_take_long(args) {
+        Ok(Pace::InSteps(Box::<Similar>::default()))
+    } else {
+        Ok(Pace::AtOnce)
+    }
+}
+
+/// A VSIM, all of whose steps run on the shard of its key.
+#[derive(Default)]
+struct Similar {
+    running: Option<Running>,
+    /// Number of times that writes have made it begin again.
+    restarts: usize,
+    /// Empty until the last step.
+    reply: Vec<u8>,
+}
+
+impl Task for Similar {
+    fn advance(&mut self, step: &mut Step<'_>, _: &mut Budget) -> Done<Next> {
+        if self.reply.is_empty() {
+            return Ok(Next::Visit);
         }
-        _ => Budget::new(usize::MAX),
-    };
-    let paused = match pausing
-        .as_mut()
-        .map(|pausing| std::mem::take(&mut pausing.progress))
-    {
-        Some(Progress::Similar(running)) => Some(*running),
-        _ => None,
-    };
-    let found_set = match paused {
-        None => context.read_as::<VectorSet>(args.at(1))?,
-        // Only the first step counts as a hit.
-        Some(_) => context
-            .peek(args.at(1))
-            .map(|entry| VectorSet::of(entry.value()).ok_or(CommandError::WRONG_TYPE))
-            .transpose()?,
-    };
-    let Some(set) = found_set else {
-        reply.array(0);
-        return Ok(());
-    };
-    // The key may have another set now.
-    let paused = paused.filter(|running| running.target.bytes.len() == set.form().size());
-    let has_paused = paused.is_some();
-    let mut running = paused.map_or_else(|| Running::begin(set, args), Ok)?;
-    let found = running.step(set, seed, &mut budget);
-    let has_ended = found.is_some();
-    match found.and_then(|found| {
-        if has_paused {
+        Ok(step.reply(std::mem::take(&mut self.reply)))
+    }
+
+    fn visit(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        budget: &mut Budget,
+    ) -> Done {
+        if self.restarts == MAX_RESTARTS {
+            *budget = Budget::new(usize::MAX);
+        }
+        let caller = context.caller();
+        let mut bytes = Vec::new();
+        let reply = &mut ReplyWriter::bounded(&mut bytes, caller.protocol, caller.bound);
+        self.search(context, args, budget, reply)?;
+        self.reply = bytes;
+        Ok(())
+    }
+}
+
+impl Similar {
+    /// Writes no reply if it needs a further step.
+    fn search(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        budget: &mut Budget,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Done {
+        let seed = context.seed();
+        let paused = self.running.take();
+        let found_set = match paused {
+            None => context.read_as::<VectorSet>(args.at(1))?,
+            // Only the first step counts as a hit.
+            Some(_) => context
+                .peek(args.at(1))
+                .map(|entry| VectorSet::of(entry.value()).ok_or(CommandError::WRONG_TYPE))
+                .transpose()?,
+        };
+        let Some(set) = found_set else {
+            reply.array(0);
+            return Ok(());
+        };
+        // The key may have another set now.
+        let paused = paused.filter(|running| running.target.bytes.len() == set.form().size());
+        let has_paused = paused.is_some();
+        let mut running = paused.map_or_else(|| Running::begin(set, args), Ok)?;
+
+        let Some(found) = running.step(set, seed, budget) else {
+            self.running = Some(running);
+            return Ok(());
+        };
+        let confirmed = if has_paused {
             running.confirm(found, set, seed)
         } else {
             Some(found)
-        }
-    }) {
-        Some(found) => {
-            write_found(found, set, &running.options, reply);
-            context.shard().heavy_work += WALK_WORK * running.options.width;
-        }
-        None => {
-            let mut pausing = pausing.expect("otherwise the budget has no end");
-            match has_ended {
-                true => pausing.restarts += 1,
-                false => pausing.progress = Progress::Similar(Box::new(running)),
+        };
+        match confirmed {
+            Some(found) => {
+                write_found(found, set, &running.options, reply);
+                context.shard().heavy_work += WALK_WORK * running.options.width;
             }
-            context.shard().pausing = Some(pausing);
+            None => self.restarts += 1,
         }
+        Ok(())
     }
-    Ok(())
 }
 
 fn write_found(

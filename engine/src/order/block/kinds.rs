@@ -46,8 +46,8 @@ pub enum ReplyTo {
     Client(Client),
     /// A blocked client, known to its home core.
     Waiter(WaiterId),
-    /// A query of the sending core.
-    Query(crate::order::queries::QueryId),
+    /// A task of the sending core.
+    Task(crate::order::tasks::TaskId),
     /// One part of a command that several shards run in one hop.
     Part {
         /// The command.
@@ -81,7 +81,7 @@ pub enum OpKind {
     /// Run the following operations of this group together, once their keys are unlocked.
     Group(GroupIndex),
     /// Read a key for a command that the coordinator decides. The words are the command's; `key` is the index of the
-    /// key. Answers with a payload.
+    /// key. Answers with a payload. If it brings a task, it is that task's visit instead.
     Gather {
         /// The command.
         command: CommandId,
@@ -92,7 +92,7 @@ pub enum OpKind {
     },
     /// Look up the keys and fields in the words, for a command that holds all locks. Answers with a payload.
     LookUp(CommandId),
-    /// A step of the query's task that is its payload. Without one, the query is parsed.
+    /// Run the visit or the subtask that is the payload, see [`crate::order::tasks`].
     Step(CommandId),
     /// Apply the coordinator's decision to a key; the payload holds the decision.
     Apply {

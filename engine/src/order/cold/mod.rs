@@ -33,8 +33,8 @@ use crate::command::look::WIDTH;
 use crate::command::payload::Payload;
 use crate::command::spec::Command;
 use crate::command::table::table;
+use crate::command::value_use::may_touch_pieces;
 use crate::command::value_use::needs_value;
-use crate::commands::may_touch_pieces;
 use crate::keyspace::cold::Extent;
 use crate::keyspace::{DbIndex, Key};
 use crate::resp::args::Args;
@@ -266,7 +266,7 @@ impl Participant {
             | OpKind::TryBlocking { command, .. } => {
                 needs_of(shard, table().row(command), op.db, args, None, now)
             }
-            OpKind::Step(command) if !super::queries::is_query(command) => {
+            OpKind::Step(command) if !super::tasks::is_task(command) => {
                 needs_of(shard, table().row(command), op.db, args, None, now)
             }
             OpKind::Gather { command, key, .. } => needs_of(

@@ -10,13 +10,12 @@
 mod source;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use search::schema::{Catalog, Serial};
-use search::{Cursors, Edition, Feed, Fetch, Registry, Slots, Write};
+use search::{Access, Cursors, Edition, Feed, Fetch, Patience, Registry, Write};
 
-use super::caller::{Caller, UserTicket};
 use super::{DbIndex, Shard};
+use crate::budget::Budget;
 use crate::effect::log_form::EntryPosition;
 use crate::effect::log_position::LogPosition;
 use crate::key::partition::Partition;
@@ -24,7 +23,6 @@ use crate::key::placement::ShardId;
 use crate::keyspace::cold::Extent;
 use crate::keyspace::key::Key;
 use crate::ordered::OrderedMap;
-use crate::resp::args::Args;
 use crate::time::Stamp;
 use crate::value::Value;
 pub(crate) use source::Disk;
@@ -32,36 +30,21 @@ pub(crate) use source::Disk;
 /// Only this database has indexes, as in Redis.
 pub(crate) const INDEXED: DbIndex = DbIndex(0);
 
-/// Most denials that are logged in one tick. A script could cause any number.
-const MAX_DENIALS: usize = 1024;
-
-type PermitsKey = dyn Fn(UserTicket, &Args<'_>, DbIndex, &[u8]) -> bool + Send + Sync;
-type Permits = dyn Fn(UserTicket, &Args<'_>, &[u8], bool) -> bool + Send + Sync;
-
-/// What search needs from the server.
-pub struct Host {
+/// What the indexes of all shards have in common. The server provides it.
+pub struct Common {
     /// The same table on all shards.
     pub cursors: Arc<Cursors>,
-    /// A steady clock.
-    pub clock: fn() -> Duration,
     /// Nanoseconds from 1970 to the start of logical time. Stamps of several nodes are thus comparable.
     pub epoch: u64,
-    /// True if a user's command may read all keys with a prefix, or with true, also change them.
-    pub permits: Box<Permits>,
-    /// True if a user's command may read a key that it does not name.
-    pub permits_key: Box<PermitsKey>,
     /// The latest horizon that the first so many shards have passed, without the one that asks.
     pub passed_by_others: Box<dyn Fn(u16, ShardId) -> Stamp + Send + Sync>,
 }
 
-impl Default for Host {
-    fn default() -> Host {
-        Host {
+impl Default for Common {
+    fn default() -> Common {
+        Common {
             cursors: Arc::default(),
-            clock: Duration::default,
             epoch: 0,
-            permits_key: Box::new(|_, _, _, _| false),
-            permits: Box::new(|_, _, _, _| false),
             passed_by_others: Box::new(|_, _| Stamp(u64::MAX)),
         }
     }
@@ -100,11 +83,9 @@ pub(super) enum Cause {
 #[derive(Default)]
 pub struct Indexes {
     /// The server's part.
-    pub host: Host,
+    pub common: Common,
     /// The same on all shards.
     pub registry: Arc<Registry>,
-    /// In a cluster, the slots of this node.
-    pub slots: Option<Arc<Slots>>,
     served: Feeds,
     /// Those of data that is being loaded, see [`Shard::on_stage`].
     staged: Feeds,
@@ -118,8 +99,6 @@ pub struct Indexes {
     bytes: usize,
     /// False only if this shard has no scan, and the registry had no work when it last looked.
     has_work: bool,
-    /// Callers that may not use an index. The server takes them for ACL LOG.
-    pub denials: Vec<Denial>,
     /// For each index whose documents are being deleted, the cursor of the next batch.
     pub(crate) deletions: OrderedMap<Serial, u32>,
     /// The logical time of the tick.
@@ -127,14 +106,6 @@ pub struct Indexes {
     /// The horizon of the last write that an index has got.
     pub(crate) last_write: Stamp,
     last_stamp: u64,
-}
-
-/// The refusal of a caller.
-pub struct Denial {
-    /// Who was refused.
-    pub caller: Caller,
-    /// The pattern of the keys that it lacks.
-    pub pattern: Vec<u8>,
 }
 
 impl Indexes {
@@ -161,27 +132,15 @@ impl Indexes {
         self.has_work
     }
 
-    /// True if other nodes of a cluster have further documents.
-    pub fn are_on_several_nodes(&self) -> bool {
-        self.slots
-            .as_ref()
-            .is_some_and(|it| it.served.len() < it.in_cluster)
-    }
-
-    pub(crate) fn note_denial(&mut self, caller: Caller, pattern: Vec<u8>) {
-        if self.denials.len() < MAX_DENIALS {
-            self.denials.push(Denial { caller, pattern });
-        }
-        self.has_work = true;
-    }
-
     /// About the stamp that a write would get now.
     pub(crate) fn next_stamp(&self) -> u64 {
         self.stamp_at(self.tick.0)
     }
 
     fn stamp_at(&self, nanos: u64) -> u64 {
-        nanos.wrapping_add(self.host.epoch).max(self.last_stamp + 1)
+        nanos
+            .wrapping_add(self.common.epoch)
+            .max(self.last_stamp + 1)
     }
 
     fn change<T>(&mut self, partition: Partition, change: impl FnOnce(&mut Feed) -> T) -> T {
@@ -280,6 +239,29 @@ impl Shard {
             .placement()
             .partitions_of(self.owned_slots.me())
             .collect()
+    }
+
+    /// The latest time up to which all shards have finished their commands, if this one has up to `own`.
+    pub fn settled(&self, own: Stamp) -> u64 {
+        let placement = self.owned_slots.placement();
+        let me = self.owned_slots.me();
+        let others = || (self.indexes.common.passed_by_others)(placement.shards(), me);
+        if !placement.is_holder(me) {
+            others().0
+        } else if placement.shards() == 1 {
+            own.0
+        } else {
+            own.min(others()).0
+        }
+    }
+
+    /// Applies updates to the indexes until the budget is spent, or the others are not [settled](Shard::settled).
+    pub fn update_indexes(&self, finished_until: Stamp, budget: &mut Budget) {
+        let access = Access {
+            settled: &|| self.settled(finished_until),
+            patience: Patience::Brief,
+        };
+        self.indexes.registry.apply_some(access, budget);
     }
 
     /// None if it holds no keys.

@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
+use crate::budget::Budget;
 use search::schema::{Index, Serial};
-use search::{Budget, Content, Fetch, Readiness, SharedIndex, Source, Task, Write};
+use search::{Content, Fetch, Readiness, SharedIndex, Source, Task, Write};
 
 use super::{Awaited, INDEXED};
 use crate::key::partition::Partition;
@@ -311,7 +312,7 @@ impl Shard {
     }
 
     /// Runs the step of a query's task.
-    pub(crate) fn step(
+    pub(crate) fn read_for_query(
         &mut self,
         task: &mut Task,
         now: UnixMillis,

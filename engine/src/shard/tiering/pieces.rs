@@ -4,7 +4,7 @@ use super::{Tier, Unavailable, tier_of};
 use crate::command::error::CommandError;
 use crate::command::spec::Command;
 use crate::command::value_use::KeyUse;
-use crate::commands::wanted_pieces;
+use crate::command::value_use::wanted_pieces;
 use crate::keyspace::{Database, DbIndex, Entry, Key};
 use crate::resp::args::Args;
 use crate::shard::Shard;

@@ -14,6 +14,7 @@ use crate::memory::Allocated;
 use crate::table::size_class::size_class;
 use crate::value::list::NodeRef;
 use crate::value::piece::{ColdNode, Middle, Preview, Sheddable, Shedder, Wants};
+use series::Span;
 
 /// Number of chunks that a step of a pass looks at.
 const WINDOW: usize = 128;
@@ -125,6 +126,13 @@ pub struct ColdChunk<'a> {
 }
 
 impl Series {
+    /// Asks for the chunks that overlap a span.
+    pub fn want_span(&self, span: Span, wants: &mut Wants) {
+        for chunk in self.chunks(span) {
+            self.want_chunk(chunk.head().first.time, wants);
+        }
+    }
+
     /// True if it has or has had chunks on a disk.
     #[inline]
     pub fn may_have_pieces(&self) -> bool {

@@ -16,6 +16,18 @@ impl Budget {
         self.0 = self.0.saturating_sub(units);
     }
 
+    /// Counts bytes that are written to new memory, such as a reply. With its share of a page fault a byte takes about a unit,
+    /// so the budget also limits the scratch memory that a step adds.
+    #[inline]
+    pub fn spend_on_memory(&mut self, bytes: usize) {
+        self.spend(bytes);
+    }
+
+    /// Ends the step.
+    pub fn spend_all(&mut self) {
+        self.0 = 0;
+    }
+
     /// True if the step has to end.
     #[inline]
     pub fn is_spent(self) -> bool {

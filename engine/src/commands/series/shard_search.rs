@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::related::OnShard;
 use super::{Done, Store};
+use crate::command::task::{Budget, Occasion, Subtask};
 use crate::key::partition::Partition;
 use crate::key::placement::ShardId;
 use crate::keyspace::key::Key;
@@ -62,29 +63,31 @@ impl Match {
 
 /// Either partitions to search, or matches to read.
 #[derive(Debug)]
-pub struct Task {
-    pub(crate) shard: ShardId,
+pub(super) struct ShardSearch {
+    pub(super) shard: ShardId,
     pub(super) request: Arc<Request>,
     pub(super) unsearched: Vec<Unsearched>,
     pub(super) matches: Vec<Match>,
     pub(super) outcome: Done,
 }
 
-impl Task {
-    /// The keys that it reads.
-    pub(crate) fn keys(&self) -> Vec<&[u8]> {
+impl Subtask for ShardSearch {
+    fn shard(&self) -> ShardId {
+        self.shard
+    }
+
+    fn keys(&self) -> Vec<&[u8]> {
         self.matches.iter().filter_map(Match::awaited).collect()
     }
 
-    /// Works for about so many nanoseconds. Returns those that it has used.
-    pub(crate) fn run(&mut self, context: &mut ShardContext<'_>, budget: usize) -> usize {
+    fn run(&mut self, context: &mut ShardContext<'_>, _: Occasion, budget: &mut Budget) {
         for found in std::mem::take(&mut self.matches) {
             match self.read(context, found) {
                 Ok(next) => self.matches.extend(next),
                 Err(error) => self.outcome = Err(error),
             }
         }
-        let mut work = budget / INDEX_SHARE + 1;
+        let mut work = budget.left() / INDEX_SHARE + 1;
         let mut found = Vec::new();
         while work > 0
             && let Some(Unsearched { partition, from }) = self.unsearched.pop()
@@ -100,9 +103,11 @@ impl Task {
                 .into_iter()
                 .filter_map(|settings| examine(context, &self.request, settings)),
         );
-        budget.saturating_sub(work * INDEX_SHARE)
+        budget.spend(budget.left().saturating_sub(work * INDEX_SHARE));
     }
+}
 
+impl ShardSearch {
     /// Returns None if the series no longer matches.
     fn read(&self, context: &mut ShardContext<'_>, found: Match) -> Done<Option<Match>> {
         if let Some(key) = found.awaited() {
@@ -148,7 +153,7 @@ fn examine(
     settings: Arc<Settings>,
 ) -> Option<Match> {
     let key = Key::new(&settings.key, context.seed());
-    let slots = context.shard().indexes.slots.as_ref();
+    let slots = context.shard().host.slots.as_ref();
     if slots.is_some_and(|slots| !slots.with_keys.contains(key.slot().index() as u32)) {
         return None;
     }
