@@ -1,10 +1,9 @@
-//! Commands over the data of one shard, and the order of commands among cores. Pure code: no I/O, no clocks, no threads.
+//! Shards, the rows of commands, and the order of commands among cores. Pure code: no I/O, no clocks, no threads.
 
 #[cfg(test)]
 #[path = "../data/src/cases.rs"]
 mod cases;
 pub mod command;
-pub mod commands;
 pub mod counters;
 pub mod effect;
 pub mod id;

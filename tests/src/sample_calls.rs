@@ -16,7 +16,7 @@ const WITHOUT_PIPELINE: &[&str] = &[
 
 /// The commands that a client can send again and again.
 pub fn repeatable_commands() -> impl Iterator<Item = CommandId> {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     table().ids().filter(|id| {
         !matches!(table().row(*id).run, Run::Container)
             && !WITHOUT_PIPELINE.contains(&table().full_name(*id).to_string().as_str())

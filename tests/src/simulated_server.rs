@@ -82,7 +82,7 @@ impl SimulatedServer {
     /// # Panics
     /// If the server refuses to start.
     pub fn start(setup: Setup) -> Self {
-        server::commands::register();
+        server::commands::register(&data_commands::rows());
         let (shards, settings) = (setup.shards, Arc::new(setup.settings));
         let tiers: Vec<Arc<MemoryTier>> = (0..shards)
             .filter(|_| settings.tier.dir.is_some())

@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
-use engine::commands::generic::scan_options::{ScanOptions, cursor};
+use engine::command::scan_options::{ScanOptions, cursor};
 use engine::shard::DbIndex;
 
 use super::read_slot;

@@ -48,19 +48,21 @@ pub fn slot(cursor: u64) -> Option<Slot> {
 
 /// Converts between the positions in a collection and the cursors of one caller.
 #[derive(Clone, Copy)]
-pub(crate) struct ElementCursors {
+pub struct ElementCursors {
     process: Option<u64>,
 }
 
 impl ElementCursors {
-    pub(crate) fn of(context: &ShardContext<'_>) -> Self {
+    /// The cursors of the caller of a command.
+    pub fn of(context: &ShardContext<'_>) -> Self {
         let process = || crate::table::hash::hash(b"", context.seed()) % (LIMIT >> HASH_BITS);
         ElementCursors {
             process: context.caller().is_of_plain_port().then(process),
         }
     }
 
-    pub(crate) fn position(self, cursor: u64) -> u64 {
+    /// The position for a cursor. That of another process begins anew.
+    pub fn position(self, cursor: u64) -> u64 {
         match self.process {
             None => position(cursor),
             Some(process) if cursor >> HASH_BITS == process => position(cursor % (1 << HASH_BITS)),
@@ -68,7 +70,8 @@ impl ElementCursors {
         }
     }
 
-    pub(crate) fn cursor(self, position: u64) -> u64 {
+    /// The cursor for a position.
+    pub fn cursor(self, position: u64) -> u64 {
         match position {
             0 => 0,
             _ => self.process.unwrap_or(0) << HASH_BITS | of_position(position),

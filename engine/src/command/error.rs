@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+use crate::hyperloglog::Problem;
+use crate::value::json::path::TooCostly;
+
 /// An error reply: one line that begins with the error code, without the leading `-`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandError(Cow<'static, str>);
@@ -78,5 +81,22 @@ impl From<search::Error> for CommandError {
 impl From<crate::series::Error> for CommandError {
     fn from(crate::series::Error(line): crate::series::Error) -> Self {
         CommandError::new(line)
+    }
+}
+
+impl From<TooCostly> for CommandError {
+    fn from(_: TooCostly) -> Self {
+        CommandError::new("ERR JSON limit exceeded: the path takes too many steps")
+    }
+}
+
+impl From<Problem> for CommandError {
+    fn from(problem: Problem) -> Self {
+        match problem {
+            Problem::NotASketch => {
+                CommandError::new("WRONGTYPE Key is not a valid HyperLogLog string value.")
+            }
+            Problem::Corrupted => CommandError::new("INVALIDOBJ Corrupted HLL object detected"),
+        }
     }
 }

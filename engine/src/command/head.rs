@@ -320,7 +320,7 @@ impl Command {
 
     /// Largest number of elements that the command removes from an existing key. None if that is
     /// unknown, or if the command may delete the key in another way, or change its type or expiry.
-    pub(crate) fn most_removed(&self, args: &Args<'_>) -> Option<usize> {
+    pub fn most_removed(&self, args: &Args<'_>) -> Option<usize> {
         let Some(effect) = self.effect() else {
             return self.flags.contains(Flags::READONLY).then_some(0);
         };
@@ -382,34 +382,5 @@ const fn check_row(row: &Command) {
         | Needs::Stream(_)
         | Needs::Series(_)
         | Needs::Everything => {}
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::commands::driver::table;
-
-    fn check_like(other: &[u8], head: Head) {
-        let other = table().row(table().top(other).unwrap());
-        checked(&[&[Box::leak(Box::new(Command { head, ..*other }))]]);
-    }
-
-    #[test]
-    #[should_panic(expected = "Head::write")]
-    fn a_write_without_an_effect_is_refused() {
-        check_like(b"hset", Head::read("new", Needs::Value, Route::ByKey));
-    }
-
-    #[test]
-    #[should_panic(expected = "outline")]
-    fn a_read_without_needs_is_refused() {
-        check_like(b"get", Head::server("new", Route::ByKey));
-    }
-
-    #[test]
-    #[should_panic(expected = "pieces")]
-    fn a_list_command_without_pieces_is_refused() {
-        check_like(b"lindex", Head::read("new", Needs::Value, Route::ByKey));
     }
 }

@@ -3,6 +3,7 @@
 
 pub mod blocking_kind;
 pub mod bounded_number;
+pub mod common_arguments;
 pub mod cursor;
 pub mod error;
 pub mod execute;
@@ -22,6 +23,7 @@ pub mod payload;
 pub mod relation;
 pub mod route;
 pub mod row;
+pub mod scan_options;
 pub mod spec;
 pub mod steps;
 pub mod syntax;

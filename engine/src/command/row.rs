@@ -41,25 +41,3 @@ pub const fn container(
         subcommands,
     }
 }
-
-/// Joins the subcommands of a container that the server and the engine define. `N` is their total number.
-pub const fn joined<const N: usize>(
-    own: &[&'static Command],
-    engine: &[&'static Command],
-) -> [&'static Command; N] {
-    assert!(
-        own.len() + engine.len() == N && !own.is_empty(),
-        "N is the total number of rows"
-    );
-    let mut rows = [own[0]; N];
-    let mut at = 0;
-    while at < N {
-        rows[at] = if at < own.len() {
-            own[at]
-        } else {
-            engine[at - own.len()]
-        };
-        at += 1;
-    }
-    rows
-}

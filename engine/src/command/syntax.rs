@@ -13,7 +13,7 @@ use crate::limits::Limits;
 pub type Check = fn(&Args<'_>, &Limits) -> Result<(), CommandError>;
 
 /// Checks a command that takes a key and perhaps a count.
-pub(crate) fn key_and_count(args: &Args<'_>, _: &Limits) -> Result<(), CommandError> {
+pub fn key_and_count(args: &Args<'_>, _: &Limits) -> Result<(), CommandError> {
     match args.len() {
         2 => Ok(()),
         3 => super::bounded_number::non_negative(args.at(2)).map(drop),
@@ -22,7 +22,7 @@ pub(crate) fn key_and_count(args: &Args<'_>, _: &Limits) -> Result<(), CommandEr
 }
 
 /// Checks that the arguments after the first two are pairs, as in HSET.
-pub(crate) fn key_and_pairs(args: &Args<'_>, _: &Limits) -> Result<(), CommandError> {
+pub fn key_and_pairs(args: &Args<'_>, _: &Limits) -> Result<(), CommandError> {
     match args.len().is_multiple_of(2) {
         true => Ok(()),
         false => Err(CommandError::SYNTAX),

@@ -124,10 +124,9 @@ pub fn table() -> &'static CommandTable {
         .expect("the command table is installed before anything runs")
 }
 
-/// Builds the table of the process from the engine's commands and `session`, the commands of the server. Only the first call
-/// has an effect.
-pub fn install(session: &[&'static Command]) -> &'static CommandTable {
-    let installed = install_changed(session, Mode::Server, |_| Ok::<(), Infallible>(()));
+/// Builds the table of the process from these rows. Only the first call has an effect.
+pub fn install(rows: &[&'static Command]) -> &'static CommandTable {
+    let installed = install_changed(rows, Mode::Server, |_| Ok::<(), Infallible>(()));
     let Ok(table) = installed;
     table
 }
@@ -152,14 +151,13 @@ impl Mode {
 
 /// Like [`install`], with the commands of a mode; `change` can rename commands first. If it fails, no table is installed.
 pub fn install_changed<E>(
-    session: &[&'static Command],
+    rows: &[&'static Command],
     mode: Mode,
     change: impl FnOnce(&mut CommandTable) -> Result<(), E>,
 ) -> Result<&'static CommandTable, E> {
     if let Some(table) = TABLE.get() {
         return Ok(table);
     }
-    let rows = crate::commands::families().chain(session.iter().copied());
     let mut table = CommandTable::new(rows, mode);
     change(&mut table)?;
     Ok(TABLE.get_or_init(|| table))
@@ -171,8 +169,9 @@ impl CommandTable {
         find_row(&self.in_any_mode, word)
     }
 
-    /// Builds a table of those of `commands` and their subcommands that `mode` has. Panics if two have the same name.
-    pub fn new(commands: impl Iterator<Item = &'static Command>, mode: Mode) -> Self {
+    /// Builds a table of those of `commands` and their subcommands that `mode` has. Panics if two have the same name,
+    /// unless both are containers: then the later one also gets the subcommands of the earlier one.
+    pub fn new(commands: &[&'static Command], mode: Mode) -> Self {
         let mut table = CommandTable {
             in_any_mode: Vec::new(),
             rows: Vec::new(),
@@ -180,7 +179,7 @@ impl CommandTable {
             by_name: HashTable::new(),
             known: Vec::new(),
         };
-        for command in commands {
+        for command in merge_containers(commands) {
             table.in_any_mode.push(command);
             let subcommands = command.subcommands.iter().filter(|row| mode.has(row));
             let subcommands: Vec<&'static Command> = subcommands.copied().collect();
@@ -470,6 +469,27 @@ impl CommandId {
     }
 }
 
+/// Joins containers with the same name, so that several crates can define subcommands of one command.
+fn merge_containers(commands: &[&'static Command]) -> Vec<&'static Command> {
+    let mut merged: Vec<&'static Command> = Vec::new();
+    for mut row in commands.iter().copied() {
+        let is_namesake = |other: &&Command| other.is_container() && other.name().0 == row.name().0;
+        if row.is_container()
+            && let Some(earlier) = merged.iter().position(is_namesake)
+        {
+            let subcommands = [row.subcommands, merged.remove(earlier).subcommands]
+                .concat()
+                .leak();
+            row = Box::leak(Box::new(Command {
+                subcommands,
+                ..*row
+            }));
+        }
+        merged.push(row);
+    }
+    merged
+}
+
 /// Finds a client's `word` among rows that need not be in the table, ignoring case.
 pub fn find_row(rows: &[&'static Command], word: &[u8]) -> Option<&'static Command> {
     rows.iter()
@@ -532,28 +552,6 @@ fn clipped(bytes: &[u8], most: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_command_is_found_by_the_name_it_was_given() {
-        let mut table = CommandTable::new(crate::commands::families(), Mode::Server);
-        let get = table.top(b"get").expect("GET is there");
-        let all = table.top_level().count();
-        assert_eq!(table.rename(b"GET", b"Fetch"), Ok(()));
-        assert_eq!((table.top(b"get"), table.top(b"fetch")), (None, Some(get)));
-        assert_eq!(table.full_name(get).to_string(), "get");
-        assert_eq!(table.rename(b"get", b"x"), Err(RenameError::Unknown));
-        assert_eq!(table.rename(b"del", b"SET"), Err(RenameError::Taken));
-        assert_eq!(table.rename(b"fetch", b""), Ok(()));
-        assert_eq!(table.top(b""), None);
-        assert_eq!(
-            table.top_level().count(),
-            all - 2,
-            "DEL and GET can't be called"
-        );
-        let object = table.top(b"object").expect("OBJECT is there");
-        assert_eq!(table.rename(b"object", b"thing"), Ok(()));
-        assert!(table.top(b"thing") == Some(object) && table.sub(object, b"freq").is_some());
-    }
 
     #[test]
     fn a_spelling_ignores_nothing_but_case() {

@@ -124,7 +124,7 @@ impl ShardLog {
 
     /// As [`ShardLog::instead`], without a copy. Invariant: the log is read.
     #[inline]
-    pub(crate) fn instead_owned(&mut self, entry: OwnedArgs) {
+    pub fn instead_owned(&mut self, entry: OwnedArgs) {
         debug_assert!(self.is_read, "entries are made only while the log is read");
         match &mut self.form {
             LogForm::Verbatim => self.form = LogForm::Instead(vec![entry]),
@@ -152,7 +152,8 @@ impl ShardLog {
         }
     }
 
-    pub(crate) fn expired(&mut self, db: DbIndex, key: &[u8], is_lazy: bool) {
+    /// Logs the deletion of an expired key.
+    pub fn expired(&mut self, db: DbIndex, key: &[u8], is_lazy: bool) {
         if self.is_read {
             let words = [deletion(is_lazy), key].into_iter().collect();
             self.expired.push((db, words));

@@ -175,6 +175,10 @@ impl Batch {
 mod tests {
     use super::*;
     use crate::command::args::OwnedArgs;
+    use crate::command::head::{Head, Needs, Route};
+    use crate::command::keys::{KeyFlags, KeySpec};
+    use crate::command::row::container;
+    use crate::command::spec::{Arity, Command, Docs, Handler, Join, Run, anything};
     use crate::command::table::install;
     use crate::keyspace::key::HashSeed;
     use crate::limits::Limits;
@@ -182,6 +186,36 @@ mod tests {
     use crate::shard::DbIndex;
     use crate::shard::context::Caller;
     use proptest::prelude::*;
+
+    const fn row(name: &'static str, keys: &'static [KeySpec], run: Run) -> Command {
+        let head = Head::read(name, Needs::Value, Route::ByKey);
+        Command {
+            arity: Arity::AtLeast(1),
+            keys,
+            run,
+            ..container(head, Docs::new("", "", "", ""), &[])
+        }
+    }
+
+    const NOTHING: Handler = |_, _, _| Ok(());
+    static ROWS: [Command; 3] = [
+        row("dbsize", &[], Run::OneShard(NOTHING)),
+        row(
+            "get",
+            &[KeySpec::at(1, KeyFlags::RO)],
+            Run::OneShard(NOTHING),
+        ),
+        row(
+            "mget",
+            &[KeySpec::range(1, -1, 1, KeyFlags::RO)],
+            Run::PerKey {
+                validate: anything,
+                part: NOTHING,
+                width: 1,
+                join: Join::ByKey,
+            },
+        ),
+    ];
 
     /// A block with a command for each number of keys.
     fn block_of(counts: &[usize]) -> Block {
@@ -195,7 +229,7 @@ mod tests {
             });
             (0..*count).for_each(|key| words.push(format!("{index}:{key}").as_bytes()));
             let args = words.as_args();
-            let kind = OpKind::Run(install(&[]).resolve(&args).unwrap());
+            let kind = OpKind::Run(install(&ROWS.each_ref()).resolve(&args).unwrap());
             block.push_args(kind, DbIndex(0), Caller::default(), ReplyTo::Nobody, &args);
         }
         block

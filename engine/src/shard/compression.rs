@@ -233,7 +233,7 @@ impl Shard {
 
     /// The entry of a key in a form that can be read, unless it is cold.
     #[inline]
-    pub(crate) fn readable(&mut self, db: DbIndex, key: Key<'_>) -> Option<Entry<'_>> {
+    pub fn readable(&mut self, db: DbIndex, key: Key<'_>) -> Option<Entry<'_>> {
         match self.databases[db.0 as usize].get(key)? {
             entry if entry.is_compressed() => {
                 Some(self.compression.copy.insert(entry.plain_copy()).entry())

@@ -63,7 +63,7 @@ pub struct ShardContext<'a> {
     /// True if the handler may leave its reply in [`Shard::shared_reply`].
     may_share_reply: bool,
     /// False if the command is known to name no key twice.
-    pub(crate) may_repeat_keys: bool,
+    pub may_repeat_keys: bool,
 }
 
 impl<'a> ShardContext<'a> {
@@ -115,7 +115,7 @@ impl<'a> ShardContext<'a> {
 
     /// See [`ShardContext::sharing_reply`].
     #[inline]
-    pub(crate) fn may_share_reply(&self) -> bool {
+    pub fn may_share_reply(&self) -> bool {
         self.may_share_reply
     }
 
@@ -161,7 +161,7 @@ impl<'a> ShardContext<'a> {
 
     /// Records a key that the caller has read, if the caller uses client-side caching.
     #[inline]
-    pub(crate) fn remember_read(&mut self, key: &[u8]) {
+    pub fn remember_read(&mut self, key: &[u8]) {
         // After blocking on several shards, the words also name keys of other shards.
         if let Some(reader) = self.caller.origin().filter(|_| self.caller.tracks)
             && self.shard.owned_slots.holds(key)
@@ -312,7 +312,7 @@ impl<'a> ShardContext<'a> {
 
     /// As [`ShardContext::read`], for the one function of each type through which its commands read.
     #[inline(always)]
-    pub(crate) fn read_inline(&mut self, key: &[u8]) -> Option<Entry<'_>> {
+    pub fn read_inline(&mut self, key: &[u8]) -> Option<Entry<'_>> {
         let key = self.key(key);
         let Shard {
             databases,
@@ -537,7 +537,7 @@ impl<'a> ShardContext<'a> {
     }
 
     /// Notes that a stream gets an entry; see [`Shard::has_held_since`].
-    pub(crate) fn note_refill(&mut self, key: &[u8]) {
+    pub fn note_refill(&mut self, key: &[u8]) {
         let key = self.key(key);
         self.shard.refills.note(key, self.now, self.caller);
     }

@@ -21,12 +21,13 @@ impl HiddenSlots {
         !self.slots.is_empty() && self.contains(Slot::of(key))
     }
 
-    pub(crate) fn contains(&self, slot: Slot) -> bool {
+    /// True if the keys of this slot are hidden.
+    pub fn contains(&self, slot: Slot) -> bool {
         self.slots.binary_search(&slot).is_ok()
     }
 
     /// Number of keys that are not hidden.
-    pub(crate) fn visible_len(&self, database: &Database) -> usize {
+    pub fn visible_len(&self, database: &Database) -> usize {
         database.len()
             - self
                 .slots
@@ -36,7 +37,7 @@ impl HiddenSlots {
     }
 
     /// A random key that is not hidden. If nearly all are, it is the first key of a random slot.
-    pub(crate) fn random_key(&self, database: &Database, random: &mut Random) -> Option<Vec<u8>> {
+    pub fn random_key(&self, database: &Database, random: &mut Random) -> Option<Vec<u8>> {
         const TRIES: usize = 100;
         for _ in 0..TRIES {
             let entry = database.random(|| random.next_u64())?;

@@ -32,7 +32,7 @@ pub mod stats;
 pub mod string_guard;
 pub mod tiering;
 pub mod tracking;
-pub(crate) mod undo_record;
+pub mod undo_record;
 pub mod waiting;
 pub mod watch;
 
@@ -83,7 +83,7 @@ pub struct Shard {
     pub meter: Meter,
     /// A large string that is the whole reply of the running command, and was not copied to the reply buffer. The code
     /// that has allowed this takes it when the command has run.
-    pub(crate) shared_reply: Option<SharedBytes>,
+    pub shared_reply: Option<SharedBytes>,
     /// WATCH: watched keys and their connections.
     pub watch: WatchTable,
     /// Blocked clients, by key.
@@ -261,7 +261,7 @@ impl Shard {
     }
 
     /// The value of a key if it is in memory and of this type, for planning a command. Ignores expiry, and counts no access.
-    pub(crate) fn hot_value_as<T: Variant>(&self, db: DbIndex, key: &[u8]) -> Option<&T> {
+    pub fn hot_value_as<T: Variant>(&self, db: DbIndex, key: &[u8]) -> Option<&T> {
         T::of(
             self.database(db)
                 .get(Key::new(key, self.seed))?
@@ -269,8 +269,9 @@ impl Shard {
         )
     }
 
+    /// A database, for changes that nobody has to hear of.
     #[inline]
-    pub(crate) fn database_mut(&mut self, db: DbIndex) -> &mut Database {
+    pub fn database_mut(&mut self, db: DbIndex) -> &mut Database {
         &mut self.databases[db.0 as usize]
     }
 
@@ -391,7 +392,7 @@ impl Shard {
     }
 
     /// Empties a database. With `lazily`, later calls of [`Shard::free_some`] free the memory.
-    pub(crate) fn flush(&mut self, db: DbIndex, lazily: bool, now: UnixMillis) {
+    pub fn flush(&mut self, db: DbIndex, lazily: bool, now: UnixMillis) {
         let database = &mut self.databases[db.0 as usize];
         self.changes += database.len() as u64;
         let before = |key: &[u8]| presence(database, Key::new(key, self.seed), now);
@@ -429,7 +430,7 @@ impl Shard {
     }
 
     /// Swaps two databases.
-    pub(crate) fn swap(&mut self, one: DbIndex, other: DbIndex, now: UnixMillis) {
+    pub fn swap(&mut self, one: DbIndex, other: DbIndex, now: UnixMillis) {
         // SWAPDB counts as one change, though it runs on every shard.
         let counted = usize::from(self.owned_slots.holds(b""));
         if one == other {

@@ -84,10 +84,7 @@ impl Shard {
 
     /// Adds fields to the notification of a hash that was just queued.
     #[inline]
-    pub(crate) fn name_fields<'a, I: IntoIterator<Item = &'a [u8]>>(
-        &mut self,
-        names: impl FnOnce() -> I,
-    ) {
+    pub fn name_fields<'a, I: IntoIterator<Item = &'a [u8]>>(&mut self, names: impl FnOnce() -> I) {
         let is_of_hash = |notice: &&mut KeyEvent| notice.event.class == EventClass::Hash;
         if self.reports_fields()
             && let Some(notice) = self
@@ -124,7 +121,7 @@ impl Shard {
     }
 
     /// Ranks the notifications that a step of the running command has just queued among those of its steps on other shards.
-    pub(crate) fn rank_notices(&mut self, rank: u32) {
+    pub fn rank_notices(&mut self, rank: u32) {
         for notice in self.unranked_notices() {
             notice.position.rank = rank;
         }

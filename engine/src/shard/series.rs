@@ -9,7 +9,7 @@ use crate::value::{Type, Value};
 
 impl Shard {
     /// Enters a series that is new at its key, or whose labels or rules may have changed.
-    pub(crate) fn index_series(&mut self, db: DbIndex, key: &[u8]) {
+    pub fn index_series(&mut self, db: DbIndex, key: &[u8]) {
         let key = Key::new(key, self.seed);
         // Only undoing its deletion makes a cold value new. A failure is logged.
         let read = self.read_blocking(db, key).unwrap_or_default();

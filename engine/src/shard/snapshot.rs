@@ -107,6 +107,3 @@ impl Shard {
         self.tier.iter_mut().for_each(|tier| tier.end_scan());
     }
 }
-
-#[cfg(test)]
-pub(super) mod tests;

@@ -19,8 +19,6 @@
 mod commands;
 mod former;
 mod observers;
-#[cfg(test)]
-mod tests;
 
 use std::ops::Range;
 
@@ -34,12 +32,12 @@ use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
 use crate::value::ValueRef;
 use crate::value::hash::Hash;
-pub(crate) use commands::is_too_large;
+pub use commands::is_too_large;
 pub(super) use former::Former;
 
 /// Maximum memory for parts of values, in bytes. Unlike whole values they add up if a script changes one again and
 /// again.
-const MOST_PART_BYTES: usize = 64 << 20;
+pub const MAX_PART_BYTES: usize = 64 << 20;
 /// A record is reused if it has room for at most this many steps.
 const REUSED_STEPS: usize = 128;
 /// A record is reused if it has room for at most this many bytes of keys and elements.
@@ -47,7 +45,7 @@ const REUSED_BYTES: usize = 16 << 10;
 
 /// The steps that undo a script's writes on one shard.
 #[derive(Default)]
-pub(crate) struct UndoRecord {
+pub struct UndoRecord {
     steps: Vec<Step>,
     /// Keys and elements, to which the steps refer.
     bytes: Vec<u8>,
@@ -65,6 +63,19 @@ struct Step {
 }
 
 impl UndoRecord {
+    /// What each step restores, for printing.
+    pub fn steps(&self) -> impl Iterator<Item = impl std::fmt::Debug> {
+        self.steps.iter().map(|step| &step.former)
+    }
+
+    /// The keys whose whole values it holds, with these values.
+    pub fn whole_values(&self) -> impl Iterator<Item = (&[u8], &Parcel)> {
+        self.steps.iter().filter_map(|step| match &step.former {
+            Former::Entry(Some(parcel)) => Some((&self.bytes[step.key.clone()], parcel)),
+            _ => None,
+        })
+    }
+
     /// True if the entry of `key` is saved whole.
     pub(super) fn has_whole(&self, db: DbIndex, key: Key<'_>) -> bool {
         let is_it = |(_, at): &(u64, usize)| {
@@ -120,13 +131,13 @@ impl UndoRecord {
     }
 
     fn is_full(&self) -> bool {
-        self.part_bytes > 0 && self.part_bytes + self.bytes.len() > MOST_PART_BYTES
+        self.part_bytes > 0 && self.part_bytes + self.bytes.len() > MAX_PART_BYTES
     }
 }
 
 impl Shard {
     /// Records all changes from now on, after those in `record`.
-    pub(crate) fn begin_recording(&mut self, record: Option<Box<UndoRecord>>) {
+    pub fn begin_recording(&mut self, record: Option<Box<UndoRecord>>) {
         assert!(self.undo.is_none(), "one script runs at a time");
         self.undo = Some(
             record
@@ -141,7 +152,7 @@ impl Shard {
     }
 
     /// Returns the record; later changes are not part of it.
-    pub(crate) fn end_recording(&mut self) -> Option<Box<UndoRecord>> {
+    pub fn end_recording(&mut self) -> Option<Box<UndoRecord>> {
         self.undo.take()
     }
 
@@ -233,7 +244,7 @@ impl Shard {
     }
 
     /// Restores all keys that have changed since `record` began.
-    pub(crate) fn roll_back(&mut self, mut record: Box<UndoRecord>) {
+    pub fn roll_back(&mut self, mut record: Box<UndoRecord>) {
         assert!(self.undo.is_none(), "a rollback is not recorded");
         while let Some(Step { db, key, former }) = record.steps.pop() {
             let key = Key::new(&record.bytes[key], self.seed);
@@ -247,7 +258,7 @@ impl Shard {
     }
 
     /// Frees the saved values, large ones in slices.
-    pub(crate) fn discard_record(&mut self, mut record: Box<UndoRecord>) {
+    pub fn discard_record(&mut self, mut record: Box<UndoRecord>) {
         for step in record.steps.drain(..) {
             if let Former::Cold(cold, ..) = step.former {
                 tier_of(&mut self.tier).release(cold.extent);

@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn options_are_told_from_data() {
-        engine::command::table::install(&[]);
+        engine::command::table::install(&data_commands::rows());
         for (line, source, expected) in [
             ("SET ifeq ifeq PXAT 1", Source::Darter, ""),
             ("SET k v IFEQ old", Source::Darter, "delex"),

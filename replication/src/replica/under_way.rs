@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn few_large_units_are_as_many_as_many_small_ones() {
-        engine::command::table::install(&[]);
+        engine::command::table::install(&data_commands::rows());
         let set = table().top(b"set").expect("SET is a command");
         let large = Tag::from_bits(Tag::new(set, 1 << 20).to_bits());
         assert_eq!(usize::from(large.command), set.index());

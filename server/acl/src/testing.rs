@@ -49,7 +49,7 @@ const STAND_INS: &[&Command] = &[
     &container("client", &[&row("id"), &row("kill"), &row("list")]),
     &container("commandlog", &[&row("get")]),
     &container("config", &[&row("get"), &row("set")]),
-    &container("debug", &[&hidden("jmap"), &hidden("object")]),
+    &container("debug", &[&hidden("jmap")]),
     &Command {
         head: row("publish").head.channels(Channels::Published),
         ..row("publish")
@@ -62,5 +62,5 @@ const STAND_INS: &[&Command] = &[
 
 /// Installs the table. Further calls have no effect.
 pub(crate) fn register() {
-    install(STAND_INS);
+    install(&[&data_commands::rows(), STAND_INS].concat());
 }

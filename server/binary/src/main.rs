@@ -11,7 +11,8 @@ fn main() -> ExitCode {
     let mut words = std::env::args_os();
     let program = words.next().unwrap_or_default();
     let arguments: Vec<OsString> = words.collect();
-    if let Some(status) = tools::run(&program, &arguments, server::commands::register) {
+    let register = || server::commands::register(&data_commands::rows());
+    if let Some(status) = tools::run(&program, &arguments, register) {
         return status;
     }
     match start::launch(&program, arguments) {

@@ -58,7 +58,12 @@ pub(crate) fn launch(
     logging::configure(&loaded.settings.general);
     let failed = |fault: Fatal| Ended::Failed(fault.to_string());
     config::identity::report_version(loaded.settings.general.redis_version);
-    commands::register_renamed(&loaded.deferred.renamed_commands, mode).map_err(failed)?;
+    commands::register_renamed(
+        &data_commands::rows(),
+        &loaded.deferred.renamed_commands,
+        mode,
+    )
+    .map_err(failed)?;
     start::check(&loaded.deferred.users).map_err(failed)?;
     if loaded.settings.general.set_proc_title {
         // SAFETY: there is one thread, as the module requires, and it only has copies of the arguments and variables.

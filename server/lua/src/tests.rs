@@ -20,7 +20,7 @@ impl Host for TestHost {
     fn call(&mut self, call: &Call, reply: &mut Vec<u8>) -> Answer {
         self.calls += 1;
         if call.words.as_args().is(0, "get") {
-            return Answer::Later(install(&[]).top(b"get").unwrap());
+            return Answer::Later(install(&data_commands::rows()).top(b"get").unwrap());
         }
         reply.extend_from_slice(b"-NO never\r\n");
         Answer::Now

@@ -1,4 +1,4 @@
-//! Commands that the connection's own core runs: those about connections, the server and transactions. As in the engine, each
+//! Commands that the connection's own core runs: those about connections, the server and transactions. Each
 //! command's table row is defined next to its handler, and names it. Those that need no core are in the crate of their subject.
 
 pub mod about;
@@ -64,23 +64,27 @@ pub const FAMILIES: &[&[&Command]] = checked(&[
     transaction::FAMILY,
 ]);
 
-/// Registers all commands of the engine and the server. Further calls have no effect.
-pub fn register() {
-    install(&FAMILIES.concat());
+/// Registers the commands on `data` and those of the server. Further calls have no effect.
+pub fn register(data: &[&'static Command]) {
+    install(&[data, &FAMILIES.concat()].concat());
 }
 
 /// Registers the commands of a mode, with the new names from `rename-command` lines.
 ///
 /// # Errors
 /// The first invalid line.
-pub fn register_renamed(lines: &[Directive], mode: Mode) -> Result<(), Fatal> {
+pub fn register_renamed(
+    data: &[&'static Command],
+    lines: &[Directive],
+    mode: Mode,
+) -> Result<(), Fatal> {
     let mut rows = FAMILIES.concat();
     for row in &mut rows {
         if mode == Mode::Sentinel && matches!(row.run, Run::Publish(Scope::Global)) {
             *row = &pubsub::publish::PUBLISH_TO_SENTINEL;
         }
     }
-    install_changed(&rows, mode, |table| {
+    install_changed(&[data, &rows].concat(), mode, |table| {
         lines.iter().try_for_each(|line| rename(table, line))
     })?;
     Ok(())

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// The shared state of a server with one core.
 pub(crate) fn process() -> Arc<Process> {
-    crate::commands::register();
+    crate::commands::register(&data_commands::rows());
     Arc::new(Process::new(
         1,
         HashSeed(1),

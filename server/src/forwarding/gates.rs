@@ -20,10 +20,10 @@ use engine::command::cursor;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Known, ScriptBy};
+use engine::command::scan_options;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::command::timeout::Timeout;
-use engine::commands::generic::scan_options;
 use runtime::net::ConnId;
 use storage::replication::replica::following::ReplicationRole;
 

@@ -112,7 +112,7 @@ mod tests {
     use engine::command::table::table;
 
     fn seen(words: &str, calls: &[&str]) -> KeyRecorder {
-        crate::commands::register();
+        crate::commands::register(&data_commands::rows());
         let split = |line: &str| -> OwnedArgs { line.split(' ').map(str::as_bytes).collect() };
         let mut seen = KeyRecorder::of(&split(words));
         for call in calls {

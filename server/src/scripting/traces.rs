@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn calls_are_counted_by_result() {
-        crate::commands::register();
+        crate::commands::register(&data_commands::rows());
         let command = table().top(b"get").expect("there");
         let mut traces = Traces::default();
         traces.called(command, b"$-1\r\n");

@@ -8,7 +8,7 @@ use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::command::execute::key_positions;
 use engine::command::flags::Flags;
-use engine::commands::search::{deletes_documents, public_name};
+use engine::search::schema::{deletes_documents, public_name};
 use engine::shard::context::Caller;
 
 /// Holds the writers of an index that is behind with its updates, as its queries would wait ever longer. Other clients go on.

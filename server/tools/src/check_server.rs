@@ -16,8 +16,8 @@ use data::resp::value::Value;
 use data::value::Type;
 use engine::command::missing::missing_feature;
 use engine::command::table::table;
-use engine::commands::search::public_name;
 use engine::ordered::OrderedMap;
+use engine::search::schema::public_name;
 use engine::value::json::Source;
 use std::process::ExitCode;
 

@@ -21,7 +21,7 @@ pub struct Writers {
 impl Writers {
     /// Starts `count` clients for the server at `address`.
     pub fn start(address: SocketAddr, count: u64) -> Self {
-        server::commands::register();
+        server::commands::register(&data_commands::rows());
         let stop = Arc::new(AtomicBool::new(false));
         let write = |seed| {
             let stop = stop.clone();

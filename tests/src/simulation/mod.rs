@@ -154,7 +154,7 @@ fn install_commands() {
     use blocking::{LOOK, SHIFT, TAKE};
     let mut rows = server::commands::FAMILIES.concat();
     rows.extend([&TAKE, &LOOK, &SHIFT, &following::FOLLOW, &program::PROGRAM]);
-    engine::command::table::install(&rows);
+    engine::command::table::install(&[data_commands::rows(), rows].concat());
 }
 
 fn catch_panic<T>(run: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {

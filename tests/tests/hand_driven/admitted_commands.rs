@@ -6,7 +6,7 @@ use engine::shard::DbIndex;
 use storage::log::recorded::{Admitted, admit};
 
 fn verdict(line: &str, db: u32) -> String {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
     match admit(&words.as_args(), DbIndex(db), &Limits::default()) {
         Ok(Admitted::Verbatim(_)) => "runs".to_owned(),

@@ -100,7 +100,7 @@ fn documents(commands: &Value, found: &mut BTreeMap<String, String>) {
 
 #[test]
 fn documented_arguments_are_those_of_redis() {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let mut ours = BTreeMap::new();
     documents(&ask_ours(&["COMMAND", "DOCS"]), &mut ours);
     let mut wrong = String::new();

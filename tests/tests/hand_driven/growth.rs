@@ -263,7 +263,7 @@ fn is_variadic(arguments: &[Argument]) -> bool {
 
 #[test]
 fn every_variadic_command_has_a_case() {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let variadic = table()
         .ids()
         .filter(|id| is_variadic(table().row(*id).docs.arguments));

@@ -30,7 +30,7 @@ fn placement(holders: u16) -> Placement {
 
 /// Cores of which the first has all keys, and so many clients in each kind of wait, and as many with a watch.
 fn cores_with(clients: u64) -> Vec<Core> {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let links = LinkDirectory::new(Partitioning::even(CORES));
     let shard = || Shard::new(HashSeed(1), 1, Limits::default());
     let core = |id| Core::new(id, placement(1), shard(), links.clone());

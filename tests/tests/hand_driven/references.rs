@@ -81,7 +81,7 @@ fn entry(id: CommandId) -> String {
 
 #[test]
 fn the_reference_of_commands_is_current() {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let mut groups = BTreeMap::<String, Vec<String>>::new();
     for command in table().top_level().filter(|id| is_listed(*id)) {
         let forms = Some(subcommands(command))

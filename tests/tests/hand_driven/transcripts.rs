@@ -127,7 +127,7 @@ fn own_commands(transcript: &Transcript) -> BTreeSet<String> {
 
 #[test]
 fn every_command_has_a_transcript() {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
     let transcripts =
         read_all(&folder, "").unwrap_or_else(|errors| panic!("{}", errors.join("\n")));

@@ -135,7 +135,7 @@ fn reviewed() -> BTreeMap<[String; 4], bool> {
 #[test]
 #[ignore = "starts redis-server"]
 fn the_table_matches_the_reference() {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let names: Vec<String> = table()
         .top_level()
         .map(|id| table().full_name(id).to_string())

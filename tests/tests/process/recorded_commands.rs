@@ -389,7 +389,7 @@ fn random_stream(lines: &Lines, random: &mut Random) -> Vec<u8> {
 #[test]
 #[ignore = "starts processes"]
 fn no_file_causes_a_crash() {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let (lines, first) = (Lines::new(), number("FUZZ_SEED", 1));
     for seed in first..first + number("FUZZ_ROUNDS", 10) {
         let scene = folder_with("random-log", &random_stream(&lines, &mut Random::new(seed)));
@@ -415,7 +415,7 @@ fn no_file_causes_a_crash() {
 fn no_stream_ends_a_replica() {
     let server = Server::with_options(3, &["--proto-max-bulk-len", "1mb"]);
     let mut client = connect(server.address());
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let (lines, first) = (Lines::new(), number("FUZZ_SEED", 1));
     for seed in first..first + number("FUZZ_ROUNDS", 10) {
         let (mut random, mut primary) = (Random::new(seed), Primary::of(&mut client));

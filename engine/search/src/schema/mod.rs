@@ -9,6 +9,7 @@ mod field;
 pub mod stored;
 mod synonyms;
 mod syntax;
+mod verbs;
 mod version;
 mod word_lists;
 
@@ -21,6 +22,7 @@ pub use catalog::{Catalog, Index, Serial};
 pub use change::{Change, Origin, Verb};
 pub(crate) use field::*;
 pub use synonyms::Synonyms;
+pub use verbs::{deletes_documents, find_verb, public_name};
 pub use version::Version;
 pub use word_lists::{WordList, WordLists};
 

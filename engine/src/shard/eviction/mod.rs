@@ -190,7 +190,7 @@ impl Shard {
 
     /// True if keys are evicted when memory is full.
     #[inline]
-    pub(crate) fn evicts(&self) -> bool {
+    pub fn evicts(&self) -> bool {
         self.has_memory_limit() && self.limits.eviction != Policy::Never
     }
 

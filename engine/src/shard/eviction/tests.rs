@@ -1,7 +1,6 @@
 //! Eviction on whole servers, whose shards take their turns at once.
 
 use super::*;
-use crate::commands::driver::NOW;
 use crate::effect::event::Event;
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
@@ -13,6 +12,8 @@ use crate::shard::context::{Caller, ShardContext, Ttl};
 use crate::shard::owned_slots::OwnedSlots;
 use crate::time::UnixMillis;
 use crate::value::NewValue;
+
+const NOW: UnixMillis = UnixMillis(1_711_800_000_000);
 
 const LRU: Policy = Policy::Recency(Among::All);
 const LFU: Policy = Policy::Frequency(Among::All);

@@ -122,7 +122,8 @@ impl Shard {
         victims
     }
 
-    pub(crate) fn evict(&mut self, db: DbIndex, key: Key<'_>) {
+    /// Evicts a key.
+    pub fn evict(&mut self, db: DbIndex, key: Key<'_>) {
         if self.remove_now(db, key) {
             self.stats.evicted += 1;
             self.log.expired(db, key.bytes(), self.limits.lazy_eviction);

@@ -25,10 +25,10 @@ use crate::keyspace::key::Key;
 use crate::ordered::OrderedMap;
 use crate::time::Stamp;
 use crate::value::Value;
-pub(crate) use source::Disk;
+pub use source::Disk;
 
 /// Only this database has indexes, as in Redis.
-pub(crate) const INDEXED: DbIndex = DbIndex(0);
+pub const INDEXED: DbIndex = DbIndex(0);
 
 /// What the indexes of all shards have in common. The server provides it.
 pub struct Common {
@@ -100,7 +100,7 @@ pub struct Indexes {
     /// False only if this shard has no scan, and the registry had no work when it last looked.
     has_work: bool,
     /// For each index whose documents are being deleted, the cursor of the next batch.
-    pub(crate) deletions: OrderedMap<Serial, u32>,
+    pub deletions: OrderedMap<Serial, u32>,
     /// The logical time of the tick.
     pub(crate) tick: Stamp,
     /// The horizon of the last write that an index has got.
@@ -133,7 +133,7 @@ impl Indexes {
     }
 
     /// About the stamp that a write would get now.
-    pub(crate) fn next_stamp(&self) -> u64 {
+    pub fn next_stamp(&self) -> u64 {
         self.stamp_at(self.tick.0)
     }
 
@@ -294,7 +294,7 @@ impl Shard {
     }
 
     /// Puts a changed [catalog](Shard::catalog) into force. All shards must do so at one position.
-    pub(crate) fn adopt_catalog(&mut self, catalog: Catalog) {
+    pub fn adopt_catalog(&mut self, catalog: Catalog) {
         for partition in self.partitions() {
             self.adopt_in(partition, &catalog, None);
         }
@@ -341,7 +341,7 @@ impl Shard {
     }
 
     /// Notes that an index is used now, by this number of queries.
-    pub(crate) fn note_index_use(&mut self, serial: Serial, queries: u64) {
+    pub fn note_index_use(&mut self, serial: Serial, queries: u64) {
         if let Some(shared) = self.edition().shared(serial) {
             self.indexes.last_stamp = self.indexes.next_stamp();
             shared.note_use(queries, self.indexes.last_stamp);

@@ -28,7 +28,7 @@ const PASSED_ALL: u64 = u64::MAX;
 
 /// The way to read cold values.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Disk {
+pub enum Disk {
     /// The step ends, and a later one finds the value.
     Later,
     /// The whole shard waits, as it has to in a transaction.
@@ -312,7 +312,7 @@ impl Shard {
     }
 
     /// Runs the step of a query's task.
-    pub(crate) fn read_for_query(
+    pub fn read_for_query(
         &mut self,
         task: &mut Task,
         now: UnixMillis,
@@ -339,7 +339,7 @@ impl Shard {
     }
 
     /// Lets an index whose documents are to be deleted read the keys that it lacks. Returns true if it has all of this shard's.
-    pub(crate) fn complete_index(
+    pub fn complete_index(
         &mut self,
         serial: Serial,
         now: UnixMillis,
@@ -359,7 +359,7 @@ impl Shard {
     }
 
     /// The next `count` or fewer documents of this shard that go with an index. None once it has passed them all.
-    pub(crate) fn documents_to_delete(
+    pub fn documents_to_delete(
         &mut self,
         index: &Index,
         count: usize,

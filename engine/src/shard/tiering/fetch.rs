@@ -234,7 +234,7 @@ impl Shard {
     }
 
     /// As [`Shard::inspect`], for all keys of a database.
-    pub(crate) fn inspect_all(
+    pub fn inspect_all(
         &mut self,
         db: DbIndex,
         mut inspect: impl FnMut(Entry<'_>, ValueRef<'_>) -> Result<(), CommandError>,

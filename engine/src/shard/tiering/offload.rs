@@ -259,7 +259,7 @@ impl Shard {
     }
 
     /// Offloads a new value if memory is tight, and waits for the disk. For a command that makes more data than memory holds.
-    pub(crate) fn offload_blocking(&mut self, db: DbIndex, key: &[u8]) {
+    pub fn offload_blocking(&mut self, db: DbIndex, key: &[u8]) {
         self.publish_growth();
         let Some(tier) = self.tier.as_ref().filter(|_| self.undo.is_none()) else {
             return;

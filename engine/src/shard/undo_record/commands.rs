@@ -14,7 +14,7 @@ const MOST_ELEMENTS: usize = 512;
 const MOST_BYTES: usize = 64 << 10;
 
 /// True if a value is too large to be copied.
-pub(crate) fn is_too_large(value: ValueRef<'_>) -> bool {
+pub fn is_too_large(value: ValueRef<'_>) -> bool {
     match value {
         ValueRef::String(string) => string.len() > MOST_BYTES,
         // A copy shares its memory with the original.
@@ -27,7 +27,7 @@ pub(crate) fn is_too_large(value: ValueRef<'_>) -> bool {
 impl Shard {
     /// Prepares the record for a command: for all its keys, or for the one with the index `key` among the words. Returns
     /// false if the command can't be undone, or only by a large copy.
-    pub(crate) fn keep_for_command(
+    pub fn keep_for_command(
         &mut self,
         row: &Command,
         db: DbIndex,

@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn protected_mode_refuses_other_machines() {
-        engine::command::table::install(&[]);
+        engine::command::table::install(&data_commands::rows());
         let threads = Arc::new(runtime::threads::Threads::new(1));
         let (exchange, _answers) =
             Exchange::new(Arc::default(), threads).expect("descriptors are left");

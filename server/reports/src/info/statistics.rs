@@ -285,7 +285,7 @@ mod tests {
 
     #[test]
     fn rates_are_means_of_the_last_samples() {
-        engine::command::table::install(&[]);
+        engine::command::table::install(&data_commands::rows());
         let mut statistics = Statistics::new();
         for tenth in 0..=SAMPLES as i64 {
             statistics.sample(SteadyMillis(tenth * 100));
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn errors_count_by_command_and_by_code() {
-        engine::command::table::install(&[]);
+        engine::command::table::install(&data_commands::rows());
         let mut statistics = Statistics::new();
         let get = table().top(b"get").unwrap();
         statistics.called(get);

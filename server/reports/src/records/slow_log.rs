@@ -166,7 +166,7 @@ mod tests {
     /// Arguments of commands that ran on other cores are already truncated there.
     #[test]
     fn arguments_truncated_earlier_look_the_same() {
-        engine::command::table::install(&[]);
+        engine::command::table::install(&data_commands::rows());
         let whole: OwnedArgs = [&[b'x'; 4][..], &[b'x'; 128], &[b'x'; 1000]]
             .into_iter()
             .collect();
@@ -180,7 +180,7 @@ mod tests {
     }
 
     fn words(count: usize, len: usize) -> Vec<String> {
-        engine::command::table::install(&[]);
+        engine::command::table::install(&data_commands::rows());
         let word = "x".repeat(len);
         let args: OwnedArgs = (0..count).map(|_| word.as_bytes()).collect();
         let kept = kept((&args.as_args(), &[]), &Settings::default());

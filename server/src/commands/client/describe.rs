@@ -192,7 +192,7 @@ mod tests {
     use runtime::net::ConnId;
 
     fn client() -> Connection {
-        crate::commands::register();
+        crate::commands::register(&data_commands::rows());
         let addr = |port| PeerAddr::Inet(([127, 0, 0, 1], port).into());
         let mut client = Connection::new(
             ConnId::from_bits(0),

@@ -60,12 +60,12 @@ mod tests {
 
     fn read(words: &str) -> Result<Filter, CommandError> {
         let args: OwnedArgs = words.split(' ').map(str::as_bytes).collect();
-        crate::commands::register();
+        crate::commands::register(&data_commands::rows());
         Filter::read(&args.as_args(), &Users::new(None), true)
     }
 
     fn client(id: u64) -> Connection {
-        crate::commands::register();
+        crate::commands::register(&data_commands::rows());
         let addr = |port| PeerAddr::Inet(([127, 0, 0, 1], port).into());
         Connection::new(
             ConnId::from_bits(0),

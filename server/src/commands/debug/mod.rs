@@ -15,10 +15,9 @@ mod tables;
 
 use crate::commands::call::Handler;
 use engine::command::head::{Head, Known, Route};
-use engine::command::row::{container, joined};
+use engine::command::row::container;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::command::traits::Traits;
-use engine::commands::keyspace_admin::DEBUG_ROWS;
 use engine::session::debug::{self, FLAGS, row};
 
 pub(super) const DEBUG: Command = Command {
@@ -32,11 +31,11 @@ pub(super) const DEBUG: Command = Command {
             "Contains commands for tests and debugging",
         )
         .internal(),
-        &SUBCOMMANDS,
+        SUBCOMMANDS,
     )
 };
 
-const OWN: &[&Command] = &[
+const SUBCOMMANDS: &[&Command] = &[
     &row(
         Head::server("aof-flush-sleep", Route::Local),
         &Handler(append_only::flush_sleep),
@@ -158,4 +157,3 @@ const OWN: &[&Command] = &[
     ),
     &sleep::ON_SHARDS,
 ];
-const SUBCOMMANDS: [&Command; OWN.len() + DEBUG_ROWS.len()] = joined(OWN, DEBUG_ROWS);

@@ -11,7 +11,7 @@ use engine::session::command::explain;
 
 #[test]
 fn docs_of_every_command_are_valid_in_both_protocols() {
-    crate::commands::register();
+    crate::commands::register(&data_commands::rows());
     for protocol in [Protocol::Resp2, Protocol::Resp3] {
         for id in table().ids() {
             let mut bytes = Vec::new();
@@ -28,7 +28,7 @@ fn docs_of_every_command_are_valid_in_both_protocols() {
 
 #[test]
 fn every_command_has_summary_version_and_group() {
-    crate::commands::register();
+    crate::commands::register(&data_commands::rows());
     for id in table().ids() {
         let docs = table().row(id).docs;
         let name = table().full_name(id);
@@ -44,7 +44,7 @@ fn every_command_has_summary_version_and_group() {
 }
 
 fn keys(line: &str) -> Result<String, CommandError> {
-    crate::commands::register();
+    crate::commands::register(&data_commands::rows());
     let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
     let words = words.as_args();
     let text = |(at, flags): Found| {
@@ -94,7 +94,7 @@ fn errors_are_those_of_redis() {
 
 #[test]
 fn arguments_are_parsed_where_specifications_are_incomplete() {
-    crate::commands::register();
+    crate::commands::register(&data_commands::rows());
     let at = |line: &str| -> Vec<usize> {
         let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
         keys_of(&words.as_args())
@@ -112,7 +112,7 @@ fn arguments_are_parsed_where_specifications_are_incomplete() {
 
 #[test]
 fn full_names_are_found_ignoring_case() {
-    crate::commands::register();
+    crate::commands::register(&data_commands::rows());
     for name in ["get", "GET", "command|count", "Command|INFO"] {
         assert!(listed(name.as_bytes()).is_some(), "{name}");
     }

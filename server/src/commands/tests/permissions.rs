@@ -8,7 +8,7 @@ use engine::command::table::table;
 use engine::shard::DbIndex;
 
 fn check(rules: &str, line: &str) -> Result<(), Denial> {
-    crate::commands::register();
+    crate::commands::register(&data_commands::rows());
     let words: Vec<&[u8]> = rules.split_ascii_whitespace().map(str::as_bytes).collect();
     let mut users = Users::new(None);
     users.set(b"u", &words, NewChannels::None).expect(rules);

@@ -4,7 +4,7 @@ use engine::command::args::OwnedArgs;
 use reports::records::secrets::shown;
 
 fn shows(line: &str) -> String {
-    crate::commands::register();
+    crate::commands::register(&data_commands::rows());
     let args: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
     let words: Vec<&[u8]> = shown(args.as_args()).collect();
     String::from_utf8(words.join(&b' ')).expect("text")

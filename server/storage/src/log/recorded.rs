@@ -258,7 +258,7 @@ fn admit_unlisted(
     let admitted = if args.is(0, "cluster") && args.is(1, "syncslots") {
         // The state of an atomic slot move. Its keys arrive and leave by other commands.
         Ok(Admitted::Nothing)
-    } else if let Some(name) = engine::commands::search::public_name(args.at(0))
+    } else if let Some(name) = engine::search::schema::public_name(args.at(0))
         && let Some(id) = table().by_original_name(name.as_bytes())
     {
         let words: OwnedArgs = [name.as_bytes()]

@@ -91,7 +91,7 @@ fn command_of(call: &Call) -> CommandId {
 /// # Panics
 /// If a server does not start, or the file of cases is malformed.
 pub fn compare_places(redis: &Path, cores: u16, seed: u64) -> Vec<String> {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let file = file::read();
     let mut findings = Findings::default();
     written::compare(redis, cores, &file, &mut findings);

@@ -98,7 +98,7 @@ fn serve(mut link: TcpStream, statistics: &str) {
 #[test]
 #[ignore = "starts processes"]
 fn only_the_indexes_and_commands_that_darter_refuses_are_named() {
-    server::commands::register();
+    server::commands::register(&data_commands::rows());
     let own = table().ids().map(|id| table().full_name(id).to_string());
     let of_module = [
         "_FT.SEARCH",

@@ -1,4 +1,4 @@
-//! MEMORY: reports and manages memory. MEMORY USAGE is defined in the engine, as it inspects a key.
+//! MEMORY: reports and manages memory. MEMORY USAGE is among the commands on data, as it inspects a key.
 
 mod doctor;
 mod stats;
@@ -8,15 +8,13 @@ use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::help::{Help, session_help_row};
-use engine::command::row::{container, joined};
+use engine::command::row::container;
 use engine::command::spec::{Arity, Command, Docs, SessionHandler};
-use engine::commands::keyspace_admin::MEMORY_ROWS;
 use engine::resp::reply::ReplyWriter;
 use engine::session::Done;
 use runtime::allocator;
 
-const OWN: &[&Command] = &[&DOCTOR, &HELP, &MALLOC_STATS, &PURGE, &STATS];
-const SUBCOMMANDS: [&Command; OWN.len() + MEMORY_ROWS.len()] = joined(OWN, MEMORY_ROWS);
+const SUBCOMMANDS: &[&Command] = &[&DOCTOR, &HELP, &MALLOC_STATS, &PURGE, &STATS];
 
 const fn row(
     head: Head,
@@ -39,7 +37,7 @@ pub const MEMORY: Command = container(
         "Depends on the subcommand",
         "Reports and manages the use of memory",
     ),
-    &SUBCOMMANDS,
+    SUBCOMMANDS,
 );
 const DOCTOR: Command = row(
     Head::server("doctor", Route::Local),

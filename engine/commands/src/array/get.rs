@@ -1,0 +1,148 @@
+//! ARGET, ARMGET, ARGETRANGE and ARSCAN: read at given indexes.
+
+use super::arguments::{
+    END, INDEX, LIMIT, START, Span, check_indexes, docs, parse_index, parse_limit, reply_indexed,
+};
+use crate::element::{reply_element, reply_value};
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Needs, Route};
+use engine::command::keys::{KeyFlags, KeySpec};
+use engine::command::spec::{Argument, Arity, Command, Run};
+use engine::resp::reply::ReplyWriter;
+use engine::shard::context::ShardContext;
+use engine::value::array::Array;
+
+pub(super) const ARGET: Command = Command {
+    head: Head::read("arget", Needs::Value, Route::ByKey),
+    arity: Arity::Exactly(3),
+    flags: Flags::READONLY.union(Flags::FAST),
+    acl: Acl::ARRAY,
+    keys: &[KeySpec::at(1, KeyFlags::RO_ACCESS)],
+    tips: &[],
+    docs: docs("O(1)", "Returns the element at an index of an array")
+        .arguments(&[Argument::key(), INDEX]),
+    run: Run::OneShard(arget),
+    subcommands: &[],
+};
+
+pub(super) const ARMGET: Command = Command {
+    head: Head::read("armget", Needs::Value, Route::ByKey),
+    arity: Arity::AtLeast(3),
+    docs: docs(
+        "O(N) for N indexes",
+        "Returns the elements at several indexes of an array",
+    )
+    .arguments(&[Argument::key(), INDEX.multiple()]),
+    run: Run::OneShard(armget),
+    ..ARGET
+};
+
+pub(super) const ARGETRANGE: Command = Command {
+    head: Head::read("argetrange", Needs::Value, Route::ByKey),
+    arity: Arity::Exactly(4),
+    docs: docs(
+        "O(N) for N indexes",
+        "Returns a range of an array, with a null for each index without an element",
+    )
+    .arguments(&[Argument::key(), START, END]),
+    run: Run::OneShard(argetrange),
+    ..ARSCAN
+};
+
+pub(super) const ARSCAN: Command = Command {
+    head: Head::read("arscan", Needs::Value, Route::ByKey),
+    arity: Arity::AtLeast(4),
+    flags: Flags::READONLY,
+    docs: docs(
+        "O(N) for N returned elements",
+        "Returns the elements in a range of an array with their indexes",
+    )
+    .arguments(&[Argument::key(), START, END, LIMIT.optional()]),
+    run: Run::OneShard(arscan),
+    ..ARGET
+};
+
+/// Most indexes of ARGETRANGE, whose reply has their length even for a missing key.
+const MAX_RANGE_INDEXES: u64 = 1_000_000;
+
+fn arget(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<(), CommandError> {
+    let array = context.read_as::<Array>(args.at(1))?;
+    let index = parse_index(args.at(2))?;
+    reply_value(reply, array.and_then(|array| array.get(index)));
+    Ok(())
+}
+
+fn armget(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<(), CommandError> {
+    let array = context.read_as::<Array>(args.at(1))?;
+    check_indexes(args, 1)?;
+    reply.array(args.len() - 2);
+    for word in args.skip(2).iter() {
+        let index = parse_index(word)?;
+        reply_value(reply, array.and_then(|array| array.get(index)));
+    }
+    Ok(())
+}
+
+fn argetrange(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<(), CommandError> {
+    let span = Span::parse(args.at(2), args.at(3))?;
+    let array = context.read_as::<Array>(args.at(1))?;
+    let len = span.indexes();
+    if len > MAX_RANGE_INDEXES {
+        return Err(CommandError::with(format!(
+            "ERR range exceeds maximum of {MAX_RANGE_INDEXES} items"
+        )));
+    }
+    reply.array(len as usize);
+    reply_with_gaps(reply, array.unwrap_or(&Array::default()), span);
+    Ok(())
+}
+
+/// Writes an element or a null for each index.
+pub(super) fn reply_with_gaps(reply: &mut ReplyWriter<'_>, array: &Array, span: Span) {
+    let mut written = 0;
+    for found in array.elements(span.start, span.end) {
+        let distance = found.index.abs_diff(span.start);
+        (written..distance).for_each(|_| reply.null());
+        reply_element(reply, found.element);
+        written = distance + 1;
+    }
+    (written..=span.end.abs_diff(span.start)).for_each(|_| reply.null());
+}
+
+fn arscan(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<(), CommandError> {
+    let span = Span::parse(args.at(2), args.at(3))?;
+    let limit = match args.len() {
+        4 => usize::MAX,
+        6 if args.is(4, "limit") => parse_limit(args.at(5))?,
+        6 => return Err(CommandError::SYNTAX),
+        _ => return Err(CommandError::arity("arscan")),
+    };
+    let position = reply.position();
+    let mut count = 0;
+    if let Some(array) = context.read_as::<Array>(args.at(1))? {
+        for found in array.elements(span.start, span.end).take(limit) {
+            reply_indexed(reply, found);
+            count += 1;
+        }
+    }
+    reply.array_at(position, count);
+    Ok(())
+}

@@ -1,0 +1,297 @@
+//! A query over time series, as a state machine on its client's core.
+//!
+//! ```text
+//!   shards search their indexes, and clone ──> this core reads the clones ──┬──> permissions, groups ──> the reply, in parts
+//!                     ^───────────── until all partitions are done ─────────┘
+//! ```
+//!
+//! In a cluster every primary runs the first half, and the asking node the second.
+//!
+//! Invariant: each series is read as it was at one moment between the start of the query and its end.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use super::Done;
+use super::nodes::{self, Asking, Coverage};
+use super::output::{Output, Row, Shape};
+use super::shard_search::{Match, ShardSearch, Unsearched};
+use engine::command::error::CommandError;
+use engine::command::task::{Budget, Next, Step, Subtask, Task};
+use engine::key::node_slots::NodeSlots;
+use engine::key::placement::{Placement, ShardId};
+use engine::ordered::OrderedMap;
+use engine::series::options::{Request, Wanted};
+use engine::series::range::{MAX_EMPTY_VALUES, Range, Reader};
+use engine::shard::context::{Caller, ShardContext};
+use engine::shard::{DbIndex, Shard};
+use engine::value::series::Series;
+
+/// Most series that one round reads from the tier. Their chunks stay in memory until this core has read them.
+const COLD_BATCH: usize = 16;
+/// The same without a tier.
+const HOT_BATCH: usize = 256;
+/// About the nanoseconds that a series takes without its samples.
+pub(super) const ROW_WORK: usize = 500;
+
+/// A parsed query.
+pub(super) struct Selected {
+    pub request: Request,
+    /// True if another node of the cluster asks, which then makes the reply.
+    pub is_for_node: bool,
+}
+
+#[derive(Debug)]
+struct Reading {
+    series: Series,
+    reader: Reader,
+}
+
+#[derive(Debug, Default)]
+struct Collecting {
+    unsearched: Vec<Unsearched>,
+    /// Matches that need a shard again.
+    awaiting: Vec<Match>,
+    /// Those that don't.
+    complete: Vec<Match>,
+    reading: Option<Box<Reading>>,
+    /// Number of values for empty buckets so far.
+    empty_values: usize,
+    /// In a cluster, the slots of this node at the start.
+    slots: Option<Arc<NodeSlots>>,
+}
+
+#[derive(Debug)]
+enum Stage {
+    Collecting(Collecting),
+    Asking(Asking),
+    Replying,
+    Failed(CommandError),
+}
+
+/// A running query.
+#[derive(Debug)]
+pub(super) struct Selection {
+    request: Arc<Request>,
+    stage: Stage,
+    output: Output,
+    /// Number of times that it has given tasks to the shards.
+    rounds: usize,
+}
+
+impl Selection {
+    pub(super) fn new(selected: Selected, context: &mut ShardContext<'_>) -> Box<Selection> {
+        let shard = context.shard();
+        let slots = shard.host.slots.clone();
+        let stage = if !selected.is_for_node
+            && slots.as_ref().is_some_and(|slots| !slots.are_all_stable())
+        {
+            Stage::Asking(Asking::new(shard))
+        } else {
+            let partitions = shard.owned_slots().placement().partitioning().all();
+            Stage::Collecting(Collecting {
+                unsearched: partitions
+                    .map(|partition| Unsearched { partition, from: 0 })
+                    .collect(),
+                slots,
+                ..Collecting::default()
+            })
+        };
+        let shape = if selected.is_for_node {
+            Shape::ForNode
+        } else {
+            Shape::Entries
+        };
+        Box::new(Selection {
+            request: Arc::new(selected.request),
+            stage,
+            output: Output::new(shape, context.db(), context.caller()),
+            rounds: 0,
+        })
+    }
+
+    /// TS.RANGE or TS.REVRANGE.
+    pub(super) fn of_key(key: &[u8], range: Range, db: DbIndex, caller: Caller) -> Box<Selection> {
+        Box::new(Selection {
+            request: Arc::new(Request::new(Default::default(), Wanted::Range(range))),
+            stage: Stage::Collecting(Collecting {
+                awaiting: vec![Match::Named(key.into())],
+                ..Collecting::default()
+            }),
+            output: Output::new(Shape::Samples, db, caller),
+            rounds: 0,
+        })
+    }
+
+    /// Does a small piece of work. Returns None if more can follow at once.
+    fn work(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> Done<Option<Next>> {
+        let shard = step.context.shard();
+        let args = &step.args;
+        let Selection {
+            request,
+            stage,
+            output,
+            rounds,
+        } = self;
+        match stage {
+            Stage::Failed(error) => return Err(error.clone()),
+            Stage::Replying => {
+                let reply = output.step(request, shard, args, budget)?;
+                return Ok(reply.map(|reply| step.reply(reply)));
+            }
+            Stage::Asking(asking) if asking.is_done() => *stage = Stage::Replying,
+            Stage::Asking(asking) => return asking.step(request, args, output, budget),
+            Stage::Collecting(collecting)
+                if collecting.reading.is_some() || !collecting.complete.is_empty() =>
+            {
+                collecting.read_some(request, output, budget)?
+            }
+            Stage::Collecting(collecting)
+                if collecting.awaiting.is_empty() && collecting.unsearched.is_empty() =>
+            {
+                let coverage =
+                    Coverage::between(collecting.slots.as_deref(), shard.host.slots.as_deref());
+                match output.shape {
+                    Shape::ForNode => output.coverage = coverage,
+                    Shape::Entries if coverage.has_moving_keys => return Err(nodes::SLOTS_MOVED),
+                    Shape::Entries | Shape::Samples => {}
+                }
+                *stage = Stage::Replying;
+            }
+            Stage::Collecting(collecting) => {
+                *rounds += 1;
+                let batch = if shard.tier.is_some() {
+                    COLD_BATCH
+                } else {
+                    HOT_BATCH
+                };
+                return Ok(Some(Next::Subtasks(collecting.subtasks(
+                    request,
+                    shard.owned_slots().placement(),
+                    batch,
+                ))));
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl Task for Selection {
+    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> Done<Next> {
+        while !budget.is_spent() {
+            if let Some(next) = self.work(step, budget)? {
+                return Ok(next);
+            }
+        }
+        Ok(Next::Again)
+    }
+
+    fn take_back(&mut self, subtask: Box<dyn Subtask>) {
+        let search =
+            Box::<dyn Any>::downcast::<ShardSearch>(subtask).expect("it has no other subtasks");
+        if let Err(error) = search.outcome {
+            self.stage = Stage::Failed(error);
+        }
+        if let Stage::Collecting(collecting) = &mut self.stage {
+            collecting.unsearched.extend(search.unsearched);
+            for found in search.matches {
+                match found.awaited() {
+                    Some(_) => collecting.awaiting.push(found),
+                    None => collecting.complete.push(found),
+                }
+            }
+        }
+    }
+
+    fn take_answers(&mut self, answers: &[&[u8]], shard: &Shard) -> Done {
+        match &mut self.stage {
+            Stage::Asking(asking) => asking.take_answers(answers, shard),
+            _ => unreachable!("no other stage asks"),
+        }
+    }
+
+    fn is_overdue(&self, shard: &Shard) -> bool {
+        matches!(&self.stage, Stage::Asking(asking) if asking.deadline < (shard.host.clock)())
+    }
+
+    fn is_brief(&self) -> bool {
+        self.rounds <= 1
+    }
+}
+
+impl Collecting {
+    fn read_some(&mut self, request: &Request, output: &mut Output, budget: &mut Budget) -> Done {
+        if let (Some(reading), Wanted::Range(range)) = (&mut self.reading, &request.wanted) {
+            if let Some(work) = reading.reader.step(range, &reading.series)? {
+                budget.spend(work);
+            } else {
+                self.empty_values = MAX_EMPTY_VALUES - reading.reader.empty_room;
+                output.add(Row {
+                    settings: reading.series.settings().clone(),
+                    table: std::mem::take(&mut reading.reader.table),
+                });
+                self.reading = None;
+            }
+            return Ok(());
+        }
+        budget.spend(ROW_WORK);
+        match (self.complete.pop(), &request.wanted) {
+            (Some(Match::Cloned(series)), Wanted::Range(range)) => {
+                self.reading = Some(Box::new(Reading {
+                    reader: Reader::new(range, &series, MAX_EMPTY_VALUES - self.empty_values),
+                    series,
+                }));
+            }
+            (Some(Match::Cloned(series)), _) => {
+                output.add(Row::of_newest(series.settings().clone(), series.newest()))
+            }
+            (Some(Match::Listed { settings, newest }), _) => {
+                output.add(Row::of_newest(settings, newest))
+            }
+            _ => unreachable!("other matches are not complete"),
+        }
+        Ok(())
+    }
+
+    /// Matches are read before further ones are searched, so that few wait at a time.
+    fn subtasks(
+        &mut self,
+        request: &Arc<Request>,
+        placement: &Placement,
+        batch: usize,
+    ) -> Vec<Box<dyn Subtask>> {
+        let mut tasks = OrderedMap::<ShardId, ShardSearch>::new();
+        let new = |shard| ShardSearch {
+            shard,
+            request: request.clone(),
+            unsearched: Vec::new(),
+            matches: Vec::new(),
+            outcome: Ok(()),
+        };
+        if self.awaiting.is_empty() {
+            for unsearched in self.unsearched.drain(..) {
+                let shard = placement.holder(unsearched.partition);
+                tasks
+                    .entry(shard)
+                    .or_insert_with(|| new(shard))
+                    .unsearched
+                    .push(unsearched);
+            }
+        }
+        for found in self
+            .awaiting
+            .split_off(self.awaiting.len().saturating_sub(batch))
+        {
+            let shard = placement.of_key(found.awaited().expect("it awaits a key"));
+            tasks
+                .entry(shard)
+                .or_insert_with(|| new(shard))
+                .matches
+                .push(found);
+        }
+        tasks
+            .into_values()
+            .map(|task| Box::new(task) as _)
+            .collect()
+    }
+}

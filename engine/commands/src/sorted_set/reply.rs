@@ -1,0 +1,25 @@
+//! Replies with members and scores.
+
+use crate::element::reply_element;
+use engine::packed::element::Element;
+use engine::resp::reply::{Protocol, ReplyWriter};
+
+/// Writes members, optionally with scores: as pairs in RESP3, as a flat list in RESP2.
+pub(super) fn write_members<'a>(
+    reply: &mut ReplyWriter<'_>,
+    members: impl ExactSizeIterator<Item = (Element<'a>, f64)>,
+    with_scores: bool,
+) {
+    let nested = with_scores && reply.protocol() == Protocol::Resp3;
+    let flat_pairs = with_scores && !nested;
+    reply.array(members.len() * if flat_pairs { 2 } else { 1 });
+    for (member, score) in members {
+        if nested {
+            reply.array(2);
+        }
+        reply_element(reply, member);
+        if with_scores {
+            reply.double(score);
+        }
+    }
+}

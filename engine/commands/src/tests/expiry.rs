@@ -1,0 +1,33 @@
+//! Active expiry.
+
+use crate::driver::{LATER, run, run_later, shard};
+use engine::shard::eviction::Room;
+
+#[test]
+fn the_positions_of_renewed_keys_do_not_end_a_pass() {
+    let mut shard = shard();
+    for key in 0..3000 {
+        run(&mut shard, &format!("SET {key} renewed PX 10"));
+        run(&mut shard, &format!("EXPIRE {key} 100"));
+    }
+    assert_eq!(shard.expire_some(LATER, 32), 0);
+    let mut batches = 1;
+    while shard.is_expiry_behind() {
+        shard.expire_some(LATER, 32);
+        batches += 1;
+    }
+    // Each position moves down two levels of the wheel, and is then looked up.
+    assert_eq!(batches, (3 * 3000_u32).div_ceil(512));
+}
+
+#[test]
+fn writers_wait_for_expiry_before_they_are_refused() {
+    let mut shard = shard();
+    run(&mut shard, "SET lasting value");
+    run(&mut shard, "SET brief value PX 10");
+    shard.limits.max_memory = 1;
+    run_later(&mut shard, "GET lasting");
+    assert_eq!(shard.room(), Room::Awaited);
+    shard.expire_some(LATER, 32);
+    assert_eq!(shard.room(), Room::Exhausted);
+}

@@ -1,0 +1,13 @@
+//! Tests of the engine that need real commands, and tests of all families together.
+
+#[path = "../../../data/src/cases.rs"]
+mod cases;
+mod changes;
+mod expiry;
+mod garbage;
+mod heads;
+mod own_expiries;
+mod snapshot;
+mod table;
+mod tracking;
+mod undo;

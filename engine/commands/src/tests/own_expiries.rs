@@ -1,0 +1,31 @@
+//! The keys that a replica expires itself.
+
+use crate::driver::{NOW, run_at, run_for, shard};
+use engine::resp::reply::Protocol;
+use engine::shard::Shard;
+use engine::shard::context::Caller;
+use engine::shard::tracking::Origin;
+use engine::time::UnixMillis;
+
+#[test]
+fn a_replica_deletes_only_expired_keys_of_its_own_clients() {
+    let client = Caller::default().from_connection(Origin {
+        core: 0,
+        connection: 1,
+    });
+    let later = |millis: i64| UnixMillis(NOW.0 + millis);
+    let mut shard = shard();
+    shard.keep_expired_until = UnixMillis(i64::MAX);
+    shard.own_expiries.keep(true);
+    run_for(&mut shard, Caller::applying(), "SET theirs 1 PX 10");
+    run_for(&mut shard, client, "SET own 1 PX 10");
+    run_for(&mut shard, client, "SET longer 1 PX 10");
+    run_for(&mut shard, client, "PEXPIRE longer 100");
+    assert_eq!(shard.expire_some(later(9), 10), 0);
+    shard.expire_some(later(20), 10);
+    let ask = |shard: &mut Shard, at, line| run_at(shard, later(at), Protocol::Resp2, line);
+    assert_eq!(ask(&mut shard, 20, "DBSIZE"), ":2");
+    assert_eq!(ask(&mut shard, 20, "EXISTS longer theirs"), ":1");
+    shard.expire_some(later(200), 10);
+    assert_eq!(ask(&mut shard, 200, "DBSIZE"), ":1");
+}

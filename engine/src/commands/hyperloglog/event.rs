@@ -1,6 +1,0 @@
-//! The keyspace event of sketches.
-
-use crate::effect::event::Event;
-
-/// Keyspace event of PFADD and PFMERGE.
-pub(super) const EVENT: Event = Event::string("pfadd");
