@@ -1,5 +1,7 @@
 //! State shared by the nodes of a cluster. See README.md.
 
+#![forbid(unsafe_code)]
+
 pub mod bus;
 pub mod client_modes;
 pub mod commands;
@@ -12,6 +14,5 @@ pub mod nodes;
 pub mod redirect;
 pub mod routing;
 pub mod script_slots;
-pub mod sentinel;
 pub mod slots;
 pub mod view;

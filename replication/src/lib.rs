@@ -1,5 +1,7 @@
 //! Primary and replica as state machines. See README.md.
 
+#![forbid(unsafe_code)]
+
 pub mod arguments;
 pub mod backlog;
 pub mod excerpt;

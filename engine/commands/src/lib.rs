@@ -2,6 +2,8 @@
 //!
 //! Only the binary uses this crate, so a changed handler compiles nothing else again.
 
+#![forbid(unsafe_code)]
+
 mod array;
 mod bitmap;
 mod bloom;

@@ -20,6 +20,8 @@
 //! | `plan/` | the arguments of the commands that read |
 //! | `run/` | tasks, rounds, cursors and replies |
 
+#![forbid(unsafe_code)]
+
 mod arguments;
 mod document;
 mod error;

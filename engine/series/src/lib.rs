@@ -10,6 +10,8 @@
 //! | [`directory`] | the keys that rules tie together, for all cores |
 //! | [`options`] | the arguments of the commands |
 
+#![forbid(unsafe_code)]
+
 pub mod aggregate;
 pub mod chunk;
 pub mod cursor;

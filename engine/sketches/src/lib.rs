@@ -7,6 +7,8 @@
 //!
 //! *Work* is counted in units of about a nanosecond. It follows from sizes, never from a clock.
 
+#![forbid(unsafe_code)]
+
 mod count_min;
 mod cuckoo;
 mod distribution;

@@ -15,6 +15,8 @@
 //!
 //! Invariant: a user object never changes. A change creates a new version, to which clients are moved.
 
+#![forbid(unsafe_code)]
+
 pub mod channel_pattern;
 pub mod check;
 pub mod command_rules;

@@ -10,6 +10,8 @@
 //! [`exchange`], and reads the state of the replication from a [`LocalServer`]. [`transfer`] and [`definitions`] use the client
 //! ports of other nodes. This crate knows no cores, clients or shards.
 
+#![forbid(unsafe_code)]
+
 pub mod definitions;
 pub mod emulated;
 pub mod exchange;

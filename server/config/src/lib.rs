@@ -12,6 +12,8 @@
 //! This crate knows no cores, clients or sockets. The server distributes new
 //! settings and applies them.
 
+#![forbid(unsafe_code)]
+
 pub mod catalogue;
 pub mod change;
 pub mod command_line;

@@ -6,6 +6,8 @@
 //! This crate knows no cores, users, sockets or clocks. The server accepts the clients, and runs
 //! the codec's other commands, such as AUTH, INFO and MC.FLUSH.
 
+#![forbid(unsafe_code)]
+
 mod binary;
 mod codec;
 mod commands;

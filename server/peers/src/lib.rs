@@ -11,6 +11,8 @@
 //!
 //! This crate knows no cores, clients or data.
 
+#![forbid(unsafe_code)]
+
 pub mod blocking;
 mod encrypted;
 pub mod link_login;

@@ -4,6 +4,8 @@
 //! Invariant: only addresses that follow from the user's variables and files, and AWS's public endpoints, are asked. A signed URL is a
 //! secret, and appears in no error.
 
+#![forbid(unsafe_code)]
+
 mod credentials;
 mod download;
 mod http;

@@ -5,9 +5,6 @@
 use crate::scripts::{self, Running};
 use crate::start::Prepared;
 use crate::state_file::StateFile;
-use cluster::sentinel::{
-    Action, Event, Level, LogSubject, SaveId, ScriptEnd, ScriptId, Sentinel, SentinelInfo,
-};
 use config::Settings;
 use config::change::{self, Access};
 use engine::order::ShardId;
@@ -15,6 +12,9 @@ use engine::time::SteadyMillis;
 use parking_lot::Mutex;
 use peers::resolve::resolve;
 use runtime::threads::Threads;
+use sentinel_protocol::{
+    Action, Event, Level, LogSubject, SaveId, ScriptEnd, ScriptId, Sentinel, SentinelInfo,
+};
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -6,12 +6,12 @@
 //! logfmt or JSON, so there both streams go to that file, and become one event.
 
 use crate::orphans::{self, Awaited};
-use cluster::sentinel::ScriptEnd;
 use launch::logging;
 use parking_lot::Mutex;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+use sentinel_protocol::ScriptEnd;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};

@@ -3,7 +3,6 @@
 use crate::overlay;
 use crate::state_file::StateFile;
 use acl::start::password;
-use cluster::sentinel::{Sentinel, Setup};
 use config::Settings;
 use config::directive::Directive;
 use config::load::{Loaded, Source};
@@ -11,6 +10,7 @@ use config::value::Value;
 use runtime::clock::steady_now;
 use runtime::random::random_bytes;
 use rustix::fs::{Access, access};
+use sentinel_protocol::{Sentinel, Setup};
 use std::path::Path;
 
 /// A Sentinel that is ready to run.

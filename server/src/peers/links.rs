@@ -9,10 +9,10 @@ use crate::forwarding::owner::accept_own;
 use crate::replication::primary::probes::probe_event;
 use crate::replication::replica::link::primary_event;
 use crate::sentinel::core_state::sentinel_event;
-use cluster::sentinel::LinkId;
 use peers::links::{LinkTable, Opening, PeerEvent, PeerId, Route};
 use peers::resolve::{literal, resolve};
 use runtime::net::{CloseReason, ConnId, Stream};
+use sentinel_protocol::LinkId;
 use std::io;
 
 /// Module that uses a link and receives its events.

@@ -1,4 +1,4 @@
-//! Sentinel mode: runs the state machine [`cluster::sentinel`] on a server without data.
+//! Sentinel mode: runs the state machine [`sentinel_protocol`] on a server without data.
 //!
 //! ```text
 //!   clients ─ SENTINEL, PUBLISH ─┐                      ┌─> replies, messages of channels

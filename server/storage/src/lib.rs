@@ -12,6 +12,8 @@
 //!
 //! It knows no cores, clients or sockets. The formats of the files are in the crate `persistence`.
 
+#![forbid(unsafe_code)]
+
 pub mod aof;
 pub mod functions;
 pub mod log;

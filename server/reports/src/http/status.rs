@@ -8,13 +8,13 @@ use crate::info::metrics::CoreFigures;
 use crate::records::slow_log::{Entry, LogKind};
 use cluster::describe::Overview;
 use cluster::nodes::{NodeFlags, NodeId, NodeInfo};
-use cluster::sentinel::GroupSummary;
 use config::identity;
 use engine::command::id::Known;
 use engine::command::table::table;
 use engine::ordered::ColdSort;
 use replication::primary::Replica;
 use replication::replica::LinkState;
+use sentinel_protocol::GroupSummary;
 use serde_json::{Value, json};
 use storage::aof::state::Phase;
 

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use cluster::sentinel::{Action, ClientId, Event, LinkId, ScriptEnd};
 use data::resp::value::Value;
+use sentinel_protocol::{Action, ClientId, Event, LinkId, ScriptEnd};
 
 use super::{Asked, Link, Ours, known, replies};
 use crate::network::SocketId;

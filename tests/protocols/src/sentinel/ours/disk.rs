@@ -1,6 +1,6 @@
 //! The file of a Sentinel. Writing takes time, may fail, and may be cut off by a crash.
 
-use cluster::sentinel::{Event, SaveId};
+use sentinel_protocol::{Event, SaveId};
 
 use super::Ours;
 use crate::sentinel::around::Around;

@@ -6,11 +6,11 @@ mod replies;
 
 use std::collections::VecDeque;
 
-use cluster::sentinel::{Action, Event, LinkId, Sentinel, Setup};
 use data::resp::inline;
 use data::time::SteadyMillis;
 use disk::Disk;
 pub(super) use disk::DiskState;
+use sentinel_protocol::{Action, Event, LinkId, Sentinel, Setup};
 
 use super::address::{Address, Host};
 use super::around::Around;

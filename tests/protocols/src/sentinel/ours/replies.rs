@@ -1,7 +1,7 @@
 //! Commands for the state machine, and replies that it receives.
 
-use cluster::sentinel::{ClientId, Event};
 use data::resp::value::Value;
+use sentinel_protocol::{ClientId, Event};
 
 use super::{Asked, Asker, Ours};
 use crate::network::SocketId;

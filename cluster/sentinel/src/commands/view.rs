@@ -1,18 +1,18 @@
 //! Subcommands that report the state, and the one by which Sentinels vote.
 
-use crate::sentinel::group::Group;
+use crate::group::Group;
 use data::ordered::ColdSort;
 use data::resp::value::Value;
 use data::value::string::parse_int;
 
 use super::shown;
-use crate::sentinel::Sentinel;
-use crate::sentinel::address::Address;
-use crate::sentinel::election::HIGHEST_EPOCH;
-use crate::sentinel::event::ClientId;
-use crate::sentinel::hello::is_id;
-use crate::sentinel::report;
-use crate::sentinel::server::Server;
+use crate::Sentinel;
+use crate::address::Address;
+use crate::election::HIGHEST_EPOCH;
+use crate::event::ClientId;
+use crate::hello::is_id;
+use crate::report;
+use crate::server::Server;
 
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 

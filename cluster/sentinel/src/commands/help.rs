@@ -2,8 +2,8 @@
 
 use data::resp::value::Value;
 
-use crate::sentinel::Sentinel;
-use crate::sentinel::event::ClientId;
+use crate::Sentinel;
+use crate::event::ClientId;
 
 const LINES: [&str; 43] = [
     "SENTINEL <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

@@ -5,11 +5,11 @@ use data::resp::value::Value;
 use data::value::string::parse_int;
 
 use super::shown;
-use crate::sentinel::Sentinel;
-use crate::sentinel::action::Action;
-use crate::sentinel::address::Address;
-use crate::sentinel::context::{Context, Options};
-use crate::sentinel::event::ClientId;
+use crate::Sentinel;
+use crate::action::Action;
+use crate::address::Address;
+use crate::context::{Context, Options};
+use crate::event::ClientId;
 
 const LOG_LEVELS: [&str; 5] = ["debug", "verbose", "notice", "warning", "nothing"];
 

@@ -4,12 +4,12 @@ use data::resp::value::Value;
 use data::value::string::parse_int;
 
 use super::shown;
-use crate::sentinel::Sentinel;
-use crate::sentinel::action::Level;
-use crate::sentinel::context::Context;
-use crate::sentinel::event::ClientId;
-use crate::sentinel::group::Group;
-use crate::sentinel::notice;
+use crate::Sentinel;
+use crate::action::Level;
+use crate::context::Context;
+use crate::event::ClientId;
+use crate::group::Group;
+use crate::notice;
 
 /// Options before an invalid one stay in effect.
 pub(super) fn run(sentinel: &mut Sentinel, words: &[&[u8]], client: ClientId) -> Option<Value> {

@@ -5,14 +5,14 @@ use data::resp::value::Value;
 use data::value::string::parse_int;
 
 use super::shown;
-use crate::sentinel::Sentinel;
-use crate::sentinel::action::Level;
-use crate::sentinel::context::Failures;
-use crate::sentinel::election::Ballot;
-use crate::sentinel::event::ClientId;
-use crate::sentinel::group::Group;
-use crate::sentinel::names::Lookup;
-use crate::sentinel::notice;
+use crate::Sentinel;
+use crate::action::Level;
+use crate::context::Failures;
+use crate::election::Ballot;
+use crate::event::ClientId;
+use crate::group::Group;
+use crate::names::Lookup;
+use crate::notice;
 
 /// MONITOR name ip port quorum
 pub(super) fn monitor(sentinel: &mut Sentinel, words: &[&[u8]], client: ClientId) -> Option<Value> {

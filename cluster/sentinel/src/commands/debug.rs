@@ -4,8 +4,8 @@ use data::resp::value::Value;
 use data::value::string::parse_int;
 
 use super::shown;
-use crate::sentinel::Sentinel;
-use crate::sentinel::event::ClientId;
+use crate::Sentinel;
+use crate::event::ClientId;
 
 pub(super) fn run(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId) -> Option<Value> {
     let mut times = sentinel.cx.periods.named();

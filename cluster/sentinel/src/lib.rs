@@ -11,6 +11,8 @@
 //! - Votes, epochs and addresses are on disk before another process sees them; see `saves`.
 //! - Each command of a client gets one reply.
 
+#![forbid(unsafe_code)]
+
 mod access;
 mod action;
 mod address;
