@@ -44,7 +44,7 @@ pub use error::Error;
 pub use expression::AttributeFilter;
 pub use filter::Scorer;
 pub use plan::{Plan, Request};
-pub use run::{Content, Cursors, Fetch, Next, Query, Readiness, Scene, Source, Start, Task};
+pub use run::{Content, Cursors, Fetch, Next, Query, Readiness, Scene, ShardWork, Source, Start};
 pub use settings::Settings;
 pub use shared::{
     Access, Counts, DefragPass, Edition, Feed, GraphExport, KeysToDelete, Patience, Registry,

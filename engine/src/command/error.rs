@@ -9,6 +9,9 @@ use crate::value::json::path::TooCostly;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandError(Cow<'static, str>);
 
+/// The result of a handler, or of a part of one.
+pub type CommandResult<T = ()> = Result<T, CommandError>;
+
 impl CommandError {
     /// The key holds a value of another type.
     pub const WRONG_TYPE: Self =

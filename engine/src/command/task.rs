@@ -13,7 +13,7 @@
 use std::any::Any;
 
 use super::args::{Args, OwnedArgs};
-use super::error::CommandError;
+use super::error::{CommandError, CommandResult};
 pub use crate::budget::Budget;
 use crate::key::placement::ShardId;
 use crate::shard::Shard;
@@ -26,7 +26,7 @@ pub(crate) const LOCKED_STEP: usize = 5_000_000;
 /// The state of a command between its steps.
 pub trait Task: Any + Send {
     /// Works on the client's core until the budget is spent, or the task needs something. An error is the command's reply.
-    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> Result<Next, CommandError>;
+    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> CommandResult<Next>;
 
     /// Works on a shard, after [`Next::Visit`].
     fn visit(
@@ -34,7 +34,7 @@ pub trait Task: Any + Send {
         _context: &mut ShardContext<'_>,
         _args: &Args<'_>,
         _budget: &mut Budget,
-    ) -> Result<(), CommandError> {
+    ) -> CommandResult {
         unreachable!("this task visits no shard")
     }
 
@@ -44,7 +44,7 @@ pub trait Task: Any + Send {
     }
 
     /// Takes the encoded reply of each node to [`Next::Ask`]. After the error TRYAGAIN the task gets a pause, and can ask again.
-    fn take_answers(&mut self, _answers: &[&[u8]], _shard: &Shard) -> Result<(), CommandError> {
+    fn take_answers(&mut self, _answers: &[&[u8]], _shard: &Shard) -> CommandResult {
         unreachable!("this task asks no nodes")
     }
 
@@ -157,11 +157,10 @@ pub enum DataAccess {
 
 /// Creates the task of a command without keys.
 pub type BeginTask =
-    fn(&mut ShardContext<'_>, &Args<'_>, DataAccess) -> Result<Box<dyn Task>, CommandError>;
+    fn(&mut ShardContext<'_>, &Args<'_>, DataAccess) -> CommandResult<Box<dyn Task>>;
 
 /// Decides how a call outside transactions and scripts runs, if one shard has all its keys.
-pub type ChoosePace =
-    fn(&mut ShardContext<'_>, &Args<'_>, DataAccess) -> Result<Pace, CommandError>;
+pub type ChoosePace = fn(&mut ShardContext<'_>, &Args<'_>, DataAccess) -> CommandResult<Pace>;
 
 /// The result of [`ChoosePace`].
 pub enum Pace {
@@ -179,7 +178,7 @@ pub(crate) fn advance_locked(
     context: ShardContext<'_>,
     args: &Args<'_>,
     out: &mut Vec<u8>,
-) -> Result<Next, CommandError> {
+) -> CommandResult<Next> {
     let step = &mut Step {
         context,
         args: *args,
@@ -206,7 +205,7 @@ pub(super) fn run_at_once(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     out: &mut Vec<u8>,
-) -> Result<(), CommandError> {
+) -> CommandResult {
     loop {
         match advance_locked(task, context.reborrow(), args, out)? {
             Next::Visit => task.visit(context, args, &mut Budget::new(LOCKED_STEP))?,

@@ -5,7 +5,7 @@
 //! ```text
 //!   ops     [ Op ][ Op ][ Op ] ..        kind, client, and position of its words
 //!   words   spans into `bytes`           the arguments, copied out of the client's buffer
-//!   done    [ Done ][ Done ] ..          where each operation's reply is; written by the shard that runs them
+//!   done    [ OpResult ][ OpResult ] ..  where each operation's reply is; written by the shard that runs them
 //!   replies [ reply ][ reply ] ..        appended by that shard
 //! ```
 //!
@@ -124,7 +124,7 @@ impl Op {
 
 /// Result of an operation.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Done {
+pub struct OpResult {
     /// The answer, once the operation has run.
     pub answer: Answer,
     /// Duration, in the meter's unit.
@@ -132,7 +132,7 @@ pub struct Done {
 }
 
 /// Both types move between the caches of two cores, so they are kept small.
-const _: () = assert!(size_of::<Op>() <= 88 && size_of::<Done>() <= 24);
+const _: () = assert!(size_of::<Op>() <= 88 && size_of::<OpResult>() <= 24);
 
 /// Data that an operation has added. A short command can add much, so its core lets only few like it be under way.
 #[derive(Clone, Copy, Debug)]
@@ -178,7 +178,7 @@ pub struct Block {
     /// The times of transactions that hold their locks, in the order of their operations.
     pub(super) hop_times: Vec<HopTime>,
     /// Results of the operations. Shorter than `ops` while the last operations have not run.
-    done: Vec<Done>,
+    done: Vec<OpResult>,
     spans: Vec<Span>,
     /// Number of spans that belong to operations.
     taken_spans: usize,
@@ -555,15 +555,15 @@ impl Block {
 
     /// The result of an operation.
     #[inline]
-    pub fn done(&self, op: usize) -> Done {
+    pub fn done(&self, op: usize) -> OpResult {
         self.done.get(op).copied().unwrap_or_default()
     }
 
     /// The result of an operation, for the shard to fill in.
     #[inline]
-    pub(super) fn done_mut(&mut self, op: usize) -> &mut Done {
+    pub(super) fn done_mut(&mut self, op: usize) -> &mut OpResult {
         if self.done.len() < self.ops.len() {
-            self.done.resize(self.ops.len(), Done::default());
+            self.done.resize(self.ops.len(), OpResult::default());
         }
         &mut self.done[op]
     }
@@ -676,7 +676,7 @@ impl Block {
             ..Block::default()
         };
         for index in first..first + count {
-            let Done { answer, took } = self.done(index);
+            let OpResult { answer, took } = self.done(index);
             let is_awaited = !matches!(
                 self.ops[index].reply_to,
                 ReplyTo::Nobody | ReplyTo::NobodyOf { .. }
@@ -792,7 +792,7 @@ impl Reusable for Box<Block> {
         size_of::<Block>()
             + packed
             + spans
-            + self.ops.capacity() * (size_of::<Op>() + size_of::<Done>())
+            + self.ops.capacity() * (size_of::<Op>() + size_of::<OpResult>())
     }
 }
 

@@ -56,7 +56,7 @@ const SPARE_BLOCKS: usize = 8 << 20;
 pub enum Submitted {
     /// It has run; the reply is in the buffer.
     Done,
-    /// The reply comes later, addressed to the client's slot in the pipeline.
+    /// The reply comes later, addressed to the client's place in the pipeline.
     Pending,
     /// As `Pending`, for a command that may block. The id is needed to unblock it, see [`Core::leave`].
     Waiting(WaiterId),
@@ -485,7 +485,7 @@ impl Core {
         units.collect()
     }
 
-    /// Watches keys. The reply goes to the client's slot in the pipeline, as for a command.
+    /// Watches keys. The reply goes to the client's place in the pipeline, as for a command.
     pub fn submit_watch(&mut self, request: Request, watching: &mut Watching, keys: &Args<'_>) {
         for partition in keys
             .iter()

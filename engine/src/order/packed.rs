@@ -15,7 +15,7 @@
 use super::block::{Answer, Block, Client, OpKind, ReplyTo};
 use super::core::{Core, Request, Submitted};
 use super::lookahead::Lookahead;
-use super::participant::{Participant, Turn};
+use super::participant::{OpContext, Participant};
 use super::plan::only_key;
 use crate::command::args::{Args, Span};
 use crate::command::spec::Run;
@@ -144,7 +144,7 @@ pub(super) struct Unpacking {
 
 impl Participant {
     /// Runs the commands of the operation `index`.
-    pub(super) fn run_packed(&mut self, block: &mut Block, index: usize, turn: Turn) {
+    pub(super) fn run_packed(&mut self, block: &mut Block, index: usize, turn: OpContext) {
         let mut unpacking = self.unpacking.take().unwrap_or_default();
         let Unpacking {
             block: commands,

@@ -53,7 +53,7 @@ pub(super) const PASSING: u64 = 1 << 63;
 
 /// Circumstances in which operations run.
 #[derive(Clone, Copy)]
-pub(super) struct Turn {
+pub(super) struct OpContext {
     /// The core that sent them.
     pub from: ShardId,
     /// The holder of the locks for which they had to wait.
@@ -336,7 +336,7 @@ impl Participant {
         count: usize,
         now: UnixMillis,
     ) {
-        let turn = Turn {
+        let turn = OpContext {
             from,
             own: None,
             now,
@@ -364,7 +364,7 @@ impl Participant {
             | OpKind::LookUp(_)
             | OpKind::Apply { .. } => {
                 let now = block.frozen_time(first).unwrap_or(now);
-                self.run_ops(block, first, count, Turn { now, ..turn });
+                self.run_ops(block, first, count, OpContext { now, ..turn });
             }
             OpKind::Enqueue { .. } | OpKind::ShardTask => self.run_ops(block, first, count, turn),
             // These operations release others that wait, so they must not wait for a lock themselves.
@@ -406,7 +406,7 @@ impl Participant {
         block: &mut Block,
         first: usize,
         count: usize,
-        turn: Turn,
+        turn: OpContext,
     ) {
         let Some(transaction) = group.keep_for else {
             return;
@@ -444,7 +444,7 @@ impl Participant {
         watched: LockKeys,
         now: UnixMillis,
     ) {
-        let turn = Turn {
+        let turn = OpContext {
             from,
             own: None,
             now,
@@ -506,7 +506,7 @@ impl Participant {
         );
         let count = parked.block.ops.len();
         self.as_of(parked.place);
-        let turn = Turn {
+        let turn = OpContext {
             from: parked.from,
             own: Some(holder),
             now,
@@ -519,14 +519,20 @@ impl Participant {
         )
     }
 
-    pub(super) fn run_ops(&mut self, block: &mut Block, first: usize, count: usize, turn: Turn) {
+    pub(super) fn run_ops(
+        &mut self,
+        block: &mut Block,
+        first: usize,
+        count: usize,
+        turn: OpContext,
+    ) {
         let data_before = self.shard.limited_bytes();
         self.run_ops_here(block, first, count, turn);
         self.note_growth(block, first, data_before);
         block.ended = self.shard.meter.ended();
     }
 
-    fn run_ops_here(&mut self, block: &mut Block, first: usize, count: usize, turn: Turn) {
+    fn run_ops_here(&mut self, block: &mut Block, first: usize, count: usize, turn: OpContext) {
         let end = first + count;
         for index in first..end {
             debug_assert!(

@@ -8,7 +8,7 @@ use super::borrowing::LoanRole;
 use super::cold::{MANY_VALUES, READ_FIRST};
 use super::core::{Core, Queued, Request, Submitted};
 use super::lock_table::{Candidates, Holder, QueuePosition};
-use super::participant::{Participant, Turn};
+use super::participant::{OpContext, Participant};
 use super::script::{Needs, Reach, ScriptResult, ScriptShard, Start};
 use super::stamp::ShardId;
 use super::transaction::Outcome;
@@ -47,11 +47,11 @@ impl Participant {
     pub(super) fn run_script(
         &mut self,
         start: Start<'_>,
-        turn: Turn,
+        turn: OpContext,
         out: &mut Vec<u8>,
         block: impl FnOnce() -> Block,
     ) -> ScriptResult {
-        let Turn { from, own, now } = turn;
+        let OpContext { from, own, now } = turn;
         let standing = self.locks.queue_position(own);
         let Some(script_runner) = &mut self.script_runner else {
             ReplyWriter::new(out, start.caller.protocol).error("ERR scripts can't run here");
@@ -177,7 +177,12 @@ impl Participant {
     }
 
     /// Runs the script that is an operation of `block`. Returns true if it will be answered later.
-    pub(super) fn run_script_op(&mut self, turn: Turn, block: &mut Block, index: usize) -> bool {
+    pub(super) fn run_script_op(
+        &mut self,
+        turn: OpContext,
+        block: &mut Block,
+        index: usize,
+    ) -> bool {
         let op = &block.ops[index];
         let OpKind::Script(command) = op.kind else {
             return false;
@@ -235,7 +240,7 @@ impl Core {
             db: request.db,
             caller: request.caller,
         };
-        let turn = Turn {
+        let turn = OpContext {
             from: self.me(),
             own: None,
             now: request.now,

@@ -1,7 +1,7 @@
 //! The unanswered commands of one connection, and their replies in the order of the commands.
 //!
 //! Invariants:
-//! - Replies are sent in the order in which pipeline slots were assigned.
+//! - Replies are sent in the order in which pipeline places were assigned.
 //! - After a command was sent through the mesh, the later commands of the same tick go there, too, even to the own
 //!   core: see [`Pipeline::must_travel`]. Otherwise a later command could take effect before an earlier one. The same
 //!   holds after a blocked command was served.
@@ -18,14 +18,14 @@ use crate::value::string::shared::SharedBytes;
 /// Queue that puts a connection's replies into the order of its commands.
 #[derive(Debug, Default)]
 pub struct Pipeline {
-    /// The number of the first slot in `slots`.
+    /// The number of the first place in `places`.
     first: u32,
-    slots: VecDeque<ReplySlot>,
+    places: VecDeque<ReplyPlace>,
     /// Small replies that wait for earlier ones. Some of the bytes may be sent already.
     early: Vec<u8>,
     /// Number of bytes in `early` that are not sent yet.
     early_left: usize,
-    /// Push messages in order, each with the number of the slot before which it is sent.
+    /// Push messages in order, each with the number of the place before which it is sent.
     asides: VecDeque<(u32, Vec<u8>)>,
     /// Number of bytes in all replies and push messages that wait.
     held: usize,
@@ -36,10 +36,10 @@ pub struct Pipeline {
 }
 
 /// The enum fits into the size of a `Vec`, as the other variants use the space of its pointer and length.
-const _: () = assert!(size_of::<ReplySlot>() == size_of::<Vec<u8>>());
+const _: () = assert!(size_of::<ReplyPlace>() == size_of::<Vec<u8>>());
 
 #[derive(Debug)]
-enum ReplySlot {
+enum ReplyPlace {
     Waiting {
         command: CommandId,
         /// True if the client has turned replies off (CLIENT REPLY OFF).
@@ -59,12 +59,12 @@ impl Pipeline {
     /// True if no command is unanswered. Then replies need not be stored.
     #[inline]
     pub fn is_idle(&self) -> bool {
-        self.slots.is_empty()
+        self.places.is_empty()
     }
 
     /// Number of commands that wait for their own reply or for an earlier one.
     pub fn depth(&self) -> usize {
-        self.slots.len()
+        self.places.len()
     }
 
     /// Number of bytes in replies and push messages that are held back.
@@ -100,32 +100,33 @@ impl Pipeline {
         self.is_served = true;
     }
 
-    /// Assigns a slot to a command that goes through the mesh in the tick of logical time `now`.
+    /// Assigns a place to a command that goes through the mesh in the tick of logical time `now`.
     #[inline]
     pub fn travel(&mut self, now: Stamp, command: CommandId, muted: bool) -> u32 {
         self.travelled_at = Some(now);
         self.wait(command, muted)
     }
 
-    /// The number of the slot that the next command gets.
+    /// The number of the place that the next command gets.
     #[inline]
     pub fn next_place(&self) -> u32 {
-        self.first.wrapping_add(self.slots.len() as u32)
+        self.first.wrapping_add(self.places.len() as u32)
     }
 
-    /// Assigns a slot to a command that is answered later.
+    /// Assigns a place to a command that is answered later.
     #[inline]
     pub fn wait(&mut self, command: CommandId, muted: bool) -> u32 {
         let place = self.next_place();
-        self.slots.push_back(ReplySlot::Waiting { command, muted });
+        self.places
+            .push_back(ReplyPlace::Waiting { command, muted });
         place
     }
 
-    /// The command in a slot, unless it is answered.
+    /// The command in a place, unless it is answered.
     #[inline]
     pub fn command(&self, place: u32) -> Option<CommandId> {
-        match self.slots.get(place.wrapping_sub(self.first) as usize) {
-            Some(ReplySlot::Waiting { command, .. }) => Some(*command),
+        match self.places.get(place.wrapping_sub(self.first) as usize) {
+            Some(ReplyPlace::Waiting { command, .. }) => Some(*command),
             _ => None,
         }
     }
@@ -137,31 +138,31 @@ impl Pipeline {
 
     /// Takes the reply of a command that was answered at once. It is sent after the replies of all earlier commands.
     pub fn answer_now(&mut self, reply: Cow<'_, [u8]>, out: &mut Outgoing) {
-        if self.slots.is_empty() {
+        if self.places.is_empty() {
             out.push(reply);
         } else {
             let here = self.keep(reply);
-            self.slots.push_back(here);
+            self.places.push_back(here);
         }
     }
 
     /// As [`Pipeline::answer_now`], for a bulk string that is not copied.
     pub fn answer_shared_now(&mut self, string: SharedBytes, out: &mut Outgoing) {
-        if self.slots.is_empty() {
+        if self.places.is_empty() {
             out.push_shared(string);
         } else {
             self.held += bulk_len(&string);
-            self.slots.push_back(ReplySlot::Shared(string));
+            self.places.push_back(ReplyPlace::Shared(string));
         }
     }
 
     /// As [`Pipeline::answer`], for a bulk string that is not copied.
     pub fn answer_shared(&mut self, place: u32, string: SharedBytes, out: &mut Outgoing) {
         let index = place.wrapping_sub(self.first) as usize;
-        if let Some(ReplySlot::Waiting { muted: false, .. }) = self.slots.get(index) {
+        if let Some(ReplyPlace::Waiting { muted: false, .. }) = self.places.get(index) {
             if index > 0 {
                 self.held += bulk_len(&string);
-                self.slots[index] = ReplySlot::Shared(string);
+                self.places[index] = ReplyPlace::Shared(string);
                 return;
             }
             out.push_shared(string);
@@ -169,7 +170,7 @@ impl Pipeline {
         self.answer(place, Cow::Borrowed(&[]), out);
     }
 
-    /// Sends a push message as soon as all commands before the slot `place` are answered, which may be now.
+    /// Sends a push message as soon as all commands before `place` are answered, which may be now.
     pub fn send_before(&mut self, place: u32, message: &[u8], out: &mut Outgoing) {
         if place == self.first {
             out.extend_from_slice(message);
@@ -178,7 +179,7 @@ impl Pipeline {
             let first = self.first;
             let distance = |place: u32| place.wrapping_sub(first);
             debug_assert!(
-                distance(place) as usize <= self.slots.len(),
+                distance(place) as usize <= self.places.len(),
                 "a message leaves before a command that is under way, or the next one"
             );
             let behind = self.asides.iter().rev();
@@ -188,12 +189,12 @@ impl Pipeline {
         }
     }
 
-    /// Takes the reply of the command in a slot, and appends to `out` all replies that can be sent now.
+    /// Takes the reply of the command in a place, and appends to `out` all replies that can be sent now.
     #[inline(always)]
     pub fn answer(&mut self, place: u32, reply: Cow<'_, [u8]>, out: &mut Outgoing) {
         let index = place.wrapping_sub(self.first) as usize;
-        let Some(ReplySlot::Waiting { muted, .. }) = self.slots.get(index) else {
-            debug_assert!(false, "a slot is answered once");
+        let Some(ReplyPlace::Waiting { muted, .. }) = self.places.get(index) else {
+            debug_assert!(false, "a place is answered once");
             return;
         };
         let reply = if *muted {
@@ -202,40 +203,40 @@ impl Pipeline {
             reply
         };
         if index > 0 {
-            self.slots[index] = self.keep(reply);
+            self.places[index] = self.keep(reply);
             return;
         }
         out.push(reply);
         self.advance(out);
         loop {
-            match self.slots.front_mut() {
-                Some(ReplySlot::Empty) => {}
-                Some(ReplySlot::Here { start, len }) => {
+            match self.places.front_mut() {
+                Some(ReplyPlace::Empty) => {}
+                Some(ReplyPlace::Here { start, len }) => {
                     let (start, len) = (*start, *len);
                     out.extend_from_slice(&self.early[start..start + len]);
                     self.held -= len;
                     self.early_left -= len;
                 }
-                Some(ReplySlot::Large(reply)) => {
+                Some(ReplyPlace::Large(reply)) => {
                     self.held -= reply.len();
                     out.push(Cow::Owned(std::mem::take(reply)));
                 }
-                Some(ReplySlot::Shared(string)) => {
+                Some(ReplyPlace::Shared(string)) => {
                     self.held -= bulk_len(string);
                     out.push_shared(string.clone());
                 }
-                Some(ReplySlot::Waiting { .. }) | None => return,
+                Some(ReplyPlace::Waiting { .. }) | None => return,
             }
             self.advance(out);
         }
     }
 
     #[inline(always)]
-    fn keep(&mut self, reply: Cow<'_, [u8]>) -> ReplySlot {
+    fn keep(&mut self, reply: Cow<'_, [u8]>) -> ReplyPlace {
         self.held += reply.len();
         match reply {
-            Cow::Owned(own) if own.len() >= LARGE => ReplySlot::Large(own),
-            reply if reply.is_empty() => ReplySlot::Empty,
+            Cow::Owned(own) if own.len() >= LARGE => ReplyPlace::Large(own),
+            reply if reply.is_empty() => ReplyPlace::Empty,
             reply => {
                 if self.early_left == 0 {
                     self.early.clear();
@@ -243,7 +244,7 @@ impl Pipeline {
                 let start = self.early.len();
                 self.early.extend_from_slice(&reply);
                 self.early_left += reply.len();
-                ReplySlot::Here {
+                ReplyPlace::Here {
                     start,
                     len: reply.len(),
                 }
@@ -251,12 +252,12 @@ impl Pipeline {
         }
     }
 
-    /// Removes the first slot, whose reply is in `out`.
+    /// Removes the first place, whose reply is in `out`.
     #[inline(always)]
     fn advance(&mut self, out: &mut Outgoing) {
-        self.slots.pop_front();
+        self.places.pop_front();
         self.first = self.first.wrapping_add(1);
-        if !self.asides.is_empty() || self.slots.is_empty() {
+        if !self.asides.is_empty() || self.places.is_empty() {
             self.tidy(out);
         }
     }
@@ -269,7 +270,7 @@ impl Pipeline {
             self.held -= message.len();
             self.asides.pop_front();
         }
-        if self.slots.is_empty() {
+        if self.places.is_empty() {
             debug_assert!(self.asides.is_empty(), "messages leave with the replies");
             debug_assert_eq!((self.held, self.early_left), (0, 0), "nothing is held back");
             self.early.clear();
@@ -340,7 +341,7 @@ mod tests {
         pipeline.send_before(one, b"b", &mut out);
         assert_eq!(
             out.tail, b"ab",
-            "a message before the first slot is sent at once"
+            "a message before the first place is sent at once"
         );
         pipeline.send_before(pipeline.next_place(), b"d", &mut out);
         pipeline.send_before(two, b"c", &mut out);
@@ -358,13 +359,13 @@ mod tests {
     fn large_replies_are_moved_not_copied() {
         let (mut pipeline, mut out) = (Pipeline::default(), Outgoing::default());
         let get = CommandId::from_index(1);
-        let slots: Vec<u32> = (0..3).map(|_| pipeline.wait(get, false)).collect();
+        let places: Vec<u32> = (0..3).map(|_| pipeline.wait(get, false)).collect();
         let large = vec![b'x'; LARGE];
         let at = large.as_ptr();
-        pipeline.answer(slots[1], large.into(), &mut out);
-        pipeline.answer(slots[2], b"2".into(), &mut out);
+        pipeline.answer(places[1], large.into(), &mut out);
+        pipeline.answer(places[2], b"2".into(), &mut out);
         assert_eq!(pipeline.held(), LARGE + 1);
-        pipeline.answer(slots[0], b"0".into(), &mut out);
+        pipeline.answer(places[0], b"0".into(), &mut out);
         assert_eq!((pipeline.held(), out.tail.as_slice()), (0, b"2".as_slice()));
         let moved = out.take_full().remove(1).into_buffer();
         assert_eq!(moved.as_ptr(), at);

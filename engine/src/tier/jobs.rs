@@ -96,8 +96,8 @@ pub struct Read {
 
 impl Read {
     /// The result of this read, for a caller that has done it in its own way.
-    pub fn done(self, result: io::Result<()>) -> Done {
-        Done(Ended::Read(self.id, result.map(|()| self.buffer)))
+    pub fn done(self, result: io::Result<()>) -> JobResult {
+        JobResult(Ended::Read(self.id, result.map(|()| self.buffer)))
     }
 }
 
@@ -112,38 +112,38 @@ pub enum Job {
     /// Gives up the room of a segment.
     Discard(SegmentId),
     /// Encodes or decodes a large value.
-    Compute(Box<dyn FnOnce() -> Done + Send>),
+    Compute(Box<dyn FnOnce() -> JobResult + Send>),
 }
 
 impl Job {
     pub(super) fn compute(work: impl FnOnce() -> Ended + Send + 'static) -> Job {
-        Job::Compute(Box::new(|| Done(work())))
+        Job::Compute(Box::new(|| JobResult(work())))
     }
 
     /// Does the work on the calling thread.
-    pub fn run(self, files: &[Arc<dyn TierFile>]) -> Done {
+    pub fn run(self, files: &[Arc<dyn TierFile>]) -> JobResult {
         let start = |segment: SegmentId| u64::from(segment.number) * SEGMENT as u64;
         match self {
             Job::Read(mut read) => {
                 let result = files[read.partition.index()].read(read.offset, &mut read.buffer);
                 read.done(result)
             }
-            Job::Write(segment, buffer, len) => Done(Ended::Written(
+            Job::Write(segment, buffer, len) => JobResult(Ended::Written(
                 segment,
                 files[segment.partition.index()].write(start(segment), &buffer[..len]),
             )),
-            Job::Discard(segment) => Done(Ended::Discarded(
+            Job::Discard(segment) => JobResult(Ended::Discarded(
                 segment,
                 files[segment.partition.index()].discard(start(segment), SEGMENT as u64),
             )),
             Job::Compute(work) => work(),
-            Job::ReadPiece(id, stored) => Done(Ended::ReadPiece(id, stored.read())),
+            Job::ReadPiece(id, stored) => JobResult(Ended::ReadPiece(id, stored.read())),
         }
     }
 }
 
 /// The result of a [`Job`].
-pub struct Done(pub(crate) Ended);
+pub struct JobResult(pub(crate) Ended);
 
 pub(crate) enum Ended {
     Read(u64, io::Result<Buffer>),

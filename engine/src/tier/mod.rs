@@ -1,4 +1,4 @@
-//! The files with the cold values of a shard, one for each partition, without I/O: [`Job`]s go out, and their results come back as [`Done`].
+//! The files with the cold values of a shard, one for each partition, without I/O: [`Job`]s go out, and their results come back as [`JobResult`].
 //!
 //! ```text
 //!   value ─ codec ─> item ─> one record, or fragments ─> buffer of a segment ─ Job::Write ─> file
@@ -16,7 +16,7 @@ pub(crate) mod segments;
 pub(crate) mod store;
 
 pub(crate) use jobs::Ended;
-pub use jobs::{Buffer, Done, Job, Read, TierFile, TierFiles};
+pub use jobs::{Buffer, Job, JobResult, Read, TierFile, TierFiles};
 pub use segments::{SEGMENT, SegmentId};
 
 use crate::keyspace::HashSeed;

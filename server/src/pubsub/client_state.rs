@@ -18,7 +18,7 @@ pub(crate) struct ClientPubsub {
     fences: Option<Box<Fences>>,
 }
 
-/// An empty slot in a client's pipeline. The replies behind it wait until the client has the messages before their commands.
+/// An empty place in a client's pipeline. The replies behind it wait until the client has the messages before their commands.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fence {
     pub(super) place: u32,

@@ -220,7 +220,7 @@ impl ServerCore {
         }
     }
 
-    /// Reserves a reply slot for a command that is answered later. The shards that run it measure its time.
+    /// Reserves a reply place for a command that is answered later. The shards that run it measure its time.
     #[inline(never)]
     fn travel(
         &mut self,

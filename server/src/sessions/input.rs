@@ -579,7 +579,7 @@ impl ServerCore {
         while !has_to_wait && let Some(request) = batch.requests().get(ran) {
             self.context.update_time();
             ran += self
-                .run_series(connection, batch, ran, input)
+                .run_locally(connection, batch, ran, input)
                 .unwrap_or_else(|| {
                     connection.input.request_len = (request.end - batch.bytes_of(ran)) as u32;
                     self.dispatch(

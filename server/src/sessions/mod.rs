@@ -18,6 +18,7 @@ mod http;
 pub mod input;
 mod late_pop;
 pub mod lifecycle;
+mod local_run;
 pub(crate) mod output;
 pub mod pause;
 pub(crate) mod pending;
@@ -25,7 +26,6 @@ mod preview;
 pub mod registry;
 pub(crate) mod relocation;
 pub(crate) mod reply_coalescing;
-mod series;
 pub(crate) mod socket;
 pub mod transaction;
 pub(crate) mod turns;
@@ -366,7 +366,7 @@ impl Connection {
         caller
     }
 
-    /// Identifies the reply slot of the next command, for a reply that comes later.
+    /// Identifies the reply place of the next command, for a reply that comes later.
     #[inline]
     pub fn next_client(&self) -> Client {
         Client {
@@ -424,7 +424,7 @@ impl Connection {
                 || self.input.goes_on_soon())
     }
 
-    /// Adds the reply of the command in slot `place` of the pipeline. If the connection was held and may continue now, returns
+    /// Adds the reply of the command at `place` of the pipeline. If the connection was held and may continue now, returns
     /// the reason of the hold, which the caller has to end.
     #[inline(always)]
     pub(crate) fn take_reply(&mut self, place: u32, reply: Cow<'_, [u8]>) -> Option<Hold> {

@@ -4,7 +4,7 @@
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use engine::shard::Shard;
-use engine::tier::{Done, Job, TierFiles};
+use engine::tier::{Job, JobResult, TierFiles};
 use runtime::net::{NetOps, ReadEnd};
 use std::fs::File;
 use std::sync::atomic::Ordering::Relaxed;
@@ -20,7 +20,7 @@ const AIO_DEPTH: usize = 32;
 /// The I/O of one core's tier.
 pub(crate) struct TierIo {
     owner: Arc<Owner>,
-    results: mpsc::Receiver<Done>,
+    results: mpsc::Receiver<JobResult>,
     on_threads: usize,
     in_kernel: usize,
     /// By partition: the file from which the kernel reads. Empty if all reads need threads.
@@ -92,7 +92,7 @@ impl TierIo {
         for end in ops.finished_reads() {
             self.in_kernel -= 1;
             match end {
-                ReadEnd::Done(done) => shard.finish_job(done),
+                ReadEnd::JobResult(done) => shard.finish_job(done),
                 ReadEnd::WouldBlock(read) => self.run_on_thread(shard, Job::Read(read)),
             }
         }

@@ -2,7 +2,7 @@
 
 use super::arguments::Span;
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::CommandResult;
 use engine::command::task::{Budget, DataAccess, Next, Pace, Step, Task};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
@@ -17,7 +17,7 @@ const PAGE_WORK: usize = 100;
 
 /// A parsed command, which gets the elements of its range in batches.
 pub(super) trait Visitor: Send + Sized + 'static {
-    fn parse(args: &Args<'_>) -> Result<Self, CommandError>;
+    fn parse(args: &Args<'_>) -> CommandResult<Self>;
 
     /// The largest number of elements that a call reads of any array.
     fn max_elements(args: &Args<'_>) -> u64 {
@@ -33,7 +33,7 @@ pub(super) trait Visitor: Send + Sized + 'static {
         elements: Elements<'_>,
         budget: &mut Budget,
         reply: &mut ReplyWriter<'_>,
-    ) -> Result<Visited, CommandError>;
+    ) -> CommandResult<Visited>;
 
     /// Completes the reply, which began at the position `start`.
     fn finish(&self, start: usize, reply: &mut ReplyWriter<'_>);
@@ -53,7 +53,7 @@ pub(super) fn at_once<V: Visitor>(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Result<(), CommandError> {
+) -> CommandResult {
     let mut visitor = V::parse(args)?;
     let missing = Array::default();
     let array = context.read_as::<Array>(args.at(1))?.unwrap_or(&missing);
@@ -69,7 +69,7 @@ pub(super) fn pace<V: Visitor>(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     access: DataAccess,
-) -> Result<Pace, CommandError> {
+) -> CommandResult<Pace> {
     let mut elements = V::max_elements(args);
     let mut bytes = 0;
     if access == DataAccess::Direct {
@@ -103,7 +103,7 @@ struct Unread {
 }
 
 impl<V: Visitor> Task for Scan<V> {
-    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> Result<Next, CommandError> {
+    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> CommandResult<Next> {
         let Some(Unread { array, span }) = &mut self.unread else {
             return Ok(Next::Visit);
         };
@@ -136,7 +136,7 @@ impl<V: Visitor> Task for Scan<V> {
         context: &mut ShardContext<'_>,
         args: &Args<'_>,
         _: &mut Budget,
-    ) -> Result<(), CommandError> {
+    ) -> CommandResult {
         let found = context.read_as::<Array>(args.at(1))?;
         let array = found.cloned().unwrap_or_default();
         let span = self.visitor.begin(&array);

@@ -1,9 +1,9 @@
 //! BF.RESERVE, BF.ADD, BF.MADD and BF.INSERT: create filters and add items.
 
 use super::options::Options;
-use super::row::{Done, ITEM, KEY, WRITES, docs, row};
+use super::row::{ITEM, KEY, WRITES, docs, row};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
@@ -81,7 +81,11 @@ pub(super) const INSERT: Command = row(
     ),
 );
 
-fn reserve(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn reserve(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let options = Options::of_reserve(args)?;
     let defaults = context.limits().bloom;
     let mut bloom = context.edit_or_create::<Bloom>(args.at(1))?;
@@ -105,7 +109,7 @@ fn add_many(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let start = reply.position();
     let count = add(options, context, args, reply)?;
     reply.array_at(start, count);
@@ -118,7 +122,7 @@ fn add(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done<usize> {
+) -> CommandResult<usize> {
     let items = args.skip(options.first_item);
     let defaults = context.limits().bloom;
     let mut bloom = context.edit_or_create::<Bloom>(args.at(1))?;

@@ -1,8 +1,8 @@
 //! BF.SCANDUMP and BF.LOADCHUNK: copy a filter in chunks. The cursor of a chunk is 1 plus the bytes of all bitmaps up to its end.
 
-use super::row::{Done, KEY, NOT_FOUND, WRITES, docs, row};
+use super::row::{KEY, NOT_FOUND, WRITES, docs, row};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
@@ -39,7 +39,11 @@ pub(super) const LOADCHUNK: Command = row(
     ),
 );
 
-fn dump(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn dump(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let bloom = context.read_as::<Bloom>(args.at(1))?.ok_or(NOT_FOUND)?;
     let cursor =
         parse_int(args.at(2)).ok_or(CommandError::new("Second argument must be numeric"))?;
@@ -57,7 +61,11 @@ fn dump(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter
     Ok(())
 }
 
-fn load(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn load(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let cursor =
         parse_int(args.at(2)).ok_or(CommandError::new("ERR Second argument must be numeric"))?;
     let (mut bloom, chunk) = (context.edit_or_create::<Bloom>(args.at(1))?, args.at(3));

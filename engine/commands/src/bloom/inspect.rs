@@ -1,8 +1,8 @@
 //! BF.EXISTS, BF.MEXISTS, BF.CARD, BF.INFO and BF.DEBUG.
 
-use super::row::{Done, ITEM, KEY, NOT_FOUND, READS, docs, row};
+use super::row::{ITEM, KEY, NOT_FOUND, READS, docs, row};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::head::{Head, Needs, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
 use engine::resp::double::general_text;
@@ -70,7 +70,11 @@ pub(super) const DEBUG: Command = row(
     ),
 );
 
-fn exists(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn exists(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     // A key of another type counts as missing.
     let bloom = context.read_as::<Bloom>(args.at(1)).unwrap_or(None);
     for item in args.skip(2).iter() {
@@ -83,18 +87,26 @@ fn exist_many(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     reply.array(args.len() - 2);
     exists(context, args, reply)
 }
 
-fn count(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn count(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let bloom = context.read_as::<Bloom>(args.at(1))?;
     reply.integer(bloom.map_or(0, |bloom| bloom.summary().items as i64));
     Ok(())
 }
 
-fn info(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn info(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     if args.len() > 3 {
         return Err(CommandError::arity("bf.info"));
     }
@@ -142,7 +154,11 @@ fn info(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter
     Ok(())
 }
 
-fn debug(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn debug(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let bloom = context.read_as::<Bloom>(args.at(1))?.ok_or(NOT_FOUND)?;
     reply.array(1 + bloom.filters().len());
     reply.bulk(format!("size:{}", bloom.summary().items).as_bytes());

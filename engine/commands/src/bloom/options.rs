@@ -2,9 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use super::row::{Done, NOT_FOUND};
+use super::row::NOT_FOUND;
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::limits::BloomDefaults;
 use engine::value::bloom::Bloom;
 use engine::value::string::float::parse_float;
@@ -37,7 +37,7 @@ impl Options {
         first_item: 2,
     };
 
-    pub(super) fn of_reserve(args: &Args<'_>) -> Done<Options> {
+    pub(super) fn of_reserve(args: &Args<'_>) -> CommandResult<Options> {
         let mut options = Options {
             error: Some(error_rate(args.at(2))?),
             capacity: Some(integer(args.at(3), "capacity", CAPACITIES)?),
@@ -62,7 +62,7 @@ impl Options {
         }
     }
 
-    pub(super) fn of_insert(args: &Args<'_>) -> Done<Options> {
+    pub(super) fn of_insert(args: &Args<'_>) -> CommandResult<Options> {
         let (mut options, mut indices) = (Options::DEFAULT, 2..args.len());
         let mut next = || {
             indices
@@ -103,7 +103,7 @@ impl Options {
 
     /// Creates the filter. Also returns its error rate, capacity and growth as words of BF.RESERVE,
     /// for readers of the log that have other `defaults`.
-    pub(super) fn create(&self, defaults: BloomDefaults) -> Done<(Bloom, Vec<String>)> {
+    pub(super) fn create(&self, defaults: BloomDefaults) -> CommandResult<(Bloom, Vec<String>)> {
         if !self.may_create {
             return Err(NOT_FOUND);
         }
@@ -134,7 +134,7 @@ impl Options {
     }
 }
 
-fn error_rate(word: &[u8]) -> Done<f64> {
+fn error_rate(word: &[u8]) -> CommandResult<f64> {
     match parse_float(word).ok_or(CommandError::new("ERR bad error rate"))? {
         rate if rate > 0.0 && rate < 1.0 => Ok(rate.min(HIGHEST_ERROR)),
         _ => Err(CommandError::new(
@@ -143,7 +143,7 @@ fn error_rate(word: &[u8]) -> Done<f64> {
     }
 }
 
-fn integer(word: &[u8], name: &str, range: RangeInclusive<i64>) -> Done<i64> {
+fn integer(word: &[u8], name: &str, range: RangeInclusive<i64>) -> CommandResult<i64> {
     let (least, most) = (range.start(), range.end());
     match parse_int(word) {
         Some(number) if range.contains(&number) => Ok(number),

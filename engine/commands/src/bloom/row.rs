@@ -5,8 +5,6 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::head::Head;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler};
 
-pub(super) type Done<T = ()> = Result<T, CommandError>;
-
 pub(super) const NOT_FOUND: CommandError = CommandError::new("ERR not found");
 
 pub(super) const KEY: Argument = Argument::key();

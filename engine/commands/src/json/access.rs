@@ -1,7 +1,7 @@
 //! Arguments, errors and reads that several JSON commands share. Some of RedisJSON's errors have no code.
 
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::keyspace::key::HashSeed;
 use engine::limits::Limits;
 use engine::resp::reply::ReplyWriter;
@@ -9,8 +9,6 @@ use engine::shard::context::ShardContext;
 use engine::value::json::path::{Budget, Path};
 use engine::value::json::{Document, Json, Node, Number, parse};
 use engine::value::string::parse_int;
-
-pub(super) type Done<T = ()> = Result<T, CommandError>;
 
 pub(super) const WRONG_TYPE: CommandError = CommandError::new("Existing key has wrong Redis type");
 pub(super) const NO_KEY: CommandError =
@@ -23,23 +21,23 @@ pub(super) const EXPECTED_STRING: CommandError =
 pub(super) const LONG_REPLY: CommandError =
     CommandError::new("ERR JSON limit exceeded: the reply is too long");
 
-pub(super) fn path(text: &[u8]) -> Done<Path<'_>> {
+pub(super) fn path(text: &[u8]) -> CommandResult<Path<'_>> {
     Path::parse(text).map_err(|error| CommandError::with(format!("Error occurred at {error}")))
 }
 
 /// Checks a write whose path follows the key. Later versions of RedisJSON extend paths and options,
 /// but not JSON: values are not parsed twice.
-pub(super) fn check_path(args: &Args<'_>, _: &Limits) -> Done {
+pub(super) fn check_path(args: &Args<'_>, _: &Limits) -> CommandResult {
     path(args.at(2)).map(drop)
 }
 
 /// Parses an optional path that is the last argument.
-pub(super) fn last_path<'a>(args: &Args<'a>, at: usize) -> Done<Path<'a>> {
+pub(super) fn last_path<'a>(args: &Args<'a>, at: usize) -> CommandResult<Path<'a>> {
     at_most(args, at + 1)?;
     path(args.get(at).unwrap_or(b"."))
 }
 
-pub(super) fn at_most(args: &Args<'_>, words: usize) -> Done {
+pub(super) fn at_most(args: &Args<'_>, words: usize) -> CommandResult {
     match args.len() <= words {
         true => Ok(()),
         false => Err(CommandError::arity(
@@ -48,11 +46,11 @@ pub(super) fn at_most(args: &Args<'_>, words: usize) -> Done {
     }
 }
 
-pub(super) fn value(text: &[u8], seed: HashSeed) -> Done<Node> {
+pub(super) fn value(text: &[u8], seed: HashSeed) -> CommandResult<Node> {
     parse(text, seed).map_err(|error| CommandError::with(error.to_string()))
 }
 
-pub(super) fn integer(word: &[u8]) -> Done<i64> {
+pub(super) fn integer(word: &[u8]) -> CommandResult<i64> {
     parse_int(word).ok_or(CommandError::new("Couldn't parse as integer"))
 }
 
@@ -63,7 +61,10 @@ pub(super) fn nearest(index: i64, len: usize) -> usize {
 }
 
 /// The root of the document at `key`.
-pub(super) fn read<'c>(context: &'c mut ShardContext<'_>, key: &[u8]) -> Done<Option<Json<'c>>> {
+pub(super) fn read<'c>(
+    context: &'c mut ShardContext<'_>,
+    key: &[u8],
+) -> CommandResult<Option<Json<'c>>> {
     let document = context.read_as::<Document>(key).map_err(|_| WRONG_TYPE)?;
     Ok(document.map(|document| document.root.view()))
 }
@@ -72,7 +73,7 @@ pub(super) fn first_match<'a>(
     path: &Path<'_>,
     root: Json<'a>,
     budget: &mut Budget,
-) -> Done<Option<Json<'a>>> {
+) -> CommandResult<Option<Json<'a>>> {
     let mut first = None;
     path.select(root, budget, &mut |_, value| {
         first = Some(value);

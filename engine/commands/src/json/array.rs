@@ -3,13 +3,13 @@
 use smallvec::SmallVec;
 
 use super::access::check_path;
-use super::access::{self, Done, NO_ARRAY, nearest};
+use super::access::{self, NO_ARRAY, nearest};
 use super::edit::{Edit, Growth, Matches, reply_outcomes};
 use super::effects::Effect;
 use super::format::Format;
 use super::row::{GROWS, INDEX, KEY, PATH, START, STOP, VALUE, docs, row};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Arity, Command};
@@ -68,7 +68,12 @@ pub(super) const ARRTRIM: Command = row(
 );
 
 /// Finds the arrays at a path. `shifts` is true if the write moves their elements.
-fn arrays(edit: &Edit<'_>, path: &Path<'_>, growth: Growth, shifts: bool) -> Done<Matches> {
+fn arrays(
+    edit: &Edit<'_>,
+    path: &Path<'_>,
+    growth: Growth,
+    shifts: bool,
+) -> CommandResult<Matches> {
     let matches = edit.find(path, |value| value.kind() == Kind::Array, growth)?;
     // These modules change an outer array first, and then miss the arrays within it.
     let misses_inner = match edit.bounds.source {
@@ -88,7 +93,7 @@ fn insert(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let (first, event) = if index.is_some() {
         (4, "json.arrinsert")
     } else {
@@ -99,7 +104,7 @@ fn insert(
         .skip(first)
         .iter()
         .map(|text| access::value(text, context.seed()));
-    let values: SmallVec<[Node; 1]> = values.collect::<Done<_>>()?;
+    let values: SmallVec<[Node; 1]> = values.collect::<CommandResult<_>>()?;
     let edit = Edit::existing(context, args.at(1))?;
     let matches = arrays(&edit, &path, Growth::by_children(&values), index.is_some())?;
     let is_valkey = edit.bounds.is_valkey();
@@ -133,7 +138,7 @@ fn path_of_pop(args: &Args<'_>) -> usize {
     if has_format { 4 } else { 2 }
 }
 
-fn pop_arguments<'a>(args: &Args<'a>) -> Done<(Path<'a>, i64)> {
+fn pop_arguments<'a>(args: &Args<'a>) -> CommandResult<(Path<'a>, i64)> {
     let at = path_of_pop(args);
     access::at_most(args, at + 2)?;
     let root = if at == 2 || args.is(3, "strings") {
@@ -147,7 +152,11 @@ fn pop_arguments<'a>(args: &Args<'a>) -> Done<(Path<'a>, i64)> {
     ))
 }
 
-fn pop(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn pop(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let (path, index) = pop_arguments(args)?;
     let (caller, after_path) = (context.caller(), args.len().min(path_of_pop(args) + 1));
     let format = match path_of_pop(args) {
@@ -184,7 +193,11 @@ fn pop(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
     )
 }
 
-fn trim(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn trim(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let path = access::path(args.at(2))?;
     let (start, stop) = (access::integer(args.at(3))?, access::integer(args.at(4))?);
     let edit = Edit::existing(context, args.at(1))?;

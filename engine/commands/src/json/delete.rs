@@ -2,11 +2,12 @@
 
 use std::cmp::Reverse;
 
-use super::access::{self, Done};
+use super::access::{self};
 use super::edit::{Edit, Growth};
 use super::effects::{Effect, Effects, Removed};
 use super::row::{KEY_AND_ANY_PATH, docs, row};
 use engine::command::args::Args;
+use engine::command::error::CommandResult;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Arity, Command};
@@ -47,7 +48,11 @@ pub(super) const CLEAR: Command = row(
     ),
 );
 
-fn delete(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn delete(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let path = access::last_path(args, 2)?;
     let Some(mut edit) = Edit::open(context, args.at(1))? else {
         reply.count(0);
@@ -161,7 +166,11 @@ fn has_content_for_valkey(value: Json<'_>) -> bool {
     has_content(value) || !value.is_empty() || value.boolean() == Some(true)
 }
 
-fn clear(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn clear(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let path = access::last_path(args, 2)?;
     let edit = Edit::existing(context, args.at(1))?;
     let is_valkey = edit.bounds.is_valkey();

@@ -7,9 +7,9 @@ use std::ops::Range;
 
 use smallvec::SmallVec;
 
-use super::access::{Done, NO_KEY, WRONG_TYPE};
+use super::access::{NO_KEY, WRONG_TYPE};
 use super::effects::{Effect, Effects};
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::effect::event::Event;
 use engine::keyspace::key::HashSeed;
 use engine::resp::reply::ReplyWriter;
@@ -25,7 +25,7 @@ const MOST_BYTES: usize = 1 << 30;
 const ITEM_STEPS: usize = 16;
 
 /// The result of a change of one match, and the effect to log.
-type Changed<'e, T> = Done<(T, Effect<'e>)>;
+type Changed<'e, T> = CommandResult<(T, Effect<'e>)>;
 
 /// The result of a change for each match; None where it did not fit.
 pub(super) type Outcomes<T> = SmallVec<[Option<T>; 1]>;
@@ -72,7 +72,7 @@ impl Bounds {
     }
 
     /// Checks that each match may grow.
-    pub(super) fn admit(self, root: Json<'_>, matches: &Matches, growth: Growth) -> Done {
+    pub(super) fn admit(self, root: Json<'_>, matches: &Matches, growth: Growth) -> CommandResult {
         if matches
             .locations()
             .any(|location| location.len() + growth.levels > MOST_LEVELS)
@@ -167,7 +167,7 @@ impl Matches {
         root: Json<'_>,
         bounds: Bounds,
         fits: fn(Json<'_>) -> bool,
-    ) -> Done<Matches> {
+    ) -> CommandResult<Matches> {
         Matches::collect(path, root, bounds, |found| match found {
             Found::Value(value) => Some(fits(value)),
             Found::Vacancy => None,
@@ -175,7 +175,11 @@ impl Matches {
     }
 
     /// Finds the objects to which valkey-json's SET adds the last name of the path.
-    pub(super) fn vacancies(path: &Path<'_>, root: Json<'_>, bounds: Bounds) -> Done<Matches> {
+    pub(super) fn vacancies(
+        path: &Path<'_>,
+        root: Json<'_>,
+        bounds: Bounds,
+    ) -> CommandResult<Matches> {
         Matches::collect(path, root, bounds, |found| {
             matches!(found, Found::Vacancy).then_some(true)
         })
@@ -187,7 +191,7 @@ impl Matches {
         root: Json<'_>,
         bounds: Bounds,
         fits: impl Fn(Found<'_>) -> Option<bool>,
-    ) -> Done<Matches> {
+    ) -> CommandResult<Matches> {
         let mut matches = Matches {
             is_portable: path.is_portable(),
             ..Matches::default()
@@ -277,13 +281,19 @@ pub(super) struct Edit<'s> {
 }
 
 impl<'s> Edit<'s> {
-    pub(super) fn open(context: &'s mut ShardContext<'_>, key: &'s [u8]) -> Done<Option<Edit<'s>>> {
+    pub(super) fn open(
+        context: &'s mut ShardContext<'_>,
+        key: &'s [u8],
+    ) -> CommandResult<Option<Edit<'s>>> {
         let bounds = Bounds::of(context);
         let document = context.edit(key).map_err(|_| WRONG_TYPE)?;
         Ok(document.map(|document| Edit { document, bounds }))
     }
 
-    pub(super) fn existing(context: &'s mut ShardContext<'_>, key: &'s [u8]) -> Done<Edit<'s>> {
+    pub(super) fn existing(
+        context: &'s mut ShardContext<'_>,
+        key: &'s [u8],
+    ) -> CommandResult<Edit<'s>> {
         Edit::open(context, key)?.ok_or(NO_KEY)
     }
 
@@ -296,7 +306,7 @@ impl<'s> Edit<'s> {
         path: &Path<'_>,
         fits: fn(Json<'_>) -> bool,
         growth: Growth,
-    ) -> Done<Matches> {
+    ) -> CommandResult<Matches> {
         let matches = Matches::find(path, self.root(), self.bounds, fits)?;
         self.bounds.admit(self.root(), &matches, growth)?;
         Ok(matches)
@@ -308,7 +318,7 @@ impl<'s> Edit<'s> {
         matches: &Matches,
         event: &'static str,
         change: &mut dyn FnMut(&mut Node, HashSeed) -> Changed<'e, T>,
-    ) -> Done<Outcomes<T>> {
+    ) -> CommandResult<Outcomes<T>> {
         let mut outcomes: Outcomes<T> = (0..matches.count).map(|_| None).collect();
         let before = (matches.fitting.len() > 1).then(|| self.document.root.clone());
         let (seed, mut effects) = (self.document.seed(), Effects::begin(&mut self.document));
@@ -351,7 +361,7 @@ pub(super) fn reply_outcomes<'r, T>(
     no_match: CommandError,
     reply: &mut ReplyWriter<'r>,
     write: impl Fn(&mut ReplyWriter<'r>, T),
-) -> Done {
+) -> CommandResult {
     if is_legacy {
         write(
             reply,

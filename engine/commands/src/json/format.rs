@@ -1,7 +1,7 @@
 //! The option FORMAT of JSON.GET and JSON.ARRPOP: values as types of RESP3 instead of text.
 
-use super::access::{self, Done};
-use engine::command::error::CommandError;
+use super::access::{self};
+use engine::command::error::{CommandError, CommandResult};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::caller::Caller;
 use engine::value::json::{Json, Kind};
@@ -19,7 +19,7 @@ pub(super) enum Format {
 
 impl Format {
     /// `text` is the command's word for [`Format::Text`].
-    pub(super) fn parse(word: &[u8], text: &str, caller: Caller) -> Done<Format> {
+    pub(super) fn parse(word: &[u8], text: &str, caller: Caller) -> CommandResult<Format> {
         if caller.protocol == Protocol::Resp2 && caller.origin().is_some() {
             return Err(CommandError::new(
                 "ERR FORMAT argument is not supported on RESP2",

@@ -3,11 +3,11 @@
 use engine::ordered::OrderedSet;
 use smallvec::SmallVec;
 
-use super::access::{self, Done, LONG_REPLY, NO_PATH};
+use super::access::{self, LONG_REPLY, NO_PATH};
 use super::format::Format;
 use super::row::{KEY, PATH, READ_KEY, docs, row};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route};
 use engine::command::keys::KeySpec;
@@ -58,7 +58,11 @@ pub(super) const MGET: Command = Command {
     ..GET
 };
 
-fn get(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn get(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let (mut style, mut paths) = (Style::default(), SmallVec::<[&[u8]; 4]>::new());
     let (mut words, mut format) = (args.skip(2).iter(), Format::Text);
     while let Some(word) = words.next() {
@@ -83,7 +87,7 @@ fn get(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
 }
 
 /// A reply with an array of matches for each path.
-fn expanded(root: Json<'_>, paths: &[&[u8]], format: Format) -> Done<Vec<u8>> {
+fn expanded(root: Json<'_>, paths: &[&[u8]], format: Format) -> CommandResult<Vec<u8>> {
     let (mut bytes, mut budget, longest) =
         (Vec::new(), Budget::of(root), access::longest_reply(root));
     let mut reply = ReplyWriter::new(&mut bytes, Protocol::Resp3);
@@ -109,7 +113,7 @@ fn expanded(root: Json<'_>, paths: &[&[u8]], format: Format) -> Done<Vec<u8>> {
 }
 
 /// The result of one path, or an object with that of each.
-fn text(root: Json<'_>, paths: &[&[u8]], style: Style<'_>) -> Done<Vec<u8>> {
+fn text(root: Json<'_>, paths: &[&[u8]], style: Style<'_>) -> CommandResult<Vec<u8>> {
     let (mut printer, mut budget) = (
         Printer::new(style, access::longest_reply(root)),
         Budget::of(root),
@@ -124,7 +128,7 @@ fn text(root: Json<'_>, paths: &[&[u8]], style: Style<'_>) -> Done<Vec<u8>> {
             let parsed: Vec<Path<'_>> = paths
                 .iter()
                 .map(|text| access::path(text))
-                .collect::<Done<_>>()?;
+                .collect::<CommandResult<_>>()?;
             let (is_legacy, mut seen) = (parsed.iter().all(Path::is_legacy), OrderedSet::new());
             printer.begin(Kind::Object);
             for (text, path) in paths
@@ -147,7 +151,7 @@ fn print(
     root: Json<'_>,
     budget: &mut Budget,
     printer: &mut Printer<'_>,
-) -> Done {
+) -> CommandResult {
     if is_legacy {
         printer.value(access::first_match(path, root, budget)?.ok_or(NO_PATH)?);
         return Ok(());
@@ -174,7 +178,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
     }
 }
 
-fn decide(_: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -> Done {
+fn decide(_: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -> CommandResult {
     refuse_all_or_none(payloads)?;
     reply.array(payloads.len());
     for payload in payloads {
@@ -187,7 +191,7 @@ fn decide(_: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -
 }
 
 /// Returns the first error among the payloads, if there is one, and then clears all of them.
-pub(super) fn refuse_all_or_none(payloads: &mut [Payload]) -> Done {
+pub(super) fn refuse_all_or_none(payloads: &mut [Payload]) -> CommandResult {
     let checked = payloads.iter().try_for_each(|payload| match payload {
         Payload::Refused(error) => Err(error.clone()),
         _ => Ok(()),

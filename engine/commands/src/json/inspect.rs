@@ -1,9 +1,9 @@
 //! Reads that reply in RESP instead of JSON text. Each treats a missing key, path or type in its own way, as in RedisJSON.
 
-use super::access::{self, Done, EXPECTED_STRING, LONG_REPLY, NO_ARRAY, NO_KEY, NO_PATH, nearest};
+use super::access::{self, EXPECTED_STRING, LONG_REPLY, NO_ARRAY, NO_KEY, NO_PATH, nearest};
 use super::row::{KEY, KEY_AND_ANY_PATH, PATH, READ_KEY, START, STOP, VALUE, docs, row};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route};
 use engine::command::help::{help, help_row};
@@ -91,14 +91,14 @@ const MEMORY: Command = Command {
 /// The replies of a read where it finds nothing; `Ok` stands for null.
 struct Misses {
     /// A missing key with a `$` path. With a legacy path the reply is null.
-    key: Done,
+    key: CommandResult,
     /// A legacy path without a match.
-    path: Done,
+    path: CommandResult,
     /// The only type that fits, and the error for a legacy path to another one.
     kind: Option<(Kind, CommandError)>,
 }
 
-type Answer<'a> = &'a mut dyn FnMut(Json<'_>, &mut ReplyWriter<'_>) -> Done;
+type Answer<'a> = &'a mut dyn FnMut(Json<'_>, &mut ReplyWriter<'_>) -> CommandResult;
 
 impl Misses {
     /// Runs a command that takes a key and perhaps a path.
@@ -108,7 +108,7 @@ impl Misses {
         args: &Args<'_>,
         reply: &mut ReplyWriter<'_>,
         answer: fn(Json<'_>, &mut ReplyWriter<'_>),
-    ) -> Done {
+    ) -> CommandResult {
         let path = access::last_path(args, 2)?;
         self.reply(
             access::read(context, args.at(1))?,
@@ -127,7 +127,7 @@ impl Misses {
         path: &Path<'_>,
         reply: &mut ReplyWriter<'_>,
         answer: Answer<'_>,
-    ) -> Done {
+    ) -> CommandResult {
         let Some(root) = root else {
             reply.null();
             return if path.is_legacy() { Ok(()) } else { self.key };
@@ -161,7 +161,7 @@ fn type_names(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     if reply.protocol() == Protocol::Resp3 {
         reply.array(1);
     }
@@ -191,7 +191,7 @@ fn string_lengths(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let misses = Misses {
         key: Err(NO_KEY),
         path: Err(NO_PATH),
@@ -204,7 +204,7 @@ fn array_lengths(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let misses = Misses {
         key: Err(NO_KEY),
         path: Err(NO_PATH),
@@ -217,7 +217,7 @@ fn object_lengths(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let other_kind = CommandError::new("WRONGTYPE wrong type of path value - expected object");
     let misses = Misses {
         key: Err(NO_OBJECT),
@@ -227,7 +227,11 @@ fn object_lengths(
     misses.run(context, args, reply, length)
 }
 
-fn names(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn names(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let misses = Misses {
         key: Err(NO_KEY),
         path: Ok(()),
@@ -245,7 +249,11 @@ const ANY_VALUE: Misses = Misses {
     kind: None,
 };
 
-fn resp(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn resp(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     ANY_VALUE.run(context, args, reply, reply_nested)
 }
 
@@ -277,7 +285,11 @@ fn reply_nested(value: Json<'_>, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-fn index(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn index(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     access::at_most(args, 6)?;
     let (path, wanted) = (
         access::path(args.at(2))?,
@@ -316,7 +328,11 @@ fn index(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrite
     })
 }
 
-fn memory(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn memory(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let path = access::last_path(args, 3)?;
     match access::read(context, args.at(2))? {
         None if path.is_legacy() => reply.count(0),
@@ -329,7 +345,7 @@ fn memory(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
     Ok(())
 }
 
-fn show_help(_: &mut ShardContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn show_help(_: &mut ShardContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> CommandResult {
     help(
         "JSON.DEBUG",
         &[

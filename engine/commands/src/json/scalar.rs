@@ -1,12 +1,12 @@
 //! Changes of numbers, booleans and strings.
 
 use super::access::check_path;
-use super::access::{self, Done, EXPECTED_STRING};
+use super::access::{self, EXPECTED_STRING};
 use super::edit::{Edit, Growth, reply_outcomes};
 use super::effects::Effect;
 use super::row::{GROWS, KEY, PATH, VALUE, docs, row};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
@@ -93,7 +93,7 @@ const POWER: Operation = Operation {
 };
 
 impl Operation {
-    fn result(&self, one: Number, other: Number) -> Done<Number> {
+    fn result(&self, one: Number, other: Number) -> CommandResult<Number> {
         let integer = |number| match number {
             Number::Signed(it) => Some(i128::from(it)),
             Number::Unsigned(it) => Some(it.into()),
@@ -122,7 +122,7 @@ impl Operation {
     }
 
     /// valkey-json multiplies doubles, and adds them after an overflow. It prints no `.0`.
-    fn result_of_valkey(&self, one: Number, other: Number) -> Done<Number> {
+    fn result_of_valkey(&self, one: Number, other: Number) -> CommandResult<Number> {
         const EXACT_INTEGERS: f64 = (1_u64 << 53) as f64;
         let is_sum = self.event == SUM.event;
         if is_sum && let Ok(sum @ Number::Signed(_)) = self.result(one, other) {
@@ -149,7 +149,7 @@ impl Operation {
         context: &mut ShardContext<'_>,
         args: &Args<'_>,
         reply: &mut ReplyWriter<'_>,
-    ) -> Done {
+    ) -> CommandResult {
         const NO_NUMBER: CommandError =
             CommandError::new("ERR Path does not exist or does not contains a number");
         let path = access::path(args.at(2))?;
@@ -209,7 +209,11 @@ fn print_numbers(numbers: &[Option<Number>], text: &mut Vec<u8>) {
     text.push(b']');
 }
 
-fn toggle(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn toggle(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let path = access::path(args.at(2))?;
     let edit = Edit::existing(context, args.at(1))?;
     let matches = edit.find(
@@ -235,11 +239,15 @@ fn toggle(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
     )
 }
 
-pub(super) fn append_path<'a>(args: &Args<'a>) -> Done<Path<'a>> {
+pub(super) fn append_path<'a>(args: &Args<'a>) -> CommandResult<Path<'a>> {
     access::last_path(&args.few(0, args.len() - 1), 2)
 }
 
-fn append(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn append(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let path = append_path(args)?;
     let value = access::value(args.at(args.len() - 1), context.seed())?;
     let edit = Edit::existing(context, args.at(1))?;

@@ -1,12 +1,12 @@
 //! JSON.SET, JSON.MERGE and JSON.MSET: writes that can create a key or a member.
 
 use super::access::check_path;
-use super::access::{self, Done, WRONG_TYPE};
+use super::access::{self, WRONG_TYPE};
 use super::edit::{Bounds, Edit, Growth, Matches};
 use super::effects::{Effect, log_document};
 use super::row::{GROWS, KEY, PATH, VALUE, WRITTEN_KEY, docs, row};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::head::{Head, Known, Needs, Route, WriteEffect};
 use engine::command::keys::KeySpec;
 use engine::command::payload::Payload;
@@ -96,7 +96,7 @@ enum Target<'n> {
 }
 
 impl<'a> Request<'a> {
-    fn new(path: &'a [u8]) -> Done<Self> {
+    fn new(path: &'a [u8]) -> CommandResult<Self> {
         Ok(Request {
             path: access::path(path)?,
             may_add: true,
@@ -107,7 +107,7 @@ impl<'a> Request<'a> {
         })
     }
 
-    pub(super) fn parse(args: &Args<'a>) -> Done<Self> {
+    pub(super) fn parse(args: &Args<'a>) -> CommandResult<Self> {
         let (mut request, mut words) = (Request::new(args.at(2))?, args.skip(4).iter());
         while let Some(word) = words.next() {
             let has_condition = !(request.may_add && request.may_replace);
@@ -134,7 +134,12 @@ impl<'a> Request<'a> {
     }
 
     /// Finds the place for `value` in a document, or in a missing key.
-    fn target(&self, root: Option<Json<'_>>, value: &Node, bounds: Bounds) -> Done<Target<'_>> {
+    fn target(
+        &self,
+        root: Option<Json<'_>>,
+        value: &Node,
+        bounds: Bounds,
+    ) -> CommandResult<Target<'_>> {
         let root = match (root, self.path.is_root()) {
             (None, _) if !self.may_add => return Ok(Target::Nowhere),
             (None, true) => return Ok(Target::Key),
@@ -206,7 +211,7 @@ impl<'a> Request<'a> {
         matches: Matches,
         value: &Node,
         bounds: Bounds,
-    ) -> Done<Target<'_>> {
+    ) -> CommandResult<Target<'_>> {
         bounds.admit(root, &matches, Growth::by(value))?;
         let objects = Matches::vacancies(&self.path, root, bounds)?;
         let Some(name) = self.path.last_name().filter(|_| !objects.is_empty()) else {
@@ -238,7 +243,7 @@ impl<'a> Request<'a> {
         key: &[u8],
         value: Node,
         event: &'static str,
-    ) -> Done<bool> {
+    ) -> CommandResult<bool> {
         let (bounds, is_logged) = (Bounds::of(context), context.log().is_read);
         let mut edit = Edit::open(context, key)?;
         let (matches, added) = match self.target(edit.as_ref().map(Edit::root), &value, bounds)? {
@@ -300,7 +305,7 @@ impl<'a> Request<'a> {
         context: &mut ShardContext<'_>,
         args: &Args<'_>,
         reply: &mut ReplyWriter<'_>,
-    ) -> Done {
+    ) -> CommandResult {
         let mut value = access::value(args.at(3), context.seed())?;
         if let Some(precision) = self.precision {
             value = precision
@@ -315,7 +320,7 @@ impl<'a> Request<'a> {
     }
 }
 
-fn precision(word: &[u8]) -> Done<Precision> {
+fn precision(word: &[u8]) -> CommandResult<Precision> {
     match &word.to_ascii_lowercase()[..] {
         b"fp16" => Ok(Precision::Half),
         b"bf16" => Ok(Precision::Brain),
@@ -339,11 +344,19 @@ fn document(root: Node) -> Value {
     Value::Json(Box::new(root.into()))
 }
 
-fn set(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn set(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     Request::parse(args)?.run("json.set", context, args, reply)
 }
 
-fn merge(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn merge(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let request = Request {
         merges: true,
         operand: Some(args.skip(3)),
@@ -352,7 +365,7 @@ fn merge(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrite
     request.run("json.merge", context, args, reply)
 }
 
-pub(super) fn check_triples(args: &Args<'_>) -> Done {
+pub(super) fn check_triples(args: &Args<'_>) -> CommandResult {
     check_count(args)?;
     args.skip(2)
         .iter()
@@ -360,7 +373,7 @@ pub(super) fn check_triples(args: &Args<'_>) -> Done {
         .try_for_each(|path| access::path(path).map(drop))
 }
 
-fn check_count(args: &Args<'_>) -> Done {
+fn check_count(args: &Args<'_>) -> CommandResult {
     (args.len() % 3 == 1)
         .then_some(())
         .ok_or_else(|| CommandError::arity("json.mset"))
@@ -399,7 +412,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
     check().unwrap_or_else(Payload::Refused)
 }
 
-fn decide(_: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -> Done {
+fn decide(_: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -> CommandResult {
     super::get::refuse_all_or_none(payloads)?;
     reply.ok();
     Ok(())

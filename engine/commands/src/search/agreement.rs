@@ -4,8 +4,8 @@
 use search::schema::{Change, Origin, Version};
 
 use super::define::{check, define, everywhere, head, verb_of};
-use super::{Done, INTERNAL_WRITE, OPTIONS, docs, row, speaks_for_all, text};
-use engine::command::error::CommandError;
+use super::{INTERNAL_WRITE, OPTIONS, docs, row, speaks_for_all, text};
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route};
 use engine::command::spec::{Argument, Arity, Command, Join, Run};
@@ -78,7 +78,7 @@ pub(super) const ADOPT: Command = row(
     .internal(),
 );
 
-fn version(word: &[u8]) -> Done<Version> {
+fn version(word: &[u8]) -> CommandResult<Version> {
     Version::parse(word).ok_or(CommandError::SYNTAX)
 }
 
@@ -91,7 +91,7 @@ fn definitions(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let catalog = context.shard().catalog();
     match args.len() {
         1 => {
@@ -113,7 +113,7 @@ fn try_change(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let found = context.shard().catalog().version();
     let mut words = vec![found.to_string()];
     if args.at(1) == b"*" || version(args.at(1))? == found {
@@ -134,7 +134,11 @@ fn try_change(
     Ok(())
 }
 
-fn change(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn change(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let found = context.shard().catalog().version();
     let (_, verb) = verb_of(args.at(2))?;
     Change::parse(verb, &args.skip(2))?;
@@ -148,7 +152,11 @@ fn change(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
 
 /// It does not count as a change of the data: a restarted primary that has only caught up must
 /// still yield to a replica with more data.
-fn adopt(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn adopt(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let old = context.shard().catalog();
     let given = version(args.at(1))?;
     let mut commands = Vec::new();

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use search::schema::{Catalog, Change, Definition, Index, Origin, Verb};
 
 use super::deletion::{delete_all, drop_with_documents};
-use super::{Done, INDEX, OPTIONS, Use, check_access, docs, row, speaks_for_all, text};
-use engine::command::error::CommandError;
+use super::{INDEX, OPTIONS, Use, check_access, docs, row, speaks_for_all, text};
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::spec::{Argument, Arity, Command, Handler, Join, Run, anything};
@@ -202,7 +202,7 @@ pub(super) const APPLY: Command = row(
     .internal(),
 );
 
-pub(super) fn verb_of(name: &[u8]) -> Done<(&'static str, Verb)> {
+pub(super) fn verb_of(name: &[u8]) -> CommandResult<(&'static str, Verb)> {
     find_verb(name).ok_or(CommandError::SYNTAX)
 }
 
@@ -223,7 +223,7 @@ pub(super) fn check(
     origin: Origin,
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
-) -> Done<Checked> {
+) -> CommandResult<Checked> {
     if verb == Verb::Create && context.db() != INDEXED {
         return Err(CommandError::new("Cannot create index on db != 0"));
     }
@@ -266,7 +266,7 @@ fn define_and_reply(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     match define(verb, false, context, args)? {
         Some(changed_words) => reply.count(changed_words),
         None => reply.ok(),
@@ -281,7 +281,7 @@ pub(super) fn define(
     is_repeated: bool,
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
-) -> Done<Option<usize>> {
+) -> CommandResult<Option<usize>> {
     let origin = if is_repeated || context.caller().applies() {
         Origin::Log
     } else {

@@ -4,10 +4,8 @@ use engine::budget::Budget;
 use search::schema::{Index, Serial};
 
 use super::define::{everywhere, head};
-use super::{
-    Done, INDEX, INTERNAL_WRITE, OPTIONS, Use, check_access, docs, row, speaks_for_all, text,
-};
-use engine::command::error::CommandError;
+use super::{INDEX, INTERNAL_WRITE, OPTIONS, Use, check_access, docs, row, speaks_for_all, text};
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::number::integer;
 use engine::command::spec::{Arity, Command, Join};
 use engine::effect::event::Event;
@@ -50,7 +48,11 @@ pub(super) const EXPIRE: Command = row(
 );
 
 /// Replies 0 if the shard has no further documents.
-fn purge(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn purge(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let count = integer(args.at(1))?.max(1) as usize;
     let change = &args.skip(2);
     let catalog = context.shard().catalog();
@@ -76,7 +78,7 @@ enum Step {
 }
 
 impl Step {
-    fn parse(args: &Args<'_>) -> Done<Step> {
+    fn parse(args: &Args<'_>) -> CommandResult<Step> {
         match (&args.at(2).to_ascii_lowercase()[..], args.len()) {
             (b"begin", 4) => Ok(Step::Begin {
                 last_use: integer(args.at(3))? as u64,
@@ -90,7 +92,11 @@ impl Step {
 }
 
 /// Replies 0 unless DELETE has left documents on the shard.
-fn expire(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn expire(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let step = Step::parse(args)?;
     let catalog = context.shard().catalog();
     let index = catalog.get(Serial(integer(args.at(1))? as u64));
@@ -119,7 +125,7 @@ fn expire(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
 }
 
 /// Drops a temporary index that has ended.
-pub(super) fn drop_with_documents(context: &mut ShardContext<'_>, index: &Index) -> Done {
+pub(super) fn drop_with_documents(context: &mut ShardContext<'_>, index: &Index) -> CommandResult {
     delete_all(context, index.serial)?;
     let catalog = context.shard().catalog().without(index);
     context.shard().adopt_catalog(catalog);
@@ -132,7 +138,7 @@ pub(super) fn drop_with_documents(context: &mut ShardContext<'_>, index: &Index)
     Ok(())
 }
 
-pub(super) fn delete_all(context: &mut ShardContext<'_>, serial: Serial) -> Done {
+pub(super) fn delete_all(context: &mut ShardContext<'_>, serial: Serial) -> CommandResult {
     // Documents may have come behind the cursor of earlier batches.
     context.shard().indexes.deletions.remove(&serial);
     while !delete_some(context, serial, 1024, Disk::Blocks)? {}
@@ -145,7 +151,7 @@ fn delete_some(
     serial: Serial,
     count: usize,
     disk: Disk,
-) -> Done<bool> {
+) -> CommandResult<bool> {
     if context.db() != INDEXED {
         return Err(CommandError::new(
             "ERR Documents can only be deleted while database 0 is selected",

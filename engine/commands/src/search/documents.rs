@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use search::schema::{Addition, Index};
 
-use super::{Done, INDEX, Use, check_access, docs, row, text};
+use super::{INDEX, Use, check_access, docs, row, text};
 use crate::element::reply_element;
 use crate::hash::set_pairs;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
@@ -90,7 +90,10 @@ pub(super) const GET: Command = Command {
 };
 
 /// The index that the command names, if it exists.
-fn find_index(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Option<Arc<Index>>> {
+fn find_index(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+) -> CommandResult<Option<Arc<Index>>> {
     if context.db() != INDEXED {
         return Err(CommandError::new(
             "ERR The documents of an index are in database 0",
@@ -104,7 +107,11 @@ fn find_index(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Option<Ar
     Ok(index)
 }
 
-fn add(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn add(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let addition = Addition::parse(args)?;
     let index = find_index(context, args)?.ok_or(CommandError::new("Unknown index name"))?;
     let hset = addition.hset(&index.definition)?;
@@ -138,7 +145,7 @@ fn add(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
 }
 
 /// Since RediSearch 2, the key is deleted also without DD.
-fn check_deletion(args: &Args<'_>) -> Done {
+fn check_deletion(args: &Args<'_>) -> CommandResult {
     match args.len() {
         3 => Ok(()),
         4 if args.is(3, "dd") => Ok(()),
@@ -146,7 +153,11 @@ fn check_deletion(args: &Args<'_>) -> Done {
     }
 }
 
-fn delete(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn delete(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     check_deletion(args)?;
     find_index(context, args)?.ok_or(UNKNOWN_INDEX)?;
     context.log().nothing();
@@ -163,7 +174,11 @@ fn delete_and_log(context: &mut ShardContext<'_>, key: &[u8]) -> bool {
     existed
 }
 
-fn get(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn get(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let index = find_index(context, args)?.ok_or(UNKNOWN_INDEX)?;
     let key = args.at(2);
     let now = context.due_by();

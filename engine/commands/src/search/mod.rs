@@ -10,7 +10,7 @@ mod suggestions;
 
 use search::schema::Definition;
 
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::Head;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -58,8 +58,6 @@ pub(super) const FAMILY: &[&Command] = &[
     &suggestions::SUGDEL,
     &suggestions::SUGLEN,
 ];
-
-type Done<T = ()> = Result<T, CommandError>;
 
 const INDEX: Argument = text("index");
 const OPTIONS: Argument = text("option").optional().multiple();
@@ -129,7 +127,7 @@ fn check_access(
     args: &Args<'_>,
     definition: &Definition,
     purpose: Use,
-) -> Done {
+) -> CommandResult {
     let Some(prefix) = denied_prefix(context, args, definition, purpose == Use::Deletion) else {
         return Ok(());
     };

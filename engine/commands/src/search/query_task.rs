@@ -4,8 +4,8 @@ use std::any::Any;
 
 use search::{Access, Patience, Query, Scene};
 
-use super::Done;
 use engine::command::args::Args;
+use engine::command::error::CommandResult;
 use engine::command::task::{Budget, DataAccess, Next, Occasion, Question, Step, Subtask, Task};
 use engine::key::placement::{Placement, ShardId};
 use engine::resp::elements::bulk;
@@ -19,7 +19,7 @@ const INDEX_WITHIN: usize = 4;
 const MAX_RESTARTS: usize = 3;
 
 /// Parses a query on a shard, which has the definitions of the indexes.
-type Parse = fn(&mut ShardContext<'_>, &Args<'_>) -> Done<Box<Query>>;
+type Parse = fn(&mut ShardContext<'_>, &Args<'_>) -> CommandResult<Box<Query>>;
 
 struct QueryTask {
     parse: Parse,
@@ -30,7 +30,7 @@ struct QueryTask {
 
 struct ShardRead {
     shard: ShardId,
-    work: Box<search::Task>,
+    work: Box<search::ShardWork>,
 }
 
 pub(super) fn begin(
@@ -38,7 +38,7 @@ pub(super) fn begin(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     access: DataAccess,
-) -> Done<Box<dyn Task>> {
+) -> CommandResult<Box<dyn Task>> {
     let shard = context.shard();
     // A transaction that replaces an index leaves a moment without it, which only a shard with keys can wait out.
     let knows_index = || {
@@ -57,7 +57,7 @@ pub(super) fn begin(
 }
 
 impl Task for QueryTask {
-    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> Done<Next> {
+    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> CommandResult<Next> {
         let Some(mut query) = self.query.take() else {
             return Ok(Next::Visit);
         };
@@ -102,7 +102,7 @@ impl Task for QueryTask {
             }
             search::Next::Again => Next::Again,
             search::Next::Pause => Next::Pause,
-            search::Next::Task(work) => {
+            search::Next::ShardWork(work) => {
                 Next::Subtasks(divide(work, shard.owned_slots().placement()))
             }
             search::Next::Ask { question, asks_all } => {
@@ -115,7 +115,12 @@ impl Task for QueryTask {
         Ok(next)
     }
 
-    fn visit(&mut self, context: &mut ShardContext<'_>, args: &Args<'_>, _: &mut Budget) -> Done {
+    fn visit(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        _: &mut Budget,
+    ) -> CommandResult {
         self.query = Some((self.parse)(context, args)?);
         Ok(())
     }
@@ -127,7 +132,7 @@ impl Task for QueryTask {
         query.put_task(*read.work);
     }
 
-    fn take_answers(&mut self, answers: &[&[u8]], shard: &Shard) -> Done {
+    fn take_answers(&mut self, answers: &[&[u8]], shard: &Shard) -> CommandResult {
         let query = self.query.as_mut().expect("the query has asked");
         let answers = Vec::from_iter(answers.iter().copied().filter_map(bulk));
         let slots = shard.host.slots.as_ref();
@@ -152,7 +157,7 @@ impl Task for QueryTask {
 }
 
 /// Divides work among the shards that hold its keys now.
-fn divide(work: Box<search::Task>, placement: &Placement) -> Vec<Box<dyn Subtask>> {
+fn divide(work: Box<search::ShardWork>, placement: &Placement) -> Vec<Box<dyn Subtask>> {
     let mut subtasks: Vec<Box<dyn Subtask>> = Vec::new();
     let mut add = |shard, work| {
         let shard = ShardId(shard);

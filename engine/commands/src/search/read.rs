@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use search::{Edition, Plan, Query, Request, SharedIndex, Start};
 
-use super::{Done, INDEX, OPTIONS, Use, check_access, denied_prefix, docs, row, text};
+use super::{INDEX, OPTIONS, Use, check_access, denied_prefix, docs, row, text};
 use engine::command::common_arguments::COUNT;
+use engine::command::error::CommandResult;
 use engine::command::error::{CommandError, printed};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route};
@@ -224,7 +225,7 @@ pub(super) const DICTDUMP: Command = reading(
     ),
 );
 
-fn plan(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Plan> {
+fn plan(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> CommandResult<Plan> {
     plan_in(&context.shard().edition(), request, context, args)
 }
 
@@ -233,7 +234,7 @@ fn plan_in(
     request: Request,
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
-) -> Done<Plan> {
+) -> CommandResult<Plan> {
     let catalog = edition.catalog();
     if let Some(index) = catalog.find(args.at(1)) {
         check_access(context, args, &index.definition, Use::Query)?;
@@ -265,7 +266,11 @@ fn contents(edition: &Edition, plan: &Plan) -> Arc<SharedIndex> {
         .clone()
 }
 
-fn begin(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Box<Query>> {
+fn begin(
+    request: Request,
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+) -> CommandResult<Box<Query>> {
     let edition = context.shard().edition();
     let plan = plan_in(&edition, request, context, args)?;
     let shared = contents(&edition, &plan);
@@ -275,7 +280,7 @@ fn begin(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> D
     })
 }
 
-fn part(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Box<Query>> {
+fn part(context: &mut ShardContext<'_>, args: &Args<'_>) -> CommandResult<Box<Query>> {
     let request = Request::of_question(args.at(1))?;
     if context.shard().catalog().find(args.at(3)).is_none() {
         return Err(CommandError::with(format!(
@@ -290,7 +295,7 @@ fn part(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Box<Query>> {
 }
 
 /// Takes a cursor out of the table.
-fn cursor(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Option<Box<Query>>> {
+fn cursor(context: &mut ShardContext<'_>, args: &Args<'_>) -> CommandResult<Option<Box<Query>>> {
     let id = integer(args.at(3)).map_err(|_| CommandError::new("Bad cursor ID"))?;
     let count = match args.len() {
         4 => 0,
@@ -312,7 +317,11 @@ fn cursor(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Option<Box<Qu
     ))
 }
 
-fn list(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn list(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let catalog = context.shard().catalog();
     let visible = Vec::from_iter(
         catalog
@@ -331,14 +340,18 @@ fn explain_lines(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let lines = plan(Request::Search, context, args)?.explain();
     reply.array(lines.len());
     lines.iter().for_each(|line| reply.simple(line));
     Ok(())
 }
 
-fn synonyms(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn synonyms(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let index = plan(Request::Info, context, args)?.index;
     reply.map(index.definition.synonyms.iter().len());
     for (word, groups) in index.definition.synonyms.iter() {
@@ -353,7 +366,7 @@ fn dictionary(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let catalog = context.shard().catalog();
     let words = catalog.dictionary(args.at(1)).unwrap_or_default();
     reply.set(words.iter().len());

@@ -1,7 +1,7 @@
 //! FT.SUGADD and its kin. A dictionary of suggestions is a key, and has nothing to do with indexes.
 
-use super::{Done, docs, text};
-use engine::command::error::CommandError;
+use super::{docs, text};
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::number::integer;
@@ -101,7 +101,7 @@ pub(super) const SUGLEN: Command = row(
 );
 
 /// The score, true after INCR, and the payload.
-fn addition<'a>(args: &Args<'a>) -> Done<(f32, bool, Option<&'a [u8]>)> {
+fn addition<'a>(args: &Args<'a>) -> CommandResult<(f32, bool, Option<&'a [u8]>)> {
     let (mut words, mut parsed) = (
         args.skip(4).iter(),
         (
@@ -120,7 +120,11 @@ fn addition<'a>(args: &Args<'a>) -> Done<(f32, bool, Option<&'a [u8]>)> {
     Ok(parsed)
 }
 
-fn add(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn add(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let ((score, increments, payload), text) = (addition(args)?, args.at(2));
     let mut all = context.edit_or_create::<Suggestions>(args.at(1))?;
     let (before, kept) = all
@@ -137,7 +141,11 @@ fn add(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
     Ok(())
 }
 
-fn delete(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn delete(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let found = context
         .edit::<Suggestions>(args.at(1))?
         .filter(|it| it.get(args.at(2)).is_some());
@@ -149,7 +157,11 @@ fn delete(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
     Ok(())
 }
 
-fn get(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn get(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let (mut words, mut count, mut is_fuzzy, mut has_scores, mut has_payloads) =
         (args.skip(3).iter(), 5, false, false, false);
     while let Some(word) = words.next() {

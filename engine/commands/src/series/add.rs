@@ -139,7 +139,7 @@ pub(super) const DEL: Command = row(
 );
 
 /// The sample after the key with this index.
-fn parse_sample(args: &Args<'_>, key: usize, now: u64) -> Done<Sample> {
+fn parse_sample(args: &Args<'_>, key: usize, now: u64) -> CommandResult<Sample> {
     Ok(Sample {
         value: options::value(args.at(key + 2))?,
         time: options::timestamp(args.at(key + 1), now)?,
@@ -154,17 +154,17 @@ fn spares_targets(args: &Args<'_>, shard: &Shard, db: DbIndex, now: UnixMillis) 
         .is_some_and(|(series, time)| !series.may_write_targets(time))
 }
 
-fn parse_amount(args: &Args<'_>) -> Done<f64> {
+fn parse_amount(args: &Args<'_>) -> CommandResult<f64> {
     options::number(args.at(2)).ok_or(CommandError::new(
         "ERR TSDB: invalid increase/decrease value",
     ))
 }
 
-pub(super) fn parse_span(args: &Args<'_>) -> Done<Span> {
+pub(super) fn parse_span(args: &Args<'_>) -> CommandResult<Span> {
     Ok(options::span(args.at(2), args.at(3))?)
 }
 
-fn check_triples(args: &Args<'_>) -> Done {
+fn check_triples(args: &Args<'_>) -> CommandResult {
     if args.len() % 3 == 1 {
         Ok(())
     } else {
@@ -201,7 +201,7 @@ struct Addition<'a> {
 }
 
 impl Addition<'_> {
-    fn create(&self, store: &mut dyn Store, options: Words<'_>) -> Done<u64> {
+    fn create(&self, store: &mut dyn Store, options: Words<'_>) -> CommandResult<u64> {
         let mut series = new_series(self.key, options, store.circumstances().defaults)?;
         series.add(self.sample, Policy::Last)?;
         store_new(store, self.event, &series)?;
@@ -209,7 +209,7 @@ impl Addition<'_> {
     }
 
     /// Returns the timestamp for the reply, or None if the key is missing.
-    fn run(&self, store: &mut dyn Store) -> Done<Option<u64>> {
+    fn run(&self, store: &mut dyn Store) -> CommandResult<Option<u64>> {
         let Addition { key, sample, .. } = *self;
         let defaults = store.circumstances().defaults;
         let Some(series) = store.get(key).map_err(|_| NOT_A_SERIES)? else {
@@ -253,7 +253,7 @@ impl Addition<'_> {
     }
 }
 
-fn write_targets(store: &mut dyn Store, source: &[u8], compacted: Vec<Compacted>) -> Done {
+fn write_targets(store: &mut dyn Store, source: &[u8], compacted: Vec<Compacted>) -> CommandResult {
     for Compacted { target, output } in compacted {
         if is_in_force(store, source, &target)? {
             store.change(&target, Event::module("ts.add:dest"), &mut |series| {
@@ -264,7 +264,7 @@ fn write_targets(store: &mut dyn Store, source: &[u8], compacted: Vec<Compacted>
     Ok(())
 }
 
-fn add(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn add(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> CommandResult {
     let circumstances = store.circumstances();
     let words = words_from(args, 4);
     let addition = Addition {
@@ -286,7 +286,7 @@ fn add(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> D
     Ok(())
 }
 
-fn add_many(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn add_many(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> CommandResult {
     check_triples(args)?;
     let circumstances = store.circumstances();
     let mut added = Vec::new();
@@ -328,7 +328,7 @@ fn shift(
     reply: &mut ReplyWriter<'_>,
     name: &'static str,
     amount: f64,
-) -> Done {
+) -> CommandResult {
     let circumstances = store.circumstances();
     let words = words_from(args, 3);
     let given = options::after(&words, "timestamp")
@@ -382,7 +382,7 @@ fn shift(
     Ok(())
 }
 
-fn delete(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn delete(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> CommandResult {
     let span = parse_span(args)?;
     let before = pruned(store, args.at(1))?;
     if before

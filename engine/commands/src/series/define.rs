@@ -102,16 +102,16 @@ pub(super) const DELETERULE: Command = Command {
     ..CREATERULE
 };
 
-fn check_options(args: &Args<'_>, _: &Limits) -> Done {
+fn check_options(args: &Args<'_>, _: &Limits) -> CommandResult {
     new_series(b"", &words_from(args, 2), Tuning::USUAL).map(drop)
 }
 
-pub(super) fn new_series(key: &[u8], words: Words<'_>, defaults: Tuning) -> Done<Series> {
+pub(super) fn new_series(key: &[u8], words: Words<'_>, defaults: Tuning) -> CommandResult<Series> {
     let labels = options::labels(words)?.unwrap_or_default();
     Ok(Series::new(key, options::tuning(words, defaults)?, labels))
 }
 
-fn put(store: &mut dyn Store, event: &'static str, series: &Series) -> Done {
+fn put(store: &mut dyn Store, event: &'static str, series: &Series) -> CommandResult {
     store.change(
         &series.settings().key,
         Event::module(event),
@@ -123,7 +123,11 @@ fn put(store: &mut dyn Store, event: &'static str, series: &Series) -> Done {
 }
 
 /// Stores a new series, and logs all its properties, as the log's reader may have other defaults.
-pub(super) fn store_new(store: &mut dyn Store, event: &'static str, series: &Series) -> Done {
+pub(super) fn store_new(
+    store: &mut dyn Store,
+    event: &'static str,
+    series: &Series,
+) -> CommandResult {
     put(store, event, series)?;
     if store.circumstances().is_logged {
         let Settings {
@@ -156,7 +160,7 @@ pub(super) fn form_name(form: Form) -> &'static str {
     }
 }
 
-fn create(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn create(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> CommandResult {
     let series = new_series(
         args.at(1),
         &words_from(args, 2),
@@ -169,7 +173,7 @@ fn create(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -
     store_new(store, "ts.create", &series)
 }
 
-fn alter(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn alter(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> CommandResult {
     let words = words_from(args, 2);
     let labels = options::labels(&words)?;
     let mut series = store.get(args.at(1))?.ok_or(MISSING)?.clone();
@@ -185,7 +189,7 @@ fn alter(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) ->
     put(store, "ts.alter", &series)
 }
 
-fn parse_rule(args: &Args<'_>) -> Done<Rule> {
+fn parse_rule(args: &Args<'_>) -> CommandResult<Rule> {
     if args.len() > 7 || !args.is(3, "aggregation") {
         return Err(CommandError::arity("ts.createrule"));
     }
@@ -196,7 +200,11 @@ fn parse_rule(args: &Args<'_>) -> Done<Rule> {
     })
 }
 
-fn create_rule(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn create_rule(
+    store: &mut dyn Store,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let refuse_if = |is_wrong, line| {
         if is_wrong {
             Err(CommandError::new(line))
@@ -237,7 +245,11 @@ fn create_rule(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'
     put(store, "ts.createrule:dest", &target)
 }
 
-fn delete_rule(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn delete_rule(
+    store: &mut dyn Store,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let mut source = pruned(store, args.at(1))?;
     source
         .settings()

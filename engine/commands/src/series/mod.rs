@@ -13,7 +13,7 @@ mod shard_search;
 mod store;
 
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::Head;
 use engine::command::relation::{RULE_ACROSS_SLOTS, Relation, Widens};
@@ -43,8 +43,6 @@ pub(super) const FAMILY: &[&Command] = &[
     &query::QUERYINDEX,
     &query::PART,
 ];
-
-type Done<T = ()> = Result<T, CommandError>;
 
 const MISSING: CommandError = CommandError::new("ERR TSDB: the key does not exist");
 /// RedisTimeSeries puts its own code before that of Redis.
@@ -93,7 +91,7 @@ fn words_from<'a>(args: &Args<'a>, first: usize) -> Vec<&'a [u8]> {
 }
 
 /// The series at a key that a rule names, if it still is one.
-fn related_series<'s>(store: &'s mut dyn Store, key: &[u8]) -> Done<Option<&'s Series>> {
+fn related_series<'s>(store: &'s mut dyn Store, key: &[u8]) -> CommandResult<Option<&'s Series>> {
     if !store.has_key(key) {
         return Err(RULE_OUT_OF_REACH);
     }
@@ -101,7 +99,7 @@ fn related_series<'s>(store: &'s mut dyn Store, key: &[u8]) -> Done<Option<&'s S
 }
 
 /// True if a rule is [in force](engine::series::settings::Relations).
-fn is_in_force(store: &mut dyn Store, source: &[u8], target: &[u8]) -> Done<bool> {
+fn is_in_force(store: &mut dyn Store, source: &[u8], target: &[u8]) -> CommandResult<bool> {
     Ok(related_series(store, source)?
         .is_some_and(|series| series.settings().rule_for(target).is_some())
         && related_series(store, target)?
@@ -114,7 +112,7 @@ fn may_part(circumstances: Circumstances, one: &[u8], other: &[u8]) -> bool {
 }
 
 /// A clone of a series without the rules that are no longer in force.
-fn pruned(store: &mut dyn Store, key: &[u8]) -> Done<Series> {
+fn pruned(store: &mut dyn Store, key: &[u8]) -> CommandResult<Series> {
     let mut series = store.get(key)?.ok_or(MISSING)?.clone();
     for other in series.settings().clone().related() {
         if !is_in_force(store, key, other)? && !is_in_force(store, other, key)? {

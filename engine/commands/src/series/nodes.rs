@@ -16,10 +16,10 @@ use engine::budget::Budget;
 use engine::key::node_slots::NodeSlots;
 
 use super::output::{Output, Row};
+use super::query;
 use super::selection::ROW_WORK;
-use super::{Done, query};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::task::{Next, Question};
 use engine::resp::elements::bulk;
 use engine::series::options::{Request, Wanted};
@@ -142,7 +142,7 @@ impl Asking {
             && self.complete_rounds >= if self.has_moving_keys { 2 } else { 1 }
     }
 
-    pub(super) fn take_answers(&mut self, answers: &[&[u8]], shard: &Shard) -> Done {
+    pub(super) fn take_answers(&mut self, answers: &[&[u8]], shard: &Shard) -> CommandResult {
         let mut vouched = IdSet::default();
         let mut rows = Vec::new();
         for answer in answers {
@@ -174,7 +174,7 @@ impl Asking {
         args: &Args<'_>,
         output: &mut Output,
         budget: &mut Budget,
-    ) -> Done<Option<Next>> {
+    ) -> CommandResult<Option<Next>> {
         let mut rest = &self.rows[self.read..];
         if !rest.is_empty() {
             let width = match &request.wanted {

@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use engine::budget::Budget;
 
-use super::Done;
 use super::nodes::{Coverage, write_row};
 use super::selection::ROW_WORK;
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::resp::double::DoubleText;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::series::aggregate::Aggregator;
@@ -263,7 +262,7 @@ impl Output {
         request: &Request,
         shard: &mut Shard,
         args: &Args<'_>,
-    ) -> Done {
+    ) -> CommandResult {
         if let Some(user) = self.caller.user.filter(|_| self.shape != Shape::Samples)
             && !(shard.host.permits_key)(user, args, self.db, &key)
         {
@@ -295,7 +294,7 @@ impl Output {
         shard: &mut Shard,
         args: &Args<'_>,
         budget: &mut Budget,
-    ) -> Done<Option<Vec<u8>>> {
+    ) -> CommandResult<Option<Vec<u8>>> {
         budget.spend(ROW_WORK / 2);
         if let Some((key, row)) = self.rows.pop_first() {
             return self.admit(key, row, request, shard, args).map(|()| None);

@@ -2,8 +2,9 @@
 
 use super::add::parse_span;
 use super::selection::Selected;
-use super::{Done, words_from};
+use super::words_from;
 use engine::command::args::Args;
+use engine::command::error::CommandResult;
 use engine::command::relation::WideCall;
 use engine::command::table::table;
 use engine::command::value_use::{KeyUse, Needs};
@@ -34,7 +35,7 @@ fn want_change(series: &Series, time: u64, wants: &mut Wants) {
     }
 }
 
-pub(super) fn added(series: &Series, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn added(series: &Series, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     // `*` may be the time of the newest sample.
     let newest = series.newest().unwrap_or_default().time;
     want_change(
@@ -45,12 +46,12 @@ pub(super) fn added(series: &Series, key: &KeyUse<'_>, wants: &mut Wants) -> Don
     Ok(())
 }
 
-pub(super) fn shifted(series: &Series, _: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn shifted(series: &Series, _: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     want_change(series, series.newest().unwrap_or_default().time, wants);
     Ok(())
 }
 
-pub(super) fn deleted(series: &Series, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn deleted(series: &Series, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     let span = parse_span(key.args)?;
     for time in [span.from.saturating_sub(1), span.from, span.to] {
         want_change(series, time, wants);
@@ -58,7 +59,7 @@ pub(super) fn deleted(series: &Series, key: &KeyUse<'_>, wants: &mut Wants) -> D
     Ok(())
 }
 
-pub(super) fn described(series: &Series, _: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn described(series: &Series, _: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     if series.retention_start() > 0 {
         series.want_chunk(series.retention_start(), wants);
     }
@@ -70,7 +71,7 @@ pub(super) fn in_range(
     key: &KeyUse<'_>,
     direction: Direction,
     wants: &mut Wants,
-) -> Done {
+) -> CommandResult {
     want_range(
         series,
         &options::range(&words_from(key.args, 2), direction)?,
@@ -81,11 +82,11 @@ pub(super) fn in_range(
 
 /// For a subtask of the query that `parse` reads.
 pub(super) fn selected(
-    parse: fn(&Args<'_>) -> Done<Selected>,
+    parse: fn(&Args<'_>) -> CommandResult<Selected>,
     series: &Series,
     key: &KeyUse<'_>,
     wants: &mut Wants,
-) -> Done {
+) -> CommandResult {
     let request = parse(&WideCall::of(key.args).args)?.request;
     if let Wanted::Range(range) = &request.wanted
         && request.filter.admits(&series.settings().labels)
@@ -96,7 +97,7 @@ pub(super) fn selected(
 }
 
 /// Asks the row of the command that a wide one stands for. A write to a source touches its targets at about the same times.
-pub(super) fn of_wide(series: &Series, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn of_wide(series: &Series, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     let WideCall { command, args, .. } = WideCall::of(key.args);
     let row = table().row(command);
     let settings = series.settings();

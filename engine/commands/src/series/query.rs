@@ -28,7 +28,7 @@ const RANGE_ARGUMENTS: &[Argument] = &[
 /// The row of a query that `$parse` reads.
 macro_rules! query {
     ($name:expr, $route:expr, $words:expr, $parse:expr, $docs:expr $(,)?) => {{
-        const PARSE: fn(&Args<'_>) -> Done<Selected> = $parse;
+        const PARSE: fn(&Args<'_>) -> CommandResult<Selected> = $parse;
         const NEEDS: Needs =
             Needs::Series(|series, key, wants| pieces::selected(PARSE, series, key, wants));
         const SUBTASKS: Relation = related::relation(&Command {
@@ -128,7 +128,7 @@ pub(super) fn kind_of(request: &Request) -> &'static [u8] {
     }
 }
 
-fn parse(kind: &[u8], args: &Args<'_>) -> Done<Selected> {
+fn parse(kind: &[u8], args: &Args<'_>) -> CommandResult<Selected> {
     let words = words_from(args, 1);
     let request = match kind {
         b"queryindex" => Request::new(Filter::parse(&words)?, Wanted::Key),

@@ -113,7 +113,7 @@ fn pace(
     args: &Args<'_>,
     access: DataAccess,
     direction: Direction,
-) -> Done<Pace> {
+) -> CommandResult<Pace> {
     let range = options::range(&words_from(args, 2), direction)?;
     let db = context.db();
     if access == DataAccess::Direct
@@ -127,7 +127,7 @@ fn pace(
 }
 
 /// A clone of the command's series. With LATEST it ends with the open bucket of its source's rule.
-fn read_series(store: &mut dyn Store, args: &Args<'_>) -> Done<Series> {
+fn read_series(store: &mut dyn Store, args: &Args<'_>) -> CommandResult<Series> {
     let series = store.read(args.at(1))?.ok_or(MISSING)?.clone();
     match series.settings().source() {
         Some(source) if has_latest(args) => Ok(series.with_latest(
@@ -137,7 +137,7 @@ fn read_series(store: &mut dyn Store, args: &Args<'_>) -> Done<Series> {
     }
 }
 
-fn get(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn get(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> CommandResult {
     let newest = match args.len() {
         2 => store.read(args.at(1))?.ok_or(MISSING)?.newest(),
         3 if args.is(2, "latest") => read_series(store, args)?.newest(),
@@ -153,7 +153,7 @@ fn range(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
     direction: Direction,
-) -> Done {
+) -> CommandResult {
     let range = options::range(&words_from(args, 2), direction)?;
     let series = read_series(store, args)?;
     let mut reader = Reader::new(&range, &series, MAX_EMPTY_VALUES);
@@ -170,7 +170,7 @@ fn write_figures(figures: &[(&str, u64)], reply: &mut ReplyWriter<'_>) {
     }
 }
 
-fn info(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn info(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> CommandResult {
     if args.len() > 3 {
         return Err(CommandError::arity("ts.info"));
     }

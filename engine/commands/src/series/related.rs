@@ -171,14 +171,14 @@ impl Store for OnShard<'_, '_> {
         position(&self.keys, key).is_some() && !self.may_be_elsewhere(key)
     }
 
-    fn get(&mut self, key: &[u8]) -> Done<Option<&Series>> {
+    fn get(&mut self, key: &[u8]) -> CommandResult<Option<&Series>> {
         self.context
             .peek(key)
             .map(|entry| Series::of(entry.value()).ok_or(WRONG_TYPE))
             .transpose()
     }
 
-    fn read(&mut self, key: &[u8]) -> Done<Option<&Series>> {
+    fn read(&mut self, key: &[u8]) -> CommandResult<Option<&Series>> {
         self.context.read_as(key).map_err(|_| WRONG_TYPE)
     }
 
@@ -187,7 +187,7 @@ impl Store for OnShard<'_, '_> {
         key: &[u8],
         event: Event,
         change: &mut dyn FnMut(&mut Series) -> engine::series::Done,
-    ) -> Done {
+    ) -> CommandResult {
         let mut series = self.context.edit_or_create::<Series>(key)?;
         let settings = series.settings().clone();
         if let Err(error) = change(&mut series) {
@@ -217,7 +217,7 @@ pub(super) fn run_on_shard(
     context: &mut ShardContext<'_>,
     wide: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let call = WideCall::of(wide);
     let mut store = OnShard::with(context, call.keys);
     let result = handler(&mut store, &call.args, reply);
@@ -230,7 +230,7 @@ pub(super) fn run_on_shard(
 /// A key of a wide command on its way between the shards.
 #[derive(Debug)]
 struct Copied {
-    series: Done<Option<Series>>,
+    series: CommandResult<Option<Series>>,
     may_be_elsewhere: bool,
     circumstances: Circumstances,
     /// One for each change.
@@ -253,7 +253,7 @@ struct Gathered<'a> {
 }
 
 impl Gathered<'_> {
-    fn copy_of(&mut self, key: &[u8]) -> Done<&mut Copied> {
+    fn copy_of(&mut self, key: &[u8]) -> CommandResult<&mut Copied> {
         position(&self.keys, key)
             .and_then(|at| self.payloads[at].as_custom_mut())
             .ok_or(WRONG_TYPE)
@@ -285,7 +285,7 @@ impl Store for Gathered<'_> {
                 .is_ok_and(|copied| copied.may_be_elsewhere)
     }
 
-    fn get(&mut self, key: &[u8]) -> Done<Option<&Series>> {
+    fn get(&mut self, key: &[u8]) -> CommandResult<Option<&Series>> {
         self.copy_of(key)?
             .series
             .as_ref()
@@ -298,7 +298,7 @@ impl Store for Gathered<'_> {
         key: &[u8],
         event: Event,
         change: &mut dyn FnMut(&mut Series) -> engine::series::Done,
-    ) -> Done {
+    ) -> CommandResult {
         let copied = self.copy_of(key)?;
         change(
             copied
@@ -344,7 +344,7 @@ pub(super) fn decide(
     wide: &Args<'_>,
     payloads: &mut [Payload],
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let call = WideCall::of(wide);
     let mut store = Gathered {
         keys: call.keys,
@@ -416,7 +416,11 @@ fn moved_series(payload: &mut Payload) -> Option<&mut Series> {
     }
 }
 
-fn decide_rename(wide: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -> Done {
+fn decide_rename(
+    wide: &Args<'_>,
+    payloads: &mut [Payload],
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let call = WideCall::of(wide);
     let [old, new] = [call.args.at(1), call.args.at(2)];
     let places = [old, new].map(|key| position(&call.keys, key).expect("it has the named keys"));

@@ -12,11 +12,10 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use super::Done;
 use super::nodes::{self, Asking, Coverage};
 use super::output::{Output, Row, Shape};
 use super::shard_search::{Match, ShardSearch, Unsearched};
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::task::{Budget, Next, Step, Subtask, Task};
 use engine::key::node_slots::NodeSlots;
 use engine::key::placement::{Placement, ShardId};
@@ -124,7 +123,7 @@ impl Selection {
     }
 
     /// Does a small piece of work. Returns None if more can follow at once.
-    fn work(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> Done<Option<Next>> {
+    fn work(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> CommandResult<Option<Next>> {
         let shard = step.context.shard();
         let args = &step.args;
         let Selection {
@@ -177,7 +176,7 @@ impl Selection {
 }
 
 impl Task for Selection {
-    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> Done<Next> {
+    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> CommandResult<Next> {
         while !budget.is_spent() {
             if let Some(next) = self.work(step, budget)? {
                 return Ok(next);
@@ -203,7 +202,7 @@ impl Task for Selection {
         }
     }
 
-    fn take_answers(&mut self, answers: &[&[u8]], shard: &Shard) -> Done {
+    fn take_answers(&mut self, answers: &[&[u8]], shard: &Shard) -> CommandResult {
         match &mut self.stage {
             Stage::Asking(asking) => asking.take_answers(answers, shard),
             _ => unreachable!("no other stage asks"),
@@ -220,7 +219,12 @@ impl Task for Selection {
 }
 
 impl Collecting {
-    fn read_some(&mut self, request: &Request, output: &mut Output, budget: &mut Budget) -> Done {
+    fn read_some(
+        &mut self,
+        request: &Request,
+        output: &mut Output,
+        budget: &mut Budget,
+    ) -> CommandResult {
         if let (Some(reading), Wanted::Range(range)) = (&mut self.reading, &request.wanted) {
             if let Some(work) = reading.reader.step(range, &reading.series)? {
                 budget.spend(work);

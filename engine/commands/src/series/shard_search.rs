@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use super::Store;
 use super::related::OnShard;
-use super::{Done, Store};
+use engine::command::error::CommandResult;
 use engine::command::task::{Budget, Occasion, Subtask};
 use engine::key::partition::Partition;
 use engine::key::placement::ShardId;
@@ -68,7 +69,7 @@ pub(super) struct ShardSearch {
     pub(super) request: Arc<Request>,
     pub(super) unsearched: Vec<Unsearched>,
     pub(super) matches: Vec<Match>,
-    pub(super) outcome: Done,
+    pub(super) outcome: CommandResult,
 }
 
 impl Subtask for ShardSearch {
@@ -109,7 +110,7 @@ impl Subtask for ShardSearch {
 
 impl ShardSearch {
     /// Returns None if the series no longer matches.
-    fn read(&self, context: &mut ShardContext<'_>, found: Match) -> Done<Option<Match>> {
+    fn read(&self, context: &mut ShardContext<'_>, found: Match) -> CommandResult<Option<Match>> {
         if let Some(key) = found.awaited() {
             let db = context.db();
             let now = context.now();

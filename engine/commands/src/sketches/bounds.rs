@@ -2,9 +2,9 @@
 //!
 //! They hold only for clients. A write from a primary or an AOF has happened, so refusing it would lose data.
 
-use super::row::{Done, store};
+use super::row::store;
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::shard::context::ShardContext;
 use engine::value::Contents;
 
@@ -46,7 +46,7 @@ pub(super) fn reserve(
     key: &[u8],
     sketch: Contents,
     event: &'static str,
-) -> Done {
+) -> CommandResult {
     if sketch.common().heap_bytes() > room(context) {
         return Err(TOO_LARGE);
     }
@@ -69,13 +69,17 @@ impl Allowance {
     }
 
     /// To be called before the work is done.
-    pub(super) fn spend(&mut self, work: usize) -> Done {
+    pub(super) fn spend(&mut self, work: usize) -> CommandResult {
         self.work = self.work.checked_sub(work).ok_or(TOO_MUCH_WORK)?;
         Ok(())
     }
 
     /// Spends the work for each argument after the key.
-    pub(super) fn spend_on_items(mut self, args: &Args<'_>, work: &dyn Fn(&[u8]) -> usize) -> Done {
+    pub(super) fn spend_on_items(
+        mut self,
+        args: &Args<'_>,
+        work: &dyn Fn(&[u8]) -> usize,
+    ) -> CommandResult {
         args.skip(2)
             .iter()
             .try_for_each(|item| self.spend(work(item)))

@@ -2,11 +2,11 @@
 
 use super::bounds::{Allowance, TOO_LARGE, reserve};
 use super::row::{
-    CMS, Done, INCREMENTS, ITEM, KEY, READS, READS_FAST, WRITES, WRITES_FAST, dimension, docs,
-    double, field, integer, read, write, wrong_arity,
+    CMS, INCREMENTS, ITEM, KEY, READS, READS_FAST, WRITES, WRITES_FAST, dimension, docs, double,
+    field, integer, read, write, wrong_arity,
 };
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::spec::{Arity, Command};
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
@@ -77,14 +77,14 @@ pub(super) const INFO: Command = CMS.row(
     docs("O(1)", "Describes a count-min sketch", &[KEY]),
 );
 
-fn by_dimensions(args: &Args<'_>) -> Done<Grid> {
+fn by_dimensions(args: &Args<'_>) -> CommandResult<Grid> {
     Ok(Grid {
         width: dimension(args.at(2), "CMS: invalid width")?,
         depth: dimension(args.at(3), "CMS: invalid depth")?,
     })
 }
 
-fn by_error(args: &Args<'_>) -> Done<Grid> {
+fn by_error(args: &Args<'_>) -> CommandResult<Grid> {
     let share = |at| parse_float(args.at(at)).filter(|share| *share > 0.0 && *share < 1.0);
     let error = share(2).ok_or(CommandError::new("CMS: invalid overestimation value"))?;
     let probability = share(3).ok_or(CommandError::new("CMS: invalid prob value"))?;
@@ -95,11 +95,11 @@ fn by_error(args: &Args<'_>) -> Done<Grid> {
 }
 
 fn create(
-    grid: Done<Grid>,
+    grid: CommandResult<Grid>,
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let key = args.at(1);
     if context.exists(key) {
         return Err(CommandError::new("CMS: key already exists"));
@@ -116,7 +116,7 @@ fn create(
     Ok(())
 }
 
-fn increments(args: &Args<'_>) -> Done<Vec<u64>> {
+fn increments(args: &Args<'_>) -> CommandResult<Vec<u64>> {
     if !args.len().is_multiple_of(2) {
         return Err(wrong_arity(args));
     }
@@ -131,7 +131,11 @@ fn increments(args: &Args<'_>) -> Done<Vec<u64>> {
     Ok(increments)
 }
 
-fn add(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn add(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let mut allowance = Allowance::of(context, args);
     let mut sketch = context.edit::<CountMin>(args.at(1))?.ok_or(NO_SKETCH)?;
     let increments = increments(args)?;
@@ -150,7 +154,11 @@ fn add(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
     Ok(())
 }
 
-fn query(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn query(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let allowance = Allowance::of(context, args);
     let sketch = context.read_as::<CountMin>(args.at(1))?.ok_or(NO_SKETCH)?;
     allowance.spend_on_items(args, &|item| sketch.grid().work(item))?;
@@ -161,7 +169,11 @@ fn query(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrite
     Ok(())
 }
 
-fn info(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn info(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let sketch = context.read_as::<CountMin>(args.at(1))?.ok_or(NO_SKETCH)?;
     reply.map(3);
     field(reply, "width", sketch.grid().width.into());

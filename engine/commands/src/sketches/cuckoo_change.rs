@@ -2,9 +2,9 @@
 
 use super::bounds::{Allowance, TOO_LARGE, TOO_MUCH_WORK, room};
 use super::cuckoo_create::{BAD_CAPACITY, NOT_FOUND, check_capacity, log_creation, new_filter};
-use super::row::{CF, Done, ITEM, KEY, WRITES, docs, integer, write, wrong_arity};
+use super::row::{CF, ITEM, KEY, WRITES, docs, integer, write, wrong_arity};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::spec::{Argument, Arity, Command};
 use engine::effect::event::Event;
@@ -127,7 +127,7 @@ impl Insertion {
         }
     }
 
-    fn parse(duplicates: Duplicates, args: &Args<'_>) -> Done<Insertion> {
+    fn parse(duplicates: Duplicates, args: &Args<'_>) -> CommandResult<Insertion> {
         let mut insertion = Insertion::plain(duplicates);
         let mut indices = 2..args.len();
         let mut next = || indices.next().ok_or_else(|| wrong_arity(args));
@@ -152,7 +152,7 @@ impl Insertion {
         context: &mut ShardContext<'_>,
         args: &Args<'_>,
         report: &mut dyn FnMut(Outcome),
-    ) -> Done {
+    ) -> CommandResult {
         let mut settings = context.limits().cuckoo;
         settings.capacity = self.capacity.unwrap_or(settings.capacity);
         if context.caller().applies() {
@@ -204,7 +204,12 @@ impl Insertion {
         result
     }
 
-    fn add_item(&self, filter: &mut Cuckoo, item: &[u8], budget: &mut Budget) -> Done<Outcome> {
+    fn add_item(
+        &self,
+        filter: &mut Cuckoo,
+        item: &[u8],
+        budget: &mut Budget,
+    ) -> CommandResult<Outcome> {
         if budget.work == 0 {
             return Err(TOO_MUCH_WORK);
         }
@@ -227,7 +232,7 @@ fn add(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let mut only = Outcome::Full;
     Insertion::plain(duplicates).run(context, args, &mut |outcome| only = outcome)?;
     if only == Outcome::Full {
@@ -242,7 +247,7 @@ fn insert(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let has_booleans = duplicates == Duplicates::Add && reply.protocol() == Protocol::Resp3;
     let start = reply.position();
     let mut count = 0;
@@ -266,7 +271,11 @@ fn insert(
     Ok(())
 }
 
-fn delete(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn delete(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let Ok(Some(mut filter)) = context.edit::<Cuckoo>(args.at(1)) else {
         return Err(CommandError::new("Not found"));
     };
@@ -280,7 +289,11 @@ fn delete(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
     Ok(())
 }
 
-fn compact(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn compact(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let Ok(Some(mut filter)) = context.edit::<Cuckoo>(args.at(1)) else {
         return Err(CommandError::new("Cuckoo filter was not found"));
     };

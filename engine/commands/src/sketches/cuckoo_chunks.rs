@@ -2,9 +2,9 @@
 
 use super::bounds::reserve;
 use super::cuckoo_create::{KEY_EXISTS, NOT_FOUND};
-use super::row::{CF, Done, KEY, READS, WRITES, docs, integer, read, write};
+use super::row::{CF, KEY, READS, WRITES, docs, integer, read, write};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
@@ -45,13 +45,17 @@ pub(super) const LOADCHUNK: Command = CF.row(
     ),
 );
 
-fn parse_cursor(word: &[u8]) -> Done<usize> {
+fn parse_cursor(word: &[u8]) -> CommandResult<usize> {
     parse_int(word)
         .and_then(|cursor| cursor.try_into().ok())
         .ok_or(BAD_CURSOR)
 }
 
-fn dump(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn dump(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let cursor = parse_cursor(args.at(2))?;
     let filter = context.read_as::<Cuckoo>(args.at(1))?.ok_or(NOT_FOUND)?;
     let start = cursor.saturating_sub(1);
@@ -78,7 +82,11 @@ fn dump(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter
     Ok(())
 }
 
-fn load(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn load(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let end = parse_cursor(args.at(2))?.checked_sub(1).ok_or(BAD_CURSOR)?;
     let chunk = args.at(3);
     if end == 0 {

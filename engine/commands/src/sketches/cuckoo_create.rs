@@ -1,9 +1,9 @@
 //! CF.RESERVE, and the creation of a filter by its first item.
 
 use super::bounds::{TOO_LARGE, reserve};
-use super::row::{CF, Done, KEY, WRITES_FAST, docs, integer, write, wrong_arity};
+use super::row::{CF, KEY, WRITES_FAST, docs, integer, write, wrong_arity};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::spec::{Arity, Command};
 use engine::effect::log_form::ShardLog;
 use engine::limits::CuckooSettings;
@@ -38,7 +38,7 @@ pub(super) const RESERVE: Command = CF.row(
     ),
 );
 
-fn parse(args: &Args<'_>, defaults: CuckooSettings) -> Done<CuckooSettings> {
+fn parse(args: &Args<'_>, defaults: CuckooSettings) -> CommandResult<CuckooSettings> {
     if args.len().is_multiple_of(2) {
         return Err(wrong_arity(args));
     }
@@ -57,7 +57,7 @@ fn parse(args: &Args<'_>, defaults: CuckooSettings) -> Done<CuckooSettings> {
     Ok(settings)
 }
 
-fn option(name: &str, word: &[u8], least: u16, most: u16) -> Done<u16> {
+fn option(name: &str, word: &[u8], least: u16, most: u16) -> CommandResult<u16> {
     match parse_int(word).map(u16::try_from) {
         Some(Ok(number)) if (least..=most).contains(&number) => Ok(number),
         Some(_) => Err(CommandError::with(format!(
@@ -67,7 +67,7 @@ fn option(name: &str, word: &[u8], least: u16, most: u16) -> Done<u16> {
     }
 }
 
-pub(super) fn check_capacity(settings: CuckooSettings) -> Done {
+pub(super) fn check_capacity(settings: CuckooSettings) -> CommandResult {
     match settings.capacity < 2 * i64::from(settings.bucket_size) {
         true => Err(CommandError::new(
             "Capacity must be at least (BucketSize * 2)",
@@ -80,7 +80,7 @@ fn create_empty(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let settings = parse(args, context.limits().cuckoo)?;
     check_capacity(settings)?;
     if context.edit::<Cuckoo>(args.at(1))?.is_some() {
@@ -94,7 +94,7 @@ fn create_empty(
     Ok(())
 }
 
-pub(super) fn new_filter(settings: CuckooSettings) -> Done<Cuckoo> {
+pub(super) fn new_filter(settings: CuckooSettings) -> CommandResult<Cuckoo> {
     let buckets = (settings.capacity / i64::from(settings.bucket_size)).max(2) as u64;
     let header = CuckooHeader {
         buckets: buckets.next_power_of_two(),

@@ -2,8 +2,9 @@
 
 use super::bounds::Allowance;
 use super::cuckoo_create::NOT_FOUND;
-use super::row::{CF, Done, ITEM, KEY, READS_FAST, docs, field, read};
+use super::row::{CF, ITEM, KEY, READS_FAST, docs, field, read};
 use engine::command::args::Args;
+use engine::command::error::CommandResult;
 use engine::command::spec::{Arity, Command};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
@@ -61,7 +62,11 @@ pub(super) const DEBUG: Command = CF.row(
     docs("O(1)", "Describes a cuckoo filter in one line", &[KEY]),
 );
 
-fn exists(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn exists(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let filter = context.read_as::<Cuckoo>(args.at(1)).unwrap_or(None);
     reply.boolean(filter.is_some_and(|filter| filter.contains(args.at(2))));
     Ok(())
@@ -71,7 +76,7 @@ fn exist_many(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let mut allowance = Allowance::of(context, args);
     let filter = context.read_as::<Cuckoo>(args.at(1)).unwrap_or(None);
     let items = args.skip(2);
@@ -83,13 +88,21 @@ fn exist_many(
     Ok(())
 }
 
-fn count(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn count(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let filter = context.read_as::<Cuckoo>(args.at(1)).unwrap_or(None);
     reply.count(filter.map_or(0, |filter| filter.count(args.at(2))));
     Ok(())
 }
 
-fn info(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn info(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let filter = context.read_as::<Cuckoo>(args.at(1))?.ok_or(NOT_FOUND)?;
     let header = filter.header();
     // The size is the one that RedisBloom reports. MEMORY USAGE has that of this server.
@@ -106,7 +119,11 @@ fn info(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter
     Ok(())
 }
 
-fn debug(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn debug(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let filter = context.read_as::<Cuckoo>(args.at(1))?.ok_or(NOT_FOUND)?;
     let header = filter.header();
     let line = format!(

@@ -1,10 +1,10 @@
 //! TDIGEST.CREATE, TDIGEST.RESET and TDIGEST.ADD.
 
 use super::row::{
-    Done, KEY, TDIGEST, WRITES, WRITES_FAST, docs, double, integer, store, write, wrong_arity,
+    KEY, TDIGEST, WRITES, WRITES_FAST, docs, double, integer, store, write, wrong_arity,
 };
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::spec::{Argument, Arity, Command};
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
@@ -59,12 +59,12 @@ pub(super) fn digest_error(text: &str) -> CommandError {
     CommandError::with(format!("ERR T-Digest: {text}"))
 }
 
-pub(super) fn parse_number(word: &[u8], name: &str) -> Done<f64> {
+pub(super) fn parse_number(word: &[u8], name: &str) -> CommandResult<f64> {
     parse_float(word).ok_or_else(|| digest_error(&format!("error parsing {name}")))
 }
 
 /// Parses an integer from 1 on. A huge one becomes `u32::MAX`.
-pub(super) fn parse_positive(word: &[u8], name: &str) -> Done<u32> {
+pub(super) fn parse_positive(word: &[u8], name: &str) -> CommandResult<u32> {
     match parse_int(word) {
         Some(number @ 1..) => Ok(number.try_into().unwrap_or(u32::MAX)),
         Some(_) => Err(digest_error(&format!(
@@ -75,18 +75,21 @@ pub(super) fn parse_positive(word: &[u8], name: &str) -> Done<u32> {
 }
 
 /// Parses all arguments after the key.
-pub(super) fn numbers(args: &Args<'_>, parse: fn(&[u8]) -> Done<f64>) -> Done<Vec<f64>> {
+pub(super) fn numbers(
+    args: &Args<'_>,
+    parse: fn(&[u8]) -> CommandResult<f64>,
+) -> CommandResult<Vec<f64>> {
     args.skip(2).iter().map(parse).collect()
 }
 
-pub(super) fn check_compression(context: &ShardContext<'_>, compression: u32) -> Done {
+pub(super) fn check_compression(context: &ShardContext<'_>, compression: u32) -> CommandResult {
     match compression > MOST_COMPRESSION && !context.caller().applies() {
         true => Err(TOO_FINE),
         false => Ok(()),
     }
 }
 
-fn new_digest(args: &Args<'_>) -> Done<TDigest> {
+fn new_digest(args: &Args<'_>) -> CommandResult<TDigest> {
     let compression = match args.len() {
         2 => DEFAULT_COMPRESSION,
         4 if args.is(2, "compression") => parse_positive(args.at(3), "compression parameter")?,
@@ -96,7 +99,11 @@ fn new_digest(args: &Args<'_>) -> Done<TDigest> {
     TDigest::new(compression).ok_or(TOO_FINE)
 }
 
-fn create(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn create(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     if context.edit::<TDigest>(args.at(1))?.is_some() {
         return Err(digest_error("key already exists"));
     }
@@ -112,7 +119,11 @@ fn create(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
     Ok(())
 }
 
-fn reset(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn reset(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let mut digest = context.edit::<TDigest>(args.at(1))?.ok_or(NO_DIGEST)?;
     digest.reset();
     digest.commit(Event::module("tdigest.reset"));
@@ -120,14 +131,18 @@ fn reset(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrite
     Ok(())
 }
 
-fn observation(word: &[u8]) -> Done<f64> {
+fn observation(word: &[u8]) -> CommandResult<f64> {
     match parse_number(word, "val parameter")? {
         value if value.is_finite() => Ok(value),
         _ => Err(digest_error("val parameter needs to be a finite number")),
     }
 }
 
-fn add(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn add(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let mut digest = context.edit::<TDigest>(args.at(1))?.ok_or(NO_DIGEST)?;
     let values = numbers(args, observation)?;
     if !digest.has_room_for(values.len() as f64) {

@@ -1,8 +1,9 @@
 //! The commands that read a t-digest.
 
 use super::digest_change::{NO_DIGEST, digest_error, numbers, parse_number};
-use super::row::{Done, KEY, READS, READS_FAST, TDIGEST, docs, double, field, integer, read};
+use super::row::{KEY, READS, READS_FAST, TDIGEST, docs, double, field, integer, read};
 use engine::command::args::Args;
+use engine::command::error::CommandResult;
 use engine::command::spec::{Arity, Command};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
@@ -144,18 +145,18 @@ pub(super) const INFO: Command = TDIGEST.row(
     docs("O(C) for the compression C", "Describes a t-digest", &[KEY]),
 );
 
-fn digest<'c>(context: &'c mut ShardContext<'_>, args: &Args<'_>) -> Done<&'c TDigest> {
+fn digest<'c>(context: &'c mut ShardContext<'_>, args: &Args<'_>) -> CommandResult<&'c TDigest> {
     context.read_as(args.at(1))?.ok_or(NO_DIGEST)
 }
 
-fn parse_quantile(word: &[u8]) -> Done<f64> {
+fn parse_quantile(word: &[u8]) -> CommandResult<f64> {
     match parse_number(word, "quantile")? {
         share @ 0.0..=1.0 => Ok(share),
         _ => Err(digest_error("quantile should be in [0,1]")),
     }
 }
 
-fn parse_rank(word: &[u8]) -> Done<f64> {
+fn parse_rank(word: &[u8]) -> CommandResult<f64> {
     match parse_int(word) {
         Some(rank @ 0..) => Ok(rank as f64),
         Some(_) => Err(digest_error("rank needs to be non negative")),
@@ -168,7 +169,7 @@ fn extreme(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
     select: fn(DigestHeader) -> f64,
-) -> Done {
+) -> CommandResult {
     let header = digest(context, args)?.header();
     reply.double(if header.weight > 0.0 {
         select(header)
@@ -182,9 +183,9 @@ fn estimates(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-    parse: fn(&[u8]) -> Done<f64>,
+    parse: fn(&[u8]) -> CommandResult<f64>,
     estimate: fn(&Distribution, f64) -> f64,
-) -> Done {
+) -> CommandResult {
     let curve = digest(context, args)?.distribution();
     let inputs = numbers(args, parse)?;
     reply.array(inputs.len());
@@ -199,7 +200,7 @@ fn ranks(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
     rank: fn(&Distribution, f64) -> i64,
-) -> Done {
+) -> CommandResult {
     let curve = digest(context, args)?.distribution();
     let values = numbers(args, |word| parse_number(word, "value"))?;
     reply.array(values.len());
@@ -213,7 +214,7 @@ fn trimmed_mean(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     let curve = digest(context, args)?.distribution();
     let low = parse_number(args.at(2), "low_cut_percentile")?;
     let high = parse_number(args.at(3), "high_cut_percentile")?;
@@ -231,7 +232,11 @@ fn trimmed_mean(
     Ok(())
 }
 
-fn info(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn info(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let digest = digest(context, args)?;
     let DigestHeader { weight, joins, .. } = digest.header();
     let unmerged = digest.centroids_from(digest.settled());

@@ -6,9 +6,9 @@ use super::digest_change::{
     self, COMPRESSION, NO_DIGEST, TOO_FINE, WRONG_KEYWORD, check_compression, digest_error,
     parse_positive,
 };
-use super::row::{Done, WRITES, integer, store, write, wrong_arity};
+use super::row::{WRITES, integer, store, write, wrong_arity};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::payload::Payload;
@@ -96,7 +96,7 @@ fn payload_of(sketch: Contents) -> Payload {
 }
 
 /// The sketch that was gathered. None for a missing key.
-fn sketch_in<T: Variant>(payload: &Payload) -> Done<Option<&T>> {
+fn sketch_in<T: Variant>(payload: &Payload) -> CommandResult<Option<&T>> {
     match payload {
         Payload::Value(parcel) => Ok(T::of(parcel.value.as_ref())),
         Payload::Refused(error) => Err(error.clone()),
@@ -114,7 +114,11 @@ fn share_of_work(context: &ShardContext<'_>, args: &Args<'_>) -> Allowance {
     }
 }
 
-fn decide(merged: Done<Contents>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -> Done {
+fn decide(
+    merged: CommandResult<Contents>,
+    payloads: &mut [Payload],
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     payloads.fill_with(Payload::default);
     payloads[0] = payload_of(merged?);
     reply.ok();
@@ -138,7 +142,7 @@ fn apply(context: &mut ShardContext<'_>, key: &[u8], payload: Payload, event: &'
 }
 
 /// Returns the weight of each source.
-fn parse_weights(args: &Args<'_>) -> Done<Vec<i64>> {
+fn parse_weights(args: &Args<'_>) -> CommandResult<Vec<i64>> {
     let count = match parse_int(args.at(COUNT)) {
         Some(count @ 1..) => count as usize,
         Some(_) => return Err(CommandError::new("CMS: Number of keys must be positive")),
@@ -158,7 +162,11 @@ fn parse_weights(args: &Args<'_>) -> Done<Vec<i64>> {
     }
 }
 
-fn gather_count_min(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Done<Payload> {
+fn gather_count_min(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    key: usize,
+) -> CommandResult<Payload> {
     let mut allowance = share_of_work(context, args);
     let Some(sketch) = context.read_as::<CountMin>(args.at(key))? else {
         return Ok(Payload::Nothing);
@@ -167,7 +175,7 @@ fn gather_count_min(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize)
     Ok(payload_of(Contents::CountMin(sketch.clone())))
 }
 
-fn merge_count_min(args: &Args<'_>, payloads: &[Payload]) -> Done<Contents> {
+fn merge_count_min(args: &Args<'_>, payloads: &[Payload]) -> CommandResult<Contents> {
     let weights = parse_weights(args)?;
     let grid = sketch_in::<CountMin>(&payloads[0])?
         .ok_or(NO_SKETCH)?
@@ -193,7 +201,7 @@ struct DigestOptions {
 }
 
 impl DigestOptions {
-    fn parse(args: &Args<'_>) -> Done<DigestOptions> {
+    fn parse(args: &Args<'_>) -> CommandResult<DigestOptions> {
         let end = FIRST_SOURCE + parse_positive(args.at(COUNT), "numkeys")? as usize;
         if end > args.len() {
             return Err(wrong_arity(args));
@@ -216,7 +224,11 @@ impl DigestOptions {
     }
 }
 
-fn gather_digest(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Done<Payload> {
+fn gather_digest(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    key: usize,
+) -> CommandResult<Payload> {
     if key == TARGET
         && let Some(compression) = DigestOptions::parse(args)?.compression
     {
@@ -232,7 +244,7 @@ fn gather_digest(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) ->
     Ok(payload_of(Contents::TDigest(digest.clone())))
 }
 
-fn merge_digests(args: &Args<'_>, payloads: &[Payload]) -> Done<Contents> {
+fn merge_digests(args: &Args<'_>, payloads: &[Payload]) -> CommandResult<Contents> {
     let options = DigestOptions::parse(args)?;
     let kept = sketch_in::<TDigest>(&payloads[0])?.filter(|_| !options.overrides);
     let mut sources = Vec::from_iter(kept);

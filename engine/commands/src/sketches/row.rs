@@ -2,7 +2,7 @@
 
 use crate::keyed;
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler};
@@ -12,8 +12,6 @@ use engine::resp::reply::ReplyWriter;
 use engine::shard::context::{ShardContext, Ttl};
 use engine::value::string::parse_int;
 use engine::value::{Contents, NewValue};
-
-pub(super) type Done<T = ()> = Result<T, CommandError>;
 
 pub(super) const KEY: Argument = Argument::key();
 pub(super) const ITEM: Argument = Argument::new("item", ArgumentKind::String);
@@ -96,7 +94,7 @@ pub(super) fn wrong_arity(args: &Args<'_>) -> CommandError {
 }
 
 /// Parses a size from 1 on.
-pub(super) fn dimension(word: &[u8], error: &'static str) -> Done<u32> {
+pub(super) fn dimension(word: &[u8], error: &'static str) -> CommandResult<u32> {
     let size = parse_int(word).and_then(|size| u32::try_from(size).ok());
     size.filter(|size| *size > 0)
         .ok_or(CommandError::new(error))

@@ -2,11 +2,11 @@
 
 use super::bounds::{Allowance, TOO_LARGE, reserve};
 use super::row::{
-    Done, INCREMENTS, ITEM, KEY, READS, READS_FAST, TOPK, WRITES, WRITES_FAST, dimension, docs,
-    double, field, integer, read, write, wrong_arity,
+    INCREMENTS, ITEM, KEY, READS, READS_FAST, TOPK, WRITES, WRITES_FAST, dimension, docs, double,
+    field, integer, read, write, wrong_arity,
 };
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
 use engine::command::syntax::key_and_pairs;
 use engine::effect::event::Event;
@@ -124,7 +124,7 @@ pub(super) const INFO: Command = TOPK.row(
     docs("O(1)", "Describes a top-k list", &[KEY]),
 );
 
-fn new_list(args: &Args<'_>) -> Done<TopK> {
+fn new_list(args: &Args<'_>) -> CommandResult<TopK> {
     if !matches!(args.len(), 3 | 6) {
         return Err(wrong_arity(args));
     }
@@ -140,7 +140,11 @@ fn new_list(args: &Args<'_>) -> Done<TopK> {
     TopK::new(k, grid, decay.ok_or(BAD_DECAY)?).ok_or(TOO_LARGE)
 }
 
-fn create(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn create(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     if context.exists(args.at(1)) {
         return Err(CommandError::new("TopK: key already exists"));
     }
@@ -160,7 +164,11 @@ fn add_item(top: &mut TopK, item: &[u8], increment: u32, reply: &mut ReplyWriter
     }
 }
 
-fn add(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn add(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let allowance = Allowance::of(context, args);
     let mut top = context.edit::<TopK>(args.at(1))?.ok_or(NO_LIST)?;
     allowance.spend_on_items(args, &|item| top.work(item))?;
@@ -177,7 +185,7 @@ fn add_increments(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     if !args.len().is_multiple_of(2) {
         return Err(wrong_arity(args));
     }
@@ -214,7 +222,7 @@ fn ask(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
     answer: fn(&TopK, &[u8], &mut ReplyWriter<'_>),
-) -> Done {
+) -> CommandResult {
     let allowance = Allowance::of(context, args);
     let top = context.read_as::<TopK>(args.at(1))?.ok_or(NO_LIST)?;
     allowance.spend_on_items(args, &|item| top.work(item))?;
@@ -225,7 +233,11 @@ fn ask(
     Ok(())
 }
 
-fn list(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn list(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let has_counts = match args.len() {
         2 => false,
         3 if args.is(2, "withcount") => true,
@@ -244,7 +256,11 @@ fn list(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter
     Ok(())
 }
 
-fn info(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn info(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let top = context.read_as::<TopK>(args.at(1))?.ok_or(NO_LIST)?;
     reply.map(4);
     field(reply, "k", top.k() as u64);

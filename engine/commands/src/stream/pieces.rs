@@ -6,62 +6,68 @@ use super::read_options::{Position, ReadOptions, Reader};
 use super::trim_option::{Options, Purpose};
 use super::{auto_claim, info, range};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
+use engine::command::error::CommandResult;
 use engine::command::value_use::KeyUse;
 use engine::value::piece::Wants;
 use engine::value::stream::Stream;
 use engine::value::stream::group::Group;
 use engine::value::stream::id::StreamId;
 
-type Done = Result<(), CommandError>;
-
-pub(super) fn none(_: &Stream, _: &KeyUse<'_>, _: &mut Wants) -> Done {
+pub(super) fn none(_: &Stream, _: &KeyUse<'_>, _: &mut Wants) -> CommandResult {
     Ok(())
 }
 
-pub(super) fn described(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn described(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     let count = info::full_count(key.args)?.unwrap_or(0);
     stream.want_range(StreamId::MIN, StreamId::MAX, count, wants);
     Ok(())
 }
 
-pub(super) fn trimmed_by_add(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn trimmed_by_add(
+    stream: &Stream,
+    key: &KeyUse<'_>,
+    wants: &mut Wants,
+) -> CommandResult {
     Options::parse(key.args, Purpose::Add, true)?.want_pieces(stream, key, wants);
     Ok(())
 }
 
-pub(super) fn trimmed(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn trimmed(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     Options::parse(key.args, Purpose::Trim, true)?.want_pieces(stream, key, wants);
     Ok(())
 }
 
-pub(super) fn in_range(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn in_range(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     let (first, last) = (start(key.args.at(2))?, end(key.args.at(3))?);
     stream.want_range(first, last, range::count(key.args)?, wants);
     Ok(())
 }
 
-pub(super) fn in_reverse_range(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn in_reverse_range(
+    stream: &Stream,
+    key: &KeyUse<'_>,
+    wants: &mut Wants,
+) -> CommandResult {
     let (first, last) = (start(key.args.at(3))?, end(key.args.at(2))?);
     stream.want_range_back(first, last, range::count(key.args)?, wants);
     Ok(())
 }
 
-pub(super) fn deleted(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn deleted(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     ids(key.args).for_each(|id| stream.want_deletion(id, wants));
     Ok(())
 }
 
-pub(super) fn by_ids(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn by_ids(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     ids(key.args).for_each(|id| stream.want_entry(id, wants));
     Ok(())
 }
 
-pub(super) fn claimed(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn claimed(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     auto_claim::want_pieces(key.args, stream, wants)
 }
 
-pub(super) fn read(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn read(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     let options = ReadOptions::parse(key.args, Reader::Anybody)?;
     if options.keys().contains(&key.at)
         && let Position::After(id) = options.position(key.args, key.at, Reader::Anybody)?
@@ -72,7 +78,7 @@ pub(super) fn read(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done
     Ok(())
 }
 
-pub(super) fn read_by_group(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+pub(super) fn read_by_group(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
     let KeyUse { args, at, .. } = *key;
     let options = ReadOptions::parse(args, Reader::Member)?;
     let Some(group) = stream

@@ -156,7 +156,7 @@ fn name_of(quantization: Quantization) -> &'static str {
 }
 
 /// True if the element is followed by this option.
-fn has_option(args: &Args<'_>, option: &str) -> Done<bool> {
+fn has_option(args: &Args<'_>, option: &str) -> CommandResult<bool> {
     match args.len() {
         3 => Ok(false),
         4 if args.is(3, option) => Ok(true),
@@ -170,7 +170,7 @@ fn with_node(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
     write: impl FnOnce(&VectorSet, Node<'_>, &mut ReplyWriter<'_>),
-) -> Done {
+) -> CommandResult {
     match context
         .read_as::<VectorSet>(args.at(1))?
         .and_then(|set| Some((set, set.find(args.at(2))?)))
@@ -185,7 +185,7 @@ fn dimensions(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
-) -> Done {
+) -> CommandResult {
     reply.count(
         context
             .read_as::<VectorSet>(args.at(1))?
@@ -196,7 +196,11 @@ fn dimensions(
     Ok(())
 }
 
-fn embedding(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn embedding(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let is_raw = has_option(args, "raw")?;
     with_node(context, args, reply, |set, node, reply| {
         let (form, vector) = (set.form(), &node.element.vector);
@@ -214,7 +218,11 @@ fn embedding(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyW
     })
 }
 
-fn links(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn links(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let has_scores = has_option(args, "withscores")?;
     with_node(context, args, reply, |set, node, reply| {
         reply.array(node.links.level() + 1);
@@ -240,7 +248,11 @@ fn links(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrite
     })
 }
 
-fn info(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn info(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let Some(set) = context.read_as::<VectorSet>(args.at(1))? else {
         reply.null_array();
         return Ok(());
@@ -266,7 +278,11 @@ fn info(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter
     Ok(())
 }
 
-fn random(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn random(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     if args.len() > 3 {
         return Err(CommandError::arity("VRANDMEMBER"));
     }
@@ -319,7 +335,7 @@ fn random(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
     Ok(())
 }
 
-fn bound<'a>(word: &'a [u8], side: &str) -> Done<Bound<&'a [u8]>> {
+fn bound<'a>(word: &'a [u8], side: &str) -> CommandResult<Bound<&'a [u8]>> {
     match word {
         b"-" | b"+" => Ok(Bound::Unbounded),
         [b'[', name @ ..] => Ok(Bound::Included(name)),
@@ -330,7 +346,11 @@ fn bound<'a>(word: &'a [u8], side: &str) -> Done<Bound<&'a [u8]>> {
     }
 }
 
-fn range(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn range(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     if args.len() > 5 {
         return Err(CommandError::arity("VRANGE"));
     }

@@ -4,7 +4,7 @@ mod inspect;
 mod similar;
 mod update;
 
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::Head;
 use engine::command::number::integer;
@@ -28,8 +28,6 @@ pub(super) const FAMILY: &[&Command] = &[
     &inspect::VRANDMEMBER,
     &inspect::VRANGE,
 ];
-
-type Done<T = ()> = Result<T, CommandError>;
 
 const ELEMENT: Argument = Argument::new("element", ArgumentKind::String);
 const BLOB: Argument = Argument::new("bytes", ArgumentKind::String).token("FP32");
@@ -62,7 +60,7 @@ const fn row(head: Head, arity: Arity, flags: Flags, handler: Handler, docs: Doc
 }
 
 /// Parses the value of the option `name`.
-fn size(word: &[u8], range: impl std::ops::RangeBounds<usize>, name: &str) -> Done<usize> {
+fn size(word: &[u8], range: impl std::ops::RangeBounds<usize>, name: &str) -> CommandResult<usize> {
     let size = integer(word)
         .ok()
         .and_then(|it| it.try_into().ok())
@@ -71,7 +69,7 @@ fn size(word: &[u8], range: impl std::ops::RangeBounds<usize>, name: &str) -> Do
 }
 
 /// Takes `FP32 bytes` or `VALUES count number ..`.
-fn numbers<'a>(words: &mut impl Iterator<Item = &'a [u8]>) -> Done<Vec<f32>> {
+fn numbers<'a>(words: &mut impl Iterator<Item = &'a [u8]>) -> CommandResult<Vec<f32>> {
     let (kind, first) = words.next().zip(words.next()).ok_or(BAD_VECTOR)?;
     let numbers: Option<Vec<_>> = match (&kind.to_ascii_uppercase()[..], first.as_chunks()) {
         (b"FP32", (numbers, [])) => {
@@ -101,7 +99,7 @@ fn projection_mismatch(form: &Form, count: usize) -> CommandError {
     ))
 }
 
-fn vector(form: &Form, numbers: Vec<f32>) -> Done<Vector> {
+fn vector(form: &Form, numbers: Vec<f32>) -> CommandResult<Vector> {
     let count = numbers.len();
     form.vector(numbers).ok_or_else(|| {
         if form.inputs() > 0 {

@@ -70,7 +70,7 @@ struct Options {
 }
 
 impl Options {
-    fn parse<'a>(words: &mut impl Iterator<Item = &'a [u8]>) -> Done<Options> {
+    fn parse<'a>(words: &mut impl Iterator<Item = &'a [u8]>) -> CommandResult<Options> {
         const SYNTAX: CommandError = CommandError::new("ERR syntax error in VSIM command");
         let mut this = Options {
             count: 10,
@@ -138,7 +138,7 @@ struct Running {
 }
 
 impl Running {
-    fn begin(set: &VectorSet, args: &Args<'_>) -> Done<Running> {
+    fn begin(set: &VectorSet, args: &Args<'_>) -> CommandResult<Running> {
         let is_named = args.is(2, "ele");
         let words = &mut args.skip(if is_named { 4 } else { 2 }).iter();
         let target = match is_named {
@@ -210,11 +210,15 @@ impl Running {
     }
 }
 
-fn similar(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn similar(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     Similar::default().search(context, args, &mut Budget::new(usize::MAX), reply)
 }
 
-fn pace(_: &mut ShardContext<'_>, args: &Args<'_>, _: DataAccess) -> Done<Pace> {
+fn pace(_: &mut ShardContext<'_>, args: &Args<'_>, _: DataAccess) -> CommandResult<Pace> {
     if may_take_long(args) {
         Ok(Pace::InSteps(Box::<Similar>::default()))
     } else {
@@ -233,7 +237,7 @@ struct Similar {
 }
 
 impl Task for Similar {
-    fn advance(&mut self, step: &mut Step<'_>, _: &mut Budget) -> Done<Next> {
+    fn advance(&mut self, step: &mut Step<'_>, _: &mut Budget) -> CommandResult<Next> {
         if self.reply.is_empty() {
             return Ok(Next::Visit);
         }
@@ -245,7 +249,7 @@ impl Task for Similar {
         context: &mut ShardContext<'_>,
         args: &Args<'_>,
         budget: &mut Budget,
-    ) -> Done {
+    ) -> CommandResult {
         if self.restarts == MAX_RESTARTS {
             *budget = Budget::new(usize::MAX);
         }
@@ -266,7 +270,7 @@ impl Similar {
         args: &Args<'_>,
         budget: &mut Budget,
         reply: &mut ReplyWriter<'_>,
-    ) -> Done {
+    ) -> CommandResult {
         let seed = context.seed();
         let paused = self.running.take();
         let found_set = match paused {

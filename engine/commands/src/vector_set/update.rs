@@ -103,7 +103,7 @@ struct Addition<'a> {
 }
 
 impl<'a> Addition<'a> {
-    fn parse(args: &Args<'a>) -> Done<Self> {
+    fn parse(args: &Args<'a>) -> CommandResult<Self> {
         const BAD_OPTION: CommandError = CommandError::new("ERR invalid option after element");
         let reduced = args
             .is(2, "reduce")
@@ -152,7 +152,7 @@ impl<'a> Addition<'a> {
         VectorSet::new(form, self.degree)
     }
 
-    fn check(&self, set: &VectorSet) -> Done {
+    fn check(&self, set: &VectorSet) -> CommandResult {
         let (form, count) = (set.form(), self.numbers.len());
         Err(match (self.reduced, form.inputs()) {
             _ if self.quantization != form.quantization => {
@@ -171,7 +171,11 @@ impl<'a> Addition<'a> {
     }
 }
 
-fn add(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn add(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let addition = Addition::parse(args)?;
     context.shard().heavy_work += WALK_WORK * addition.width;
     let mut set = context.edit_or_create::<VectorSet>(args.at(1))?;
@@ -195,7 +199,7 @@ fn change(
     reply: &mut ReplyWriter<'_>,
     event: &'static str,
     change: impl FnOnce(&mut VectorSet),
-) -> Done {
+) -> CommandResult {
     context.shard().heavy_work += WALK_WORK * DEFAULT_DEGREE;
     let found = context
         .edit::<VectorSet>(args.at(1))?

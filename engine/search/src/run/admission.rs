@@ -2,7 +2,7 @@
 
 use data::time::UnixMillis;
 
-use super::task::{Task, Work};
+use super::task::{ShardWork, Work};
 use super::{DROPPED, Job, Progress, Readiness, Scene};
 use crate::error::Result;
 use crate::plan::Output;
@@ -124,6 +124,6 @@ impl Admission {
             self.stage = Stage::Admitted;
             return Ok(Ok(reading));
         };
-        Ok(Err(Progress::Task(Task::new(job, work))))
+        Ok(Err(Progress::ShardWork(ShardWork::new(job, work))))
     }
 }

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use data::time::UnixMillis;
 use data::value::ValueRef;
 
-use super::task::{Task, Work};
+use super::task::{ShardWork, Work};
 use super::{Content, Fetch, Job, Progress, Source};
 use crate::Budget;
 use crate::document::Document;
@@ -152,7 +152,10 @@ impl Batch {
         let rows = self
             .waiting
             .split_off(self.waiting.len().saturating_sub(count));
-        Progress::Task(Task::new(job, Work::Load(Batch::new(self.demand, rows))))
+        Progress::ShardWork(ShardWork::new(
+            job,
+            Work::Load(Batch::new(self.demand, rows)),
+        ))
     }
 }
 

@@ -58,7 +58,7 @@ use crate::schema::Serial;
 use crate::{Access, Budget, Error, Registry, SharedIndex};
 pub use cursors::Cursors;
 pub use query::{Next, Query, Start};
-pub use task::Task;
+pub use task::ShardWork;
 
 const DROPPED: &str = "The index was dropped while the query was running";
 
@@ -77,7 +77,7 @@ pub struct Scene<'a> {
     pub cluster: Option<&'a Registry>,
 }
 
-/// The shard on which a [`Task`] runs.
+/// The shard on which a [`ShardWork`] runs.
 pub trait Source {
     /// The contents to which its writes for an index go.
     fn shared(&self, index: Serial) -> Option<&Arc<SharedIndex>>;
@@ -232,7 +232,7 @@ enum Progress {
     /// The next piece may follow.
     Made,
     /// Shards have to do this first.
-    Task(Box<Task>),
+    ShardWork(Box<ShardWork>),
     /// The core should serve its other clients first.
     Yield,
     /// It waits for a disk, or for another core.

@@ -13,7 +13,7 @@ use super::admission::Admission;
 use super::pass::Pass;
 use super::reply::Reply;
 use super::strays::Strays;
-use super::task::{Task, Work};
+use super::task::{ShardWork, Work};
 use super::{Aim, Cursors, Job, NodeSlots, Partial, Progress, Round, Scene, wire};
 use crate::error::{Error, Result};
 use crate::expression::Value;
@@ -38,7 +38,7 @@ pub enum Next {
     /// Another call of [`Query::advance`].
     Again,
     /// The step of this task. All its parts have to [return](Query::put_task) before the query advances again.
-    Task(Box<Task>),
+    ShardWork(Box<ShardWork>),
     /// Another call after a short while, as it waits for a disk or for another core.
     Pause,
     /// The answers of the primaries, for [`Query::take_answers`].
@@ -243,7 +243,7 @@ impl Query {
     }
 
     /// Takes a task back after its step.
-    pub fn put_task(&mut self, task: Task) {
+    pub fn put_task(&mut self, task: ShardWork) {
         if let Err(error) = task
             .result
             .and_then(|readiness| self.admission.note(readiness))
@@ -421,9 +421,9 @@ impl Query {
                 std::mem::swap(&mut self.sum.rows, &mut pass.result.rows);
                 match progress {
                     Progress::Made => {}
-                    Progress::Task(task) => {
+                    Progress::ShardWork(task) => {
                         self.reply.tasks += 1;
-                        return Ok(Some(Next::Task(task)));
+                        return Ok(Some(Next::ShardWork(task)));
                     }
                     Progress::Yield => return Ok(Some(Next::Again)),
                     Progress::Pause => return Ok(Some(Next::Pause)),

@@ -12,7 +12,7 @@ use crate::Budget;
 use crate::error::Result;
 
 /// Some of a query's work.
-pub struct Task {
+pub struct ShardWork {
     job: Job,
     pub(super) work: Work,
     pub(super) result: Result<Readiness>,
@@ -30,9 +30,9 @@ pub(super) enum Work {
     Load(Batch),
 }
 
-impl std::fmt::Debug for Task {
+impl std::fmt::Debug for ShardWork {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("Task")
+        formatter.write_str("ShardWork")
     }
 }
 
@@ -45,9 +45,9 @@ fn by_holder<T>(items: Vec<T>, holder: impl Fn(&T) -> u16) -> OrderedMap<u16, Ve
     groups
 }
 
-impl Task {
-    pub(super) fn new(job: &Job, work: Work) -> Box<Task> {
-        Box::new(Task {
+impl ShardWork {
+    pub(super) fn new(job: &Job, work: Work) -> Box<ShardWork> {
+        Box::new(ShardWork {
             job: job.clone(),
             work,
             result: Ok(Readiness::Ready),
@@ -59,10 +59,10 @@ impl Task {
         self,
         partitioning: Partitioning,
         holder: &dyn Fn(Partition) -> u16,
-        send: &mut dyn FnMut(u16, Box<Task>),
+        send: &mut dyn FnMut(u16, Box<ShardWork>),
     ) {
         let of_key = |key: &[u8]| holder(partitioning.of_key(key));
-        let mut send = |holder, work| send(holder, Task::new(&self.job, work));
+        let mut send = |holder, work| send(holder, ShardWork::new(&self.job, work));
         match self.work {
             Work::Scan(partitions) => {
                 for (holder, partitions) in by_holder(partitions, |partition| holder(*partition)) {

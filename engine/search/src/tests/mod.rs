@@ -254,7 +254,7 @@ impl Data {
             between(self, steps);
             // As another core would.
             self.apply();
-            if let Next::Task(mut task) = next {
+            if let Next::ShardWork(mut task) = next {
                 task.step(self, &mut Budget::new(step));
                 query.put_task(*task);
             }

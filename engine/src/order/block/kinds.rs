@@ -10,7 +10,7 @@ use crate::shard::watch::WatcherId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TransactionId(pub u64);
 
-/// The slot in a connection's pipeline that a reply belongs to.
+/// The place in a connection's pipeline that a reply belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Client {
     /// The connection's number on its core; numbers are never reused.

@@ -27,7 +27,7 @@ pub(super) use scripts::{MANY_VALUES, Missed, READ_FIRST};
 use super::block::{Block, Op, OpKind, ReplyTo};
 use super::core::Core;
 use super::lock_table::{Holder, LockKey};
-use super::participant::{PASSING, Participant, Turn};
+use super::participant::{OpContext, PASSING, Participant};
 use crate::command::execute::{Positions, key_positions};
 use crate::command::look::WIDTH;
 use crate::command::payload::Payload;
@@ -330,7 +330,7 @@ impl Participant {
         block: &mut Block,
         group: std::ops::Range<usize>,
         index: usize,
-        turn: Turn,
+        turn: OpContext,
     ) -> Admission {
         let holder = self.note_holder(block, index).or(turn.own);
         let stall = holder.and_then(|holder| self.cold.stalls.get(&holder));

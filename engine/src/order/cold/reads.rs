@@ -23,7 +23,7 @@ use crate::limits::Limits;
 use crate::order::ShardId;
 use crate::order::block::{Block, OpKind, ReplyTo};
 use crate::order::core::{Core, Request};
-use crate::order::participant::{Participant, Turn};
+use crate::order::participant::{OpContext, Participant};
 use crate::resp::args::Args;
 use crate::shard::Shard;
 use crate::shard::context::Caller;
@@ -225,7 +225,7 @@ impl Core {
             ReplyTo::Client(request.client),
             args,
         );
-        let turn = Turn {
+        let turn = OpContext {
             from: self.me(),
             own: None,
             now: request.now,
@@ -241,7 +241,7 @@ impl Participant {
         &mut self,
         block: &mut Block,
         index: usize,
-        turn: Turn,
+        turn: OpContext,
         split: impl FnOnce(&mut Block) -> Block,
     ) -> bool {
         let op = &block.ops[index];

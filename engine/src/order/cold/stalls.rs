@@ -11,13 +11,13 @@ use super::{Awaited, Lack, Needs, Waiter, keys_of};
 use crate::order::LogPosition;
 use crate::order::block::Block;
 use crate::order::lock_table::{Holder, LockKey, LockKeys};
-use crate::order::participant::{PASSING, Participant, Turn};
+use crate::order::participant::{OpContext, PASSING, Participant};
 use crate::time::UnixMillis;
 
 /// The waiting operations of a holder.
 #[derive(Default)]
 pub(super) struct Stall {
-    queue: Vec<(Block, Turn, LogPosition)>,
+    queue: Vec<(Block, OpContext, LogPosition)>,
     /// Number of fetches that have not ended.
     pub(super) missing: usize,
     pub(super) failed: HashSet<Awaited>,
@@ -40,7 +40,13 @@ impl Participant {
 
     /// Queues the rest of a group, and begins the reads of all its values, and of the pieces among the
     /// needs of its `first` operation. The pieces of the others depend on what runs before them.
-    pub(super) fn stall(&mut self, block: Block, mut first: Needs, holder: Holder, turn: Turn) {
+    pub(super) fn stall(
+        &mut self,
+        block: Block,
+        mut first: Needs,
+        holder: Holder,
+        turn: OpContext,
+    ) {
         let mut stall = self.cold.stalls.remove(&holder).unwrap_or_default();
         first.retain(|need| matches!(need.lack, Lack::Piece(_)));
         // Each operation of a long group may stall for a piece, and must not look at all later ones again.
@@ -60,7 +66,7 @@ impl Participant {
         }
         stall.queue.push((
             block,
-            Turn {
+            OpContext {
                 own: Some(holder),
                 ..turn
             },

@@ -54,7 +54,7 @@ impl Offer {
 }
 
 #[derive(Debug)]
-struct Turn {
+struct EvictionTurn {
     number: usize,
     shard: ShardId,
     offer: Offer,
@@ -62,14 +62,14 @@ struct Turn {
 
 /// The latest offers of all shards.
 #[derive(Debug, Default)]
-pub(super) struct Offers(VecDeque<Turn>);
+pub(super) struct Offers(VecDeque<EvictionTurn>);
 
 impl Offers {
     /// Adds the offer of one of so many `shards`. Returns the cutoff, if the offers suffice.
     pub(super) fn add(&mut self, shard: ShardId, shards: usize, offer: Offer) -> Option<u64> {
         let Offers(turns) = self;
         let number = turns.back().map_or(0, |last| last.number + 1);
-        turns.push_back(Turn {
+        turns.push_back(EvictionTurn {
             number,
             shard,
             offer,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::budget::Budget;
 use search::schema::{Index, Serial};
-use search::{Content, Fetch, Readiness, SharedIndex, Source, Task, Write};
+use search::{Content, Fetch, Readiness, ShardWork, SharedIndex, Source, Write};
 
 use super::{Awaited, INDEXED};
 use crate::key::partition::Partition;
@@ -314,7 +314,7 @@ impl Shard {
     /// Runs the step of a query's task.
     pub fn read_for_query(
         &mut self,
-        task: &mut Task,
+        task: &mut ShardWork,
         now: UnixMillis,
         disk: Disk,
         budget: &mut Budget,

@@ -25,7 +25,7 @@ use crate::keyspace::cold::Extent;
 use crate::tier::piece_reads::PieceReads;
 use crate::tier::reads::Reads;
 use crate::tier::store::Store;
-use crate::tier::{Codec, Done, Ended, Job, TierFiles};
+use crate::tier::{Codec, Ended, Job, JobResult, TierFiles};
 use crate::time::SteadyMillis;
 use crate::value::piece::Account;
 
@@ -306,7 +306,7 @@ impl Shard {
     }
 
     /// Takes the result of a job.
-    pub fn finish_job(&mut self, done: Done) {
+    pub fn finish_job(&mut self, done: JobResult) {
         let tier = tier_of(&mut self.tier);
         tier.running_jobs -= 1;
         let was_failing = tier.store.is_failing(i64::MAX);

@@ -46,7 +46,7 @@ enum Awaited {
 #[derive(Clone, Debug)]
 pub struct Blocked {
     awaited: Awaited,
-    /// Slot of the command in the connection's pipeline.
+    /// Place of the command in the connection's pipeline.
     place: u32,
     deadline: Option<SteadyMillis>,
     /// Error reply for the case that the command ends without being served. Few clients ever have one.
@@ -67,7 +67,7 @@ pub(crate) enum Refusal {
 }
 
 impl Blocked {
-    /// Slot of the command in the connection's pipeline.
+    /// Place of the command in the connection's pipeline.
     pub(crate) fn place(&self) -> u32 {
         self.place
     }
@@ -118,7 +118,7 @@ impl Deadlines {
 }
 
 impl Blocked {
-    /// Returns the error that replaces `reply`, if the command in slot `place` ended without being served.
+    /// Returns the error that replaces `reply`, if the command at `place` ended without being served.
     pub(crate) fn refused(&self, place: u32, reply: &[u8]) -> Option<&Refusal> {
         let refusal = self.refusal.as_deref().filter(|_| self.place == place);
         refusal.filter(|refusal| match refusal {
@@ -137,7 +137,7 @@ impl Connection {
 }
 
 impl CoreSessions {
-    /// Holds `connection` while its command in slot `place` may block on keys. No later command runs before the reply.
+    /// Holds `connection` while its command at `place` may block on keys. No later command runs before the reply.
     pub(super) fn begin_wait(
         &mut self,
         connection: &mut Connection,
@@ -155,7 +155,7 @@ impl CoreSessions {
         connection.pending.block(OwnedArgs::copy(args));
     }
 
-    /// Blocks `connection` until replicas have acknowledged its writes. The reply gets the next slot of the pipeline.
+    /// Blocks `connection` until replicas have acknowledged its writes. The reply gets the next place of the pipeline.
     pub(crate) fn begin_wait_for_replicas(
         &mut self,
         connection: &mut Connection,
@@ -165,21 +165,21 @@ impl CoreSessions {
         self.hold_until(connection, Awaited::Replicas, place, deadline);
     }
 
-    /// Blocks `connection` until its writes are durable. The reply gets the next slot of the pipeline.
+    /// Blocks `connection` until its writes are durable. The reply gets the next place of the pipeline.
     pub(crate) fn begin_wait_for_durable(&mut self, connection: &mut Connection, timeout: Timeout) {
         let deadline = deadline_after(Some(timeout));
         let place = connection.pipeline.next_place();
         self.hold_until(connection, Awaited::Copies, place, deadline);
     }
 
-    /// Blocks `connection` until its forwarded command is answered. The reply gets the next slot of the pipeline.
+    /// Blocks `connection` until its forwarded command is answered. The reply gets the next place of the pipeline.
     pub(crate) fn begin_wait_for_owner(&mut self, connection: &mut Connection, timeout: Timeout) {
         let deadline = deadline_after(Some(timeout));
         let place = connection.pipeline.next_place();
         self.hold_until(connection, Awaited::Owner, place, deadline);
     }
 
-    /// Blocks `connection` until the process ends. A reply, if the process does not end, gets the next slot of the pipeline.
+    /// Blocks `connection` until the process ends. A reply, if the process does not end, gets the next place of the pipeline.
     pub(crate) fn begin_wait_for_end(&mut self, connection: &mut Connection) {
         let place = connection.pipeline.next_place();
         self.hold_until(connection, Awaited::End, place, None);
@@ -203,7 +203,7 @@ impl CoreSessions {
         });
     }
 
-    /// Unblocks `conn` if the command that was answered, in slot `place`, is the one that it was blocked on.
+    /// Unblocks `conn` if the command that was answered, at `place`, is the one that it was blocked on.
     pub(crate) fn end_wait(&mut self, context: &mut CoreContext, conn: ConnId, place: u32) {
         let Some(connection) = context.connections.get_mut(conn) else {
             return;

@@ -131,7 +131,7 @@ pub(crate) enum Stop {
     Closing,
     /// The gate has dealt with the command. This is its reply, if any.
     Answered(&'static [u8]),
-    /// Another server runs the command. Its reply gets the next slot of the pipeline.
+    /// Another server runs the command. Its reply gets the next place of the pipeline.
     Forwarded,
     /// The later gates don't apply, and the command runs.
     Admitted,

@@ -31,7 +31,7 @@ pub(super) fn administers(queue: &[QueuedCommand]) -> bool {
 ///
 /// Invariant: the replies are in the order of the queue. A missing one will come from this core or from others.
 pub(super) struct Assembly {
-    /// Slot of EXEC in the pipeline.
+    /// Place of EXEC in the pipeline.
     pub(super) place: u32,
     /// Reply of each command, `None` while it is missing.
     pub(super) pieces: Vec<Option<Vec<u8>>>,

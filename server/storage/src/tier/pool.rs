@@ -4,7 +4,7 @@
 use crate::Storage;
 use config::resources::available_threads;
 use engine::order::ShardId;
-use engine::tier::{Done, Job, TierFiles};
+use engine::tier::{Job, JobResult, TierFiles};
 use parking_lot::Mutex;
 use runtime::thread::Condvar;
 use std::collections::VecDeque;
@@ -18,7 +18,7 @@ pub struct Owner {
     /// The files on which the jobs run.
     pub files: TierFiles,
     /// Receives the finished jobs.
-    pub results: mpsc::Sender<Done>,
+    pub results: mpsc::Sender<JobResult>,
     /// The state of the server that the core belongs to.
     pub storage: Arc<Storage>,
     /// The core to wake after each job.

@@ -1,7 +1,7 @@
-//! A **series** is a run of consecutive requests, each a command with one key of this shard. Such a command changes neither its
-//! client nor the core. So all that [dispatch](super::dispatch) asks about these two is decided once for the series.
+//! A **local run** is a sequence of consecutive requests, each a command with one key of this shard. Such a command changes neither its
+//! client nor the core. So all that [dispatch](super::dispatch) asks about these two is decided once for the local run.
 //!
-//! Invariant: a series has the effect of dispatching its requests one by one. It ends before the first request that needs more,
+//! Invariant: a local run has the effect of dispatching its requests one by one. It ends before the first request that needs more,
 //! and after the first one that may hold its client.
 
 use super::Connection;
@@ -13,9 +13,9 @@ use crate::tracking::invalidation::notify_readers;
 use engine::resp::outgoing::LARGE;
 
 impl ServerCore {
-    /// Runs the series that begins with the request `first`, if there is one. Returns the number of its requests.
+    /// Runs the local run that begins with the request `first`, if there is one. Returns the number of its requests.
     #[inline(always)]
-    pub(super) fn run_series(
+    pub(super) fn run_locally(
         &mut self,
         connection: &mut Connection,
         batch: &Batch,
