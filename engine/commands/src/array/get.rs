@@ -3,6 +3,7 @@
 use super::arguments::{
     END, INDEX, LIMIT, START, Span, check_indexes, docs, parse_index, parse_limit, reply_indexed,
 };
+use super::scan::{self, Visited, Visitor};
 use crate::element::{reply_element, reply_value};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -10,9 +11,10 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, Arity, Command, Run};
+use engine::command::task::Budget;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
-use engine::value::array::Array;
+use engine::value::array::{Array, Elements};
 
 pub(super) const ARGET: Command = Command {
     head: Head::read("arget", Needs::Value, Route::ByKey),
@@ -52,7 +54,7 @@ pub(super) const ARGETRANGE: Command = Command {
 };
 
 pub(super) const ARSCAN: Command = Command {
-    head: Head::read("arscan", Needs::Value, Route::ByKey),
+    head: Head::read("arscan", Needs::Value, Route::ByKey).paced(scan::pace::<Listing>),
     arity: Arity::AtLeast(4),
     flags: Flags::READONLY,
     docs: docs(
@@ -60,7 +62,7 @@ pub(super) const ARSCAN: Command = Command {
         "Returns the elements in a range of an array with their indexes",
     )
     .arguments(&[Argument::key(), START, END, LIMIT.optional()]),
-    run: Run::OneShard(arscan),
+    run: Run::OneShard(scan::at_once::<Listing>),
     ..ARGET
 };
 
@@ -123,26 +125,63 @@ pub(super) fn reply_with_gaps(reply: &mut ReplyWriter<'_>, array: &Array, span: 
     (written..=span.end.abs_diff(span.start)).for_each(|_| reply.null());
 }
 
-fn arscan(
-    context: &mut ShardContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<(), CommandError> {
-    let span = Span::parse(args.at(2), args.at(3))?;
-    let limit = match args.len() {
-        4 => usize::MAX,
-        6 if args.is(4, "limit") => parse_limit(args.at(5))?,
-        6 => return Err(CommandError::SYNTAX),
-        _ => return Err(CommandError::arity("arscan")),
-    };
-    let position = reply.position();
-    let mut count = 0;
-    if let Some(array) = context.read_as::<Array>(args.at(1))? {
-        for found in array.elements(span.start, span.end).take(limit) {
-            reply_indexed(reply, found);
-            count += 1;
-        }
+/// ARSCAN.
+struct Listing {
+    span: Span,
+    limit: usize,
+    /// Number of elements in the reply so far.
+    listed: usize,
+}
+
+impl Visitor for Listing {
+    fn parse(args: &Args<'_>) -> Result<Self, CommandError> {
+        let span = Span::parse(args.at(2), args.at(3))?;
+        let limit = match args.len() {
+            4 => usize::MAX,
+            6 if args.is(4, "limit") => parse_limit(args.at(5))?,
+            6 => return Err(CommandError::SYNTAX),
+            _ => return Err(CommandError::arity("arscan")),
+        };
+        Ok(Listing {
+            span,
+            limit,
+            listed: 0,
+        })
     }
-    reply.array_at(position, count);
-    Ok(())
+
+    fn max_elements(args: &Args<'_>) -> u64 {
+        Listing::parse(args).map_or(0, |listing| {
+            listing.span.indexes().min(listing.limit as u64)
+        })
+    }
+
+    fn begin(&mut self, _: &Array) -> Span {
+        self.span
+    }
+
+    fn visit(
+        &mut self,
+        elements: Elements<'_>,
+        budget: &mut Budget,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Result<Visited, CommandError> {
+        for found in elements {
+            let index = found.index;
+            let position = reply.position();
+            reply_indexed(reply, found);
+            budget.spend_on_memory(reply.position() - position);
+            self.listed += 1;
+            if self.listed == self.limit {
+                return Ok(Visited::Enough);
+            }
+            if budget.is_spent() {
+                return Ok(Visited::UpTo(index));
+            }
+        }
+        Ok(Visited::All)
+    }
+
+    fn finish(&self, start: usize, reply: &mut ReplyWriter<'_>) {
+        reply.array_at(start, self.listed);
+    }
 }
