@@ -220,6 +220,14 @@ impl HandDriven {
         self.settle();
     }
 
+    /// Lets a core that hangs at the beginning of a tick go on until its next one.
+    pub fn allow_one_tick(&mut self, core: u16) {
+        for point in [Point::AfterTime, Point::BeforeTime] {
+            self.server.machine.hold(CoreId(core), Some(point));
+            self.settle();
+        }
+    }
+
     /// Lets a core sleep until the server itself wakes it.
     pub fn let_sleep(&mut self, core: u16) {
         self.sleeping = Some((CoreId(core), self.server.machine.steps_of(CoreId(core))));

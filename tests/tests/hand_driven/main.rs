@@ -14,6 +14,7 @@ mod handover;
 mod hanging_core;
 mod info;
 mod loaded_times;
+mod long_commands;
 mod many_waiters;
 mod memory_limit;
 mod messages;

@@ -1,6 +1,7 @@
 //! LMOVEM and BLMOVEM: move several elements from one list to another.
 //!
-//! The source's shard returns the elements, encoded as the reply and so in the order that they will have in the destination.
+//! The source's shard copies the elements into new nodes and into the reply, in steps if they are many. Both lists then change at
+//! once, at a cost for each node. Only the entry for the log takes each element again.
 //! A move is logged as a pop and pushes, which servers before Redis 8.10 know, too.
 
 use super::blocking_transfer::{BLMOVE, TIMEOUT};
@@ -9,21 +10,20 @@ use super::pieces;
 use super::pop::finish_pop;
 use super::pop_many::NO_COUNT;
 use super::transfer::{DESTINATION, Ends, LMOVE, NAMES, Outcome, SOURCE};
-use crate::element::reply_element;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::bounded_number::non_negative;
-use engine::command::error::CommandError;
+use engine::command::error::{CommandError, CommandResult};
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::payload::Payload;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use engine::command::task::{Budget, DataAccess, Next, Pace, Step, Task, append_reply};
 use engine::command::timeout::seconds;
 use engine::command::waits::{BlockingKind, Waits, same_words};
-use engine::resp::elements::{array_elements, bulk};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::context::ShardContext;
 use engine::shard::guard::Guard;
 use engine::value::collection::{Collection, Variant};
-use engine::value::list::{End, List, NodeLimit};
+use engine::value::list::{End, List, NodeCursor, NodeLimit};
 
 /// Index of LMOVEM's options.
 const AFTER_ENDS: usize = 5;
@@ -32,6 +32,9 @@ const AFTER_TIMEOUT: usize = 6;
 
 /// Bytes of elements after which a logged push ends and another begins. Replicas limit the size of a command.
 const LOGGED_PUSH_BYTES: usize = 1 << 20;
+
+/// About the nanoseconds for copying an element, without its bytes.
+const ELEMENT_WORK: usize = 40;
 
 const COST: &str = "O(N) for N elements moved";
 const FROM: Argument = Argument::new("wherefrom", ENDS);
@@ -62,7 +65,8 @@ pub(super) const LMOVEM: Command = Command {
     )
     .effect(WriteEffect::in_place(Some(|args, _| {
         Move::parse(args, AFTER_ENDS).map(drop)
-    }))),
+    })))
+    .paced(pace),
     arity: Arity::AtLeast(AFTER_ENDS),
     docs: Docs::new(
         "list",
@@ -178,28 +182,118 @@ impl Move {
     pub(super) fn count_from(&self, source: &List) -> Option<usize> {
         (source.len() >= self.min_count).then(|| source.len().min(self.max_count))
     }
+}
 
-    /// The reply for a move of `count` elements, which is the same in both protocols.
-    fn encode(&self, source: &List, count: usize) -> Vec<u8> {
-        let mut elements: Vec<_> = source.iter(self.ends.from).take(count).collect();
-        let is_last_popped_leftmost = match self.order {
-            Order::OneByOne => self.ends.to == End::Front,
-            Order::Bulk => self.ends.from == End::Back,
+/// The moved elements, in the order that they will have in the destination.
+#[derive(Default)]
+struct Batch {
+    elements: List,
+    /// Sum of their lengths.
+    bytes: usize,
+}
+
+/// Copies the elements of a move. The source is locked meanwhile.
+struct Copying {
+    cursor: NodeCursor,
+    /// Number of elements that are yet to be copied.
+    missing: usize,
+    batch: Batch,
+    /// The same in both protocols.
+    reply: Vec<u8>,
+}
+
+impl Copying {
+    fn new(request: Move, source: &List, count: usize) -> Copying {
+        let Ends { from, to } = request.ends;
+        let is_last_popped_leftmost = match request.order {
+            Order::OneByOne => to == End::Front,
+            Order::Bulk => from == End::Back,
         };
-        if is_last_popped_leftmost {
-            elements.reverse();
+        let cursor = if is_last_popped_leftmost {
+            NodeCursor::new(source, from.opposite(), source.len() - count)
+        } else {
+            NodeCursor::new(source, from, 0)
+        };
+        let mut reply = Vec::new();
+        ReplyWriter::new(&mut reply, Protocol::Resp2).array(count);
+        Copying {
+            cursor,
+            missing: count,
+            batch: Batch::default(),
+            reply,
         }
-        let mut encoded = Vec::new();
-        let mut reply = ReplyWriter::new(&mut encoded, Protocol::Resp2);
-        reply.array(count);
-        for element in elements {
-            reply_element(&mut reply, element);
+    }
+
+    fn copy_some(&mut self, source: &List, limit: NodeLimit, budget: &mut Budget) {
+        let reply = &mut ReplyWriter::new(&mut self.reply, Protocol::Resp2);
+        while self.missing > 0 && !budget.is_spent() {
+            for element in self.cursor.next_node(source).take(self.missing) {
+                element.with_bytes(|bytes| {
+                    reply.bulk(bytes);
+                    self.batch.elements.make_room(bytes.len(), 1, limit);
+                    self.batch.elements.push(End::Back, bytes, limit);
+                    self.batch.bytes += bytes.len();
+                    budget.spend_on_memory(2 * bytes.len());
+                });
+                budget.spend(ELEMENT_WORK);
+                self.missing -= 1;
+            }
         }
-        encoded
     }
 }
 
-/// Gather step: [`Payload::Bytes`] with the reply for a source that has enough elements.
+impl Task for Copying {
+    fn advance(&mut self, _: &mut Step<'_>, _: &mut Budget) -> CommandResult<Next> {
+        Ok(if self.missing == 0 {
+            Next::Done
+        } else {
+            Next::Visit
+        })
+    }
+
+    fn visit(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        budget: &mut Budget,
+    ) -> CommandResult {
+        let limit = NodeLimit::of(&context.limits().values);
+        let source = context
+            .peek(args.at(SOURCE))
+            .and_then(|entry| List::of(entry.value()));
+        match source {
+            Some(source) => self.copy_some(source, limit, budget),
+            // It has expired before the destination was locked, so nothing moves.
+            None => {
+                self.missing = 0;
+                self.batch = Batch::default();
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A move takes locks if it may need more than one step.
+fn pace(context: &mut ShardContext<'_>, args: &Args<'_>, _: DataAccess) -> CommandResult<Pace> {
+    let request = Move::parse(args, AFTER_ENDS)?;
+    let db = context.db();
+    let work = if context.owned_slots().holds(args.at(SOURCE)) {
+        let source = context.shard().hot_value_as::<List>(db, args.at(SOURCE));
+        source.map_or(0, |source| {
+            let element_bytes = source.allocated() / source.len().max(1);
+            request.count_from(source).unwrap_or(0) * (ELEMENT_WORK + 2 * element_bytes)
+        })
+    } else {
+        request.max_count.saturating_mul(ELEMENT_WORK)
+    };
+    Ok(if work > context.limits().step {
+        Pace::UnderLocks
+    } else {
+        Pace::AtOnce
+    })
+}
+
+/// Gather step: a [`Copying`] for a source that has enough elements.
 fn gather(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
@@ -209,6 +303,8 @@ fn gather(
     let Ok(request) = Move::parse(args, options_at) else {
         return Payload::Nothing;
     };
+    let limit = NodeLimit::of(&context.limits().values);
+    let budget = &mut Budget::new(context.limits().step);
     let Some(entry) = context.peek(args.at(key)) else {
         return Payload::Nothing;
     };
@@ -216,7 +312,11 @@ fn gather(
         return Payload::WrongType;
     };
     match request.count_from(list) {
-        Some(count) if key == SOURCE => Payload::Bytes(request.encode(list, count)),
+        Some(count) if key == SOURCE => {
+            let mut copying = Copying::new(request, list, count);
+            copying.copy_some(list, limit, budget);
+            Payload::Task(Box::new(copying))
+        }
         _ => Payload::Nothing,
     }
 }
@@ -233,13 +333,18 @@ fn decide(
         unreachable!("two keys were gathered")
     };
     match (source.take(), destination.take()) {
-        (Payload::WrongType, _) | (Payload::Bytes(_), Payload::WrongType) => {
+        (Payload::WrongType, _) | (Payload::Task(_), Payload::WrongType) => {
             Err(CommandError::WRONG_TYPE)
         }
-        (Payload::Bytes(encoded), _) => {
-            reply.raw(&encoded);
+        (Payload::Refused(error), _) => Err(error),
+        (mut task @ Payload::Task(_), _) => {
+            let copied: &mut Copying = task.as_custom_mut().expect("it gathers no other task");
+            if copied.batch.elements.is_empty() {
+                return Ok(Outcome::NothingThere);
+            }
+            append_reply(reply.buffer(), std::mem::take(&mut copied.reply));
             *source = Payload::Present;
-            *destination = Payload::Bytes(encoded);
+            *destination = Payload::custom(std::mem::take(&mut copied.batch));
             Ok(Outcome::Found)
         }
         _ => Ok(Outcome::NothingThere),
@@ -259,21 +364,15 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, payload: Payload, opti
             take(context, source, request);
             context.shard().rank_notices(u32::MAX);
         }
-        Payload::Bytes(encoded) => {
+        Payload::Custom(_) => {
+            let batch: Batch = payload.into_custom().expect("the decision is a batch");
             let to = request.ends.to;
-            let mut elements: Vec<_> = array_elements(&encoded)
-                .into_iter()
-                .filter_map(bulk)
-                .collect();
-            if to == End::Front {
-                elements.reverse();
-            }
             if source == destination {
-                return rotate(context, source, &elements, request.ends);
+                return rotate(context, source, batch, request.ends);
             }
             if let Ok(mut list) = context.edit_or_create::<List>(destination) {
-                log_push(&mut list, to, &elements);
-                push(&mut list, to, &elements);
+                log_push(&mut list, to, &batch.elements);
+                push(&mut list, to, batch);
                 list.commit(pushed(to));
             }
             if context.owned_slots().holds(source) {
@@ -293,39 +392,34 @@ fn take(context: &mut ShardContext<'_>, key: &[u8], request: Move) {
     }
 }
 
-fn push(list: &mut Guard<'_, List>, to: End, elements: &[&[u8]]) {
+fn push(list: &mut Guard<'_, List>, to: End, batch: Batch) {
     let limit = NodeLimit::of(list.limits());
-    let bytes = elements.iter().map(|element| element.len()).sum();
-    list.keep_for_push(to, elements.len());
-    list.make_room(bytes, elements.len(), limit);
-    for element in elements {
-        list.push(to, element, limit);
-    }
-    list.counts(elements.len());
+    let count = batch.elements.len();
+    list.keep_for_push(to, count);
+    list.make_room(batch.bytes, count, limit);
+    list.attach(to, batch.elements, limit);
+    list.counts(count);
 }
 
 /// Moves elements within one list. The key and its expiry stay, even if all elements move.
-fn rotate(context: &mut ShardContext<'_>, key: &[u8], elements: &[&[u8]], ends: Ends) {
+fn rotate(context: &mut ShardContext<'_>, key: &[u8], batch: Batch, ends: Ends) {
     let Ok(Some(mut list)) = context.edit::<List>(key) else {
         return;
     };
+    let elements = &batch.elements;
     let count = elements.len();
     if count < list.len() {
         log_pop(&mut list, ends.from, count);
         log_push(&mut list, ends.to, elements);
     } else {
         // If the pop came first, a replica would delete the key and lose its expiry.
-        let end_with_old_elements = match ends.to {
-            End::Front => End::Back,
-            End::Back => End::Front,
-        };
         log_push(&mut list, ends.to, elements);
-        log_pop(&mut list, end_with_old_elements, count);
+        log_pop(&mut list, ends.to.opposite(), count);
     }
     let limit = NodeLimit::of(list.limits());
     list.keep_for_drop(ends.from, count);
     list.drop_some(ends.from, count);
-    push(&mut list, ends.to, elements);
+    push(&mut list, ends.to, batch);
     list.settle(limit);
     list.commit(pushed(ends.to));
     context.also(key, popped(ends.from));
@@ -338,21 +432,22 @@ fn log_pop(list: &mut Guard<'_, List>, from: End, count: usize) {
         .instead(&[popping(from), key, digits.format(count).as_bytes()]);
 }
 
-fn log_push(list: &mut Guard<'_, List>, to: End, elements: &[&[u8]]) {
+fn log_push(list: &mut Guard<'_, List>, to: End, elements: &List) {
     if !list.log().is_read {
         return;
     }
-    let mut rest = elements.iter();
+    let mut rest = elements.iter(to.opposite()).peekable();
     while let Some(first) = rest.next() {
-        let mut words: OwnedArgs = [pushing(to), list.key(), *first].into_iter().collect();
+        let mut words: OwnedArgs = [pushing(to), list.key()].into_iter().collect();
+        first.with_bytes(|bytes| words.push(bytes));
         // A fixed limit would repeat a very long key for each element.
         let mut room = LOGGED_PUSH_BYTES
             .max(list.key().len())
-            .saturating_sub(first.len());
-        while let Some(next) = rest.as_slice().first()
-            && let Some(left) = room.checked_sub(next.len() + "$0\r\n\r\n".len())
+            .saturating_sub(first.with_bytes(<[u8]>::len));
+        while let Some(next) = rest.peek()
+            && let Some(left) = room.checked_sub(next.with_bytes(<[u8]>::len) + "$0\r\n\r\n".len())
         {
-            words.push(next);
+            next.with_bytes(|bytes| words.push(bytes));
             room = left;
             rest.next();
         }

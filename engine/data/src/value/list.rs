@@ -22,7 +22,7 @@ use crate::table::past::PastReads;
 use crate::thin::ThinBox;
 use crate::value::Encoding;
 pub use excerpt::{Chain, Excerpt};
-pub use iter::Iter;
+pub use iter::{Iter, NodeCursor};
 use node::Node;
 pub use node::{NodeLimit, NodeRef};
 use quicklist::Quicklist;
@@ -37,6 +37,14 @@ pub enum End {
 }
 
 impl End {
+    /// The other end.
+    pub fn opposite(self) -> End {
+        match self {
+            End::Front => End::Back,
+            End::Back => End::Front,
+        }
+    }
+
     /// The numbers below `count`, beginning at this end.
     fn order(self, count: usize) -> impl Iterator<Item = usize> {
         (0..count).map(move |step| match self {
@@ -189,6 +197,17 @@ impl List {
             (Form::Packed(pack), End::Front) => pack.push_front(element),
             (Form::Packed(pack), End::Back) => pack.push_back(element),
             (Form::Quick(quick), end) => quick.push(end, element, limit),
+        }
+    }
+
+    /// Adds the elements of another list at an end, in their order. Whole nodes move without a copy. [`List::make_room`]
+    /// must be called before.
+    pub fn attach(&mut self, end: End, mut other: List, limit: NodeLimit) {
+        if let (Form::Quick(quick), Form::Quick(nodes)) = (&mut self.0, &mut other.0) {
+            return quick.attach(end, std::mem::take(&mut **nodes));
+        }
+        for element in other.iter(end.opposite()) {
+            element.with_bytes(|bytes| self.push(end, bytes, limit));
         }
     }
 

@@ -269,6 +269,8 @@ impl Participant {
             OpKind::Step(command) if !super::tasks::is_task(command) => {
                 needs_of(shard, table().row(command), op.db, args, None, now)
             }
+            // Its first gather has loaded all that it needs. To check that in each step would grow with the square.
+            OpKind::Gather { .. } if block.has_task(index) => Needs::new(),
             OpKind::Gather { command, key, .. } => needs_of(
                 shard,
                 table().row(command),

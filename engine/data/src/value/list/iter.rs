@@ -125,3 +125,43 @@ impl<'a> Iter<'a> {
         }
     }
 }
+
+/// A place from which a list is read node by node, with pauses. Invariant: the list does not change meanwhile.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeCursor {
+    from: End,
+    node: usize,
+    /// The first element to read, unless the node is read whole.
+    offset: Option<usize>,
+}
+
+impl NodeCursor {
+    /// Begins at the end `from`, after `skip` elements. Invariant: the list has more than these.
+    pub fn new(list: &List, from: End, skip: usize) -> NodeCursor {
+        let index = match from {
+            End::Front => skip,
+            End::Back => list.len() - 1 - skip,
+        };
+        let (node, offset) = list.locate(index).expect("the list is long enough");
+        NodeCursor {
+            from,
+            node,
+            offset: Some(offset),
+        }
+    }
+
+    /// The elements of the next node. Invariant: there is one.
+    pub fn next_node<'a>(&mut self, list: &'a List) -> impl Iterator<Item = Element<'a>> + use<'a> {
+        let from = self.from;
+        let node = list.node(self.node).expect("the list has a further node");
+        let mut inside = match (node, self.offset.take()) {
+            (NodeRef::Packed(pack), Some(offset)) => Inside::part(pack, from, offset),
+            _ => Inside::whole(node),
+        };
+        self.node = match from {
+            End::Front => self.node + 1,
+            End::Back => self.node.wrapping_sub(1),
+        };
+        std::iter::from_fn(move || inside.take(from))
+    }
+}

@@ -83,6 +83,17 @@ impl Quicklist {
         self.len += 1;
     }
 
+    /// Moves all nodes of `other` to an end, in their order.
+    pub(super) fn attach(&mut self, end: End, mut other: Quicklist) {
+        self.len += other.len;
+        for last in (0..other.nodes.len()).rev() {
+            match end {
+                End::Front => self.nodes.insert(0, other.nodes.take(last)),
+                End::Back => self.nodes.insert(self.nodes.len(), other.nodes.take(0)),
+            }
+        }
+    }
+
     /// Adds an element to the packed node at an end, whatever its size.
     pub(super) fn put_back(&mut self, end: End, element: &[u8]) {
         let number = match end {

@@ -1,0 +1,193 @@
+//! Commands that run in steps: other clients go on meanwhile, and the results are those of one step.
+
+use config::Settings;
+use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
+
+const ELEMENTS: usize = 3000;
+
+/// A server with the list `a` and the array `b`. On three cores, the keys `a`, `b` and `c` are on different ones.
+struct Scene {
+    server: HandDriven,
+    client: ClientId,
+    other: ClientId,
+}
+
+fn element(number: usize) -> String {
+    format!("element-{number:012}")
+}
+
+fn elements() -> Vec<String> {
+    (0..ELEMENTS).map(element).collect()
+}
+
+fn encoded(elements: &[String]) -> String {
+    let bulk = |text: &String| format!("${}\r\n{text}\r\n", text.len());
+    let body: String = elements.iter().map(bulk).collect();
+    format!("*{}\r\n{body}", elements.len())
+}
+
+impl Scene {
+    fn new(cores: u16, mut settings: Settings) -> Scene {
+        settings.search.step = 2000;
+        let mut server = HandDriven::new(cores, settings);
+        let client = server.connect();
+        let other = server.connect();
+        for batch in elements().chunks(1000) {
+            server.ask(client, &format!("RPUSH a {}", batch.join(" ")));
+            server.ask(client, &format!("ARINSERT b {}", batch.join(" ")));
+        }
+        Scene {
+            server,
+            client,
+            other,
+        }
+    }
+
+    fn ask(&mut self, line: &str) -> String {
+        self.server.ask(self.client, line)
+    }
+
+    /// Sends a command to the only core, and lets that core take a few ticks.
+    fn begin(&mut self, line: &str) {
+        self.server.hang(Some(0));
+        assert_eq!(self.ask(line), "");
+        self.tick();
+    }
+
+    fn tick(&mut self) {
+        (0..3).for_each(|_| self.server.allow_one_tick(0));
+    }
+
+    /// Returns what the other client gets within a few ticks, in which the long command must not end.
+    fn ask_meanwhile(&mut self, line: &str) -> String {
+        assert_eq!(self.server.ask(self.other, line), "");
+        self.tick();
+        assert_eq!(self.server.take_received(self.client).len(), 0);
+        self.server.take_text(self.other)
+    }
+
+    fn finish(&mut self) -> String {
+        self.server.hang(None);
+        self.server.settle();
+        self.server.take_text(self.client)
+    }
+}
+
+#[test]
+fn a_long_scan_lets_writes_run_and_does_not_see_them() {
+    for line in [
+        "ARSCAN b 0 9999",
+        "ARSCAN b 9999 0 LIMIT 2500",
+        "ARGREP b - + MATCH 1 WITHVALUES",
+    ] {
+        let mut scene = Scene::new(1, Settings::default());
+        let at_once = scene.ask(&format!("MULTI\r\n{line}\r\nEXEC"));
+        scene.begin(line);
+        assert_eq!(scene.ask_meanwhile("ARDELRANGE b 0 9999"), ":3000\r\n");
+        assert!(
+            at_once == format!("+OK\r\n+QUEUED\r\n*1\r\n{}", scene.finish()),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn scans_of_another_shard_keep_their_places_in_a_pipeline() {
+    let mut scene = Scene::new(3, Settings::default());
+    let lines =
+        "ARSCAN b 0 9999\r\nARDELRANGE b 1 9999\r\nARSCAN b 0 9999\r\nDEL b\r\nARSCAN b 0 9999";
+    let replies = scene.server.ask(scene.other, lines);
+    let rest = format!(
+        ":2999\r\n*1\r\n*2\r\n:0\r\n$20\r\n{}\r\n:1\r\n*0\r\n",
+        element(0)
+    );
+    assert!(replies.starts_with("*3000\r\n") && replies.ends_with(&rest));
+}
+
+#[test]
+fn an_invalidation_follows_the_reply_of_a_long_scan() {
+    let mut scene = Scene::new(1, Settings::default());
+    scene.ask("HELLO 3\r\nCLIENT TRACKING ON");
+    scene.begin("ARSCAN b 0 9999");
+    assert_eq!(scene.ask_meanwhile("DEL b"), ":1\r\n");
+    assert!(scene.finish().ends_with("invalidate\r\n*1\r\n$1\r\nb\r\n"));
+}
+
+#[test]
+fn a_long_move_locks_only_its_own_keys() {
+    let mut scene = Scene::new(1, Settings::default());
+    scene.begin("LMOVEM a c LEFT RIGHT COUNT 9999 BULK");
+    assert_eq!(scene.ask_meanwhile("INCR n"), ":1\r\n");
+    assert_eq!(scene.ask_meanwhile("LLEN a\r\nLLEN c"), "");
+    assert!(scene.finish() == encoded(&elements()));
+    assert_eq!(scene.server.take_text(scene.other), ":0\r\n:3000\r\n");
+    assert!(
+        scene
+            .ask("INFO commandstats")
+            .contains("cmdstat_lmovem:calls=1,")
+    );
+}
+
+#[test]
+fn a_long_move_serves_blocked_clients_although_its_own_client_leaves() {
+    let mut scene = Scene::new(1, Settings::default());
+    scene.server.ask(scene.other, "BLPOP c d 0");
+    scene.begin("LMOVEM a c LEFT RIGHT COUNT 9999 BULK");
+    scene.server.leave(scene.client);
+    scene.finish();
+    assert_eq!(
+        scene.server.take_text(scene.other),
+        encoded(&["c".into(), element(0)])
+    );
+    assert_eq!(
+        scene.server.ask(scene.other, "LLEN a\r\nLLEN c"),
+        ":0\r\n:2999\r\n"
+    );
+}
+
+#[test]
+fn long_moves_equal_a_model_in_every_direction_and_place() {
+    const COUNT: usize = 1111;
+    for mut scene in [
+        Scene::new(1, Settings::default()),
+        Scene::new(3, Settings::default()),
+        Scene::new(3, with_cold_values(Settings::default())),
+    ] {
+        let mut lists = [elements(), Vec::new()];
+        for round in 0..24_usize {
+            let from = ["LEFT", "RIGHT"][round % 2];
+            let to = ["LEFT", "RIGHT"][round / 2 % 2];
+            let order = ["BULK", "OBO"][round / 4 % 2];
+            let source = if lists[0].len() > lists[1].len() {
+                0
+            } else {
+                1
+            };
+            let target = if round % 5 == 4 { source } else { 1 - source };
+            let first = if from == "LEFT" {
+                0
+            } else {
+                lists[source].len() - COUNT
+            };
+            let mut moved: Vec<_> = lists[source].drain(first..first + COUNT).collect();
+            if order == "OBO" && from == to {
+                moved.reverse();
+            }
+            let place = if to == "LEFT" { 0 } else { lists[target].len() };
+            lists[target].splice(place..place, moved.clone());
+
+            let keys = [source, target].map(|list| ["a", "c"][list]).join(" ");
+            let words = format!("{keys} {from} {to} EXACTLY {COUNT} {order}");
+            let line = match round % 3 {
+                0 => format!("LMOVEM {words}"),
+                1 => format!("MULTI\r\nLMOVEM {words}\r\nEXEC"),
+                _ => format!(
+                    "EVAL \"return redis.call('LMOVEM', KEYS[1], KEYS[2], unpack(ARGV))\" 2 {words}"
+                ),
+            };
+            assert!(scene.ask(&line).ends_with(&encoded(&moved)), "{line}");
+            let stored = scene.ask("LRANGE a 0 -1\r\nLRANGE c 0 -1");
+            assert!(stored == encoded(&lists[0]) + &encoded(&lists[1]), "{line}");
+        }
+    }
+}
