@@ -12,17 +12,20 @@ const NOT_SYMMETRIC: CommandError = CommandError::new(
 const NOT_POSITIVE: CommandError = CommandError::new("ERR value is out of range, must be positive");
 
 /// Parses a 32-bit integer. Errors: not an integer; `value must between ..`.
+#[inline]
 pub fn int32(word: &[u8]) -> Result<i32, CommandError> {
     i32::try_from(integer(word)?).map_err(|_| OUT_OF_32_BITS)
 }
 
 /// Parses an integer that can be negated. Errors: not an integer; `value must between ..`.
+#[inline]
 pub fn symmetric(word: &[u8]) -> Result<i64, CommandError> {
     let number = integer(word)?;
     number.checked_neg().map(|_| number).ok_or(NOT_SYMMETRIC)
 }
 
 /// Parses an integer of at least 0. Errors: `must be positive` in every case.
+#[inline]
 pub fn non_negative(word: &[u8]) -> Result<u64, CommandError> {
     parse_int(word)
         .and_then(|number| u64::try_from(number).ok())

@@ -11,6 +11,7 @@ pub fn integer(word: &[u8]) -> Result<i64, CommandError> {
 }
 
 /// Parses a floating-point number. Errors: `value is not a valid float`.
+#[inline]
 pub fn float(word: &[u8]) -> Result<f64, CommandError> {
     parse_float(word).ok_or(CommandError::NOT_A_FLOAT)
 }

@@ -111,6 +111,7 @@ impl Payload {
     }
 
     /// The bytes of a string that was read.
+    #[inline]
     pub fn bytes(&self) -> Option<&[u8]> {
         match self {
             Payload::Bytes(bytes) => Some(bytes),

@@ -133,6 +133,7 @@ impl ShardLog {
     }
 
     /// Does not log the running command itself. Commands passed to [`ShardLog::instead`] are still logged.
+    #[inline]
     pub fn nothing(&mut self) {
         if self.is_read && matches!(self.form, LogForm::Verbatim) {
             self.form = LogForm::Instead(Vec::new());

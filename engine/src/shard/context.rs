@@ -131,6 +131,7 @@ impl<'a> ShardContext<'a> {
     }
 
     /// True if expired keys are hidden but not deleted now.
+    #[inline]
     pub fn keeps_expired(&self) -> bool {
         self.shard.keeps_expired(self.due_by)
     }
@@ -196,11 +197,13 @@ impl<'a> ShardContext<'a> {
     }
 
     /// The selected database, read-only. It may contain expired keys, so check [`Entry::expiry`].
+    #[inline]
     pub fn database(&self) -> &Database {
         self.shard.database(self.db)
     }
 
     /// True in a cluster, unless the command is from a primary or an AOF.
+    #[inline]
     pub fn minds_slots(&self) -> bool {
         self.shard.host.slots.is_some() && !self.caller().applies()
     }
@@ -537,6 +540,7 @@ impl<'a> ShardContext<'a> {
     }
 
     /// Notes that a stream gets an entry; see [`Shard::has_held_since`].
+    #[inline]
     pub fn note_refill(&mut self, key: &[u8]) {
         let key = self.key(key);
         self.shard.refills.note(key, self.now, self.caller);
@@ -725,6 +729,7 @@ impl<'a> ShardContext<'a> {
     }
 
     /// Counts the last write as one of `elements` elements instead of one.
+    #[inline]
     pub fn counts(&mut self, elements: usize) {
         self.shard.count_elements(elements);
     }

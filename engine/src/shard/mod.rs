@@ -217,6 +217,7 @@ impl Shard {
     }
 
     /// True if expired keys are hidden but not deleted at `now`.
+    #[inline]
     pub fn keeps_expired(&self, now: UnixMillis) -> bool {
         now < self.keep_expired_until
     }
@@ -315,6 +316,7 @@ impl Shard {
 
     /// Counts the current write as one of `elements` elements instead of one. To be called before or after the write is
     /// recorded.
+    #[inline]
     pub(crate) fn count_elements(&mut self, elements: usize) {
         self.more_elements += elements as i64 - 1;
     }

@@ -76,6 +76,7 @@ impl<'s> StringGuard<'s> {
 
     /// As [`StringGuard::bytes_mut`], if only the bytes of this range change or bytes are appended. A running snapshot
     /// then has to copy less of a long string.
+    #[inline]
     pub fn bytes_mut_in(&mut self, some: Range<usize>) -> &mut Vec<u8> {
         if self.shard.is_recording() {
             self.keep_bytes(some.clone());
@@ -84,6 +85,7 @@ impl<'s> StringGuard<'s> {
     }
 
     /// A range of the bytes for changes. Zeros are appended if the string is too short for it.
+    #[inline]
     pub fn part_mut(&mut self, part: Range<usize>) -> &mut [u8] {
         if self.shard.is_recording() {
             self.keep_bytes(part.clone());
@@ -132,6 +134,7 @@ impl<'s> StringGuard<'s> {
     }
 
     /// Counts the change as one of `elements` elements instead of one.
+    #[inline]
     pub fn counts(&mut self, elements: usize) {
         self.shard.count_elements(elements);
     }

@@ -100,34 +100,27 @@ const fn tables() -> [[u16; 256]; SLICES] {
 /// Computes CRC16/XMODEM, eight bytes per step.
 #[inline(always)]
 fn crc16(bytes: &[u8]) -> u16 {
-    let mut sum = 0u16;
-    let (groups, rest) = bytes.as_chunks::<SLICES>();
+    let Some(first) = bytes.first_chunk::<SLICES>() else {
+        return sum_of_group(bytes);
+    };
+    // Leading zeros don't change this checksum. So the incomplete group comes first, and needs no branch on its length.
+    let (rest, groups) = bytes[1..].as_rchunks::<SLICES>();
+    let zeros = SLICES - 1 - rest.len();
+    let mut sum = sum_of_group(&(u64::from_le_bytes(*first) << (8 * zeros)).to_le_bytes());
     for group in groups {
         let [high, low] = sum.to_be_bytes();
-        sum = TABLES[7][(group[0] ^ high) as usize]
-            ^ TABLES[6][(group[1] ^ low) as usize]
-            ^ TABLES[5][group[2] as usize]
-            ^ TABLES[4][group[3] as usize]
-            ^ TABLES[3][group[4] as usize]
-            ^ TABLES[2][group[5] as usize]
-            ^ TABLES[1][group[6] as usize]
-            ^ TABLES[0][group[7] as usize];
+        sum = TABLES[7][usize::from(group[0] ^ high)]
+            ^ TABLES[6][usize::from(group[1] ^ low)]
+            ^ sum_of_group(&group[2..]);
     }
-    // The rest is a shorter group, so that its lookups need not wait for each other either.
-    let [high, low] = sum.to_be_bytes();
-    match rest {
-        [] => sum,
-        [only] => (sum << 8) ^ TABLES[0][usize::from(only ^ high)],
-        [first, second, others @ ..] => {
-            let start = TABLES[others.len() + 1][usize::from(first ^ high)]
-                ^ TABLES[others.len()][usize::from(second ^ low)];
-            others
-                .iter()
-                .rev()
-                .zip(&TABLES)
-                .fold(start, |sum, (byte, table)| sum ^ table[usize::from(*byte)])
-        }
-    }
+    sum
+}
+
+/// The checksum of at most [`SLICES`] bytes. Its lookups need not wait for each other.
+#[inline(always)]
+fn sum_of_group(group: &[u8]) -> u16 {
+    let lookups = group.iter().rev().zip(&TABLES);
+    lookups.fold(0, |sum, (byte, table)| sum ^ table[usize::from(*byte)])
 }
 
 #[cfg(test)]
