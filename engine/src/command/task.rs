@@ -58,6 +58,11 @@ pub trait Task: Any + Send {
         false
     }
 
+    /// True if it begins with a visit, and reads no shard after that. Then its client's later commands can follow that visit.
+    fn visits_once(&self) -> bool {
+        false
+    }
+
     /// True while its work on shards is too short to be worth waking their cores.
     fn is_brief(&self) -> bool {
         false

@@ -189,7 +189,12 @@ impl Core {
             Ok(Pace::AtOnce) => self.submit_to(shard, request, prepared, args, out),
             Ok(Pace::InSteps(task)) => {
                 let began = self.shard_ref().meter.now();
-                self.start_task(request, command, task, began, args, out)
+                // The value of another shard may well be small, and a pipeline would pay a round of messages for each call.
+                let lets_others_follow = shard != self.me() && task.visits_once();
+                match self.start_task(request, command, task, began, args, out) {
+                    Submitted::PendingAlone if lets_others_follow => Submitted::Pending,
+                    submitted => submitted,
+                }
             }
         }
     }

@@ -144,6 +144,10 @@ impl<V: Visitor> Task for Scan<V> {
         Ok(())
     }
 
+    fn visits_once(&self) -> bool {
+        true
+    }
+
     /// The shard only clones the array.
     fn is_brief(&self) -> bool {
         true
