@@ -1,7 +1,7 @@
 //! Compares the command table with COMMAND INFO of redis-server 7.0.15, which must be installed.
 //!
 //! `data/command_table/differences.tsv` lists the differences with their reasons. The test fails for other differences, and for
-//! entries that are none.
+//! entries that are none. A command whose row names a later version needs no entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufReader, Write};
@@ -83,6 +83,19 @@ fn by_name(descriptions: Value) -> BTreeMap<String, Vec<Value>> {
     found
 }
 
+fn is_newer_than_reference(name: &str) -> bool {
+    let id = table()
+        .by_full_name(name.as_bytes())
+        .expect("it is our command");
+    let numbers = |version: &str| -> Vec<u32> {
+        version
+            .split('.')
+            .map(|part| part.parse().expect("a version has numbers"))
+            .collect()
+    };
+    numbers(table().row(id).docs.since) > numbers(VERSION)
+}
+
 /// All differences as `command element ours theirs`. Lists of subcommands are compared one by one.
 fn differences(
     ours: &BTreeMap<String, Vec<Value>>,
@@ -95,7 +108,9 @@ fn differences(
         .collect();
     for (command, mine) in ours {
         let Some(other) = theirs.get(command) else {
-            found.insert(entry([command, "name", "there", "missing"]));
+            if !is_newer_than_reference(command) {
+                found.insert(entry([command, "name", "there", "missing"]));
+            }
             continue;
         };
         let pairs = mine.iter().zip(other).zip(ELEMENTS);
