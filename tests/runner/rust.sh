@@ -4,29 +4,11 @@
 # would differ, and cargo would build those again.
 
 clippy() {
-    timeout 1500 cargo clippy --workspace --all-targets -- -D warnings
+    timeout 2400 cargo clippy --workspace --lib --bins --tests --benches --examples --test protocols -- -D warnings
 }
 
 docs() {
-    timeout 900 env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --lib --no-deps --keep-going
-}
-
-# beside_lints COMMAND..: clippy and rustdoc have no time limits that matter, so they can take just the processor time that the
-# command's steps leave.
-beside_lints() {
-    launch hidden task "clippy and docs" lints_at_lowest_priority
-    local lint_step=$step_count
-    # The command counts the steps in `running` against its limit, and waits for all of them.
-    background[lint_step]=${running[lint_step]}
-    unset "running[lint_step]"
-    "$@"
-    running[lint_step]=${background[lint_step]}
-    unset "background[lint_step]"
-    report_hidden "$lint_step"
-}
-
-lints_at_lowest_priority() {
-    renice -n 19 -p "$BASHPID" >/dev/null && clippy && docs
+    timeout 2400 env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --lib --no-deps --keep-going
 }
 
 dependencies() {
@@ -89,11 +71,23 @@ rust_tests() {
     fi
 }
 
-# Also runs the examples in comments, which nextest omits.
-all_rust_tests() {
-    local status=0
-    rust_tests --tests || status=$?
-    timeout 600 cargo test --workspace --doc --quiet && return "$status"
+rust_tests_outside_shifts() {
+    # shellcheck disable=SC2046 # one word per option
+    rust_tests --tests -- $(SHIFT=all slow_rust_tests printf ' --skip %s')
+}
+
+# slow_rust_step PART OF A NAME..
+slow_rust_step() {
+    step "slow tests: $*" rust_tests --tests -- "$@"
+}
+
+doc_tests() {
+    timeout 2400 cargo test --workspace --doc --quiet
+}
+
+# No other test repays the time that it takes to optimize the two state machines.
+protocol_simulations() {
+    timeout 2400 cargo test --workspace --test protocols --config=profile.dev.package.darter-{cluster,sentinel-protocol}.opt-level=2
 }
 
 # build_tests TARGET..: notes the paths of the programs, so that steps side by side need neither cargo nor its lock.
@@ -174,7 +168,7 @@ has_newer_servers() {
 # Only long runs repay the time for an optimized build of the tests.
 many_seeds_steps() {
     local run=(timeout 3600 cargo test --no-fail-fast --workspace --profile quick)
-    step "simulations with many seeds" env SIM_SEEDS="${SIM_SEEDS:-20000}" "${run[@]}" --test simulation -- --include-ignored
+    step "simulations with many seeds" env SIM_SEEDS="${SIM_SEEDS:-20000}" "${run[@]}" --test simulation --test protocols -- --include-ignored
     step "fuzzing" env FUZZ_ITERATIONS=1000000 ACL_SEEDS=1000 "${run[@]}" --test hand_driven --test broken_files
     step "fuzzing of requests" timeout 3600 cargo test --workspace --lib -- --ignored fuzz_request
 }

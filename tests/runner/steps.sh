@@ -7,7 +7,7 @@ readonly SKIPPED=77
 readonly CLEANUP_SECONDS=30
 passed=0 failed=0 skipped=0 failures='' skips='' durations=''
 # Steps are numbered, and their numbers index these arrays. `running` has the process IDs of the unreported steps, except for
-# those in `background`, which run beside a whole phase.
+# those in `background`, which run in idle time.
 step_count=0 step_names=() step_kinds=() running=() background=()
 max_jobs=1
 
@@ -43,9 +43,34 @@ side_by_side() {
     await_fewer_than 1
 }
 
+# in_idle_time COMMAND..: starts its steps, which then take only the processor time that later steps leave.
+in_idle_time() {
+    local is_idle_time=yes
+    "$@"
+}
+
+# Unlike a process with `nice`, an idle one loses its processor as soon as another wakes up.
+at_lowest_priority() {
+    chrt --idle --pid 0 "$BASHPID" || renice -n 19 -p "$BASHPID"
+    "$@"
+}
+
+await_idle_time_steps() {
+    local number
+    for number in "${!background[@]}"; do
+        running[number]=${background[number]}
+        unset "background[number]"
+        report_hidden "$number"
+    done
+}
+
 # run_step KIND NAME COMMAND..: returns the status of a step that runs alone.
 run_step() {
-    if [ "$max_jobs" = 1 ]; then
+    if [ -n "${is_idle_time:-}" ]; then
+        launch hidden "$1" "$2" at_lowest_priority "${@:3}"
+        background[step_count]=${running[step_count]}
+        unset "running[step_count]"
+    elif [ "$max_jobs" = 1 ]; then
         printf '\n==== %s\n' "$2"
         launch shown "$@"
         wait "${running[step_count]}"
@@ -154,7 +179,7 @@ end_processes() {
 finish() {
     printf '\n==== slowest steps\n%8s %8s\n' seconds CPU
     printf '%s' "$durations" | sort -rn | sed -n 1,12p
-    printf '\n==== summary after %d min %d s%s\n' $((SECONDS / 60)) $((SECONDS % 60)) "${SEED:+, with SEED=$SEED}"
+    printf '\n==== summary after %d min %d s%s\n' $((SECONDS / 60)) $((SECONDS % 60)) "${SEED:+, with SEED=$SEED}${SHIFT:+, with SHIFT=$SHIFT}"
     printf '%s' "$skips" "$failures"
     echo "$passed passed, $failed failed, $skipped skipped"
     [ "$failed" = 0 ]

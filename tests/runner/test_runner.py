@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import tempfile
@@ -59,7 +60,27 @@ class Counts(RunnerTest):
             self.assertIn("skipped: c: why", self.assert_counts(f"{steps}; side_by_side {jobs} all", 2, 2, 1))
 
 
+class Shifts(RunnerTest):
+    def test_a_run_takes_one_shift_or_all(self):
+        steps = "source tests/runner/rotation.sh; choose_shift; for n in $(seq $SHIFTS); do in_shift $n step $n echo ok $n; done"
+        self.assert_counts(f"SHIFT=; {steps}", 1, 0, 0)
+        self.assert_counts(f"SHIFT=all; {steps}", 4, 0, 0)
+        self.output(f"SHIFT=5; {steps}", 2)
+
+    def test_each_step_that_the_usual_run_omits_has_a_shift(self):
+        source = (ROOT / "tests/run").read_text()
+        modules = re.search(r"shift_modules=\((.*)\)", source)[1].split()
+        scripts = set(re.search(r"tests/real/!\((.*)\)", source)[1].split("|"))
+        scripts -= set(re.search(r"\n +script_steps tests/real/\{(.*)\}", source)[1].split(","))
+        omitted = {f"process: {name}" for name in modules} | {f"tests/real/{name}" for name in scripts}
+        self.assertLessEqual(omitted, set(re.findall(r"shift \d: (.*)", self.output("DARTER_OPTIONS= tests/run long --list"))))
+
+
 class Jobs(RunnerTest):
+    def test_a_step_in_idle_time_holds_up_no_other_and_is_counted(self):
+        late = "late() { until [ -e $WORK/go ]; do sleep 0.1; done; false; }"
+        self.assert_counts(f"{late}; in_idle_time task a late; side_by_side 2 step b echo ok 1; touch $WORK/go; await_idle_time_steps", 1, 1, 0)
+
     def test_steps_run_together_and_print_apart(self):
         script = """mkfifo "$WORK/pipe"
             writer() { echo ok w1; echo >"$WORK/pipe"; echo ok w2; }
