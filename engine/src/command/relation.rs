@@ -29,8 +29,10 @@ pub struct Relation {
     /// The row of the wide command. None if the command only creates relations.
     pub wide: Option<&'static Command>,
     /// True if the value of the first key shows that a call which runs now needs no other key.
-    pub spares_related: Option<fn(&Args<'_>, &Shard, DbIndex, UnixMillis) -> bool>,
+    pub spares_related: Option<SparesRelated>,
 }
+
+type SparesRelated = fn(&Args<'_>, &Shard, DbIndex, UnixMillis) -> bool;
 
 /// See [`Relation::widens`].
 #[derive(Clone, Copy)]

@@ -329,21 +329,27 @@ impl<'a> ShardContext<'a> {
         let database: *mut Database = &mut databases[self.db.0 as usize];
         let (now, due_by, no_touch) = (self.now, self.due_by, self.caller.no_touch);
         let db = self.db;
-        let touch = |old| {
-            if no_touch {
-                return old;
-            }
-            let new = access::touched(old, limits, now, random, &mut eviction.evidence);
-            if let Some(record) = undo
-                && new != old
-            {
-                record.keep_access(db, key, old);
-            }
-            new
-        };
+
         // SAFETY: the database is borrowed from `self.shard`, which is borrowed for as long as the returned entry. The
         // borrow checker does not see that the borrow ends in the branches that return `None`.
-        match unsafe { &mut *database }.look(key, due_by, touch) {
+        let found = unsafe { &mut *database }.look(
+            key,
+            due_by,
+            #[inline(always)]
+            |old| {
+                if no_touch {
+                    return old;
+                }
+                let new = access::touched(old, limits, now, random, &mut eviction.evidence);
+                if let Some(record) = undo
+                    && new != old
+                {
+                    record.keep_access(db, key, old);
+                }
+                new
+            },
+        );
+        match found {
             Look::Alive(entry) if entry.has_due_fields(due_by) => {
                 let is_there = self.outlives_fields(key);
                 let stats = &mut self.shard.stats;
@@ -601,7 +607,7 @@ impl<'a> ShardContext<'a> {
         Some(entry.handle())
     }
 
-    #[inline]
+    #[inline(always)]
     fn collection_at<T: Collection>(
         &mut self,
         key: Key<'_>,
@@ -641,8 +647,21 @@ impl<'a> ShardContext<'a> {
     }
 
     /// As [`ShardContext::put`]. `own_access` replaces the access bits.
-    #[inline]
+    #[inline(never)]
     fn put_with_access(
+        &mut self,
+        key: &[u8],
+        value: NewValue<'_>,
+        ttl: Ttl,
+        own_access: Option<u32>,
+        event: Event,
+    ) {
+        self.put_inline(key, value, ttl, own_access, event);
+    }
+
+    /// As [`ShardContext::put`], for a frequent command whose constant arguments spare most of the code.
+    #[inline(always)]
+    pub fn put_inline(
         &mut self,
         key: &[u8],
         value: NewValue<'_>,
@@ -735,6 +754,7 @@ impl<'a> ShardContext<'a> {
     }
 
     /// Sends one more notification for the last write to `key`.
+    #[inline]
     pub fn also(&mut self, key: &[u8], event: Event) {
         let key = self.key(key);
         self.shard.notify(self.db, key, event);

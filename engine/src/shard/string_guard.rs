@@ -140,6 +140,7 @@ impl<'s> StringGuard<'s> {
     }
 
     /// Records the write, with a notification.
+    #[inline]
     pub fn commit(mut self, event: Event) {
         self.changed = false;
         self.shard.commit(self.db, self.key, event);

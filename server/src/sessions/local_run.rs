@@ -49,7 +49,7 @@ impl ServerCore {
             return 0;
         }
         let caller = connection.caller(&self.context.settings.memory.client_output_buffer_limit);
-        let client = next_request(&self.context, connection, caller);
+        let mut client = next_request(&self.context, connection, caller);
         // With this much output the client may have to read first, or its last buffer has to be sealed.
         let room = (connection.output.expectation.room as usize)
             .saturating_sub(connection.owed() + connection.pipeline.held());
@@ -83,11 +83,14 @@ impl ServerCore {
             let shard = context.engine.shard_ref();
             if shard.tracking.has_invalid()
                 || shard.has_done_heavy_step()
-                || shard.is_time_outdated()
                 || connection.out.len() >= full_at
             {
                 notify_readers(context, Some(connection));
                 return ran + 1;
+            }
+            if shard.is_time_outdated() {
+                context.update_time();
+                client.now = context.now;
             }
         }
         requests.len()

@@ -86,7 +86,13 @@ fn set(
     if args.len() > 3 || value.len() >= SHARED_FROM {
         return set_in_general(context, args, reply);
     }
-    store(context, key, NewValue::from_bytes(value), Ttl::Clear);
+    context.put_inline(
+        key,
+        NewValue::from_bytes(value),
+        Ttl::Clear,
+        None,
+        Event::SET,
+    );
     reply.ok();
     Ok(())
 }

@@ -136,6 +136,7 @@ impl<'a> Args<'a> {
     }
 
     /// Iterates over the arguments two at a time. An odd last one is left out.
+    #[inline]
     pub fn pairs(&self) -> impl ExactSizeIterator<Item = (&'a [u8], &'a [u8])> + Clone + use<'a> {
         let this = *self;
         this.spans

@@ -362,6 +362,7 @@ impl Hash {
 }
 
 impl Collection for Hash {
+    #[inline]
     fn take_alarm(&mut self) -> Option<UnixMillis> {
         let next = self.next_expiry()?;
         if self.alarm().is_some_and(|alarm| alarm <= next) {
@@ -372,7 +373,7 @@ impl Collection for Hash {
     }
 
     /// Number of fields, including expired ones.
-    #[inline]
+    #[inline(always)]
     fn len(&self) -> usize {
         match &self.form {
             Form::Packed(pack) => pack.len() / 2,

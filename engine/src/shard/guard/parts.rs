@@ -59,7 +59,7 @@ impl<T: Collection> Guard<'_, T> {
 
 impl Guard<'_, Hash> {
     /// Saves fields that are about to be set, removed or given another expiry.
-    #[inline]
+    #[inline(always)]
     pub fn keep_fields<'a>(&mut self, names: impl IntoIterator<Item = &'a [u8]>) {
         if let Some((hash, steps)) = self.steps(Hash::is_table) {
             for name in names {

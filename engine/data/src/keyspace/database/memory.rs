@@ -83,13 +83,18 @@ impl Sums {
     }
 
     /// Counts an entry that was in the class `before`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn reclassify(&mut self, slot: Slot, before: SizeClass, entry: Entry<'_>) {
         let class = SizeClass::of(entry);
         if class != before {
-            self.count(slot, before, -1);
-            self.count(slot, class, 1);
+            self.change_class(slot, before, class);
         }
+    }
+
+    #[inline(never)]
+    fn change_class(&mut self, slot: Slot, before: SizeClass, class: SizeClass) {
+        self.count(slot, before, -1);
+        self.count(slot, class, 1);
     }
 
     /// Moves the bytes of a partition's entries.
@@ -139,10 +144,11 @@ impl ByteCount {
     /// Bytes by which the borrowed entry has grown.
     #[inline(always)]
     fn growth(&self) -> isize {
-        self.borrowed.map_or(0, |(handle, _, counted, _)| {
-            // SAFETY: the handle is valid by the invariant above, and the entry is only read during this call.
-            unsafe { handle.entry() }.own_bytes() as isize - counted as isize
-        })
+        let Some((handle, _, counted, _)) = self.borrowed else {
+            return 0;
+        };
+        // SAFETY: the handle is valid by the invariant above, and the entry is only read during this call.
+        unsafe { handle.entry() }.own_bytes() as isize - counted as isize
     }
 
     #[inline]

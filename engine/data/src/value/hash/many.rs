@@ -54,7 +54,7 @@ impl Hash {
     }
 
     /// Calls [`Hash::set`] for each pair of name and value. Returns the number of new fields.
-    #[inline]
+    #[inline(always)]
     pub fn set_all<'n>(
         &mut self,
         pairs: impl ExactSizeIterator<Item = (&'n [u8], &'n [u8])> + Clone,
