@@ -113,7 +113,7 @@ impl<'a> ShardContext<'a> {
         }
     }
 
-    /// See [`ShardContext::sharing_reply`].
+    /// True if the handler may leave its reply in [`Shard::shared_reply`].
     #[inline]
     pub fn may_share_reply(&self) -> bool {
         self.may_share_reply

@@ -7,10 +7,10 @@
 //! |---|---|
 //! | of a collection in place | its guard, see [`super::guard`] |
 //! | of a string in place | [`super::string_guard::StringGuard`] |
-//! | deletion, also by expiry | [`Shard::remove_now`] |
+//! | deletion, also by expiry | `Shard::remove_now` |
 //! | of an expiry | [`super::context::ShardContext::set_expiry`] |
-//! | of the access bits | [`UndoRecord::keep_access`] |
-//! | expiry of fields | [`Shard::keep_due_fields`] |
+//! | of the access bits | `UndoRecord::keep_access` |
+//! | expiry of fields | `Shard::keep_due_fields` |
 //! | a value replaces another one, or moves | [`Shard::keep_for_command`] before the command, so that SET pays nothing |
 //!
 //! Invariant: reversing the steps from the last to the first restores elements, their order, encodings, the nodes of

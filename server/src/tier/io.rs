@@ -92,7 +92,7 @@ impl TierIo {
         for end in ops.finished_reads() {
             self.in_kernel -= 1;
             match end {
-                ReadEnd::JobResult(done) => shard.finish_job(done),
+                ReadEnd::Done(done) => shard.finish_job(done),
                 ReadEnd::WouldBlock(read) => self.run_on_thread(shard, Job::Read(read)),
             }
         }

@@ -16,7 +16,7 @@ use super::token::Token;
 /// The way in which a read has ended.
 pub enum ReadEnd {
     /// With all bytes, or an error of the disk.
-    JobResult(JobResult),
+    Done(JobResult),
     /// The kernel could not do all of it without waiting. A thread has to.
     WouldBlock(Read),
 }
@@ -37,9 +37,9 @@ impl FileReads {
         self.free.push(index);
         self.ended
             .push(match usize::try_from(result).map_err(|_| -result) {
-                Ok(len) if len == read.buffer.len() => ReadEnd::JobResult(read.done(Ok(()))),
+                Ok(len) if len == read.buffer.len() => ReadEnd::Done(read.done(Ok(()))),
                 Ok(_) | Err(libc::EAGAIN | libc::EOPNOTSUPP) => ReadEnd::WouldBlock(read),
-                Err(errno) => ReadEnd::JobResult(read.done(Err(io::Error::from_raw_os_error(errno)))),
+                Err(errno) => ReadEnd::Done(read.done(Err(io::Error::from_raw_os_error(errno)))),
             });
     }
 }
