@@ -61,7 +61,7 @@ impl ElementCursors {
         }
     }
 
-    /// The position for a cursor. That of another process begins anew.
+    /// The position for a cursor. A cursor from another process restarts the scan.
     pub fn position(self, cursor: u64) -> u64 {
         match self.process {
             None => position(cursor),

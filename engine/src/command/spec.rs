@@ -370,7 +370,7 @@ pub enum Run {
     Blocking(&'static Waits),
     /// Scans the keyspace in batches.
     Walk(&'static Walk),
-    /// Names no keys, and reads any, in steps; see [`super::task`].
+    /// Runs in steps, and may read any key although its arguments name none; see [`super::task`].
     Task(BeginTask),
     /// Publishes a message, on the shard of the client's core or of its transaction; see [`crate::effect::message`].
     Publish(Scope),

@@ -104,9 +104,10 @@ pub enum RenameError {
 pub struct CommandTable {
     /// All top-level rows, including those that the mode lacks.
     in_any_mode: Vec<&'static Command>,
-    /// The rows of all commands, and then their wide commands, which nobody can call or list.
+    /// The rows of all commands, followed by the internal rows for [calls with related keys](super::relation). Clients can
+    /// neither call nor list the internal rows.
     rows: Vec<Registered>,
-    /// Number of the rows before the wide commands.
+    /// Number of rows, without the internal rows.
     len: usize,
     /// Rows by the name that clients use, hashed by [`hash_name`].
     by_name: HashTable<CommandId>,

@@ -20,7 +20,8 @@ use crate::shard::Shard;
 use crate::shard::context::ShardContext;
 use crate::time::Stamp;
 
-/// The budget of a step after which no other command may run. The task checks its timeout then.
+/// The budget of a step, in about nanoseconds, if other commands have to wait for the whole task anyway. Such a step ends only so
+/// that the task can check its timeout.
 pub(crate) const LOCKED_STEP: usize = 5_000_000;
 
 /// The state of a command between its steps.
@@ -84,20 +85,20 @@ pub trait Subtask: Any + Send {
     fn run(&mut self, context: &mut ShardContext<'_>, occasion: Occasion, budget: &mut Budget);
 }
 
-/// What a task needs before its next step.
+/// The result of a step: the task's request to the scheduler.
 #[must_use]
 pub enum Next {
-    /// Nothing: it has ended, and has written its reply if it has one.
+    /// The task has ended, and has written its reply if it has one.
     Done,
-    /// A new budget.
+    /// The budget is spent. Advance the task again after other work.
     Again,
-    /// A short pause, as it waits for a disk or another core.
+    /// Advance the task after a short pause, as it waits for a disk or another core.
     Pause,
-    /// A [visit](Task::visit) to the shard of the command's first key, or to any shard if there is no key.
+    /// Call [`Task::visit`] on the shard of the command's first key, or on any shard if there is no key.
     Visit,
-    /// The results of these subtasks. There is at least one.
+    /// Run these subtasks, and return them to the task. There is at least one.
     Subtasks(Vec<Box<dyn Subtask>>),
-    /// The answers of the cluster's primaries.
+    /// Send this command to the cluster's primaries, and give their replies to the task.
     Ask(Question),
 }
 
@@ -112,17 +113,17 @@ pub struct Question {
 /// The moment at which a step runs, which decides what it may wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occasion {
-    /// Among the commands of clients. It must not wait.
+    /// The first step, while the core reads its clients' commands. Waiting would delay the other clients.
     Submission,
-    /// In the time that a tick has for tasks.
+    /// A later step, which the scheduler or a shard runs.
     Scheduled,
     /// Under the locks of a transaction or script. It can't pause, and has to block instead.
     Locked,
 }
 
-/// What a task can use on its client's core.
+/// The inputs and the reply buffer of one call of [`Task::advance`].
 pub struct Step<'a> {
-    /// The shard of that core. It may lack the command's keys, and their locks were not checked.
+    /// The shard of the client's core. It may lack the command's keys, and their locks were not checked.
     pub context: ShardContext<'a>,
     /// The words of the command.
     pub args: Args<'a>,
@@ -142,7 +143,7 @@ impl Step<'_> {
     }
 }
 
-/// Appends a reply to a buffer. A new buffer takes it without a copy, which would be longer than a step.
+/// Appends a reply to a buffer. An unallocated buffer takes over the allocation, as copying a long reply would delay other clients.
 pub fn append_reply(out: &mut Vec<u8>, reply: Vec<u8>) {
     if out.capacity() == 0 {
         *out = reply;
@@ -151,10 +152,10 @@ pub fn append_reply(out: &mut Vec<u8>, reply: Vec<u8>) {
     }
 }
 
-/// Whether a command may read the shard on which its task is created.
+/// Tells a command that is about to start if it can read its data on the client's core right now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataAccess {
-    /// The shard has its data, and nothing is in the way.
+    /// This core's shard has the data in memory, and no lock or earlier command comes first.
     Direct,
     /// The data is on another shard, on a disk, or locked.
     Later,

@@ -124,7 +124,7 @@ impl Tasks {
     }
 }
 
-/// True if the command is nothing but a task.
+/// True if the command has [`Run::Task`], and so no handler.
 pub(super) fn is_task(command: CommandId) -> bool {
     matches!(table().row(command).run, Run::Task(_))
 }
@@ -145,7 +145,7 @@ impl Participant {
         let (occasion, units) = match (op.kind, self.loan) {
             (OpKind::Step(_), LoanRole::None) => (Occasion::Scheduled, self.shard.limits.step),
             (OpKind::Step(_), _) => (Occasion::Scheduled, self.shard.limits.step / LOAN_SHARE),
-            // Only its own keys are locked, so other commands wait for the end of the step.
+            // Commands on other keys run between these steps, so a longer step would delay them.
             _ if !row.keys.is_empty() => (Occasion::Locked, self.shard.limits.step),
             _ => (Occasion::Locked, LOCKED_STEP),
         };

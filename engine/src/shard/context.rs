@@ -93,7 +93,7 @@ impl<'a> ShardContext<'a> {
         }
     }
 
-    /// The same access, for a shorter time.
+    /// A context with the same shard, database, time and caller, for a function that takes a context by value.
     pub(crate) fn reborrow(&mut self) -> ShardContext<'_> {
         ShardContext::new(self.shard, self.db, self.now, self.caller)
     }

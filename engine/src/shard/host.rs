@@ -1,4 +1,4 @@
-//! What commands need from the server around their shard: a steady clock, permissions, and the slots of a cluster node.
+//! Services that the server provides to commands: a steady clock, permission checks, and the slots of a cluster node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,17 +22,17 @@ pub struct Host {
     pub permits_prefix: Box<PermitsPrefix>,
     /// True if a user's command may read a key that it does not name.
     pub permits_key: Box<PermitsKey>,
-    /// The callers for which these have returned false. The server takes them for ACL LOG.
+    /// The failed permission checks. The server takes them for ACL LOG.
     pub denials: Vec<Denial>,
     /// The slots of this node. None outside a cluster.
     pub slots: Option<Arc<NodeSlots>>,
 }
 
-/// The refusal of a caller.
+/// A failed permission check.
 pub struct Denial {
-    /// Who was refused.
+    /// The client that was denied access.
     pub caller: Caller,
-    /// The pattern of the keys that it lacks.
+    /// The pattern of the keys that the client may not use.
     pub pattern: Vec<u8>,
 }
 

@@ -270,7 +270,7 @@ impl Shard {
         )
     }
 
-    /// A database, for changes that nobody has to hear of.
+    /// Direct access to a database. Changes through it are not reported to the log, WATCH, blocked clients or indexes.
     #[inline]
     pub fn database_mut(&mut self, db: DbIndex) -> &mut Database {
         &mut self.databases[db.0 as usize]

@@ -63,7 +63,7 @@ struct Step {
 }
 
 impl UndoRecord {
-    /// What each step restores, for printing.
+    /// The saved state of each undo step, in printable form. Tests check with it that all kinds of steps occur.
     pub fn steps(&self) -> impl Iterator<Item = impl std::fmt::Debug> {
         self.steps.iter().map(|step| &step.former)
     }

@@ -198,7 +198,7 @@ struct Copying {
     /// Number of elements that are yet to be copied.
     missing: usize,
     batch: Batch,
-    /// The same in both protocols.
+    /// The encoded reply so far, which is the same in RESP2 and RESP3.
     reply: Vec<u8>,
 }
 
@@ -263,7 +263,7 @@ impl Task for Copying {
             .and_then(|entry| List::of(entry.value()));
         match source {
             Some(source) => self.copy_some(source, limit, budget),
-            // It has expired before the destination was locked, so nothing moves.
+            // The source has expired before the destination was locked, so nothing moves.
             None => {
                 self.missing = 0;
                 self.batch = Batch::default();

@@ -269,7 +269,7 @@ impl Participant {
             OpKind::Step(command) if !super::tasks::is_task(command) => {
                 needs_of(shard, table().row(command), op.db, args, None, now)
             }
-            // Its first gather has loaded all that it needs. To check that in each step would grow with the square.
+            // The command's first gather has loaded all its pieces. Checking them again in each step would take quadratic time.
             OpKind::Gather { .. } if block.has_task(index) => Needs::new(),
             OpKind::Gather { command, key, .. } => needs_of(
                 shard,

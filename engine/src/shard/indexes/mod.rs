@@ -30,7 +30,7 @@ pub use source::Disk;
 /// Only this database has indexes, as in Redis.
 pub const INDEXED: DbIndex = DbIndex(0);
 
-/// What the indexes of all shards have in common. The server provides it.
+/// The state of search that all shards share: cursors, the epoch of stamps, and the other shards' progress. The server sets it.
 pub struct Common {
     /// The same table on all shards.
     pub cursors: Arc<Cursors>,
@@ -241,7 +241,7 @@ impl Shard {
             .collect()
     }
 
-    /// The latest time up to which all shards have finished their commands, if this one has up to `own`.
+    /// The latest time up to which all shards have finished their commands. `own` is that time for this shard alone.
     pub fn settled(&self, own: Stamp) -> u64 {
         let placement = self.owned_slots.placement();
         let me = self.owned_slots.me();
