@@ -392,13 +392,8 @@ impl Core {
         self.tasks.under_way += 1;
         let Request { db, caller, .. } = running.request;
         let block = &mut self.requests[shard];
-        block.push(
-            OpKind::Step(command),
-            db,
-            caller,
-            ReplyTo::Task(running.id),
-            words.iter(),
-        );
+        let reply_to = ReplyTo::Task(running.id);
+        block.push_args(OpKind::Step(command), db, caller, reply_to, words);
         block.attach(work);
     }
 
