@@ -180,7 +180,7 @@ impl Driver {
                 }
             }
         });
-        core.continue_tick(logical, had_mail);
+        core.continue_tick(logical, had_mail.then(|| port.watermark()));
     }
 
     /// Runs the collected blocks on the thread of another core. Answers are left to the owner.
@@ -193,7 +193,7 @@ impl Driver {
                 borrowing::run_for_lender(core, tag, request);
             }
         });
-        core.continue_tick(logical, had_messages);
+        core.continue_tick(logical, had_messages.then(|| self.port.watermark()));
     }
 
     /// Ends a loan to `borrower`. Returns true if the owner has to run a tick.
@@ -268,6 +268,7 @@ impl Driver {
         if let Some(blocks) = round.begin(core.balance.meter.pressure(), holds_keys) {
             port.await_replies(blocks);
         }
+        port.raise_watermark(core.log.journaling.needed());
         if port.has_unsent() && port.publish().is_some() {
             core.context.engine.flushed();
         }

@@ -165,7 +165,6 @@ pub(super) fn note_flush(context: &mut CoreContext) {
 /// Ends the deliveries of a tick, after all lenders were given back.
 pub(crate) fn end(core: &mut ServerCore) {
     core.context.engine.set_loan(LoanRole::None);
-    core.log.journaling.learn(&core.context);
     publish_script_traces(core, None);
     core.publish_effects();
     core.limit_clients();

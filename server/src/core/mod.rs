@@ -168,12 +168,12 @@ impl ServerCore {
     }
 
     /// Continues a tick at a later logical time, after the messages that precede it. They may have changed what
-    /// [`Self::begin_tick`] derives.
-    pub(crate) fn continue_tick(&mut self, logical: Stamp, had_messages: bool) {
-        if had_messages {
+    /// [`Self::begin_tick`] derives. `needed` is the journal's horizon that their senders need, or None if there were no messages.
+    pub(crate) fn continue_tick(&mut self, logical: Stamp, needed: Option<Stamp>) {
+        if let Some(needed) = needed {
             self.context.update_time();
             self.begin_tick(logical, self.context.now, self.context.steady);
-            self.log.journaling.learn(&self.context);
+            self.log.journaling.learn(needed, &self.context);
         } else {
             self.context.clock.logical = logical;
             self.context.engine.begin_tick(logical);

@@ -61,7 +61,7 @@ pub(super) fn deliver(driver: &mut Driver, ops: &mut NetOps, peers: &Peers<Drive
         };
         loans.deliver(driver, ops, errand);
         driver.recent_hops = loans.hops;
-        loans.give_back(&mut driver.port);
+        loans.give_back(driver);
         borrowing::end(&mut driver.core);
     }
 }
@@ -239,12 +239,25 @@ impl Loans<'_> {
         true
     }
 
-    fn give_back(self, borrower: &mut ServerPort) {
+    /// Deliveries are no letters, so the horizons that these cores need have to pass among them here.
+    fn give_back(mut self, borrower: &mut Driver) {
+        let needed_by = |driver: &mut Driver| driver.core.log.journaling.needed();
+        let lenders = self.lenders.iter_mut().flatten();
+        let mut needed = lenders
+            .map(|lender| lender.driver.with(needed_by))
+            .fold(needed_by(borrower), Ord::max);
         for mut lender in self.lenders.into_iter().flatten() {
-            let has_work =
-                lender.has_begun && lender.driver.with(|lender| lender.end_loan(borrower));
+            let end = |lender: &mut Driver| {
+                lender.port.raise_watermark(needed);
+                let has_work = lender.end_loan(&mut borrower.port);
+                needed = needed.max(needed_by(lender));
+                has_work
+            };
+            let has_work = lender.has_begun && lender.driver.with(end);
             lender.driver.give_back(has_work);
         }
+        let core = &mut borrower.core;
+        core.log.journaling.learn(needed, &core.context);
     }
 }
 

@@ -2,7 +2,7 @@
 //! its output may leave.
 //!
 //! Invariant: output leaves only when a start would restore every write that it may report. These are the writes of this core,
-//! and those that other cores had reported when their last messages arrived. So the [horizon](storage::log::horizon) that covers them
+//! and those that other cores knew of when they sent their last messages to it. So the [horizon](storage::log::horizon) that covers them
 //! is stored in the journal first. If the journal lacks entries, the append-only file must have those.
 //!
 //! Invariant: a block is counted for the horizon unless a start may leave out its writes without any others. That is so for whole
@@ -122,9 +122,22 @@ impl Journaling {
         }
     }
 
-    /// Notes that output may now report the writes of other cores.
+    /// Notes that output may now report what other cores have told this one. `needed` is the highest [`Journaling::needed`]
+    /// among them.
     #[inline]
-    pub(crate) fn learn(&mut self, context: &CoreContext) {
+    pub(crate) fn learn(&mut self, needed: Stamp, context: &CoreContext) {
+        if is_on(&context.engine.shard_ref().log) {
+            self.needed = self.needed.max(needed);
+            // A query finds the writes of all shards in shared memory, without a message of theirs.
+            if context.process.ledger.indexes.bytes() > 0 {
+                self.learn_from_all(context);
+            }
+        }
+    }
+
+    /// Notes that output may now report the writes of any core. It reads a cache line of each.
+    #[inline]
+    pub(crate) fn learn_from_all(&mut self, context: &CoreContext) {
         if is_on(&context.engine.shard_ref().log) {
             self.needed = self
                 .needed
@@ -213,9 +226,9 @@ impl Journaling {
         }
     }
 
-    /// The horizon that output of this tick needs.
+    /// The horizon that output of this tick needs. Each flush carries it to its receivers.
     #[inline]
-    pub(super) fn needed(&self) -> Stamp {
+    pub(crate) fn needed(&self) -> Stamp {
         self.needed
     }
 

@@ -347,7 +347,7 @@ pub(crate) fn collect_log(cores: &mut [&mut ServerCore], active: &CoreSet) {
     }
     for id in active.iter() {
         let core = &mut *cores[id.index()];
-        core.log.journaling.learn(&core.context);
+        core.log.journaling.learn_from_all(&core.context);
     }
     if let Some(desk) = &mut cores[0].log.shipping.desk {
         desk.keeper.expect_only(active.iter());

@@ -85,7 +85,7 @@ pub(super) fn publish_and_deliver(core: &mut ServerCore) {
 pub(super) fn deliver_due(core: &mut ServerCore) {
     if core.pubsub.deliver_due(&mut core.context) {
         // A message may report writes of shards from which this core has had no mail.
-        core.log.journaling.learn(&core.context);
+        core.log.journaling.learn_from_all(&core.context);
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) const MODULE: Module = Module {
         primary::delivery::supply_replicas(core);
         if core.replication.has_replicas() {
             // Their stream comes from the backlog, not by messages.
-            core.log.journaling.learn(&core.context);
+            core.log.journaling.learn_from_all(&core.context);
         }
     },
     has_work: |core| core.replication.has_full_replica,

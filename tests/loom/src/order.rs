@@ -104,6 +104,8 @@ impl Core {
         });
         assert!(ran.last().is_none_or(|tag| tag.stamp < time));
         assert!(ran.is_sorted_by(|left, right| left < right));
+        let watermark = self.port.watermark();
+        assert!(ran.iter().all(|tag| watermark_of(tag.sender) <= watermark));
     }
 
     fn flush(&mut self, receivers: &[u16]) {
@@ -113,8 +115,14 @@ impl Core {
         if self.broken == Broken::LettersAfterStamp {
             self.view.read_early();
         }
+        self.port.raise_watermark(watermark_of(self.port.id()));
         assert!(self.port.flush().is_some());
     }
+}
+
+/// The watermark that has to arrive with each message of `sender`.
+fn watermark_of(sender: ShardId) -> Stamp {
+    Stamp(1 + u64::from(sender.0))
 }
 
 /// Creates the cores.

@@ -14,30 +14,39 @@ pub(super) struct Seal(Arc<SealLine>);
 struct SealLine {
     /// 0 while the seal is open.
     stamp: AtomicU64,
+    /// The sender's [watermark](super::Port::watermark). The store of the stamp publishes it.
+    watermark: AtomicU64,
     /// Fills a cache line together with the counters of the `Arc`, as other cores write to the next seal.
-    _padding: [u64; 5],
+    _padding: [u64; 4],
 }
 
 impl Seal {
     pub(super) fn open() -> Self {
         Seal(Arc::new(SealLine {
             stamp: AtomicU64::new(0),
-            _padding: [0; 5],
+            watermark: AtomicU64::new(0),
+            _padding: [0; 4],
         }))
     }
 
-    pub(super) fn close(self, stamp: Stamp) {
+    pub(super) fn close(self, stamp: Stamp, watermark: Stamp) {
+        self.0.watermark.store(watermark.0, Ordering::Relaxed);
         self.0.stamp.store(stamp.0, Ordering::Release);
     }
 
-    /// Waits until the sender has closed the seal.
+    /// Waits until the sender has closed the seal. Returns its stamp and its watermark.
     #[inline]
-    pub(super) fn stamp(&self) -> Stamp {
+    pub(super) fn read(&self) -> (Stamp, Stamp) {
         let mut timeout = Timeout::default();
         loop {
             match self.0.stamp.load(Ordering::Acquire) {
                 0 => timeout.wait(),
-                stamp => return Stamp(stamp),
+                stamp => {
+                    return (
+                        Stamp(stamp),
+                        Stamp(self.0.watermark.load(Ordering::Relaxed)),
+                    );
+                }
             }
         }
     }

@@ -54,6 +54,7 @@ pub struct Port<T, R, C, W> {
     /// Collected replies that are not delivered yet.
     replies: Vec<(Tag, R)>,
     time: LogicalTime,
+    watermark: Stamp,
     clock: C,
     wake: W,
 }
@@ -79,6 +80,7 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
             inbox: Inbox::default(),
             replies: Vec::new(),
             time: LogicalTime::default(),
+            watermark: Stamp::default(),
             clock,
             wake,
         }
@@ -92,6 +94,17 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
     /// Logical time of the last [`Port::receive`].
     pub fn logical_time(&self) -> Stamp {
         self.time.now()
+    }
+
+    /// The latest time that this core, or the sender of any collected letter, has passed to [`Port::raise_watermark`] or has
+    /// collected in turn. It travels beside the stamp, so it costs no further cache line.
+    pub fn watermark(&self) -> Stamp {
+        self.watermark
+    }
+
+    /// Lets the receivers of all later flushes have a watermark of at least `time`.
+    pub fn raise_watermark(&mut self, time: Stamp) {
+        self.watermark = self.watermark.max(time);
     }
 
     /// As [`Outbox::send`].
@@ -162,7 +175,7 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         let stamp = self.time.stamp(self.clock.now());
         #[cfg(not(loom))]
         may_interrupt(Point::WithinFlush);
-        seal.close(stamp);
+        seal.close(stamp, self.watermark);
         Some(stamp)
     }
 
@@ -315,8 +328,10 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
             prefetch_to_write(letter.seal.address());
         }
         for letter in self.spare.drain(..) {
+            let (stamp, watermark) = letter.seal.read();
+            self.watermark = self.watermark.max(watermark);
             let tag = Tag {
-                stamp: letter.seal.stamp(),
+                stamp,
                 sender: letter.sender,
                 place: letter.place,
             };
@@ -443,6 +458,23 @@ mod tests {
         let mut ports = mesh::<(), (), _, _>(1, 1, CoarseClock::default(), |_| {});
         let times = [(); 3].map(|()| ports[0].receive(&mut |_, _| {}));
         assert_eq!(times, [1, 2, 3].map(Stamp));
+    }
+
+    #[test]
+    fn the_watermark_follows_messages_and_replies_and_never_falls() {
+        let mut ports = ports(4, 4);
+        ports[0].raise_watermark(Stamp(7));
+        ports[0].send(ShardId(1), ());
+        ports[0].flush();
+        received(&mut ports[1]);
+        ports[1].raise_watermark(Stamp(3));
+        for sender in [1, 3] {
+            ports[sender].reply(ShardId(2), ());
+            ports[sender].flush();
+        }
+        received(&mut ports[2]);
+        let watermarks: Vec<u64> = ports.iter().map(|port| port.watermark().0).collect();
+        assert_eq!(watermarks, [7, 7, 7, 0]);
     }
 
     #[test]
