@@ -4,9 +4,12 @@
 //! been: it has all parts of a command on several shards or none, and no write of a pipeline without the earlier ones. Only
 //! single commands may be missing, which no client knows to have run and on which no other write depends.
 //!
-//! A core finds out whether a time has become a horizon by reading two cache lines of each core, without a message. A core has
+//! A core finds out whether a time has become a horizon in shared memory, without a message. A core has
 //! passed the time if its log is complete up to there, or if it has finished every counted block that was sent to it. So a sleeping core
 //! holds nothing back.
+//!
+//! The counts are read first, and have a cache line that changes only with counted blocks. So a core that gets none, such as one
+//! without keys, costs its readers no transfer between caches. The line that each tick rewrites is read only while a core is behind.
 //!
 //! A second horizon, with counts of its own, tells up to which time all messages for subscribers are on their way, and all
 //! updates for search indexes are in their inboxes.
@@ -39,23 +42,24 @@ pub struct Report {
     pub finished: Option<u64>,
 }
 
-/// The words that a core writes about itself.
+/// The words that a core rewrites in each tick.
 #[derive(Debug, Default)]
 #[repr(align(64))]
 struct Reported {
     needed: AtomicU64,
     complete: AtomicU64,
-    finished: AtomicU64,
     /// The time for which it waits, or 0.
     awaited: AtomicU64,
 }
 
-/// The words that other cores write about a core.
+/// The words that change only when something is demanded of a core.
 #[derive(Debug, Default)]
 #[repr(align(64))]
 struct Demanded {
     /// Number of counted blocks that were sent to it.
     sent: AtomicU64,
+    /// Number of those that it has finished. Only the core itself writes this.
+    finished: AtomicU64,
     /// True if a core waits for its next report.
     is_awaited: AtomicBool,
 }
@@ -91,11 +95,13 @@ impl Horizon {
     /// Publishes the progress of `core`. [`Horizon::wake_waiting`] must follow.
     #[inline]
     pub fn report(&self, core: ShardId, report: Report) {
-        let (reported, _) = &self.cores[core.index()];
+        let (reported, demanded) = &self.cores[core.index()];
         reported.needed.store(report.needed.0, Release);
         reported.complete.store(report.complete.0, Release);
-        if let Some(finished) = report.finished {
-            reported.finished.store(finished, Release);
+        if let Some(finished) = report.finished
+            && finished != demanded.finished.load(Relaxed)
+        {
+            demanded.finished.store(finished, Release);
         }
     }
 
@@ -170,8 +176,8 @@ impl Horizon {
     #[inline]
     fn has_passed(&self, core: usize, time: Stamp) -> bool {
         let (reported, demanded) = &self.cores[core];
-        reported.complete.load(Acquire) >= time.0
-            || demanded.sent.load(Acquire) <= reported.finished.load(Acquire)
+        demanded.sent.load(Acquire) <= demanded.finished.load(Acquire)
+            || reported.complete.load(Acquire) >= time.0
     }
 }
 
