@@ -241,10 +241,10 @@ impl Loans<'_> {
 
     /// Deliveries are no letters, so the horizons that these cores need have to pass among them here.
     fn give_back(mut self, borrower: &mut Driver) {
-        let needed_by = |driver: &mut Driver| driver.core.log.journaling.needed();
+        let needed_by = |driver: &Driver| driver.core.log.journaling.needed();
         let lenders = self.lenders.iter_mut().flatten();
         let mut needed = lenders
-            .map(|lender| lender.driver.with(needed_by))
+            .map(|lender| needed_by(lender.driver.task()))
             .fold(needed_by(borrower), Ord::max);
         for mut lender in self.lenders.into_iter().flatten() {
             let end = |lender: &mut Driver| {

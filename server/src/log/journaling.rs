@@ -129,7 +129,7 @@ impl Journaling {
         if is_on(&context.engine.shard_ref().log) {
             self.needed = self.needed.max(needed);
             // A query finds the writes of all shards in shared memory, without a message of theirs.
-            if context.process.ledger.indexes.bytes() > 0 {
+            if context.process.ledger.indexes.was_used() {
                 self.learn_from_all(context);
             }
         }

@@ -3,6 +3,7 @@
 //! A change of a definition runs on each shard at its own pace. The first partition to get there makes the new [`Edition`], and the others
 //! take the same one. An index lives until the last partition has left the last edition with it.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 
@@ -97,6 +98,7 @@ pub struct Registry {
     proposals: Mutex<Vec<Proposal>>,
     /// Parts of saved graphs, until the data is loaded.
     offered: Queue<Chunk>,
+    was_used: AtomicBool,
 }
 
 impl std::fmt::Debug for Registry {
@@ -125,6 +127,12 @@ impl Registry {
     #[inline]
     pub fn bytes(&self) -> u64 {
         self.totals.sums.bytes.load(Relaxed).max(0) as u64
+    }
+
+    /// True from the first index on. It stays so, as the results of a query may outlive their index.
+    #[inline]
+    pub fn was_used(&self) -> bool {
+        self.was_used.load(Relaxed)
     }
 
     /// The figures of all indexes.
@@ -207,6 +215,7 @@ impl Registry {
 
     fn make_edition(&self, old: &Edition, catalog: &Catalog, partitions: u16) -> Edition {
         let entry = |index: &Arc<Index>| {
+            self.was_used.store(true, Relaxed);
             let former = old.entry(index.serial);
             let lease = match former {
                 Some(former) => former.lease.clone(),
