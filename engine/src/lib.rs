@@ -9,6 +9,7 @@ pub mod effect;
 pub mod id;
 pub mod limits;
 pub mod order;
+pub mod own_line;
 pub mod profile;
 pub mod session;
 pub mod shard;

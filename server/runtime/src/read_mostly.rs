@@ -5,6 +5,7 @@
 //! So all cores see a change once it has returned, but not from the same moment on: a [`Cutoff`](crate::cutoff::Cutoff) adds that.
 
 use engine::order::ShardId;
+use engine::own_line::OwnLine;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -17,10 +18,6 @@ pub struct ReadMostly<T> {
 
 /// The copy that a core reads. None before its first read.
 type View<T> = OwnLine<Mutex<Option<Arc<T>>>>;
-
-#[derive(Debug, Default)]
-#[repr(align(64))]
-struct OwnLine<T>(T);
 
 #[derive(Debug, Default)]
 struct Copies<T> {
@@ -43,7 +40,7 @@ impl<T: Default> ReadMostly<T> {
     #[inline]
     pub fn read<R>(&self, core: ShardId, read: impl FnOnce(&T) -> R) -> R {
         loop {
-            if let Some(value) = &*self.views[core.index()].0.lock() {
+            if let Some(value) = &*self.views[core.index()].lock() {
                 return read(value);
             }
             self.add_reader(core);
@@ -52,32 +49,32 @@ impl<T: Default> ReadMostly<T> {
 
     /// Reads the value between two changes, under the lock that all writers share.
     pub fn read_locked<R>(&self, read: impl FnOnce(&T) -> R) -> R {
-        read(&self.copies.0.lock().current)
+        read(&self.copies.lock().current)
     }
 
     /// Changes the value. `change` runs twice, and must have the same effect on both copies.
     pub fn write<R>(&self, change: impl Fn(&mut T) -> R) -> R {
-        let copies = &mut *self.copies.0.lock();
+        let copies = &mut *self.copies.lock();
         change(copies.unused_mut());
         std::mem::swap(&mut copies.current, &mut copies.unused);
         for core in &copies.readers {
-            *self.views[core.index()].0.lock() = Some(copies.current.clone());
+            *self.views[core.index()].lock() = Some(copies.current.clone());
         }
         change(copies.unused_mut())
     }
 
     #[cold]
     fn add_reader(&self, core: ShardId) {
-        let mut copies = self.copies.0.lock();
+        let mut copies = self.copies.lock();
         copies.readers.push(core);
-        *self.views[core.index()].0.lock() = Some(copies.current.clone());
+        *self.views[core.index()].lock() = Some(copies.current.clone());
     }
 
     /// Lets writers skip `core` until it reads again.
     pub fn remove_reader(&self, core: ShardId) {
-        let mut copies = self.copies.0.lock();
+        let mut copies = self.copies.lock();
         copies.readers.retain(|reader| *reader != core);
-        *self.views[core.index()].0.lock() = None;
+        *self.views[core.index()].lock() = None;
     }
 }
 

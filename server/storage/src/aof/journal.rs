@@ -4,6 +4,7 @@
 //! until the writer thread has passed them to the kernel, which is slower but as safe.
 
 use engine::order::{LogPosition, Stamp};
+use engine::own_line::OwnLine;
 use parking_lot::Mutex;
 use persistence::aof::journal::Journal;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The current journal, and the entries that it lacks.
 #[derive(Debug, Default)]
 pub struct SharedJournal {
-    state: Mutex<State>,
+    state: OwnLine<Mutex<State>>,
     /// True while `State::gap` is set.
     has_gap: AtomicBool,
 }

@@ -13,6 +13,7 @@
 //!
 //! Commands that only read are not held. Neither are writes without a client, such as expiry: they are few.
 
+use engine::own_line::OwnLine;
 use engine::time::SteadyMillis;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
@@ -42,7 +43,8 @@ const QUIET: i64 = 60_000;
 /// State of the back-pressure, shared by the cores and the writer thread.
 #[derive(Debug)]
 pub struct Pressure {
-    waiting: AtomicU64,
+    /// Each shipment writes this, whereas each tick reads `is_full`.
+    waiting: OwnLine<AtomicU64>,
     /// Current limit of `waiting`, in bytes.
     most: AtomicU64,
     /// Largest value of `most`: the waiting bytes must fit into the journal.
@@ -50,7 +52,7 @@ pub struct Pressure {
     is_full: AtomicBool,
     /// Deadline of the writer thread's current operation, on the steady clock. After it, clients that write are held. 0 while
     /// the thread is idle.
-    busy_until: AtomicI64,
+    busy_until: OwnLine<AtomicI64>,
     /// Time of the last warning about a slow disk, on the steady clock.
     logged_at: AtomicI64,
 }
@@ -58,11 +60,11 @@ pub struct Pressure {
 impl Default for Pressure {
     fn default() -> Self {
         Pressure {
-            waiting: AtomicU64::new(0),
+            waiting: OwnLine::default(),
             most: AtomicU64::new(MOST),
             ceiling: AtomicU64::new(MOST),
             is_full: AtomicBool::new(false),
-            busy_until: AtomicI64::new(0),
+            busy_until: OwnLine::default(),
             logged_at: AtomicI64::new(0),
         }
     }

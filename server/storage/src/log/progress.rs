@@ -5,6 +5,7 @@
 //! that a client knows of is at [`Reach::shipped`] or below.
 
 use engine::order::{LogPosition, ShardId};
+use engine::own_line::OwnLine;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,9 +13,9 @@ use std::time::Duration;
 /// Progress of the log, shared by all cores and the writer thread.
 #[derive(Debug, Default)]
 pub struct Progress {
-    reach: Mutex<Reach>,
+    reach: OwnLine<Mutex<Reach>>,
     /// By core: the log position for which its oldest held output waits. None if it holds none.
-    awaited: Box<[Mutex<Option<LogPosition>>]>,
+    awaited: Box<[OwnLine<Mutex<Option<LogPosition>>>]>,
     /// Set while the writer thread delays a sync because no core waits for a position below this one. The first core that does
     /// must notify it.
     offered: Mutex<Option<LogPosition>>,
@@ -49,8 +50,8 @@ impl Progress {
     /// Creates the progress of a log that `cores` cores write.
     pub(crate) fn new(cores: u16) -> Self {
         Progress {
-            reach: Mutex::default(),
-            awaited: (0..cores).map(|_| Mutex::default()).collect(),
+            reach: OwnLine::default(),
+            awaited: (0..cores).map(|_| OwnLine::default()).collect(),
             offered: Mutex::default(),
             commit_delay: AtomicU64::new(0),
         }
