@@ -10,9 +10,12 @@ use super::adaptive::TICKS_PER_TURNOVER;
 use super::ranking::Ranking;
 use crate::limits::Among;
 use crate::order::ShardId;
+use crate::own_line::OwnLine;
 
 /// Number of bits in the fraction of a tick of the turnover clock.
 const CLOCK_FRACTION: u32 = 32;
+/// A shard's entry among the candidates of all shards may be wrong by one part in this many.
+const WEIGHT_PRECISION: u64 = 128;
 
 /// The figures of one shard, or of all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,17 +26,20 @@ pub(super) struct Figures<T> {
     pub candidates: [T; 2],
 }
 
-/// The part of a shard that other cores write to, in a cache line of its own.
+/// All that a shard writes when it publishes its growth.
 #[derive(Debug, Default)]
-#[repr(align(64))]
-struct OwedTurns(AtomicU32);
+struct Totals {
+    sums: Figures<AtomicU64>,
+    /// Advances with the creation of keys, see [`super::adaptive`].
+    clock: AtomicU64,
+}
 
 /// The state that all shards share.
 #[derive(Debug)]
 pub struct Ledger {
     /// Bytes of `maxmemory` that are set aside for the server itself.
     reserve: u64,
-    sums: Figures<AtomicU64>,
+    totals: OwnLine<Totals>,
     /// The search indexes, which belong to no shard, and count their memory themselves.
     pub indexes: std::sync::Arc<search::Registry>,
     /// Bytes of garbage in all shards, beyond their budgets.
@@ -44,15 +50,14 @@ pub struct Ledger {
     withheld: AtomicU64,
     /// See [`Ledger::hold_writers`].
     holds_writers: AtomicBool,
-    /// The candidates of each shard, side by side, as they are read together.
+    /// The candidates of each shard, side by side, as they are read together. They only weight the turns, so they follow in
+    /// steps, and stay in the caches of all cores while a full cache replaces its keys.
     candidates: Box<[[AtomicU64; 2]]>,
     /// For each shard: true while a long script keeps it from taking turns.
     in_long_script: Box<[AtomicBool]>,
-    turns: Box<[OwedTurns]>,
-    all_turns: OwedTurns,
-    /// Advances with the creation of keys, see [`super::adaptive`].
-    clock: AtomicU64,
-    pub(super) ranking: Mutex<Ranking>,
+    turns: Box<[OwnLine<AtomicU32>]>,
+    all_turns: OwnLine<AtomicU32>,
+    pub(super) ranking: OwnLine<Mutex<Ranking>>,
     /// For each shard, the score from which its values would move to the tier, and its memory if it has any such values.
     thresholds: Box<[[AtomicU64; 2]]>,
 }
@@ -62,7 +67,7 @@ impl Ledger {
     pub fn new(shards: u16, reserve: u64) -> Ledger {
         Ledger {
             reserve,
-            sums: Figures::default(),
+            totals: OwnLine::default(),
             indexes: Default::default(),
             withheld: AtomicU64::new(0),
             holds_writers: AtomicBool::new(false),
@@ -71,9 +76,8 @@ impl Ledger {
             candidates: (0..shards).map(|_| Default::default()).collect(),
             in_long_script: (0..shards).map(|_| Default::default()).collect(),
             turns: (0..shards).map(|_| Default::default()).collect(),
-            all_turns: OwedTurns::default(),
-            clock: AtomicU64::new(0),
-            ranking: Mutex::default(),
+            all_turns: OwnLine::default(),
+            ranking: OwnLine::default(),
             thresholds: (0..shards).map(|_| Default::default()).collect(),
         }
     }
@@ -86,7 +90,7 @@ impl Ledger {
     /// Memory of all keys, values and their tables in bytes, as the shards have published it, and of the search indexes.
     #[inline]
     pub fn data_bytes(&self) -> u64 {
-        self.sums.bytes.load(Relaxed) + self.indexes.bytes()
+        self.totals.sums.bytes.load(Relaxed) + self.indexes.bytes()
     }
 
     /// Bytes that count towards `maxmemory`: the data and the reserve.
@@ -120,7 +124,7 @@ impl Ledger {
     /// Number of turns that were requested of `shard`, and that it has not taken yet.
     #[inline]
     pub fn owed_turns(&self, shard: ShardId) -> u32 {
-        self.turns[shard.index()].0.load(Relaxed)
+        self.turns[shard.index()].load(Relaxed)
     }
 
     pub(super) fn shards(&self) -> usize {
@@ -128,10 +132,10 @@ impl Ledger {
     }
 
     pub(super) fn candidates(&self, among: Among) -> u64 {
-        self.sums.candidates[among as usize].load(Relaxed)
+        self.totals.sums.candidates[among as usize].load(Relaxed)
     }
 
-    /// The candidates of each shard; 0 for a shard in a long script.
+    /// About the candidates of each shard; 0 for a shard in a long script.
     pub(super) fn candidates_by_shard(&self, among: Among) -> impl Iterator<Item = u64> {
         let shards = self.candidates.iter().zip(&self.in_long_script);
         shards.map(
@@ -149,7 +153,8 @@ impl Ledger {
     /// Replaces the figures of a shard.
     pub(super) fn publish(&self, shard: ShardId, before: Figures<u64>, now: Figures<u64>) {
         if now.bytes != before.bytes {
-            self.sums
+            self.totals
+                .sums
                 .bytes
                 .fetch_add(now.bytes.wrapping_sub(before.bytes), Relaxed);
         }
@@ -160,8 +165,11 @@ impl Ledger {
             .enumerate()
         {
             if now != before {
-                self.sums.candidates[among].fetch_add(now.wrapping_sub(before), Relaxed);
-                self.candidates[shard.index()][among].store(now, Relaxed);
+                self.totals.sums.candidates[among].fetch_add(now.wrapping_sub(before), Relaxed);
+                let weight = &self.candidates[shard.index()][among];
+                if weight.load(Relaxed).abs_diff(now) > now / WEIGHT_PRECISION {
+                    weight.store(now, Relaxed);
+                }
             }
         }
     }
@@ -170,12 +178,14 @@ impl Ledger {
     pub(super) fn count_created(&self, created: u64) {
         let keys = self.candidates(Among::All).max(TICKS_PER_TURNOVER);
         let step = (TICKS_PER_TURNOVER << CLOCK_FRACTION) / keys;
-        self.clock.fetch_add(step.wrapping_mul(created), Relaxed);
+        self.totals
+            .clock
+            .fetch_add(step.wrapping_mul(created), Relaxed);
     }
 
     #[inline]
     pub(super) fn clock(&self) -> u16 {
-        (self.clock.load(Relaxed) >> CLOCK_FRACTION) as u16
+        (self.totals.clock.load(Relaxed) >> CLOCK_FRACTION) as u16
     }
 
     /// Replaces the threshold of a shard with `bytes` of memory. Returns the highest one that shards with a third of all memory reach.
@@ -195,19 +205,19 @@ impl Ledger {
     }
 
     pub(super) fn all_owed_turns(&self) -> u32 {
-        self.all_turns.0.load(Relaxed)
+        self.all_turns.load(Relaxed)
     }
 
     /// Requests a turn of `shard`. Returns true if it owed none, so that it has to be told.
     pub(super) fn request_turn(&self, shard: ShardId) -> bool {
-        self.all_turns.0.fetch_add(1, Relaxed);
-        self.turns[shard.index()].0.fetch_add(1, Relaxed) == 0
+        self.all_turns.fetch_add(1, Relaxed);
+        self.turns[shard.index()].fetch_add(1, Relaxed) == 0
     }
 
     /// Invariant: only `shard` itself calls this, for a turn that it owes.
     pub(super) fn end_turn(&self, shard: ShardId) {
-        self.turns[shard.index()].0.fetch_sub(1, Relaxed);
-        self.all_turns.0.fetch_sub(1, Relaxed);
+        self.turns[shard.index()].fetch_sub(1, Relaxed);
+        self.all_turns.fetch_sub(1, Relaxed);
     }
 }
 
@@ -222,5 +232,19 @@ mod tests {
         ledger.share_threshold(ShardId(1), 50, 400);
         assert_eq!(ledger.share_threshold(ShardId(2), 1, 500), 50);
         assert_eq!(ledger.share_threshold(ShardId(1), 50, 0), 1);
+    }
+
+    #[test]
+    fn weights_follow_in_steps_and_their_sum_exactly() {
+        let (ledger, mut before) = (Ledger::new(1, 0), Figures::default());
+        for (keys, weight) in [(1000, 1000), (1005, 1000), (1010, 1010), (1, 1), (0, 0)] {
+            let now = Figures {
+                bytes: 0,
+                candidates: [keys; 2],
+            };
+            ledger.publish(ShardId(0), std::mem::replace(&mut before, now), now);
+            assert_eq!(ledger.candidates(Among::All), keys);
+            assert_eq!(ledger.candidates_by_shard(Among::All).next(), Some(weight));
+        }
     }
 }
