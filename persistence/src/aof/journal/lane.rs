@@ -1,6 +1,5 @@
 //! One core's part of the journal.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 
 use engine::effect::stream::Entry;
@@ -9,6 +8,7 @@ use engine::resp::spliced::Spliced;
 
 use super::Journal;
 use super::format::{ENTRY, Layout, RECORD_HEAD, SEGMENT, encode_entry, record_crc, segment_id};
+use super::pool::Filled;
 
 /// Capacity in bytes that a lane keeps for the entries of a record.
 const HEAD_KEPT: usize = 64 << 10;
@@ -126,9 +126,7 @@ impl Lane {
     fn reserve(&mut self, count: usize) -> Result<(), Full> {
         let mut pool = self.journal.pool();
         let missing = count - self.segments.len();
-        let left = pool.free.len().checked_sub(missing).ok_or(Full)?;
-        self.segments.extend(pool.free.drain(left..).rev());
-        Ok(())
+        pool.take(self.number, missing, &mut self.segments)
     }
 
     /// Labels the segments that were reserved for a record, which ends at `end` and raises the highest horizon to `highest`.
@@ -161,7 +159,12 @@ impl Lane {
     /// Passes the first `count` segments, which are full, to the pool. `first` is the number of the first one in the lane.
     fn retire(&mut self, first: u64, count: usize) {
         let full = (first..).zip(self.segments.drain(..count));
-        let full = full.map(|(number, segment)| Reverse((self.highest, number, segment)));
-        self.journal.pool().full.extend(full);
+        let full = full.map(|(number, segment)| Filled {
+            horizon: self.highest,
+            number,
+            segment,
+            lane: self.number,
+        });
+        self.journal.pool().retire(full);
     }
 }

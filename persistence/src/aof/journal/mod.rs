@@ -18,12 +18,11 @@
 mod comparison;
 mod format;
 mod lane;
+mod pool;
 mod recovery;
 #[cfg(test)]
 mod tests;
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -33,6 +32,7 @@ use engine::order::Stamp;
 use super::folder::Folder;
 use crate::disk::{Disk, Mapping};
 use format::{Layout, MAGIC, SEGMENT};
+use pool::Pool;
 
 pub use format::Checkpoint;
 pub use lane::{Full, Lane};
@@ -53,15 +53,6 @@ pub struct Journal {
     is_closed: AtomicBool,
 }
 
-/// Segments to which no lane writes.
-#[derive(Debug, Default)]
-struct Pool {
-    /// Reusable segments. The last one that became free is taken first, as it is still in the processor's cache.
-    free: Vec<u32>,
-    /// Full segments: the highest horizon among their lane's entries up to their end, their number in the lane, their index.
-    full: BinaryHeap<Reverse<(Stamp, u64, u32)>>,
-}
-
 impl Journal {
     /// Creates an empty journal in `folder`, with one lane for each core. It has no effect before its first checkpoint.
     ///
@@ -80,14 +71,10 @@ impl Journal {
         segments: u32,
     ) -> io::Result<Arc<Journal>> {
         let layout = Layout { lanes, segments };
-        let pool = Pool {
-            free: (0..segments).rev().collect(),
-            ..Pool::default()
-        };
         let journal = Journal {
             mapping: disk.map(&folder.journal_path(), layout.size())?,
             layout,
-            pool: Mutex::new(pool),
+            pool: Mutex::new(Pool::new(layout)),
             is_closed: AtomicBool::new(false),
         };
         journal.store(Layout::COUNTS, &layout.to_words());
@@ -111,13 +98,7 @@ impl Journal {
     /// Frees the segments whose entries are all older than `stamp`. Without a checkpoint this is all that the writer thread
     /// reports: an increment that is not listed yet is of no use to a start.
     pub fn release_below(&self, stamp: Stamp) {
-        let mut pool = self.pool();
-        while let Some(&Reverse((horizon, _, segment))) = pool.full.peek()
-            && horizon < stamp
-        {
-            pool.full.pop();
-            pool.free.push(segment);
-        }
+        self.pool().release_below(stamp);
     }
 
     /// Signals to the cores that they must give up their lanes.
