@@ -12,13 +12,17 @@ use engine::command::error::CommandError;
 use super::call_context::Registered;
 use super::held_log::HeldLog;
 use super::host::Environment;
-use super::library::{Function, Library, Named};
+use super::library::{Function, Libraries, Library, Named};
 use super::machine::{Machine, finish, push_words, text_of};
 use super::names::Name;
 use super::running::new_stack;
+use super::script::ScriptFlags;
 use super::stack::{Kind, Stack};
 use crate::lua_ref::LuaRef;
 use std::cell::Cell;
+
+/// The reply to a call of a function that no library has.
+const NO_FUNCTION: CommandError = CommandError::new("ERR Function not found");
 
 /// Chunk name of libraries in error messages.
 const FUNCTION: &CStr = c"@user_function";
@@ -49,6 +53,8 @@ pub(super) struct Loaded {
 struct LoadedFunction {
     callback: LuaRef,
     library: LuaRef,
+    /// The flags that FUNCTION LOAD has seen. None before the first call.
+    flags: Option<ScriptFlags>,
 }
 
 impl Machine {
@@ -137,14 +143,14 @@ impl Machine {
             .collect())
     }
 
-    /// Returns a function of `library`, and loads the library if needed. `generation` is that of all libraries: functions
-    /// loaded in an older one are released first.
+    /// Returns a function with its flags, and loads its library if needed. Only its first call after a change of `libraries` takes
+    /// their lock, which all cores share.
     pub fn function(
         &mut self,
-        library: &Arc<Library>,
-        generation: u64,
+        libraries: &Libraries,
         name: &[u8],
-    ) -> Result<LuaRef, String> {
+    ) -> Result<(LuaRef, ScriptFlags), CommandError> {
+        let generation = libraries.generation();
         if self.loaded.generation != generation {
             let former = std::mem::take(&mut self.loaded);
             self.drop_refs(former.functions.values().map(|function| function.callback));
@@ -152,16 +158,22 @@ impl Machine {
             self.loaded.generation = generation;
         }
         let name = name.to_ascii_lowercase();
-        if !self.loaded.functions.contains_key(&name) {
-            self.on_call_stack(|machine| machine.load_library(library))?;
+        let loaded = self.loaded.functions.get(&name);
+        if let Some(found) = loaded
+            && let Some(flags) = found.flags
+        {
+            self.loaded.called = Some(found.library);
+            return Ok((found.callback, flags));
         }
-        let found = self
-            .loaded
-            .functions
-            .get(&name)
-            .ok_or("Function not found")?;
+        let (library, function) = libraries.find(&name).ok_or(NO_FUNCTION)?;
+        if loaded.is_none() {
+            self.on_call_stack(|machine| machine.load_library(&library))
+                .map_err(|why| CommandError::with(format!("ERR {why}")))?;
+        }
+        let found = self.loaded.functions.get_mut(&name).ok_or(NO_FUNCTION)?;
+        found.flags = Some(function.flags);
         self.loaded.called = Some(found.library);
-        Ok(found.callback)
+        Ok((found.callback, function.flags))
     }
 
     fn load_library(&mut self, library: &Library) -> Result<(), String> {
@@ -178,6 +190,7 @@ impl Machine {
             let loaded = LoadedFunction {
                 callback,
                 library: code,
+                flags: None,
             };
             self.loaded
                 .functions

@@ -127,3 +127,29 @@ fn a_library_times_out_by_the_given_clock() {
             .contains("FUNCTION LOAD timeout")
     );
 }
+
+#[test]
+fn a_machine_follows_each_change_of_a_function_that_it_has_called() {
+    let environment = || Environment {
+        now: || HOUR,
+        ..environment()
+    };
+    let (libraries, mut machine) = (
+        Libraries::default(),
+        Machine::new(0, environment()).unwrap(),
+    );
+    for (declared, flags) in [
+        ("", ScriptFlags::empty()),
+        ("'no-writes'", ScriptFlags::NO_WRITES),
+    ] {
+        let function = format!("function_name='f', callback=function() end, flags={{{declared}}}");
+        let source = format!("#!lua name=a\nredis.register_function{{{function}}}");
+        let library = Library::read(source.as_bytes(), environment()).unwrap();
+        libraries.add(library, true).unwrap();
+        for name in [b"f", b"F"] {
+            assert_eq!(machine.function(&libraries, name).unwrap().1, flags);
+        }
+    }
+    libraries.flush();
+    assert!(machine.function(&libraries, b"f").is_err());
+}

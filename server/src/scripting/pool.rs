@@ -406,12 +406,7 @@ impl Pool {
         start: Start<'_>,
     ) -> Result<(LuaRef, ScriptFlags), CommandError> {
         if let Some(name) = &wanted.function {
-            let libraries = &self.process.scripting.libraries;
-            let generation = libraries.generation();
-            let (library, function) = libraries.find(name).ok_or(NO_FUNCTION)?;
-            let kept = machine.function(&library, generation, name);
-            let kept = kept.map_err(|why| CommandError::with(format!("ERR {why}")))?;
-            return Ok((kept, function.flags));
+            return machine.function(&self.process.scripting.libraries, name);
         }
         // A primary or an AOF may name its script by the digest at any later time.
         let retention = match start.caller.applies() {
@@ -506,8 +501,6 @@ fn compile(machine: &mut Machine, sha: Sha, script: &Script) -> Result<LuaRef, C
         CommandError::with(format!("ERR Error compiling script (new function): {why}"))
     })
 }
-
-const NO_FUNCTION: CommandError = CommandError::new("ERR Function not found");
 
 impl Wanted {
     fn origin(&self) -> Origin {
