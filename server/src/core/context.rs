@@ -10,6 +10,7 @@ use super::output::Output;
 use super::process::Process;
 use super::tasks::Tasks;
 use super::tick_time::TickTime;
+use crate::scripting::declared::Declarations;
 use crate::sessions::Connection;
 use crate::sessions::registry::Registry;
 use acl::published::Version;
@@ -28,6 +29,7 @@ use reports::info::statistics::Statistics;
 use runtime::allocator::Retention;
 use runtime::net::ConnId;
 use runtime::stopwatch::clock;
+use std::cell::RefCell;
 use std::sync::Arc;
 
 /// State of a core that belongs to no module.
@@ -42,6 +44,8 @@ pub struct CoreContext {
     pub settings: Arc<Settings>,
     /// The current ACL users.
     pub users: Version,
+    /// The flags of the scripts and functions that this core's clients call.
+    pub(crate) declarations: RefCell<Declarations>,
     /// This core's counters.
     pub statistics: Statistics,
     /// Wall-clock time of this tick or of its latest command, used for expiry and for the times that clients see.
@@ -70,6 +74,7 @@ impl CoreContext {
             engine: Core::new(me, layout.placement, shard, links).among(layout.active),
             connections: Registry::default(),
             users: process.acl.users(&settings).newest(),
+            declarations: RefCell::default(),
             process,
             settings,
             statistics: Statistics::new(),

@@ -33,6 +33,6 @@ fn may_change_blocked(core: &ServerCore, command: CommandId, args: &Args<'_>) ->
     let keys = || found_at_all(table().row(command), args);
     let is_blocked = |key: &[u8]| core.migration.blocks.stop(key);
     let is_blocked_script = core.migration.blocks.stop_scripts() && is_script(command);
-    may_write(&core.context.process, command, args)
+    may_write(&core.context, command, args)
         && (is_blocked_script || keys().iter().any(|(at, _)| is_blocked(args.at(*at))))
 }

@@ -1,10 +1,15 @@
 //! Flags that a command's script or function declares, read before it runs.
 
-use crate::core::process::Process;
+use super::SharedScripting;
+use crate::core::context::CoreContext;
 use engine::command::args::Args;
 use engine::command::head::ScriptBy;
 use engine::command::table::{CommandId, table};
 use lua::{Script, ScriptFlags, Sha};
+use std::collections::HashMap;
+
+/// Number of names beyond which a core forgets all. Clients can spell a name in many ways, as its case is ignored.
+const MOST_KNOWN: usize = 256;
 
 /// True for EVALSHA and EVALSHA_RO, which name a cached script.
 pub(super) fn names_script(command: CommandId) -> bool {
@@ -17,15 +22,70 @@ pub(super) fn names_function(command: CommandId) -> bool {
 }
 
 /// Flags of the command's script or function. None if it does not exist or its declaration is invalid.
-pub fn declared(process: &Process, command: CommandId, args: &Args<'_>) -> Option<ScriptFlags> {
+pub fn declared(context: &CoreContext, command: CommandId, args: &Args<'_>) -> Option<ScriptFlags> {
     let named = args.get(1)?;
+    let SharedScripting {
+        cache, libraries, ..
+    } = &context.process.scripting;
+    let Declarations { scripts, functions } = &mut *context.declarations.borrow_mut();
     if names_function(command) {
-        let (_, function) = process.scripting.libraries.find(named)?;
-        return Some(function.flags);
+        functions.get(libraries.generation(), named, || {
+            Some(libraries.find(named)?.1.flags)
+        })
+    } else if names_script(command) {
+        scripts.get(cache.generation(), named, || {
+            Some(cache.get(Sha::parse(named)?)?.flags)
+        })
+    } else {
+        Some(Script::declaration(named).ok()?.1)
     }
-    let sha = match names_script(command) {
-        true => Sha::parse(named)?,
-        false => return Some(Script::declaration(named).ok()?.1),
-    };
-    Some(process.scripting.cache.get(sha)?.flags)
+}
+
+/// The flags that one core has looked up. Gates ask for them with each call, and all cores share the locks of the cache and of
+/// the libraries.
+#[derive(Default)]
+pub(crate) struct Declarations {
+    scripts: Known,
+    functions: Known,
+}
+
+/// Flags by name. Nothing is replaced or removed within a generation, but scripts are added, so an absence is not kept.
+#[derive(Default)]
+struct Known {
+    generation: u64,
+    flags: HashMap<Box<[u8]>, ScriptFlags, foldhash::fast::RandomState>,
+}
+
+impl Known {
+    fn get(
+        &mut self,
+        generation: u64,
+        name: &[u8],
+        look_up: impl FnOnce() -> Option<ScriptFlags>,
+    ) -> Option<ScriptFlags> {
+        if std::mem::replace(&mut self.generation, generation) != generation
+            || self.flags.len() > MOST_KNOWN
+        {
+            self.flags.clear();
+        }
+        self.flags.get(name).copied().or_else(|| {
+            let flags = look_up()?;
+            self.flags.insert(name.into(), flags);
+            Some(flags)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_are_kept_for_one_generation_and_an_absence_is_not() {
+        let (mut known, flags) = (Known::default(), Some(ScriptFlags::NO_WRITES));
+        assert_eq!(known.get(0, b"f", || None), None);
+        assert_eq!(known.get(0, b"f", || flags), flags);
+        assert_eq!(known.get(0, b"f", || unreachable!("it is known")), flags);
+        assert_eq!(known.get(1, b"f", || None), None);
+    }
 }

@@ -408,7 +408,7 @@ fn queue_command(
     {
         return refuse_command(context, connection, Some(id), &QUEUES_FULL, muted);
     }
-    let flags = gate_flags(&context.process, id, args);
+    let flags = gate_flags(context, id, args);
     connection.transaction.push(id, flags, args);
     respond(connection, muted, |reply| reply.simple("QUEUED"));
 }

@@ -35,6 +35,5 @@ fn may_take_memory(core: &ServerCore, command: CommandId, args: &Args<'_>) -> bo
     let may_fetch = matches!(row.run, Run::Script)
         || row.flags.contains(Flags::WRITE)
             && row.keys.iter().any(|spec| needs_value(row, spec, args));
-    row.flags.contains(Flags::DENYOOM)
-        || may_fetch && may_write(&core.context.process, command, args)
+    row.flags.contains(Flags::DENYOOM) || may_fetch && may_write(&core.context, command, args)
 }

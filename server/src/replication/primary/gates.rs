@@ -30,7 +30,7 @@ pub(crate) const TOO_FEW_REPLICAS: Gate = Gate {
         let may_write_later = candidate.connection.forwarding.takes_part()
             && candidate.any(|core, command, args| {
                 matches!(table().row(command).run, Run::Script)
-                    && may_write(&core.context.process, command, args)
+                    && may_write(&core.context, command, args)
             });
         match candidate.has_any(Flags::WRITE) || may_write_later {
             true => Err(no_replicas(&candidate.core.context.process).into()),

@@ -62,7 +62,7 @@ impl Candidate<'_> {
     }
 
     fn own_flags(&self) -> Flags {
-        gate_flags(&self.core.context.process, self.command, self.args)
+        gate_flags(&self.core.context, self.command, self.args)
     }
 
     /// Calls `visit` for the command, or for EXEC, for each command of the transaction.

@@ -1,6 +1,6 @@
 //! Flags that gates check. For a script that declares its flags, these replace the flags in the command table.
 
-use crate::core::process::Process;
+use crate::core::context::CoreContext;
 use crate::scripting::declared::declared;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
@@ -16,10 +16,10 @@ pub(crate) const WRITES: Flags = Flags::WRITE.union(Flags::MAY_REPLICATE);
 pub(crate) const KEYSPACE: Flags = WRITES.union(Flags::READONLY);
 
 /// Returns the flags of a command with these arguments.
-pub(crate) fn gate_flags(process: &Process, command: CommandId, args: &Args<'_>) -> Flags {
+pub(crate) fn gate_flags(context: &CoreContext, command: CommandId, args: &Args<'_>) -> Flags {
     let row = table().row(command);
     match row.run {
-        Run::Script => declared(process, command, args)
+        Run::Script => declared(context, command, args)
             .map_or(row.flags, |declared| of_script(row.flags, declared)),
         _ => row.flags,
     }
@@ -41,8 +41,8 @@ fn of_script(of_row: Flags, declared: ScriptFlags) -> Flags {
 }
 
 /// True if a command may write, as far as this is known in advance. A script may, unless it declares `no-writes`.
-pub(crate) fn may_write(process: &Process, command: CommandId, args: &Args<'_>) -> bool {
-    gate_flags(process, command, args).intersects(WRITES)
+pub(crate) fn may_write(context: &CoreContext, command: CommandId, args: &Args<'_>) -> bool {
+    gate_flags(context, command, args).intersects(WRITES)
 }
 
 #[cfg(test)]

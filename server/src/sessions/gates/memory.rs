@@ -40,8 +40,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         }
         Room::Awaited
             if !candidate.is_queued()
-                && candidate
-                    .any(|core, command, args| may_write(&core.context.process, command, args)) =>
+                && candidate.any(|core, command, args| may_write(&core.context, command, args)) =>
         {
             candidate.core.evictor.has_waiting_writers = true;
             Err(Stop::Hold(Hold::Memory))

@@ -46,7 +46,7 @@ fn queue(core: &ServerCore, client: &mut Connection, line: &str) {
     let words = words(line);
     let args = words.as_args();
     let command = table().resolve(&args).expect("the command exists");
-    let flags = gate_flags(&core.context.process, command, &args);
+    let flags = gate_flags(&core.context, command, &args);
     client.transaction.push(command, flags, &args);
 }
 
