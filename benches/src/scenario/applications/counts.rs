@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use super::Conditions;
-use super::rows::{APPLICATIONS, Row, SEVERAL_KEYS};
+use super::rows::{APPLICATIONS, Row, SETTINGS, SEVERAL_KEYS};
+use super::settings::Setting;
 use super::testbed::{Clients, Testbed};
 use crate::Failure;
 use crate::activity::Activity;
@@ -14,6 +15,8 @@ use crate::table::{Table, figure};
 use crate::valgrind::{Totals, Valgrind};
 
 const SHARDS: [u16; 6] = [2, 4, 8, 16, 32, 64];
+/// Number of shards on which settings are compared, unless the user names others.
+const SHARDS_FOR_SETTINGS: u16 = 16;
 
 /// Largest number of keys. valgrind loads them slowly, and the counts hardly depend on their number.
 const KEYS: u64 = 10_000;
@@ -44,10 +47,16 @@ pub(super) fn run(testbed: &Testbed<'_>) -> Result<Table, Failure> {
                 testbed,
                 row,
                 shards,
+                setting: Setting::Plain,
             };
             let mut counts = load.count_natively(darter, has_perf)?;
             if let Ok(valgrind) = &valgrind {
-                counts.extend(load.count_under_valgrind(&valgrind.around(darter))?);
+                let (totals, activity) = load.count_under_valgrind(&valgrind.around(darter))?;
+                counts.extend([
+                    ("instructions", totals.instructions),
+                    ("shared cache lines", totals.lines),
+                    ("messages under valgrind", activity.messages),
+                ]);
             }
             by_shards.push(counts);
         }
@@ -61,7 +70,61 @@ pub(super) fn run(testbed: &Testbed<'_>) -> Result<Table, Failure> {
             );
         }
     }
+    if let Ok(valgrind) = &valgrind {
+        for row in conditions.runnable(testbed.plan, SETTINGS, &mut table) {
+            for &shards in &testbed.plan.shards(&[SHARDS_FOR_SETTINGS])[1..] {
+                table = table.followed_by(compare_settings(
+                    testbed,
+                    &valgrind.around(darter),
+                    row,
+                    shards,
+                )?);
+            }
+        }
+    }
     table.note(conditions.describe(testbed)?);
+    Ok(table)
+}
+
+/// The shared cache lines of `row` with each setting, while all cores are in use.
+fn compare_settings(
+    testbed: &Testbed<'_>,
+    darter: &Contestant,
+    row: &Row,
+    shards: u16,
+) -> Result<Table, Failure> {
+    let title = format!("counts: per request on {shards} shards; {}", row.title);
+    let columns = [
+        "setting",
+        "messages",
+        "loans",
+        "shared cache lines",
+        "without the log",
+        "ratio",
+    ];
+    let mut table = Table::new(&title, &columns);
+    let darter = darter.with(&["--serving-cores", &shards.to_string()]);
+    let mut reference = None;
+    for (setting, name) in Setting::ALL {
+        let load = Load {
+            testbed,
+            row,
+            shards,
+            setting,
+        };
+        let (totals, activity) = load.count_under_valgrind(&darter)?;
+        let lines = totals.lines - setting.lines_of_log();
+        let ratio = lines / *reference.get_or_insert(lines);
+        let cells = [
+            activity.messages,
+            activity.loans,
+            totals.lines,
+            lines,
+            ratio,
+        ]
+        .map(figure);
+        table.row([name.to_owned()].into_iter().chain(cells).collect());
+    }
     Ok(table)
 }
 
@@ -70,6 +133,7 @@ struct Load<'a> {
     testbed: &'a Testbed<'a>,
     row: &'a Row,
     shards: u16,
+    setting: Setting,
 }
 
 impl Load<'_> {
@@ -93,7 +157,8 @@ impl Load<'_> {
         Ok(counts)
     }
 
-    fn count_under_valgrind(&self, darter: &Contestant) -> Result<Counts, Failure> {
+    /// The counts for one request.
+    fn count_under_valgrind(&self, darter: &Contestant) -> Result<(Totals, Activity), Failure> {
         let server = self.start(darter)?;
         let (mut observer, mut clients) = (server.connect()?, self.warm_clients(&server)?);
         // INFO is expensive, so it is read before and after the other counts.
@@ -111,11 +176,11 @@ impl Load<'_> {
             let idle = (count(rested) - count(first)) * pauses;
             (count(last) - count(rested) - idle).max(0.0) / requests
         };
-        Ok(vec![
-            ("instructions", each(|totals| totals.instructions)),
-            ("shared cache lines", each(|totals| totals.lines)),
-            ("messages under valgrind", activity.messages),
-        ])
+        let totals = Totals {
+            instructions: each(|totals| totals.instructions),
+            lines: each(|totals| totals.lines),
+        };
+        Ok((totals, activity))
     }
 
     fn start(&self, darter: &Contestant) -> Result<Running, Failure> {
@@ -124,15 +189,19 @@ impl Load<'_> {
             server_processors,
             ..
         } = self.testbed;
-        network
-            .servers
-            .start(darter, self.shards, server_processors)
+        network.servers.start(
+            &darter.with(self.setting.options()),
+            self.shards,
+            server_processors,
+        )
     }
 
     /// Clients that have run once: valgrind has then translated the code, and each core has compiled the scripts.
     fn warm_clients<'s>(&self, server: &'s Running) -> Result<Clients<'s>, Failure> {
         let keys = self.testbed.plan.keys.min(KEYS);
+        self.setting.before_keys(server)?;
         let mut clients = self.testbed.clients(&self.row.work, server, keys)?;
+        self.setting.after_keys(server)?;
         self.run(&mut clients)?;
         Ok(clients)
     }

@@ -5,6 +5,7 @@ mod counts;
 mod many_shards;
 mod neighbour;
 mod rows;
+mod settings;
 mod subscribers;
 mod testbed;
 mod tls;
@@ -120,6 +121,7 @@ pub fn check_row(name: &str) -> Result<(), Failure> {
         MEMTIER,
         MESSAGES,
         SEVERAL_KEYS,
+        rows::SETTINGS,
         rows::KINDS,
     ]
     .into_iter()

@@ -383,6 +383,30 @@ pub(super) const SEVERAL_KEYS: &[Row] = &[
     },
 ];
 
+/// GET would reply with a null for an evicted key, which the client takes for a failure.
+const fn read_and_write(pipeline: usize) -> Work {
+    Work::Commands(Commands {
+        lines: &["GETRANGE KEY 0 -1", "SET KEY VALUE"],
+        pipeline,
+        keys: 100_000,
+        needs: Needs::Values(32),
+    })
+}
+
+/// The loads that are counted with each of the [settings](super::settings).
+pub(super) const SETTINGS: &[Row] = &[
+    Row {
+        name: "settings",
+        title: "GETRANGE and SET, no pipelines",
+        work: read_and_write(1),
+    },
+    Row {
+        name: "settings16",
+        title: "GETRANGE and SET, pipelines of 16",
+        work: read_and_write(16),
+    },
+];
+
 pub(super) const SET_16: Work = Work::Commands(Commands {
     lines: &["SET KEY VALUE"],
     pipeline: 16,
