@@ -93,9 +93,9 @@ mod tests {
     fn a_reader_holds_only_the_lock_of_its_own_core() {
         let shared = ReadMostly::<u32>::new(3);
         shared.read(ShardId(1), |_| {
-            let locked = Vec::from_iter(shared.views.iter().map(|view| view.0.is_locked()));
+            let locked = Vec::from_iter(shared.views.iter().map(|view| view.is_locked()));
             assert_eq!(locked, [false, true, false]);
-            assert!(!shared.copies.0.is_locked());
+            assert!(!shared.copies.is_locked());
         });
     }
 
