@@ -55,6 +55,8 @@ struct Desk {
 struct Question {
     upto: LogPosition,
     is_open: bool,
+    /// True if the core's last shipment had writes, and it has not been spared a question since.
+    is_writing: bool,
 }
 
 impl Shipping {
@@ -79,7 +81,9 @@ impl Desk {
     /// Returns the cores that must be asked for their writes up to position `upto`. A core that has answered but is not that
     /// far yet is asked again only if `is_time`, once a millisecond: otherwise a long operation there would keep both cores
     /// busy with requests.
-    fn ask(&mut self, upto: LogPosition, is_time: bool) -> Vec<ShardId> {
+    ///
+    /// A core that writes ships each millisecond without a question. If the log `may_lag` by that long, it is spared one.
+    fn ask(&mut self, upto: LogPosition, is_time: bool, may_lag: bool) -> Vec<ShardId> {
         let Desk {
             keeper, questions, ..
         } = self;
@@ -87,11 +91,10 @@ impl Desk {
         let mut asked = Vec::new();
         for core in behind {
             let question = &mut questions[core.index()];
-            if !question.is_open && (is_time || question.upto < upto) {
-                *question = Question {
-                    upto,
-                    is_open: true,
-                };
+            let is_spared = std::mem::take(&mut question.is_writing) && may_lag;
+            if !is_spared && !question.is_open && (is_time || question.upto < upto) {
+                question.upto = upto;
+                question.is_open = true;
                 asked.push(core);
             }
         }
@@ -139,7 +142,9 @@ impl CoreLog {
     /// On core 0: receives the writes that another core has recorded.
     pub(crate) fn take_shipment(&mut self, shipment: Shipment) {
         if let Some(desk) = &mut self.shipping.desk {
-            desk.questions[shipment.from.index()].is_open = false;
+            let question = &mut desk.questions[shipment.from.index()];
+            question.is_open = false;
+            question.is_writing = !shipment.stream.is_empty();
             desk.keeper.put(shipment);
         }
     }
@@ -267,7 +272,10 @@ pub(crate) fn merge_log(core: &mut ServerCore) {
         && (is_time || wants_all || in_haste)
     {
         desk.asked_at = context.steady;
-        for shard in desk.ask(upto, is_time) {
+        // The writer thread collects writes for longer anyway, whereas replicas get them at once.
+        let is_only_for_file =
+            context.engine.shard_ref().log.readers() == Reader::AppendOnlyFile.into();
+        for shard in desk.ask(upto, is_time, is_only_for_file && !wants_all && !in_haste) {
             context.send_mail(shard, Mail::Request(Request::TellLog));
         }
     }
@@ -351,5 +359,32 @@ pub(crate) fn collect_log(cores: &mut [&mut ServerCore], active: &CoreSet) {
     }
     if let Some(desk) = &mut cores[0].log.shipping.desk {
         desk.keeper.expect_only(active.iter());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_writing_core_is_spared_one_question_if_the_log_may_lag() {
+        let start = LogPosition::default();
+        let desk = || Desk {
+            keeper: Keeper::new(2),
+            questions: vec![
+                Question {
+                    is_writing: true,
+                    ..Question::default()
+                };
+                2
+            ],
+            asked_at: SteadyMillis(0),
+            passed_below: start,
+            wanted_below: start,
+        };
+        assert_eq!(desk().ask(start, true, false), [ShardId(1)]);
+        let mut desk = desk();
+        assert!(desk.ask(start, true, true).is_empty());
+        assert_eq!(desk.ask(start, true, true), [ShardId(1)]);
     }
 }
