@@ -7,9 +7,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bus::exchange::Exchange;
+use cluster::nodes::{ClientEndpoint, Endpoint, NodeId};
+use cluster::slots::SlotSet;
+use cluster::view::{Target, View};
 use config::Settings;
 use config::load::Source;
 use engine::keyspace::key::HashSeed;
+use engine::random::Random;
 use engine::shard::tiering::TierFigures;
 use engine::tier::TierFile;
 use engine::time::UnixMillis;
@@ -104,7 +109,13 @@ impl SimulatedServer {
         let report = started.clone();
         machine.spawn("main", move || {
             let mut process = Process::new(shards, HashSeed(17), "0".repeat(40), Source::Nowhere);
-            process.link_directory = crate::simulation::link_directory(setup.seed, shards).into();
+            if settings.cluster.enabled {
+                // A node has other partitions, for which its cores make the directory of links.
+                process.cluster = Some(owner_of_all_slots());
+            } else {
+                process.link_directory =
+                    crate::simulation::link_directory(setup.seed, shards).into();
+            }
             let storage = Arc::get_mut(&mut process.storage).expect("no thread shares it yet");
             storage.disk = Arc::new(setup.disk);
             process.balance.is_fixed = setup.is_fixed;
@@ -199,6 +210,23 @@ fn run_until<T>(machine: &Simulation, mut poll: impl FnMut() -> Option<T>) -> T 
         assert!(goes_on, "all threads wait for ever");
     }
     panic!("the awaited event has not happened in {MAX_STEPS} steps");
+}
+
+/// Stands for the bus of a cluster node, which would need a real port and a real file. It answers no command.
+fn owner_of_all_slots() -> Arc<Exchange> {
+    let mut view = View::unserved();
+    let me = Target {
+        id: NodeId::draw(&mut Random::new(0)),
+        endpoint: Endpoint::default(),
+        host_name: None,
+        for_clients: ClientEndpoint::default(),
+    };
+    view.me = Some(me.id);
+    view.members.push((me.clone(), true));
+    view.add_owner(me, &SlotSet::all());
+    view.is_ok = true;
+    view.mine = SlotSet::all();
+    Arc::new(Exchange::with_fixed_view(view).expect("a simulated thread needs no descriptor"))
 }
 
 /// The listener of `port`. A simulated machine takes any descriptor for its socket.

@@ -225,6 +225,18 @@ impl Exchange {
         })
     }
 
+    /// For a simulated node without a bus thread, which serves by `view` for ever.
+    ///
+    /// # Errors
+    /// The process has too many open files.
+    pub fn with_fixed_view(view: View) -> io::Result<Self> {
+        let exchange = Exchange::new(0)?;
+        exchange.note_view(&view);
+        exchange.serve_until(SteadyMillis(i64::MAX));
+        exchange.tell_core(vec![ToCore::View(Arc::new(view))]);
+        Ok(exchange)
+    }
+
     /// True if the cluster has worked since this node has started or was reset.
     pub fn has_served(&self) -> bool {
         self.has_served.load(Ordering::Relaxed)
