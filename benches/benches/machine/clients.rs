@@ -9,7 +9,8 @@ use darter_benches::zipf::random;
 use hdrhistogram::Histogram;
 use runtime::simulation::{Arrivals, ClientSocket, Costs, spend, wait_for};
 
-use crate::workload::Requests;
+use crate::run::Case;
+use crate::workload::{Extra, Requests, on_queue};
 
 /// Time from a send of the server until the next request of a remote client arrives.
 const ROUND_TRIP: Duration = Duration::from_micros(100);
@@ -36,13 +37,25 @@ impl Default for Control {
 struct Connection {
     socket: ClientSocket,
     replies: Replies,
+    /// The pipeline that it always sends, instead of a random one.
+    fixed: Option<Vec<u8>>,
+}
+
+/// The pipelines that a client has under way: its own, and that of its worker.
+#[derive(Clone, Default)]
+struct Round {
     due: Duration,
+    unanswered: usize,
 }
 
 /// The connections, and the requests that they send.
 pub(crate) struct Clients {
+    /// One for each client, and then one for the worker of each, if they have workers.
     connections: Vec<Connection>,
-    /// The connections without a request under way.
+    /// By client.
+    rounds: Vec<Round>,
+    reconnects: bool,
+    /// The clients without a request under way.
     free: VecDeque<usize>,
     arrivals: Arrivals,
     requests: Requests,
@@ -53,26 +66,37 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    pub(crate) fn new(
-        sockets: Vec<ClientSocket>,
-        requests: Requests,
-        local_costs: Option<Costs>,
-    ) -> Self {
+    pub(crate) fn new(case: &Case, connect: impl Fn() -> ClientSocket) -> Self {
+        let (clients, workload) = (case.connections, case.workload);
+        let has_workers = workload.extra == Some(Extra::Workers);
         let arrivals = Arrivals::default();
-        let connect = |(number, socket): (usize, ClientSocket)| {
+        let open = |number: usize| {
+            let socket = connect();
             socket.report_to(&arrivals, number);
+            let fixed = match number.checked_sub(clients) {
+                None => has_workers.then(|| on_queue(workload.command, number, case.depth)),
+                Some(client) => {
+                    // A worker is one pipeline ahead, so that it waits when its jobs arrive.
+                    let pops = on_queue("BLPOP queue 0", client, case.depth);
+                    socket.send(&pops);
+                    Some(pops)
+                }
+            };
             Connection {
                 socket,
                 replies: Replies::default(),
-                due: Duration::ZERO,
+                fixed,
             }
         };
+        let workers = if has_workers { clients } else { 0 };
         Clients {
-            free: (0..sockets.len()).collect(),
-            connections: sockets.into_iter().enumerate().map(connect).collect(),
+            connections: (0..clients + workers).map(open).collect(),
+            rounds: vec![Round::default(); clients],
+            reconnects: workload.extra == Some(Extra::Reconnects),
+            free: (0..clients).collect(),
             arrivals,
-            requests,
-            local_costs,
+            requests: Requests::new(workload, case.depth, case.keys),
+            local_costs: case.is_local.then_some(case.costs),
             next_due: Duration::ZERO,
             dice: 1,
         }
@@ -112,21 +136,32 @@ impl Clients {
             self.next_due = now();
         }
         while self.next_due <= now()
-            && let Some(number) = self.free.pop_front()
+            && let Some(client) = self.free.pop_front()
         {
-            let connection = &mut self.connections[number];
-            connection.due = self.next_due;
-            connection.replies.expect(self.requests.depth());
-            let bytes = self.requests.pipeline(random(&mut self.dice));
-            if let Some(costs) = &self.local_costs {
-                spend(costs.send_of(bytes.len()));
+            self.rounds[client].due = self.next_due;
+            for number in (client..self.connections.len()).step_by(self.rounds.len()) {
+                self.rounds[client].unanswered += 1;
+                self.send(number);
             }
-            connection.socket.send(bytes);
             if let Some(rate) = offered {
                 let chance = (random(&mut self.dice) | 1) as f64 / u64::MAX as f64;
                 self.next_due += Duration::from_secs_f64(chance.ln().abs() / rate);
             }
         }
+    }
+
+    fn send(&mut self, number: usize) {
+        let connection = &mut self.connections[number];
+        connection.replies.expect(self.requests.depth());
+        let any = self.requests.pipeline(random(&mut self.dice));
+        let bytes = connection.fixed.as_deref().unwrap_or(any);
+        if let Some(costs) = &self.local_costs {
+            spend(costs.send_of(bytes.len()) + f64::from(self.reconnects) * costs.connection);
+        }
+        if self.reconnects {
+            connection.socket.reconnect();
+        }
+        connection.socket.send(bytes);
     }
 
     fn receive(&mut self, control: &Control) {
@@ -146,9 +181,14 @@ impl Clients {
                 .consume(&bytes)
                 .expect("each command succeeds")
         {
-            *control.latencies.borrow_mut() +=
-                now().saturating_sub(connection.due).as_micros() as u64;
-            self.free.push_back(arrival.connection);
+            let client = arrival.connection % self.rounds.len();
+            let round = &mut self.rounds[client];
+            round.unanswered -= 1;
+            if round.unanswered == 0 {
+                *control.latencies.borrow_mut() +=
+                    now().saturating_sub(round.due).as_micros() as u64;
+                self.free.push_back(client);
+            }
         }
     }
 }

@@ -14,13 +14,54 @@ use runtime::load::running_time;
 use runtime::simulation::Costs;
 use rustix::event::{EventfdFlags, eventfd};
 
-/// Number of processors in one socket of the simulated machine.
-const SOCKET: u16 = 64;
-/// Factor by which a cache line takes longer from the other socket, on two Xeon 8275CL: github.com/nviennot/core-to-core-latency.
+/// Assumed factor by which a cache line takes longer from the other socket, on two Xeon 8275CL: github.com/nviennot/core-to-core-latency.
 const OTHER_SOCKET: f64 = 2.8;
 
-/// Measures all costs.
-pub(crate) fn measure() -> Result<Costs, Failure> {
+fn fields(costs: &mut Costs) -> [(&'static str, &mut f64); 11] {
+    [
+        ("system_call", &mut costs.system_call),
+        ("send", &mut costs.send),
+        ("receive", &mut costs.receive),
+        ("byte", &mut costs.byte),
+        ("connection", &mut costs.connection),
+        ("wake", &mut costs.wake),
+        ("sleep", &mut costs.sleep),
+        ("wake_delay", &mut costs.wake_delay),
+        ("miss", &mut costs.miss),
+        ("line", &mut costs.line),
+        ("other_socket", &mut costs.other_socket),
+    ]
+}
+
+/// The costs in the form that [`given_or_measured`] reads.
+pub(crate) fn text(mut costs: Costs) -> String {
+    let pairs = fields(&mut costs).map(|(name, value)| {
+        let decimals = if *value < 10.0 { 2 } else { 0 };
+        format!("{name}:{value:.decimals$}")
+    });
+    pairs.join(",")
+}
+
+/// Reads costs such as `send:5000,miss:80`, and measures the others.
+pub(crate) fn given_or_measured(text: &str) -> Result<Costs, Failure> {
+    let mut costs = Costs::default();
+    let mut given = fields(&mut costs).map(|(name, _)| (name, None));
+    for pair in text.split_terminator(',') {
+        let wrong = || format!("costs takes pairs as they are printed, not {pair}");
+        let (name, value) = pair.split_once(':').ok_or_else(wrong)?;
+        let entry = given.iter_mut().find(|entry| entry.0 == name);
+        entry.ok_or_else(wrong)?.1 = Some(value.parse().map_err(|_| wrong())?);
+    }
+    if given.iter().any(|(_, value)| value.is_none()) {
+        costs = measure()?;
+    }
+    for ((_, field), (_, value)) in fields(&mut costs).into_iter().zip(given) {
+        *field = value.unwrap_or(*field);
+    }
+    Ok(costs)
+}
+
+fn measure() -> Result<Costs, Failure> {
     const CALLS: u32 = 100_000;
     const LONG: usize = 4096;
     let short = sockets(1)?;
@@ -32,24 +73,30 @@ pub(crate) fn measure() -> Result<Costs, Failure> {
         send: short.send,
         receive: short.receive,
         byte: (long.send + long.receive - short.send - short.receive).max(0.0) / (2 * LONG) as f64,
+        connection: connections()?,
         miss,
         line: (exchange_lines(256)? - miss) / 256.0,
+        other_socket: OTHER_SOCKET,
         ..wake_ups()?
     })
 }
 
-/// The costs on a machine of this size. With two sockets, half of the cache lines come from the other one.
-pub(crate) fn on_machine(costs: Costs, processors: u16) -> Costs {
-    let factor = if processors > SOCKET {
-        (1.0 + OTHER_SOCKET) / 2.0
-    } else {
-        1.0
-    };
-    Costs {
-        miss: costs.miss * factor,
-        line: costs.line * factor,
-        ..costs
+/// A mean would include the rounds in which another program has had one of the processors.
+fn median(mut samples: Vec<f64>) -> f64 {
+    samples.sort_by(f64::total_cmp);
+    samples[samples.len() / 2]
+}
+
+/// Half of the time for both ends of a connection, as over loopback each does a part of the other's work.
+fn connections() -> Result<f64, Failure> {
+    const COUNT: u32 = 1000;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let address = listener.local_addr()?;
+    let before = running_time();
+    for _ in 0..COUNT {
+        drop((TcpStream::connect(address)?, listener.accept()?));
     }
+    Ok((running_time() - before).as_nanos() as f64 / f64::from(2 * COUNT))
 }
 
 /// The processor time of `work`.
@@ -116,15 +163,16 @@ fn sockets(bytes: usize) -> Result<Costs, Failure> {
 /// The time in which a processor sees its turn, reads `count` cache lines of the other, and overwrites as many that the other
 /// has read.
 fn exchange_lines(count: usize) -> Result<f64, Failure> {
-    const TURNS: u64 = 10_000;
+    const ROUNDS: u64 = 50;
+    const TURNS: u64 = 200;
     #[derive(Default)]
     #[repr(align(64))]
     struct Line(AtomicU64);
     let current = Line::default();
     let lines: [Vec<Line>; 2] = [(); 2].map(|()| (0..count).map(|_| Line::default()).collect());
-    let times = on_both(|side| {
+    let round = |side: usize, first: u64| {
         nanos(|| {
-            for turn in (side as u64..TURNS).step_by(2) {
+            for turn in (first + side as u64..first + TURNS).step_by(2) {
                 while current.0.load(Acquire) != turn {
                     spin_loop();
                 }
@@ -140,7 +188,8 @@ fn exchange_lines(count: usize) -> Result<f64, Failure> {
                 current.0.store(turn + 1, Release);
             }
         })
-    })?;
+    };
+    let times = on_both(|side| median((0..ROUNDS).map(|it| round(side, it * TURNS)).collect()))?;
     Ok(times[0].min(times[1]) / TURNS as f64)
 }
 
@@ -149,28 +198,33 @@ fn wake_ups() -> Result<Costs, Failure> {
     const ROUNDS: u64 = 1000;
     let signal = eventfd(0, EventfdFlags::CLOEXEC)?;
     let woken = AtomicU64::new(0);
-    let [waker, sleeper] = on_both(|side| {
-        let mut total = Costs::default();
+    let start = Instant::now();
+    let now = || start.elapsed().as_nanos() as u64;
+    let [(calls, delays, _), (_, _, sleeps)] = on_both(|side| {
         let began = running_time();
-        for round in 1..=ROUNDS {
+        let (mut calls, mut delays) = (Vec::new(), Vec::new());
+        for _ in 0..ROUNDS {
             if side == 1 {
                 rustix::io::read(&signal, &mut [0; 8]).expect("an eventfd can be read");
-                woken.store(round, Release);
+                woken.store(now(), Release);
                 continue;
             }
             let asleep = Instant::now() + Duration::from_micros(100);
             while Instant::now() < asleep {}
+            let called = now();
             rustix::io::write(&signal, &1_u64.to_ne_bytes()).expect("an eventfd can be written");
-            total.wake += asleep.elapsed().as_nanos() as f64;
-            while woken.load(Acquire) != round {}
-            total.wake_delay += asleep.elapsed().as_nanos() as f64;
+            calls.push((now() - called) as f64);
+            while woken.load(Acquire) < called {
+                spin_loop();
+            }
+            delays.push((woken.load(Acquire) - called) as f64);
         }
-        total.sleep = (running_time() - began).as_nanos() as f64;
-        total.times(1.0 / ROUNDS as f64)
+        (calls, delays, running_time() - began)
     })?;
     Ok(Costs {
-        sleep: sleeper.sleep,
-        wake_delay: (waker.wake_delay - waker.wake - sleeper.sleep).max(0.0),
-        ..waker
+        wake: median(calls),
+        sleep: sleeps.as_nanos() as f64 / ROUNDS as f64,
+        wake_delay: median(delays),
+        ..Costs::default()
     })
 }

@@ -19,8 +19,10 @@ use darter_benches::sample::Sample;
 use darter_benches::table::{Table, figure};
 use darter_benches::template::Template;
 use run::{Case, Figures, Run};
+use runtime::load::running_time;
+use runtime::simulation::Costs;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use workload::{KEYS, VALUE, WORKLOADS};
+use workload::{VALUE, WORKLOADS};
 
 /// Arguments of the form `name=value`.
 struct Options(Vec<String>);
@@ -57,6 +59,25 @@ impl Options {
     fn number<T: std::str::FromStr>(&mut self, name: &str) -> Result<Option<T>, Failure> {
         Ok(self.numbers(name, "")?.pop())
     }
+
+    /// Takes the options of a case. All that are left then are parameters of the server.
+    fn into_case(mut self, costs: Costs, processors: u16) -> Result<Case, Failure> {
+        let line = |word: &String| word.replacen('=', " ", 1) + "\n";
+        Ok(Case {
+            costs,
+            processors,
+            sockets: self.number("sockets")?,
+            cores: self.number("cores")?,
+            quota: self.number("quota")?,
+            neighbours: self.number("neighbours")?.unwrap_or(0),
+            workload: WORKLOADS[0],
+            keys: self.number("keys")?.unwrap_or(1_000_000),
+            connections: self.number("connections")?.unwrap_or(1024),
+            depth: 1,
+            is_local: self.take("local").is_some(),
+            parameters: self.0.iter().map(line).collect(),
+        })
+    }
 }
 
 fn main() -> Result<(), Failure> {
@@ -73,57 +94,19 @@ fn main() -> Result<(), Failure> {
             maximum,
         },
     )?;
-    let costs = match options.numbers("costs", "")?[..] {
-        [] => costs::measure()?,
-        [
-            system_call,
-            send,
-            receive,
-            byte,
-            wake,
-            sleep,
-            wake_delay,
-            miss,
-            line,
-        ] => runtime::simulation::Costs {
-            system_call,
-            send,
-            receive,
-            byte,
-            wake,
-            sleep,
-            wake_delay,
-            miss,
-            line,
-        },
-        _ => return Err("costs takes nine numbers, in the order in which they are printed".into()),
-    };
+    let costs = costs::given_or_measured(&options.take("costs").unwrap_or_default())?;
     let costs = costs.times(options.number("factor")?.unwrap_or(1.0));
-    println!("Nanoseconds: {costs:.2?}\n");
+    println!("costs={}\n", costs::text(costs));
     let sizes = options.numbers("processors", "1,2,4,8,16,32,64,128")?;
     let depths = options.numbers("pipelines", "1,16")?;
     let names = options.take("workloads").unwrap_or("get".into());
     let program = options.take("check");
     let step_to = options.number("step")?;
     let charts = options.take("charts");
-    let common = Case {
-        costs,
-        processors: *sizes.last().ok_or("processors needs a number")?,
-        cores: options.number("cores")?,
-        quota: options.number("quota")?,
-        neighbours: options.number("neighbours")?.unwrap_or(0),
-        workload: WORKLOADS[0],
-        connections: options.number("connections")?.unwrap_or(1024),
-        depth: 1,
-        is_local: options.take("local").is_some(),
-        parameters: options
-            .0
-            .iter()
-            .map(|word| word.replacen('=', " ", 1) + "\n")
-            .collect(),
-    };
+    let time = options.number("time")?.unwrap_or(1.0);
+    let common = options.into_case(costs, *sizes.last().ok_or("processors needs a number")?)?;
     let mut curves = Vec::new();
-    for name in names.split(',') {
+    for name in names.split_terminator(',') {
         let workload = *WORKLOADS
             .iter()
             .find(|workload| workload.name == name)
@@ -138,7 +121,7 @@ fn main() -> Result<(), Failure> {
             let table = match (&program, step_to) {
                 (Some(program), _) => check(&title, &case, program)?,
                 (None, Some(rate)) => step(&title, &case, rate)?,
-                (None, None) => scale(&title, &case, &sizes, &mut curves)?,
+                (None, None) => scale(&title, &case, &sizes, time, &mut curves)?,
             };
             println!("{}", table.markdown());
         }
@@ -160,60 +143,73 @@ struct Point {
 }
 
 /// The median of several rounds. The speed of the real machine drifts, so each round also measures the smallest simulated one.
-fn compare(run: &Run, smallest: Option<&Run>, length: Duration) -> Point {
+fn compare(run: &Run, smallest: Option<&Run>, length: Duration, time: f64) -> Point {
     const ROUNDS: u32 = 5;
     // One saturated core answers all its clients at once, after up to 30 ms.
     const ON_SMALLEST: Duration = Duration::from_millis(300);
     let round = |_| {
         let figures = run.pass(length / ROUNDS);
         let ratio = smallest.map_or(1.0, |smallest| {
-            figures.rate / smallest.pass(ON_SMALLEST).rate
+            figures.rate / smallest.pass(ON_SMALLEST.mul_f64(time)).rate
         });
         Point { figures, ratio }
     };
     let mut rounds: Vec<Point> = (0..ROUNDS).map(round).collect();
-    rounds.sort_by(|one, other| one.ratio.total_cmp(&other.ratio));
+    rounds.sort_by(|one, other| {
+        // On the smallest machine all ratios are 1.
+        let by_rate = one.figures.rate.total_cmp(&other.figures.rate);
+        one.ratio.total_cmp(&other.ratio).then(by_rate)
+    });
     rounds.swap_remove(rounds.len() / 2)
 }
 
-/// Measures the highest rate on machines of these sizes.
+const SCALE_COLUMNS: [&str; 13] = [
+    "processors",
+    "sockets",
+    "serving",
+    "holding",
+    "1000/s",
+    "ratio",
+    "p99 us",
+    "CPU us",
+    "messages",
+    "loans",
+    "ticks",
+    "changes",
+    "real s",
+];
+
+/// Measures the highest rate on machines of these sizes. `time` multiplies all periods.
 fn scale(
     title: &str,
     case: &Case,
     sizes: &[u16],
+    time: f64,
     curves: &mut Vec<Curve>,
 ) -> Result<Table, Failure> {
-    let columns = [
-        "processors",
-        "serving",
-        "holding",
-        "1000/s",
-        "ratio",
-        "p99 us",
-        "CPU us",
-        "messages",
-        "loans",
-        "ticks",
-        "changes",
-    ];
-    let mut table = Table::new(&format!("Simulated: {title}"), &columns);
+    let mut table = Table::new(&format!("Simulated: {title}"), &SCALE_COLUMNS);
     let mut points: Vec<Point> = Vec::new();
     let mut smallest: Option<Run> = None;
+    let period = |millis| Duration::from_millis(millis).mul_f64(time);
     for &processors in sizes {
-        let run = Run::start(&Case {
+        let began = running_time();
+        let case = Case {
             processors,
             ..case.clone()
-        })?;
+        };
+        let run = Run::start(&case)?;
         let millis = (1500 / u64::from(processors)).max(40);
-        run.settle(millis.clamp(if processors > 32 { 100 } else { 250 }, 500));
+        let calm = millis.clamp(if processors > 32 { 100 } else { 250 }, 500);
+        run.settle(period(calm), period(1000));
         let before = run.info();
-        let point = compare(&run, smallest.as_ref(), Duration::from_millis(millis));
+        let point = compare(&run, smallest.as_ref(), period(millis), time);
         let Point { figures, ratio } = &point;
         let after = run.info();
         let growth = |field| after.number(field) - before.number(field);
         let for_each = |field| growth(field) / growth("total_commands_processed");
         let cores = [
             processors.into(),
+            case.sockets().into(),
             after.number("darter_serving_cores"),
             after.number("darter_holding_cores"),
         ];
@@ -229,6 +225,7 @@ fn scale(
             .map(figure),
         );
         cells.push(growth("total_core_reassignments").to_string());
+        cells.push(figure((running_time() - began).as_secs_f64()));
         table.row(cells);
         points.push(point);
         smallest.get_or_insert(run);
@@ -305,13 +302,14 @@ fn check(title: &str, case: &Case, program: &str) -> Result<Table, Failure> {
             .start(&contestant, cores, &Processors::first(2))?;
         let real = network.clients.run(|| {
             Processors::first(2).stay()?;
-            server.connect()?.load(KEYS, VALUE.as_bytes())?;
+            server.connect()?.load(case.keys, VALUE.as_bytes())?;
             let command = case
                 .workload
                 .command
                 .replace('@', "key:__rand_int__")
                 .replace("value", VALUE);
-            let template = Template::repeating(&[command.split(' ').collect()], case.depth, KEYS);
+            let template =
+                Template::repeating(&[command.split(' ').collect()], case.depth, case.keys);
             let mut pipelines = Pipelines::of(template, case.connections, &server)?;
             let samples = (0..3).map(|_| pipelines.run(Duration::from_millis(500)));
             Ok(Sample::median(&samples.collect::<Result<Vec<_>, _>>()?))

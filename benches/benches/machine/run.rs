@@ -12,13 +12,18 @@ use runtime::event_loop::CoreId;
 use runtime::simulation::{ClientSocket, Conditions, Costs, Program, spend};
 
 use crate::clients::{Clients, Control};
-use crate::workload::{KEYS, Requests, VALUE, Workload, key};
+use crate::workload::{Extra, VALUE, Workload, key};
+
+/// Most processors of a machine that has one socket by default.
+const ONE_SOCKET: u16 = 32;
 
 /// A machine, a server and its load.
 #[derive(Clone)]
 pub(crate) struct Case {
     pub costs: Costs,
     pub processors: u16,
+    /// By default two on a machine beyond [`ONE_SOCKET`].
+    pub sockets: Option<u16>,
     /// By default one for each processor.
     pub cores: Option<u16>,
     pub quota: Option<u32>,
@@ -27,10 +32,19 @@ pub(crate) struct Case {
     /// Lines of the server's configuration.
     pub parameters: String,
     pub workload: Workload,
+    /// Number of keys, of 16 bytes each.
+    pub keys: u64,
     pub connections: usize,
     pub depth: usize,
     /// True if the clients need the server's processors, too.
     pub is_local: bool,
+}
+
+impl Case {
+    pub(crate) fn sockets(&self) -> u16 {
+        let usual = if self.processors > ONE_SOCKET { 2 } else { 1 };
+        self.sockets.unwrap_or(usual).clamp(1, self.processors)
+    }
 }
 
 /// The results of a period.
@@ -79,7 +93,8 @@ impl Run {
         let settings = loaded.map_err(|why| why.to_string())?.settings;
         let conditions = Conditions {
             further_processors: usize::from(case.processors) - 1,
-            costs: Some(crate::costs::on_machine(case.costs, case.processors)),
+            further_sockets: usize::from(case.sockets()) - 1,
+            costs: Some(case.costs),
             quota: case.quota,
             time_flows: true,
             ..Conditions::default()
@@ -95,18 +110,16 @@ impl Run {
             control: Rc::default(),
             depth: case.depth,
         };
-        if case.workload.has_replica {
+        // A cluster node refuses commands until its cores have their view.
+        run.pass(Duration::from_millis(100));
+        if case.workload.extra == Some(Extra::Replica) {
             run.add_replica();
         }
-        run.fill();
-        let sockets = (0..case.connections)
-            .map(|_| run.server.connect(CoreId(0)))
-            .collect();
-        let clients = Clients::new(
-            sockets,
-            Requests::new(case.workload, case.depth),
-            case.is_local.then_some(case.costs),
-        );
+        run.fill(case.keys);
+        if case.workload.extra == Some(Extra::Subscriber) {
+            run.add_subscriber();
+        }
+        let clients = Clients::new(case, || run.server.connect(CoreId(0)));
         let program = if case.is_local {
             Program::Neighbour
         } else {
@@ -147,10 +160,26 @@ impl Run {
         );
     }
 
+    /// Connects a subscriber and its publisher. Their traffic is small, so any loss of rate is the cost of ordering messages.
+    fn add_subscriber(&self) {
+        const PUBLISH: &[u8] = b"PUBLISH news text\r\n";
+        let [subscriber, publisher] = [(); 2].map(|()| self.server.connect(CoreId(0)));
+        subscriber.send(b"SUBSCRIBE news\r\n");
+        self.server
+            .run_until(|| subscriber.has_received().then_some(()));
+        assert_eq!(self.ask(PUBLISH, 1), b":1\r\n", "the subscriber listens");
+        self.repeat(Program::Remote, move || {
+            subscriber.take_received();
+            publisher.take_received();
+            publisher.send(PUBLISH);
+            runtime::thread::sleep(Duration::from_millis(1));
+        });
+    }
+
     /// Writes all keys, slowly enough for one core.
-    fn fill(&self) {
+    fn fill(&self, keys: u64) {
         const AT_ONCE: u64 = 1000;
-        for first in (0..KEYS).step_by(AT_ONCE as usize) {
+        for first in (0..keys).step_by(AT_ONCE as usize) {
             let mut bytes = Vec::new();
             (first..first + AT_ONCE)
                 .for_each(|number| append_request(&mut bytes, &["SET", &key(number), VALUE]));
@@ -164,15 +193,22 @@ impl Run {
         let mut all = Vec::new();
         replies.expect(count);
         self.operator.send(commands);
-        self.server.run_until(|| {
+        // A limit of steps would not do: on a large machine the other cores may take millions meanwhile.
+        let deadline = self.server.machine.now() + Duration::from_secs(10);
+        loop {
+            while !self.operator.has_received() {
+                let machine = &self.server.machine;
+                assert!(
+                    machine.step() && machine.now() < deadline,
+                    "the server answers"
+                );
+            }
             let bytes = self.operator.take_received();
             all.extend_from_slice(&bytes);
-            replies
-                .consume(&bytes)
-                .expect("each command succeeds")
-                .then_some(())
-        });
-        all
+            if replies.consume(&bytes).expect("each command succeeds") {
+                return all;
+            }
+        }
     }
 
     pub(crate) fn info(&self) -> Info {
@@ -202,11 +238,11 @@ impl Run {
         }
     }
 
-    /// Runs until the layout has stayed the same for a while, or for a second.
-    pub(crate) fn settle(&self, while_millis: u64) {
+    /// Runs until the layout has stayed the same for `calm`, or for about `longest`.
+    pub(crate) fn settle(&self, calm: Duration, longest: Duration) {
         let mut before = self.info().number("total_core_reassignments");
-        for _ in 0..1000 / while_millis {
-            self.pass(Duration::from_millis(while_millis));
+        for _ in 0..longest.div_duration_f64(calm).round() as u32 {
+            self.pass(calm);
             let after = self.info().number("total_core_reassignments");
             if std::mem::replace(&mut before, after) == after {
                 return;

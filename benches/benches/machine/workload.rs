@@ -3,9 +3,7 @@
 use darter_benches::client::append_request;
 use darter_benches::zipf::{Zipf, random};
 
-/// Number of keys, of 16 bytes each.
-pub(crate) const KEYS: u64 = 1_000_000;
-/// The value of each.
+/// The value of each key.
 pub(crate) const VALUE: &str = "0123456789abcdef0123456789abcdef";
 
 /// A kind of load.
@@ -16,7 +14,20 @@ pub(crate) struct Workload {
     pub command: &'static str,
     /// Lines of the server's configuration.
     pub parameters: &'static str,
-    pub has_replica: bool,
+    pub extra: Option<Extra>,
+}
+
+/// What happens besides the commands.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extra {
+    /// A replica takes all writes.
+    Replica,
+    /// One subscriber gets a message each millisecond.
+    Subscriber,
+    /// Each connection has a list, for which `queue` stands in its command, and a worker that waits for that list in BLPOP.
+    Workers,
+    /// Each pipeline has a new connection.
+    Reconnects,
 }
 
 const fn plain(name: &'static str, command: &'static str) -> Workload {
@@ -24,11 +35,11 @@ const fn plain(name: &'static str, command: &'static str) -> Workload {
         name,
         command,
         parameters: "",
-        has_replica: false,
+        extra: None,
     }
 }
 
-pub(crate) const WORKLOADS: [Workload; 11] = [
+pub(crate) const WORKLOADS: [Workload; 15] = [
     plain("get", "GET @"),
     plain("set", "SET @ value"),
     plain("zipf", "GET %"),
@@ -39,8 +50,24 @@ pub(crate) const WORKLOADS: [Workload; 11] = [
     },
     Workload {
         parameters: "appendonly yes\nauto-aof-rewrite-percentage 0\nrepl-diskless-sync-delay 0\n",
-        has_replica: true,
+        extra: Some(Extra::Replica),
         ..plain("logged", "SET @ value")
+    },
+    Workload {
+        extra: Some(Extra::Subscriber),
+        ..plain("subscriber", "GET @")
+    },
+    Workload {
+        extra: Some(Extra::Workers),
+        ..plain("workers", "RPUSH queue value")
+    },
+    Workload {
+        parameters: "cluster-enabled yes\n",
+        ..plain("cluster", "GET @")
+    },
+    Workload {
+        extra: Some(Extra::Reconnects),
+        ..plain("short", "GET @")
     },
     plain("hot", "INCR counter"),
     plain("copy", "COPY @ + REPLACE"),
@@ -56,6 +83,16 @@ pub(crate) fn key(number: u64) -> String {
     format!("key:{number:012}")
 }
 
+/// A pipeline of `depth` times `command`, on the list of one connection.
+pub(crate) fn on_queue(command: &str, connection: usize, depth: usize) -> Vec<u8> {
+    let command = command
+        .replace("queue", &format!("queue:{connection}"))
+        .replace("value", VALUE);
+    let mut bytes = Vec::new();
+    append_request(&mut bytes, &Vec::from_iter(command.split(' ')));
+    bytes.repeat(depth)
+}
+
 /// Prepared commands, all of the same length.
 pub(crate) struct Requests {
     bytes: Vec<u8>,
@@ -65,17 +102,17 @@ pub(crate) struct Requests {
 
 impl Requests {
     /// Commands for pipelines of `depth`.
-    pub(crate) fn new(workload: Workload, depth: usize) -> Self {
+    pub(crate) fn new(workload: Workload, depth: usize, keys: u64) -> Self {
         let words: Vec<&str> = workload.command.split(' ').collect();
-        let count = 3 * KEYS as usize / words.len().max(3);
+        let count = depth + 1 + 3 * keys as usize / words.len().max(3);
         let mut zipf = None;
         let mut dice = 7;
         let mut bytes = Vec::new();
         for _ in 0..count {
             let fill = |word: &&str| match *word {
-                "@" => key(random(&mut dice) % KEYS),
-                "+" => key(KEYS + random(&mut dice) % (1000 * KEYS)),
-                "%" => key(zipf.get_or_insert_with(|| Zipf::new(KEYS, 0.99, 7)).draw()),
+                "@" => key(random(&mut dice) % keys),
+                "+" => key(keys + random(&mut dice) % (1000 * keys)),
+                "%" => key(zipf.get_or_insert_with(|| Zipf::new(keys, 0.99, 7)).draw()),
                 "value" => VALUE.to_owned(),
                 word => word.to_owned(),
             };

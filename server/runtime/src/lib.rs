@@ -18,6 +18,7 @@
 //! - [`random`]: random bytes of the operating system.
 //! - [`code`]: releases the memory of code that is no longer needed.
 //! - [`clock`], [`thread`]: the server's only ways to read the time, to start a thread and to wait for one.
+//! - [`counted`]: atomics whose cache lines a simulated machine follows.
 //! - `simulation`: a machine for tests, whose threads, clocks and sockets follow from a seed.
 
 /// Returns the result of `$body` from the enclosing function if the calling thread is simulated.
@@ -35,6 +36,7 @@ pub mod allocations;
 pub mod allocator;
 pub mod clock;
 pub mod code;
+pub mod counted;
 pub mod cutoff;
 pub mod event_loop;
 pub mod huge_pages;

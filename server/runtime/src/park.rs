@@ -16,11 +16,12 @@
 //! Work that does not arrive as a message, such as the result of a helper thread, is announced with [`Waker::notify`]. It leaves
 //! a mark that the core finds even if it was awake, and about to sleep.
 
+use crate::counted::AtomicU8;
 use crate::net::EventFd;
 use crate::thread::{Thread, park_timeout};
 use std::sync::Arc;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering, fence};
+use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::time::Duration;
 
 /// Wakes one core. Cheap to clone, and usable from any thread.

@@ -54,7 +54,24 @@ pub fn count_script() {
 /// after the other, and `bytes` more that are prefetched. Does nothing on a real machine.
 #[inline(always)]
 pub fn count_transfer(_misses: usize, _bytes: usize) {
-    simulated!(|machine| machine.charge(|costs| costs.transfer(_misses, _bytes)));
+    simulated!(|machine| {
+        let further_sockets = machine.conditions.further_sockets;
+        machine.charge(|costs| costs.transfer(_misses, _bytes, further_sockets));
+    });
+}
+
+/// Tells a simulated machine with costs that the caller takes the mutex of `_place`, and changes one cache line under it. Does
+/// nothing on a real machine.
+#[inline(always)]
+pub fn count_lock<T>(_place: &T) {
+    simulated!(|machine| machine.access(_place, crate::simulation::Access::Lock));
+}
+
+/// One round of a loop that waits for another core.
+#[inline(always)]
+pub(crate) fn pause() {
+    simulated!(|machine| machine.pause());
+    std::hint::spin_loop();
 }
 
 /// Keeps the processor for up to a microsecond, without touching memory.
@@ -122,7 +139,7 @@ pub fn sleep(span: Duration) {
 
 /// Offers the processor to other threads.
 pub fn yield_now() {
-    simulated!(|machine| machine.sleep(Duration::from_micros(50)));
+    simulated!(|machine| machine.offer_processor());
     std::thread::yield_now();
 }
 

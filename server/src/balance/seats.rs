@@ -6,8 +6,8 @@
 //! A moving client counts for its new core from the choice on. Each core's counts have a cache line of their own.
 
 use engine::order::ShardId;
+use runtime::counted::AtomicU32;
 use std::ops::Range;
-use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// Largest number of clients on their way from or to one core, so that moves delay its other clients only briefly.

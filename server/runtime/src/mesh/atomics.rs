@@ -27,7 +27,7 @@ impl Timeout {
     pub(super) fn wait(&mut self) {
         if self.rounds < Self::ROUNDS {
             self.rounds += 1;
-            std::hint::spin_loop();
+            crate::thread::pause();
         } else {
             crate::thread::yield_now();
         }

@@ -11,7 +11,7 @@ use super::clock::Clock;
 use super::mailbox::{Content, Letter, Mailbox};
 use super::outbox::Outbox;
 #[cfg(not(loom))]
-use crate::thread::{Point, count_transfer, may_interrupt};
+use crate::thread::{Point, count_lock, count_transfer, may_interrupt};
 
 /// A delivered message or reply.
 #[derive(Debug, PartialEq, Eq)]
@@ -157,13 +157,14 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         let seal = self.outbox.take_seal();
         #[cfg(not(loom))]
         {
-            // Each unlock waits for the line of its letter.
-            let letters = self.outbox.letters.len();
-            count_transfer(1 + letters, 64 * letters);
+            // The lines of the locks are prefetched together.
+            count_transfer(1, 64 * self.outbox.letters.len());
             may_interrupt(Point::BeforeFlush);
         }
         for letter in self.outbox.letters.drain(..) {
             let receiver = letter.receiver;
+            #[cfg(not(loom))]
+            count_lock(&self.mailboxes[receiver.index()]);
             if self.mailboxes[receiver.index()].put(letter) && receiver != self.me {
                 self.unwoken.insert(receiver);
             }
@@ -323,7 +324,10 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         self.awaits_replies = false;
         // The flag, the lock, the letters and their seals are read one after the other.
         #[cfg(not(loom))]
-        count_transfer(4, 128 * self.spare.len());
+        {
+            count_lock(&self.mailboxes[self.me.index()]);
+            count_transfer(3, 128 * self.spare.len());
+        }
         for letter in &self.spare {
             prefetch_to_write(letter.seal.address());
         }

@@ -12,7 +12,7 @@ use super::buffers::Buffers;
 use super::epoll::{BUFFER_SHIFT, HAS_BUFFER, MORE, result_of};
 use super::kernel::{Completion, Operation, Span, Timeout};
 use super::token::Token;
-use crate::simulation::{Backlog, Machine, Signal, Wire};
+use crate::simulation::{Access, Backlog, Machine, Signal, Wire};
 
 /// Largest number of buffers that one connection fills in a turn.
 const MAX_BUFFERS_AT_ONCE: usize = 64;
@@ -137,18 +137,36 @@ impl Simulated {
         // The scheduler asks after each step of any thread, so the sockets are counted only when they have changed.
         let news = self.machine.running().socket_news.clone();
         news.raise();
+        let woken = &self.machine.woken_to_accept;
+        let mut is_woken_to_accept = false;
         let has_enough = || {
-            let has_changed =
-                news.take() || self.wake_up.is_raised() || !self.backlog.borrow().is_empty();
-            (awaited == 0 || has_changed && self.events() >= awaited).then_some(())
+            // With costs a connection wakes one thread, as on Linux. Otherwise the seed chooses among all.
+            let has_connection = self.backlog.borrow().len() > woken.get();
+            let has_changed = news.take() || self.wake_up.is_raised() || has_connection;
+            let goes_on = awaited == 0 || has_changed && self.events() >= awaited;
+            if goes_on
+                && has_connection
+                && self.machine.conditions.costs.is_some()
+                && self.listens()
+            {
+                is_woken_to_accept = true;
+                woken.update(|count| count + 1);
+            }
+            goes_on.then_some(())
         };
         self.machine.wait_for(timeout, has_enough);
+        woken.update(|count| count - usize::from(is_woken_to_accept));
         if self.wake_up.take() {
             self.complete(Token::Wake, 1, MORE);
         }
         let mut armed = std::mem::take(&mut self.armed);
         armed.retain(|it| !self.is_ready(it) || self.carry_out(it, buffers));
         self.armed = armed;
+    }
+
+    fn listens(&self) -> bool {
+        let mut operations = self.armed.iter().map(|armed| armed.operation);
+        operations.any(|it| matches!(it, Operation::Accept(_) | Operation::AcceptOnce(_)))
     }
 
     fn events(&self) -> usize {
@@ -197,6 +215,8 @@ impl Simulated {
                 };
                 let backlog = self.backlog.clone();
                 for socket in (0..most).map_while(|_| backlog.borrow_mut().pop_front()) {
+                    self.machine.access(&*backlog, Access::Write);
+                    self.machine.charge(|costs| costs.connection);
                     self.complete(armed.token, socket.into_raw_fd(), MORE);
                 }
                 true

@@ -11,9 +11,11 @@ use std::time::Duration;
 
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
+use engine::order::ShardId;
 use engine::random::Random;
 
 use super::costs::{Costs, span};
+use super::lines::{Access, Lines};
 use super::timed::{CodeTimer, Program, Scheduler, Timing};
 use super::{Backlog, Conditions, Defect, Point, Signal, Wire};
 use crate::allocator::{self, Account};
@@ -21,6 +23,8 @@ use crate::event_loop::CoreId;
 
 /// The stack of a real thread has this size, too.
 const STACK_BYTES: usize = 2 << 20;
+/// Time between two looks of a core that spins. It is longer than the instruction, as each look is a switch of threads here.
+const PAUSE: Duration = Duration::from_nanos(200);
 
 thread_local! {
     /// The machine of the simulated thread that runs.
@@ -66,6 +70,8 @@ pub(crate) struct SimulatedThread {
     /// Time for which it has waited for a processor or was stalled.
     pub(crate) waited: Cell<Duration>,
     pub(super) slice_end: Cell<Duration>,
+    /// The time at which it has last stopped running.
+    pub(super) stopped: Cell<Duration>,
     /// Raised whenever one of its sockets may have become ready.
     pub(crate) socket_news: Signal,
     pub(crate) core: Cell<Option<CoreId>>,
@@ -116,6 +122,8 @@ pub(crate) struct Machine {
     boot_time: Cell<Duration>,
     /// Connections by the descriptor that stands for the server's end.
     pub(crate) wires: RefCell<BTreeMap<RawFd, Rc<Wire>>>,
+    /// Number of threads that waiting connections have woken and that do not run yet, on a machine with costs.
+    pub(crate) woken_to_accept: Cell<usize>,
     /// The other hosts for which the test answers.
     pub(super) hosts: RefCell<BTreeMap<SocketAddr, Rc<super::Dialled>>>,
 }
@@ -129,6 +137,7 @@ impl Machine {
                 1 + conditions.further_processors,
                 conditions.quota,
             )),
+            lines: RefCell::new(Lines::new(costs, 1 + conditions.further_sockets)),
             timer: CodeTimer::new(),
             last_stamp: Cell::default(),
         };
@@ -144,6 +153,7 @@ impl Machine {
             jumped: Cell::default(),
             boot_time: Cell::new(since_epoch),
             wires: RefCell::default(),
+            woken_to_accept: Cell::default(),
             hosts: RefCell::default(),
         }
     }
@@ -205,6 +215,7 @@ impl Machine {
             program,
             waited: Cell::default(),
             slice_end: Cell::default(),
+            stopped: Cell::default(),
             socket_news: Signal::default(),
             name: name.to_owned(),
             coroutine: Cell::new(Some(coroutine)),
@@ -293,13 +304,14 @@ impl Machine {
     }
 
     /// Unwinds the threads that still wait. After a failure they are leaked instead, as one may
-    /// hold a lock that another needs for its end.
+    /// hold a lock that another needs for its end. So they are in a build that can't unwind.
     pub(super) fn end_threads(self: &Rc<Self>) {
         let threads = self.threads.take();
         let is_running_core = |thread: &Rc<SimulatedThread>| {
             thread.core.get().is_some() && !matches!(thread.wait.get(), Wait::Sleep(Duration::MAX))
         };
-        if std::thread::panicking() || threads.iter().any(is_running_core) {
+        if cfg!(panic = "abort") || std::thread::panicking() || threads.iter().any(is_running_core)
+        {
             self.wires.take();
             return std::mem::forget(threads);
         }
@@ -345,6 +357,52 @@ impl Machine {
         if let Some(timing) = &self.timing {
             self.spend(span(cost(&timing.costs)));
         }
+    }
+
+    /// Lets a core take the time of an access to the cache line of `place`, if the machine has costs.
+    pub(crate) fn access<T>(&self, place: &T, access: Access) {
+        let Some(timing) = &self.timing else {
+            return;
+        };
+        self.in_kernel(|| {
+            if let Some(core) = self.running().core.get() {
+                let address = std::ptr::from_ref(place).addr();
+                let mut lines = timing.lines.borrow_mut();
+                lines.past = self.step_began.get();
+                self.spend(lines.access(ShardId(core.0), address, access, self.now.get()));
+            }
+        });
+    }
+
+    /// Begins the delay of a thread whose signal the caller has raised, and lets the caller pay for its system call.
+    pub(super) fn count_wake_up(&self) {
+        // While threads are unwound, the events that they have waited for are gone.
+        if let Some(timing) = &self.timing
+            && !std::thread::panicking()
+        {
+            self.in_kernel(|| timing.scheduler.borrow_mut().wake_blocked(self.now.get()));
+            self.charge(|costs| costs.wake);
+        }
+    }
+
+    /// One look at a word that another core is about to write. On a machine with costs that core goes on meanwhile.
+    pub(crate) fn pause(&self) {
+        if self.timing.is_some() {
+            self.in_kernel(|| {
+                self.spend(PAUSE);
+                self.sleep(Duration::ZERO);
+            });
+        }
+    }
+
+    /// As sched_yield(2).
+    pub(crate) fn offer_processor(&self) {
+        if self.timing.is_none() {
+            return self.sleep(Duration::from_micros(50));
+        }
+        self.charge(|costs| costs.system_call);
+        self.running().slice_end.set(self.now.get());
+        self.pause();
     }
 
     /// Lets the threads with earlier clocks run, if the machine has costs.
@@ -452,7 +510,7 @@ impl Machine {
 
     pub(crate) fn interrupt(&self, point: Point) {
         if self.timing.is_some() {
-            if !matches!(point, Point::AfterTime | Point::WithinFlush) {
+            if point != Point::AfterTime {
                 self.catch_up();
             }
             return;

@@ -12,7 +12,9 @@
 //! - One thread runs at a time, so this finds wrong orders of steps, but no data races.
 //! - Time passes only when a thread reads the clock, or when the test lets it pass.
 
+pub(crate) mod atomics;
 mod costs;
+mod lines;
 mod machine;
 mod signal;
 mod socket;
@@ -23,6 +25,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 pub use costs::Costs;
+pub(crate) use lines::Access;
 pub(crate) use machine::{Machine, current};
 pub(crate) use signal::{Signal, Waiters};
 pub use socket::{Arrival, Arrivals, ClientSocket};
@@ -37,6 +40,8 @@ pub use crate::thread::Point;
 pub struct Conditions {
     /// Number of processors beyond the first.
     pub further_processors: usize,
+    /// Number of processor sockets beyond the first, on a machine with costs.
+    pub further_sockets: usize,
     /// With these, threads run side by side on the processors, and their code takes its real time. Nothing follows from the
     /// seed then, and no core stalls.
     pub costs: Option<Costs>,

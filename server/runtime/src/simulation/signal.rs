@@ -23,7 +23,7 @@ impl Signal {
     pub(crate) fn wake(&self) {
         self.raise();
         if let Some(machine) = super::current() {
-            machine.charge(|costs| costs.wake);
+            machine.count_wake_up();
         }
     }
 
@@ -52,6 +52,6 @@ impl Waiters {
     pub(crate) fn wake(&self, max_count: usize) {
         let mut waiters = self.0.lock();
         let count = waiters.len().min(max_count);
-        waiters.drain(..count).for_each(|it| it.raise());
+        waiters.drain(..count).for_each(|it| it.wake());
     }
 }

@@ -175,6 +175,18 @@ impl ClientSocket {
         }
     }
 
+    /// Closes the connection, and opens another one to any listening core. Its sends are reported as before.
+    ///
+    /// # Panics
+    /// If the calling thread is not simulated.
+    pub fn reconnect(&mut self) {
+        self.close();
+        let (from, to) = (self.wire.client_address, self.wire.server_address);
+        let next = Self::connect(&super::own_machine(), CoreId(0), from, to);
+        next.wire.watcher.swap(&self.wire.watcher);
+        *self = next;
+    }
+
     /// Reports each send of the server to `arrivals`, under the number `connection`.
     pub fn report_to(&self, arrivals: &Arrivals, connection: usize) {
         self.wire

@@ -8,7 +8,7 @@
 //!                            ^──────── its time slice is over ──────┘
 //! ```
 //!
-//! Invariant: a thread catches up with the others before it takes mail, flushes, borrows or enters the kernel. So causes precede
+//! Invariant: a thread catches up with the others before it takes mail, sends a letter, borrows or enters the kernel. So causes precede
 //! their effects, to within [`SLACK`].
 
 use std::cell::{Cell, RefCell};
@@ -17,6 +17,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::costs::{Costs, span};
+use super::lines::Lines;
 use super::machine::{SimulatedThread, Wait};
 use crate::stopwatch::{self, Rate};
 
@@ -112,7 +113,7 @@ impl Scheduler {
     }
 
     /// Wakes the threads whose events the last one has caused.
-    fn wake_blocked(&mut self, now: Duration) {
+    pub(super) fn wake_blocked(&mut self, now: Duration) {
         for index in (0..self.blocked.len()).rev() {
             if self.blocked[index].thread.has_event() {
                 let thread = self.blocked.swap_remove(index).thread;
@@ -127,18 +128,20 @@ impl Scheduler {
             self.resume_at(thread, time);
         } else if self.free_processors > 0 {
             self.free_processors -= 1;
-            self.dispatch(thread, time + span(self.costs.wake_delay));
+            // The delay includes the thread's own work of waking up, but it may still be falling asleep.
+            let earliest = thread.stopped.get() + span(self.costs.sleep);
+            self.dispatch(thread, earliest.max(time + span(self.costs.wake_delay)));
         } else {
             self.queued.push_back(Entry { thread, time });
         }
     }
 
-    /// Lets a thread begin a time slice.
+    /// Lets a thread begin a time slice at `time`, when the switch to it has ended.
     fn dispatch(&mut self, thread: Rc<SimulatedThread>, time: Duration) {
         let switch = span(self.costs.sleep);
         thread.processor_time.update(|total| total + switch);
         thread.slice_end.set(time + TIME_SLICE);
-        self.resume_at(thread, time + switch);
+        self.resume_at(thread, time);
     }
 
     fn resume_at(&mut self, thread: Rc<SimulatedThread>, time: Duration) {
@@ -154,6 +157,7 @@ impl Scheduler {
 
     /// Takes back the thread that `ran` until `now`.
     pub(super) fn put_back(&mut self, thread: Rc<SimulatedThread>, now: Duration, ran: Duration) {
+        thread.stopped.set(now);
         let is_throttled = thread.program == Program::Server && self.exceeds_quota(now, ran);
         let is_local = thread.program != Program::Remote;
         let deadline = match thread.wait.get() {
@@ -191,7 +195,7 @@ impl Scheduler {
         thread
             .waited
             .update(|total| total + now.saturating_sub(time));
-        self.dispatch(thread, now.max(time));
+        self.dispatch(thread, now.max(time) + span(self.costs.sleep));
     }
 
     fn exceeds_quota(&mut self, now: Duration, ran: Duration) -> bool {
@@ -208,6 +212,8 @@ impl Scheduler {
 pub(super) struct CodeTimer {
     clock: fn() -> u64,
     nanos_per_unit: f64,
+    /// The units that pass between two readings without any code. They would make each counted access look slow.
+    own_units: u64,
     /// The last reading. None while the machine's own code runs, or that of another program.
     last: Cell<Option<u64>>,
     /// The time that the real thread has spent without a processor, plus a constant.
@@ -218,8 +224,11 @@ impl CodeTimer {
     pub(super) fn new() -> Self {
         let rate = Rate::begin();
         std::thread::sleep(Duration::from_millis(20));
+        let clock = stopwatch::clock();
+        let empty_laps = (0..1000).map(|_| clock().abs_diff(clock()));
         CodeTimer {
-            clock: stopwatch::clock(),
+            clock,
+            own_units: empty_laps.min().unwrap_or(0),
             nanos_per_unit: rate.nanos_per_unit(),
             last: Cell::default(),
             absent: Cell::new(absence()),
@@ -227,7 +236,7 @@ impl CodeTimer {
     }
 
     pub(super) fn start(&self) {
-        self.last.set(Some((self.clock)()));
+        self.last.set(Some((self.clock)() + self.own_units));
     }
 
     /// Returns true if the timer was running.
@@ -262,6 +271,7 @@ fn absence() -> Duration {
 pub(super) struct Timing {
     pub(super) costs: Costs,
     pub(super) scheduler: RefCell<Scheduler>,
+    pub(super) lines: RefCell<Lines>,
     pub(super) timer: CodeTimer,
     /// The last reading for the mesh, whose clock must not fall back when another thread runs.
     pub(super) last_stamp: Cell<Duration>,
@@ -269,7 +279,7 @@ pub(super) struct Timing {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Conditions, Simulation, spend};
+    use super::super::{Conditions, Signal, Simulation, spend};
     use super::*;
 
     /// The time in milliseconds at which the last of `threads` has worked for 200 ms.
@@ -298,6 +308,38 @@ mod tests {
         assert_eq!(end_of(2, Program::Neighbour, two()), 200);
         assert_eq!(end_of(6, Program::Neighbour, two()), 600);
         assert_eq!(end_of(6, Program::Remote, two()), 200);
+    }
+
+    #[test]
+    fn each_woken_thread_runs_one_delay_after_its_own_wake_up() {
+        let conditions = Conditions {
+            further_processors: 1,
+            costs: Some(Costs {
+                wake: 5e3,
+                sleep: 8e3,
+                wake_delay: 20e3,
+                ..Costs::default()
+            }),
+            ..Conditions::default()
+        };
+        let machine = Simulation::new(0, conditions, Duration::ZERO);
+        let signals = [Signal::default(), Signal::default()];
+        let micros = Rc::new(RefCell::new(Vec::new()));
+        for signal in signals.clone() {
+            let micros = micros.clone();
+            machine.spawn_as(Program::Neighbour, "sleeper", move || {
+                super::super::wait_for(|| signal.take().then_some(()));
+                micros
+                    .borrow_mut()
+                    .push(super::super::own_machine().now().as_micros());
+            });
+        }
+        machine.spawn_as(Program::Remote, "waker", move || {
+            crate::thread::sleep(Duration::from_micros(100));
+            signals.iter().for_each(Signal::wake);
+        });
+        while machine.step() {}
+        assert_eq!(*micros.borrow(), [120, 125]);
     }
 
     #[test]

@@ -20,8 +20,9 @@
 //! - No wake-up is lost: a waiting core registers and then checks again; a reporting core reports and then looks for registrations.
 
 use engine::order::{CoreSet, ShardId, Stamp};
+use runtime::counted::{AtomicBool, AtomicU64};
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, fence};
+use std::sync::atomic::{AtomicUsize, fence};
 
 /// Reports of all cores.
 #[derive(Debug, Default)]

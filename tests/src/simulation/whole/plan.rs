@@ -79,6 +79,7 @@ fn draw_conditions(dice: &mut Random, shards: u16, defect: Option<Defect>) -> Co
     Conditions {
         costs: None,
         quota: None,
+        further_sockets: 0,
         further_processors: one_of(dice, &[0, 1, 63]),
         time_flows: true,
         shares_backlog: false,
