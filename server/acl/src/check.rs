@@ -2,10 +2,12 @@
 
 use std::cell::OnceCell;
 
+use crate::key_pattern::Permission;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::keys::KeyFlags;
+use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
 use engine::command::traits::{Channels, Traits};
 use engine::shard::DbIndex;
@@ -53,6 +55,7 @@ pub struct Refusal {
 /// A command with its arguments, as far as permissions are concerned.
 pub(super) struct Use<'a> {
     pub(super) command: CommandId,
+    pub(super) row: &'static Command,
     pub(super) args: Args<'a>,
     /// The selected database.
     pub(super) db: DbIndex,
@@ -61,8 +64,10 @@ pub(super) struct Use<'a> {
 
 impl<'a> Use<'a> {
     fn new(db: DbIndex, command: CommandId, args: &Args<'a>) -> Self {
+        let command = as_clients_know_it(command);
         Use {
-            command: as_clients_know_it(command),
+            command,
+            row: table().row(command),
             args: *args,
             db,
             keys: OnceCell::new(),
@@ -71,18 +76,27 @@ impl<'a> Use<'a> {
 
     /// True if the command is available without authentication.
     pub(super) fn needs_no_login(&self) -> bool {
-        table().row(self.command).flags.contains(Flags::NO_AUTH)
+        self.row.flags.contains(Flags::NO_AUTH)
+    }
+
+    /// The key of a command that always has just one, and a permission that is enough with any options.
+    pub(super) fn only_key(&self) -> Option<(&[u8], Permission)> {
+        let [spec] = self.row.keys else { return None };
+        let needed = match self.row.find_keys() {
+            Some(_) => Permission::BOTH,
+            None => Permission::needed_for(spec.flags),
+        };
+        Some((self.args.get(spec.only_index()?)?, needed))
     }
 
     /// Indexes and flags of the keys that are present. The command itself reports missing arguments.
     pub(super) fn keys(&self) -> &[(usize, KeyFlags)] {
-        let row = table().row(self.command);
-        self.keys.get_or_init(|| found_at_all(row, &self.args))
+        self.keys.get_or_init(|| found_at_all(self.row, &self.args))
     }
 
     /// Indexes and values of the channels that the command publishes to or subscribes to.
     pub(super) fn channels(&self) -> impl Iterator<Item = (usize, Named<'_>)> {
-        let channels = table().row(self.command).channels();
+        let channels = self.row.channels();
         let end = match channels {
             Some(Channels::Published) => 2,
             Some(Channels::Subscribed | Channels::Patterns) => self.args.len(),

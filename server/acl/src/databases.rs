@@ -3,7 +3,6 @@
 use engine::command::flags::{Acl, Flags};
 use engine::command::id::Known;
 use engine::command::number::integer;
-use engine::command::table::table;
 use engine::command::traits::Databases as Used;
 use engine::ordered::OrderedSet;
 
@@ -55,7 +54,7 @@ impl Databases {
         let Databases::Of(allowed) = self else {
             return Ok(());
         };
-        let (row, args) = (table().row(request.command), &request.args);
+        let (row, args) = (request.row, &request.args);
         // The command itself refuses a word that is no number.
         let named = |at: usize| match args.get(at).map(integer) {
             Some(Ok(number)) if !allowed.contains(&number) => Err(Denial::Database(at)),

@@ -15,7 +15,7 @@ pub(crate) struct Permission {
 }
 
 impl Permission {
-    const BOTH: Self = Permission {
+    pub(crate) const BOTH: Self = Permission {
         read: true,
         write: true,
     };
@@ -41,6 +41,8 @@ impl Permission {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeyPattern {
     glob: Box<[u8]>,
+    /// True if the only special character is a star at the end.
+    is_prefix: bool,
     permission: Permission,
 }
 
@@ -65,13 +67,20 @@ impl KeyPattern {
         }
         Ok(KeyPattern {
             glob: glob.into(),
+            is_prefix: glob
+                .strip_suffix(b"*")
+                .is_some_and(|prefix| !prefix.iter().any(|byte| b"*?[\\".contains(byte))),
             permission,
         })
     }
 
     /// True if `key` matches and all kinds of access in `needed` are allowed.
     pub(super) fn permits(&self, key: &[u8], needed: Permission) -> bool {
-        self.permission.covers(needed) && matches(&self.glob, key, Case::Exact)
+        self.permission.covers(needed)
+            && match self.is_prefix {
+                true => key.starts_with(&self.glob[..self.glob.len() - 1]),
+                false => matches(&self.glob, key, Case::Exact),
+            }
     }
 
     /// True if it permits every key that begins with `prefix`: it matches the prefix, and ends with a

@@ -143,12 +143,14 @@ impl Selector {
     }
 
     /// Checks a command with its keys and channels.
+    #[inline]
     pub(super) fn check(&self, request: &Use<'_>) -> Result<(), Denial> {
         if !request.needs_no_login() && !self.commands.allow(request.command, &request.args) {
             return Err(Denial::Command);
         }
         self.databases.check(request)?;
-        if !matches!(self.keys, Keys::All) {
+        let is_permitted = |(key, most_needed)| self.keys.permit(key, most_needed);
+        if !matches!(self.keys, Keys::All) && !request.only_key().is_some_and(is_permitted) {
             for (at, flags) in request.keys() {
                 let needed = Permission::needed_for(*flags);
                 if !self.keys.permit(request.args.at(*at), needed) {
@@ -156,7 +158,7 @@ impl Selector {
                 }
             }
         }
-        if !matches!(self.channels, Channels::All) {
+        if request.row.channels().is_some() && !matches!(self.channels, Channels::All) {
             for (at, named) in request.channels() {
                 if !self.channels.permit(named) {
                     return Err(Denial::Channel(at));
