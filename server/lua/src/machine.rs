@@ -39,6 +39,9 @@ const INSTRUCTIONS: c_int = 100_000;
 /// Chunk name of scripts in error messages.
 const SCRIPT: &CStr = c"@user_script";
 
+/// Growth in bytes below which a regular step is left out. It would mark the whole sandbox, and free little.
+const SOME_GARBAGE: usize = 32 << 10;
+
 /// A Lua interpreter with the sandbox for scripts.
 pub struct Machine {
     lua: Interpreter,
@@ -60,6 +63,8 @@ pub struct Machine {
     runs: u32,
     /// Memory of Lua after the last run, in bytes.
     used_before: usize,
+    /// The lowest such value since the last step of the collector.
+    least_used: usize,
 }
 
 /// Closure that runs in protected mode.
@@ -90,6 +95,7 @@ impl Machine {
             has_deprecated_api,
             runs: 0,
             used_before: 0,
+            least_used: 0,
         };
         if !machine.protected(&mut |stack| kept = open(stack, context)) {
             let why = text_of(&machine.stack());
@@ -205,10 +211,13 @@ impl Machine {
     fn collect_garbage(&mut self) {
         self.runs = self.runs.wrapping_add(1);
         let grown = self.used_memory().saturating_sub(self.used_before);
-        if grown >= LARGE_GROWTH || self.runs.is_multiple_of(COLLECT_EVERY) {
+        self.least_used = self.least_used.min(self.used_memory());
+        let has_garbage = self.used_memory() - self.least_used >= SOME_GARBAGE;
+        if grown >= LARGE_GROWTH || has_garbage && self.runs.is_multiple_of(COLLECT_EVERY) {
             let kib = (grown >> 10).max(COLLECT_EVERY as usize) as c_int;
             self.protected(&mut |stack| stack.collect_some(kib));
             self.stack().truncate(0);
+            self.least_used = self.used_memory();
         }
         self.used_before = self.used_memory();
     }

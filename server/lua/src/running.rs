@@ -32,7 +32,7 @@ const TURN: Duration = Duration::from_millis(2);
 const STEPS_PER_CHECK: usize = 100_000;
 
 /// A script's coroutine.
-type Script = Coroutine<(), Pause, Machine, DefaultStack>;
+type Script = Coroutine<(), Pause, Box<Machine>, DefaultStack>;
 
 /// Allocates a stack for a script. Returns None if there is not enough memory.
 pub(super) fn new_stack() -> Option<DefaultStack> {
@@ -70,7 +70,7 @@ pub struct Invocation<'a> {
 /// Result of starting or resuming a script.
 pub enum Turn {
     /// The script has ended; [`Machine::take_reply`] returns its reply, and [`Machine::commit`] has to follow.
-    Ended(Machine),
+    Ended(Box<Machine>),
     /// The script yielded: it waits for a command, or its time slice is over.
     Paused(Running, Pause),
 }
@@ -84,7 +84,11 @@ pub struct Running {
 
 impl Running {
     /// Starts a script, and runs its first turn.
-    pub fn begin(mut machine: Machine, invocation: Invocation<'_>, host: &mut dyn Host) -> Turn {
+    pub fn begin(
+        mut machine: Box<Machine>,
+        invocation: Invocation<'_>,
+        host: &mut dyn Host,
+    ) -> Turn {
         let mut context = machine.context();
         context.call.words.assign(&invocation.words);
         context.call.protocol = Protocol::Resp2;
@@ -146,7 +150,7 @@ impl Running {
 
     /// Terminates the script: it raises the error `why` until all its frames have returned, and
     /// calls no more commands.
-    pub fn end(mut self, why: &'static str, host: &mut dyn Host) -> Machine {
+    pub fn end(mut self, why: &'static str, host: &mut dyn Host) -> Box<Machine> {
         self.context().ends = Some(why);
         loop {
             match self.turn(host) {
@@ -158,7 +162,7 @@ impl Running {
 
     /// As [`Running::end`], for a run that will be repeated. It leaves no line in the log, no used random number, and no
     /// change of its library's variables.
-    pub fn undo(mut self, why: &'static str, host: &mut dyn Host) -> Machine {
+    pub fn undo(mut self, why: &'static str, host: &mut dyn Host) -> Box<Machine> {
         // The script may catch the error, and log it.
         self.context().log = HeldLog::muted();
         let mut machine = self.end(why, host);

@@ -66,7 +66,7 @@ fn begin(text: &str, host: &mut TestHost) -> Turn {
         now: now(),
         time_slice: Some(HOUR),
     };
-    Running::begin(machine, invocation, host)
+    Running::begin(Box::new(machine), invocation, host)
 }
 
 fn reply(turn: Turn) -> String {

@@ -15,6 +15,7 @@ pub mod cache;
 pub(crate) mod core_state;
 pub(crate) mod cross_shard;
 pub mod declared;
+mod digests;
 pub(crate) mod gates;
 mod host;
 pub mod learned_keys;

@@ -7,6 +7,7 @@
 use super::busy::RunningFunction;
 use super::cache::Retention;
 use super::declared::{names_function, names_script};
+use super::digests::Digests;
 use super::host::{RunContext, environment, uptime};
 use super::learned_keys::{KeyRecorder, LearnedKeys};
 use super::permissions::Permissions;
@@ -58,7 +59,7 @@ pub struct Pool {
     process: Arc<Process>,
     core: u16,
     /// Each machine has an empty record, whose buffers its next run reuses.
-    idle: Vec<(Machine, Traces)>,
+    idle: Vec<(Box<Machine>, Traces)>,
     /// Minimum number of idle machines since the last call of `release_unused`.
     least_idle: usize,
     /// The script that the engine runs on this core's shard, while it is suspended.
@@ -66,6 +67,7 @@ pub struct Pool {
     /// Locks that scripts need beyond their declared keys, learned from earlier runs. Cleared with the script cache.
     learned: HashMap<Sha, LearnedKeys, foldhash::fast::RandomState>,
     pub(crate) serial_time: super::serial_time::SerialTime,
+    digests: Digests,
     generation: u64,
     settings: Arc<Settings>,
     /// Statistics, ACL denials and MONITOR lines that are not published yet.
@@ -121,6 +123,7 @@ impl Pool {
             view: None,
             learned: HashMap::default(),
             serial_time: Default::default(),
+            digests: Digests::default(),
             generation: 0,
             settings,
             traces: Traces::default(),
@@ -277,7 +280,7 @@ impl Pool {
         }
     }
 
-    fn end(&mut self, mut machine: Machine, mut traces: Traces) -> Step {
+    fn end(&mut self, mut machine: Box<Machine>, mut traces: Traces) -> Step {
         self.process.scripting.busy.clear(self.core);
         machine.commit();
         let reply = machine.take_reply();
@@ -286,7 +289,7 @@ impl Pool {
         Step::Ended(reply)
     }
 
-    fn keep(&mut self, machine: Machine, traces: Traces) {
+    fn keep(&mut self, machine: Box<Machine>, traces: Traces) {
         let is_fit = machine.generation() == self.process.scripting.cache.generation()
             && machine.has_deprecated_api() == self.settings.scripting.deprecated_api
             && machine.used_memory() <= KEPT_BYTES;
@@ -316,7 +319,7 @@ impl Pool {
         start: Start<'_>,
         script_shard: &mut ScriptShard<'_>,
     ) -> Result<Step, CommandError> {
-        let wanted = Wanted::of(start)?;
+        let wanted = Wanted::of(start, &mut self.digests)?;
         let permissions = Permissions::of(start.caller.user, &self.users)?;
         let (mut machine, traces) = self.machine()?;
         let found = self.find(&mut machine, &wanted, start);
@@ -377,7 +380,7 @@ impl Pool {
         Ok(self.step(turn, context, wanted.sha))
     }
 
-    fn machine(&mut self) -> Result<(Machine, Traces), CommandError> {
+    fn machine(&mut self) -> Result<(Box<Machine>, Traces), CommandError> {
         const NO_MEMORY: CommandError = CommandError::new("ERR not enough memory");
         let generation = self.process.scripting.cache.generation();
         if self
@@ -395,7 +398,7 @@ impl Pool {
         let mut environment = environment(self.process.scripting.random.clone());
         environment.has_deprecated_api = self.settings.scripting.deprecated_api;
         let machine = Machine::new(generation, environment);
-        Ok((machine.ok_or(NO_MEMORY)?, Traces::default()))
+        Ok((Box::new(machine.ok_or(NO_MEMORY)?), Traces::default()))
     }
 
     /// Returns the compiled function or script of a command, and its flags.
@@ -456,7 +459,7 @@ impl Pool {
     /// Records that this command's script needs more than its declared keys. Its next run under all locks shows which keys
     /// these are.
     pub fn watch(&mut self, command: CommandId, args: &Args<'_>) {
-        if let Some(sha) = name_of(command, args) {
+        if let Some(sha) = name_of(command, args, &mut self.digests) {
             self.learned.entry(sha).or_default();
         }
     }
@@ -520,7 +523,7 @@ impl Wanted {
         })
     }
 
-    fn of(start: Start<'_>) -> Result<Wanted, CommandError> {
+    fn of(start: Start<'_>, digests: &mut Digests) -> Result<Wanted, CommandError> {
         let args = start.args;
         let function = names_function(start.command).then(|| args.at(1).to_vec());
         let keys = number_of_keys(&args).map_err(|why| match (&function, why) {
@@ -529,7 +532,7 @@ impl Wanted {
             }
             (_, why) => why,
         })?;
-        let sha = name_of(start.command, &args).ok_or(CommandError::new(
+        let sha = name_of(start.command, &args, digests).ok_or(CommandError::new(
             "NOSCRIPT No matching script. Please use EVAL.",
         ))?;
         Ok(Wanted {
@@ -543,10 +546,10 @@ impl Wanted {
 
 /// Digest that identifies a command's script; for functions the digest of their name. None if the argument of EVALSHA is no
 /// digest.
-fn name_of(command: CommandId, args: &Args<'_>) -> Option<Sha> {
+fn name_of(command: CommandId, args: &Args<'_>, digests: &mut Digests) -> Option<Sha> {
     match names_script(command) {
         true => Sha::parse(args.at(1)),
-        false => Some(Sha::of(args.at(1))),
+        false => Some(digests.of(args.at(1))),
     }
 }
 
@@ -578,7 +581,7 @@ impl ScriptRunner for Shared {
         if pool.learned.is_empty() {
             return Needs::Declared;
         }
-        name_of(command, args).map_or(Needs::Declared, |sha| pool.needs_of(sha))
+        name_of(command, args, &mut pool.digests).map_or(Needs::Declared, |sha| pool.needs_of(sha))
     }
 
     fn run(

@@ -10,7 +10,15 @@ use reports::info::statistics::Statistics;
 use runtime::net::ConnId;
 
 /// Publishes the side effects of scripts that have ended. `served` is the connection whose command is running, if any.
-pub(crate) fn publish_script_traces(core: &mut ServerCore, mut served: Option<&mut Connection>) {
+#[inline]
+pub(crate) fn publish_script_traces(core: &mut ServerCore, served: Option<&mut Connection>) {
+    if !core.scripting.pool.borrow_mut().traces().is_empty() {
+        publish(core, served);
+    }
+}
+
+#[inline(never)]
+fn publish(core: &mut ServerCore, mut served: Option<&mut Connection>) {
     let mut pool = core.scripting.pool.borrow_mut();
     for calls in pool.traces().calls.drain(..) {
         count_calls(&mut core.context.statistics, &calls);
