@@ -1,26 +1,21 @@
 //! The clocks of the server. All its code reads them here, so that a simulation can replace them.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the one place that reads the system's clocks"
-)]
-
 use std::ops::{Add, AddAssign, Sub};
 use std::sync::OnceLock;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use engine::time::{SteadyMillis, UnixMillis};
 
-/// A reading of the monotonic clock, like [`std::time::Instant`].
+/// A reading of the monotonic clock, like [`std::time::Instant`]. It is a number of nanoseconds, as a tick reads and compares several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Instant(std::time::Instant);
+pub struct Instant(i64);
 
 impl Instant {
     /// Reads the clock.
     #[inline]
     pub fn now() -> Self {
-        simulated!(|machine| Instant(start() + machine.read_clock()));
-        Instant(std::time::Instant::now())
+        simulated!(|machine| start() + machine.read_clock());
+        Instant(read(libc::CLOCK_MONOTONIC))
     }
 
     /// Time since this reading.
@@ -32,12 +27,14 @@ impl Instant {
     /// Time from `earlier` to this reading, or zero if that is later.
     #[inline]
     pub fn saturating_duration_since(self, earlier: Instant) -> Duration {
-        self.0.saturating_duration_since(earlier.0)
+        Duration::from_nanos(self.0.saturating_sub(earlier.0).max(0) as u64)
     }
 
     /// The time `span` before this reading, unless the clock can't represent it.
     pub fn checked_sub(self, span: Duration) -> Option<Instant> {
-        self.0.checked_sub(span).map(Instant)
+        self.0
+            .checked_sub(span.as_nanos().try_into().ok()?)
+            .map(Instant)
     }
 }
 
@@ -46,14 +43,14 @@ impl Add<Duration> for Instant {
 
     #[inline]
     fn add(self, span: Duration) -> Instant {
-        Instant(self.0 + span)
+        Instant(self.0.saturating_add(in_nanos(span)))
     }
 }
 
 impl AddAssign<Duration> for Instant {
     #[inline]
     fn add_assign(&mut self, span: Duration) {
-        self.0 += span;
+        *self = *self + span;
     }
 }
 
@@ -62,7 +59,7 @@ impl Sub<Duration> for Instant {
 
     #[inline]
     fn sub(self, span: Duration) -> Instant {
-        Instant(self.0 - span)
+        Instant(self.0.saturating_sub(in_nanos(span)))
     }
 }
 
@@ -76,16 +73,32 @@ impl Sub for Instant {
 }
 
 #[inline]
-fn start() -> std::time::Instant {
-    static START: OnceLock<std::time::Instant> = OnceLock::new();
-    *START.get_or_init(std::time::Instant::now)
+fn start() -> Instant {
+    static START: OnceLock<Instant> = OnceLock::new();
+    *START.get_or_init(|| Instant(read(libc::CLOCK_MONOTONIC)))
+}
+
+#[inline]
+fn in_nanos(span: Duration) -> i64 {
+    span.as_nanos().try_into().unwrap_or(i64::MAX)
+}
+
+/// Reads a clock of the system, in nanoseconds.
+#[inline]
+fn read(clock: libc::clockid_t) -> i64 {
+    let mut time = libc::timespec {
+        tv_sec: 0,
+        tv_nsec: 0,
+    };
+    // SAFETY: the pointer is valid. Every Linux has both of our clocks, so the call can't fail.
+    unsafe { libc::clock_gettime(clock, &raw mut time) };
+    time.tv_sec * 1_000_000_000 + time.tv_nsec
 }
 
 /// Monotonic nanoseconds since an early moment of the process, for measuring short work.
 pub fn nanos() -> u64 {
     simulated!(|machine| machine.read_clock().as_nanos() as u64);
-    let start = Instant(start());
-    start.elapsed().as_nanos() as u64
+    start().elapsed().as_nanos() as u64
 }
 
 /// Monotonic time since an early moment of the process, for timeouts and periodic work.
@@ -99,8 +112,7 @@ pub fn uptime() -> Duration {
 #[inline]
 pub fn since_epoch() -> Duration {
     simulated!(|machine| machine.since_epoch());
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.unwrap_or_default()
+    Duration::from_nanos(read(libc::CLOCK_REALTIME).max(0) as u64)
 }
 
 /// True if the calling thread's clocks are simulated. The processor's own counter is of no use then.
