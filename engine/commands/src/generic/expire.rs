@@ -161,11 +161,13 @@ fn expire(
             context.log().instead(&[deletion, key]);
         } else {
             context.set_expiry(key, Some(at), Event::EXPIRE);
-            context.log().instead(&[
-                b"PEXPIREAT",
-                key,
-                itoa::Buffer::new().format(at.0).as_bytes(),
-            ]);
+            if context.log().is_read {
+                context.log().instead(&[
+                    b"PEXPIREAT",
+                    key,
+                    itoa::Buffer::new().format(at.0).as_bytes(),
+                ]);
+            }
         }
     }
     reply.integer(allowed.into());

@@ -19,17 +19,15 @@ pub(crate) enum ExpiryUnit {
 }
 
 impl ExpiryUnit {
+    #[inline]
     pub(crate) fn of_word(word: &[u8]) -> Option<Self> {
-        let words: [(&[u8], Self); 4] = [
-            (b"ex", Self::Seconds),
-            (b"px", Self::Millis),
-            (b"exat", Self::UnixSeconds),
-            (b"pxat", Self::UnixMillis),
-        ];
-        words
-            .into_iter()
-            .find(|(name, _)| word.eq_ignore_ascii_case(name))
-            .map(|(_, unit)| unit)
+        match word {
+            [b'e' | b'E', b'x' | b'X'] => Some(Self::Seconds),
+            [b'p' | b'P', b'x' | b'X'] => Some(Self::Millis),
+            _ if word.eq_ignore_ascii_case(b"exat") => Some(Self::UnixSeconds),
+            _ if word.eq_ignore_ascii_case(b"pxat") => Some(Self::UnixMillis),
+            _ => None,
+        }
     }
 
     pub(super) fn is_absolute(self) -> bool {
@@ -38,6 +36,7 @@ impl ExpiryUnit {
 
     /// Returns the absolute expiry that `number` stands for. Errors: not an integer; not positive, or above 64 bits of
     /// milliseconds (the message contains `command`).
+    #[inline(always)]
     pub(super) fn moment(
         self,
         number: &[u8],
@@ -85,6 +84,7 @@ impl<'a> ExpiryOption<'a> {
     /// Parses the option at index `at`. Returns the number of words it consists of, 0 if it is no expiry option. The same
     /// option may be repeated; its last number is used. Errors: a different option was given before, or the number is
     /// missing.
+    #[inline(always)]
     pub(super) fn take(
         &mut self,
         args: &Args<'a>,

@@ -132,7 +132,9 @@ fn set_in_general(
         }
     } else if allowed {
         store(context, key, from_argument(args, 2), ttl);
-        log_effect(context, args, &options, ttl);
+        if context.log().is_read {
+            log_effect(context, args, &options, ttl);
+        }
     }
     Ok(())
 }

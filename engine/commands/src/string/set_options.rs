@@ -48,6 +48,7 @@ impl<'a> SetOptions<'a> {
         }
     }
 
+    #[inline(always)]
     fn parse_words(args: &Args<'a>, first: usize) -> Result<Self, CommandError> {
         let mut options = SetOptions::default();
         let mut at = first;

@@ -14,7 +14,7 @@ pub(crate) fn raw(bytes: Vec<u8>) -> NewValue<'static> {
 }
 
 /// A new value with the argument at `index`. It shares the allocation of a large argument instead of copying it.
-#[inline]
+#[inline(always)]
 pub(super) fn from_argument<'a>(args: &Args<'a>, index: usize) -> NewValue<'a> {
     let bytes = args.at(index);
     if bytes.len() >= SHARED_FROM

@@ -261,10 +261,17 @@ impl<'a> EntryMut<'a> {
             // The new entry owns the box of the value.
             self.exchange(moved).free_shell();
         } else if let Some(expiry) = expiry {
-            // SAFETY: the entry has an expiry.
-            unsafe { self.writer(FIXED) }.bytes(&expiry.0.to_le_bytes());
-            self.set_mark(mark);
+            self.replace_expiry(expiry, mark);
         }
+    }
+
+    /// As [`EntryMut::set_expiry`], for an entry that has an expiry and keeps one.
+    #[inline]
+    pub(in crate::keyspace) fn replace_expiry(&mut self, expiry: UnixMillis, mark: WheelMark) {
+        assert!(self.entry().header().has_expiry());
+        // SAFETY: the entry has an expiry.
+        unsafe { self.writer(FIXED) }.bytes(&expiry.0.to_le_bytes());
+        self.set_mark(mark);
     }
 
     /// As [`EntryMut::replace`]. The entry moves unless its block has the right size.
