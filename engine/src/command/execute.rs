@@ -316,7 +316,10 @@ pub type Positions = SmallVec<[usize; 4]>;
 pub fn key_positions(specs: &[KeySpec], args: &Args<'_>) -> Positions {
     let mut positions = Positions::new();
     for spec in specs {
-        spec.each(args, &mut |at| positions.push(at));
+        match spec.only_index() {
+            Some(at) if at < args.len() => positions.push(at),
+            _ => _ = spec.each(args, &mut |at| positions.push(at)),
+        }
     }
     positions
 }

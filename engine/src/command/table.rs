@@ -24,12 +24,14 @@ pub struct Registered {
     pub id: CommandId,
     /// Its row.
     pub row: &'static Command,
-    /// Its handler, if the slot of its first key is its whole plan.
+    /// Its handler for calls whose whole plan is the slot of their one key.
     pub(crate) keyed_handler: Option<Handler>,
+    /// Most words of such a call that can be part of a [run](crate::order::runs); 0 if there are no such calls.
+    pub(crate) max_keyed_words: usize,
     /// The number of its [wide command](super::relation::Relation::wide).
     pub(crate) wide: Option<CommandId>,
     /// Index of its first key among the words; beyond all words if that is not fixed.
-    first_key_index: usize,
+    pub(crate) first_key_index: usize,
     /// The numbers of words with which the name alone selects this command. Empty for containers and their subcommands.
     word_counts: Range<usize>,
     /// `name`, or `parent|name`.
@@ -45,6 +47,12 @@ impl Registered {
     #[inline(always)]
     pub fn is_called_by(&self, args: &Args<'_>) -> bool {
         self.word_counts.contains(&args.len()) && self.called.matches(args.at(0))
+    }
+
+    /// True if a call with these words has a handler with one key, and can be part of a [run](crate::order::runs).
+    #[inline(always)]
+    pub fn is_keyed(&self, args: &Args<'_>) -> bool {
+        self.first_key_index < args.len() && args.len() <= self.max_keyed_words
     }
 
     /// The first key, if it has a fixed position among the words.
@@ -91,6 +99,15 @@ fn ends(name: &[u8]) -> u64 {
     }
 }
 
+const GUESSES: usize = 1 << 12;
+
+/// A hash of a name that needs no loop, and ignores case.
+#[inline(always)]
+fn guess_index(name: &[u8]) -> usize {
+    let lower = (ends(name) | u64::from_ne_bytes([0x20; 8])).wrapping_add(name.len() as u64);
+    (lower.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - GUESSES.ilog2())) as usize
+}
+
 /// Error of [`CommandTable::rename`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RenameError {
@@ -111,6 +128,8 @@ pub struct CommandTable {
     len: usize,
     /// Rows by the name that clients use, hashed by [`hash_name`].
     by_name: HashTable<CommandId>,
+    /// The first row for each [`guess_index`] of a name. It spares most requests the search in `by_name`.
+    guesses: Box<[Option<CommandId>; GUESSES]>,
     /// Rows by the number of their [`Known`].
     known: Vec<Option<CommandId>>,
 }
@@ -178,6 +197,7 @@ impl CommandTable {
             rows: Vec::new(),
             len: 0,
             by_name: HashTable::new(),
+            guesses: Box::new([None; GUESSES]),
             known: Vec::new(),
         };
         for command in merge_containers(commands) {
@@ -237,18 +257,26 @@ impl CommandTable {
             assert!(other.is_none(), "two commands are known as {known:?}");
         }
         let first_key = command.keys.first();
+        let (keyed_handler, max_keyed_words) = match command.run {
+            _ if command.pace().is_some() || command.relation().is_some() => (None, 0),
+            Run::OneShard(handler) if first_key.and_then(KeySpec::only_index).is_some() => {
+                (Some(handler), u8::MAX.into())
+            }
+            // The arity leaves nothing to validate in a call with one key.
+            Run::PerKey { part, width, .. }
+                if command.arity == Arity::AtLeast(1 + width) && parent.is_none() =>
+            {
+                (Some(part), 1 + width)
+            }
+            _ => (None, 0),
+        };
+        self.guesses[guess_index(full_name.as_bytes())].get_or_insert(id);
         self.rows.push(Registered {
             id,
             row: command,
             wide: None,
-            keyed_handler: match command.run {
-                Run::OneShard(handler)
-                    if command.pace().is_none() && command.relation().is_none() =>
-                {
-                    first_key.and_then(KeySpec::only_index).and(Some(handler))
-                }
-                _ => None,
-            },
+            keyed_handler,
+            max_keyed_words,
             first_key_index: match first_key.map(|spec| spec.begin) {
                 Some(Begin::Index(index)) => index,
                 _ => usize::MAX,
@@ -308,6 +336,13 @@ impl CommandTable {
         self.find(hash, |row| row.parent.is_none() && row.called.matches(name))
     }
 
+    /// The command that `args` call, if one comparison finds it.
+    #[inline(always)]
+    pub fn guess(&self, args: &Args<'_>) -> Option<&Registered> {
+        let command = self.registered(self.guesses[guess_index(args.get(0)?)]?);
+        command.is_called_by(args).then_some(command)
+    }
+
     /// Finds a command, container or subcommand by its full name, ignoring case.
     pub fn by_full_name(&self, name: &[u8]) -> Option<CommandId> {
         let hash = hash_name(name.iter().copied());
@@ -336,6 +371,9 @@ impl CommandTable {
 
     /// Finds the command or subcommand that `words` begin with, without a check of their number.
     pub fn find_command(&self, words: &Args<'_>) -> Option<CommandId> {
+        if let Some(command) = self.guess(words) {
+            return Some(command.id);
+        }
         let top = self.top(words.get(0)?)?;
         match words.get(1) {
             Some(word) if self.row(top).is_container() => self.sub(top, word),
@@ -400,7 +438,9 @@ impl CommandTable {
     ) -> Result<CommandId, CommandError> {
         match last {
             Some(id) if self.registered(id).is_called_by(args) => Ok(id),
-            _ => self.resolve(args),
+            _ => self
+                .guess(args)
+                .map_or_else(|| self.resolve(args), |command| Ok(command.id)),
         }
     }
 

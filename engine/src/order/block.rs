@@ -4,6 +4,7 @@
 //!
 //! ```text
 //!   ops     [ Op ][ Op ][ Op ] ..        kind, client, and position of its words
+//!   entries [ Entry ][ Entry ] ..        the hashes of their keys, and the commands of runs
 //!   words   spans into `bytes`           the arguments, copied out of the client's buffer
 //!   done    [ OpResult ][ OpResult ] ..  where each operation's reply is; written by the shard that runs them
 //!   replies [ reply ][ reply ] ..        appended by that shard
@@ -18,19 +19,20 @@
 //! Invariant: the operations of a block run in order, and nothing runs between them, with one exception: a group that
 //! has to wait for a lock leaves the block and is answered in a block of its own.
 
+mod entries;
 mod kinds;
 
 use std::borrow::Cow;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use super::core::Request;
 use super::frozen_time::HopTime;
-use super::packed::Packable;
+use super::prepared::Prepared;
 use crate::command::args::{Args, OwnedArgs, SharedWords, Span};
 use crate::command::flags::Flags;
 use crate::command::payload::Payload;
 use crate::command::table::table;
-use crate::key::slot::Slot;
 use crate::resp::outgoing::LARGE;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::DbIndex;
@@ -39,6 +41,7 @@ use crate::shard::tracking::Origin;
 use crate::spares::Reusable;
 use crate::table::cell::{prefetch, prefetch_to_write};
 use crate::value::string::shared::SharedBytes;
+pub(super) use entries::Entry;
 pub use kinds::{Client, Group, GroupIndex, OpKind, ReplyTo, ScatteredId, TransactionId};
 
 /// Capacity in bytes that an emptied block keeps for words, and again for replies. A larger buffer is freed as a whole.
@@ -46,8 +49,6 @@ const ROOM_KEPT: usize = 64 << 10;
 /// Additional capacity in bytes for each operation that the block has room for. Buffers that many small operations have
 /// filled are needed again in the next tick, and new ones would cause page faults.
 const ROOM_PER_OP: usize = 512;
-/// Bytes from which an operation takes no more packed commands. Unpacked, they should still fit the cache.
-const MOST_PACKED: u32 = 8 << 10;
 
 /// Highest offset in the buffers for words and replies. Unit tests reach it with little memory.
 const MAX_OFFSET: usize = if cfg!(test) {
@@ -90,8 +91,8 @@ pub struct Op {
     pub reply_to: ReplyTo,
     /// Number of requests that the sender had submitted since its last flush. All parts of a transaction share it.
     pub submission: u32,
-    /// Slot of the command's first key, if the sender has computed it.
-    pub(super) slot: Option<Slot>,
+    /// Indices in `entries`.
+    entries: std::ops::Range<u32>,
     /// Index in `spans`, or the complement of an index in `outside`. The bounds check tells the two
     /// apart at no further cost.
     first_word: u32,
@@ -132,7 +133,7 @@ pub struct OpResult {
 }
 
 /// Both types move between the caches of two cores, so they are kept small.
-const _: () = assert!(size_of::<Op>() <= 88 && size_of::<OpResult>() <= 24);
+const _: () = assert!(size_of::<Op>() <= 96 && size_of::<OpResult>() <= 24);
 
 /// Data that an operation has added. A short command can add much, so its core lets only few like it be under way.
 #[derive(Clone, Copy, Debug)]
@@ -177,6 +178,13 @@ pub struct Block {
     pub(super) submission: u32,
     /// The times of transactions that hold their locks, in the order of their operations.
     pub(super) hop_times: Vec<HopTime>,
+    pub(super) entries: Vec<Entry>,
+    /// Number of entries whose keys are prefetched.
+    pub(super) prefetched: usize,
+    /// The reply to each command of a run. That of a command which was singled out is empty, and starts at the index of its operation.
+    pub(super) run_replies: Vec<Span>,
+    /// Number of such operations. They follow all others.
+    pub(super) singled_out: usize,
     /// Results of the operations. Shorter than `ops` while the last operations have not run.
     done: Vec<OpResult>,
     spans: Vec<Span>,
@@ -199,9 +207,18 @@ impl Block {
 
     /// Number of bytes that move between the caches of two cores with the requests, or with the answers once there are any.
     pub fn transferred(&self) -> usize {
-        let contents = match self.done.is_empty() {
-            true => size_of_val(&self.ops[..]) + size_of_val(&self.spans[..]) + self.bytes.len(),
-            false => size_of_val(&self.done[..]) + self.replies.len(),
+        let contents = match self.done.is_empty() && self.run_replies.is_empty() {
+            true => {
+                size_of_val(&self.entries[..])
+                    + size_of_val(&self.ops[..])
+                    + size_of_val(&self.spans[..])
+                    + self.bytes.len()
+            }
+            false => {
+                size_of_val(&self.run_replies[..])
+                    + size_of_val(&self.done[..])
+                    + self.replies.len()
+            }
         };
         size_of::<Block>() + contents
     }
@@ -223,13 +240,14 @@ impl Block {
         first_lines(self.ops.as_ptr(), self.ops.len()).for_each(prefetch);
         first_lines(self.spans.as_ptr(), self.spans.len()).for_each(prefetch);
         first_lines(self.bytes.as_ptr(), self.bytes.len()).for_each(prefetch);
-        first_lines(self.done.as_ptr(), self.ops.len()).for_each(prefetch_to_write);
+        first_lines(self.entries.as_ptr(), self.entries.len()).for_each(prefetch);
+        prefetch_to_write(self.run_replies.as_ptr().cast());
         first_lines(self.replies.as_ptr(), self.bytes.len()).for_each(prefetch_to_write);
     }
 
     /// Prefetches the first answers of a block that has returned.
     pub fn prefetch_first_answers(&self) {
-        first_lines(self.ops.as_ptr(), self.ops.len()).for_each(prefetch);
+        first_lines(self.run_replies.as_ptr(), self.run_replies.len()).for_each(prefetch);
         first_lines(self.done.as_ptr(), self.done.len()).for_each(prefetch);
         first_lines(self.replies.as_ptr(), self.replies.len()).for_each(prefetch);
     }
@@ -298,43 +316,6 @@ impl Block {
         self.push_words(kind, db, caller, reply_to);
     }
 
-    /// Appends a command to the last operation, or to a new one if that can't take it.
-    #[inline]
-    pub(super) fn push_packed(
-        &mut self,
-        db: DbIndex,
-        caller: Caller,
-        reply_to: ReplyTo,
-        packable: Packable,
-        encoded: &[u8],
-    ) {
-        let is_alike = |op: &Op| {
-            matches!(op.kind, OpKind::Packed)
-                && (op.db, op.caller, op.reply_to) == (db, caller, reply_to)
-        };
-        if !self.ops.last().is_some_and(is_alike)
-            || self.spans.last().is_none_or(|word| word.len >= MOST_PACKED)
-        {
-            self.offset_for(2 * MOST_PACKED as usize);
-            self.push(
-                OpKind::Packed,
-                db,
-                caller,
-                reply_to,
-                std::iter::once(&[][..]),
-            );
-        }
-        if let Some((op, word)) = self.ops.last().zip(self.spans.last_mut()) {
-            self.bytes
-                .extend_from_slice(&packable.header(self.submission - op.submission));
-            self.bytes.extend_from_slice(encoded);
-            word.len = self.bytes.len() as u32 - word.start;
-        }
-        for ahead in [256, 320] {
-            prefetch_to_write(self.bytes.as_ptr().wrapping_add(self.bytes.len() + ahead));
-        }
-    }
-
     /// Adds an operation without a copy of its words.
     pub(super) fn push_shared(
         &mut self,
@@ -358,12 +339,26 @@ impl Block {
         }
     }
 
-    /// Records the slot of the last operation's first key, so that the shard need not compute it again.
-    #[inline]
-    pub(super) fn set_slot(&mut self, slot: Option<Slot>) {
-        if let Some(op) = self.ops.last_mut() {
-            op.slot = slot;
+    /// Adds a whole command, with the hash of its first key.
+    #[inline(always)]
+    pub(super) fn push_command(
+        &mut self,
+        request: &Request,
+        prepared: &Prepared,
+        reply_to: ReplyTo,
+        args: &Args<'_>,
+    ) {
+        let command = prepared.command.id;
+        if let Some(key) = prepared.key {
+            self.add_entry(Entry::new(command, request.db, key));
         }
+        self.push_args(
+            OpKind::Run(command),
+            request.db,
+            request.caller,
+            reply_to,
+            args,
+        );
     }
 
     /// Adds words for an operation that [`Block::push_words`] will add. The words lie close together in the request, so
@@ -420,7 +415,7 @@ impl Block {
             caller,
             reply_to,
             submission: self.submission,
-            slot: None,
+            entries: self.ops.last().map_or(0, |op| op.entries.end)..self.entries.len() as u32,
             first_word: first_word as u32,
             words: (self.spans.len() - first_word) as u32,
             payload: None,
@@ -453,18 +448,13 @@ impl Block {
         );
     }
 
-    /// Prefetches the operations that follow `op` at some distance, and their spans. The sender has written them, so they are
+    /// Prefetches the operations that follow `op` at some distance. The sender has written them, so they are
     /// in the cache of another core.
     #[inline]
     pub(super) fn prefetch_requests(&self, op: &Op) {
         let later = std::ptr::from_ref(op).wrapping_add(8).cast::<u8>();
         prefetch(later);
         prefetch(later.wrapping_add(64));
-        let spans = self
-            .spans
-            .as_ptr()
-            .wrapping_add(op.first_word as usize + 32);
-        prefetch(spans.cast());
     }
 
     /// Prefetches the room for later replies. The sender has read it when the block was last used.
@@ -669,40 +659,6 @@ impl Block {
         block
     }
 
-    /// Moves the answers that a client or a core waits for into a block of their own, if there are any.
-    pub(super) fn split_answered(&mut self, first: usize, count: usize) -> Option<Block> {
-        let mut out = Block {
-            is_split: true,
-            ..Block::default()
-        };
-        for index in first..first + count {
-            let OpResult { answer, took } = self.done(index);
-            let is_awaited = !matches!(
-                self.ops[index].reply_to,
-                ReplyTo::Nobody | ReplyTo::NobodyOf { .. }
-            );
-            let is_here = !matches!(answer, Answer::None | Answer::Deferred);
-            if !is_awaited || !is_here {
-                continue;
-            }
-            let (start, at) = (out.replies.len(), out.ops.len());
-            let shared = self.shared_reply(answer);
-            match self.take_reply(index) {
-                Cow::Owned(reply) if start == 0 => out.replies = reply,
-                reply => out.replies.extend_from_slice(&reply),
-            }
-            // The slow log needs the words of the command.
-            self.move_op(index, &mut out);
-            match shared {
-                Some(string) => out.set_shared_answer(at, string),
-                None => out.set_answer(at, start),
-            }
-            out.done[at].took = took;
-            out.ended = self.ended;
-        }
-        (!out.is_empty()).then_some(out)
-    }
-
     /// Moves operations into a block of their own and marks them as deferred in this block.
     pub(super) fn split_out(&mut self, first: usize, count: usize) -> Block {
         let mut out = Block {
@@ -737,8 +693,14 @@ impl Block {
 
     /// False if all operations are commands that only read.
     pub fn may_write(&self) -> bool {
-        let is_read = |op: &Op| matches!(op.kind, OpKind::Run(id) if table().row(id).flags.contains(Flags::READONLY));
-        !self.ops.iter().all(is_read)
+        !self.ops.iter().all(|op| self.only_reads(op))
+    }
+
+    pub(super) fn only_reads(&self, op: &Op) -> bool {
+        let table = table();
+        self.all_commands(op, |command, _| {
+            table.row(command).flags.contains(Flags::READONLY)
+        })
     }
 
     /// True if each operation is a whole command of a client, not a part of work on several shards.
@@ -749,10 +711,9 @@ impl Block {
 
     /// Empties the block for reuse. Large buffers are freed, as the next large word or reply may come much later.
     pub fn clear(&mut self) {
-        let room_per_op = match self.ops.last().map(|op| &op.kind) {
-            Some(OpKind::Packed) => 2 * MOST_PACKED as usize,
-            _ => ROOM_PER_OP,
-        };
+        self.entries.clear();
+        self.run_replies.clear();
+        (self.prefetched, self.singled_out) = (0, 0);
         self.ops.clear();
         self.done.clear();
         self.growths.clear();
@@ -766,7 +727,7 @@ impl Block {
         self.outside.clear();
         self.shared.clear();
         self.payloads.clear();
-        let kept = ROOM_KEPT + room_per_op * self.ops.capacity();
+        let kept = ROOM_KEPT + ROOM_PER_OP * self.ops.capacity().max(self.entries.capacity());
         for room in [&mut self.replies, &mut self.bytes] {
             if room.capacity() > kept {
                 *room = Vec::new();
@@ -792,6 +753,7 @@ impl Reusable for Box<Block> {
         size_of::<Block>()
             + packed
             + spans
+            + self.entries.capacity() * (size_of::<Entry>() + size_of::<Span>())
             + self.ops.capacity() * (size_of::<Op>() + size_of::<OpResult>())
     }
 }

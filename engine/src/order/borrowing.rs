@@ -150,24 +150,23 @@ impl Core {
 
     /// The kind of the collected requests. `None` if there are none, or if they are better sent as messages.
     pub fn errand(&self) -> Option<Errand> {
-        let is_long = |to| self.requests[to].ops.len() > MOST_OPERATIONS;
-        if self.receivers().any(is_long) {
-            return None;
-        }
         let (mut errand, mut most_words) = (None, 0);
         for (to, block) in self.requests.iter() {
             let (is_own, mut words) = (to == self.me(), 0);
+            if !is_own && block.commands() > MOST_OPERATIONS {
+                return None;
+            }
             for (index, op) in block.ops.iter().enumerate() {
                 match op.kind {
                     // Deliveries follow each other at once, so no client would be served between the steps.
                     OpKind::Gather { .. } if block.has_task(index) => return None,
                     // It may depend on the thread of its core.
                     OpKind::ShardTask => return None,
-                    // The thread of their reader is the bottleneck.
-                    OpKind::Packed if !is_own => return None,
+                    // The thread that reads recorded commands is the bottleneck.
+                    OpKind::Entries if !is_own && op.caller.origin().is_none() => return None,
                     OpKind::Script(_) if !is_own && self.script_times.are_long() => return None,
                     OpKind::Step(_) if !is_own && !self.tasks.are_brief() => return None,
-                    OpKind::Run(_) if !is_own => words += op.words(),
+                    OpKind::Run(_) | OpKind::Entries if !is_own => words += op.words(),
                     _ => {}
                 }
                 errand = errand.max(Some(errand_of(block, op)));
@@ -202,7 +201,7 @@ impl Core {
             return false;
         }
         let first = self.participant.take_positions(self.requests.restart());
-        while let Some((to, mut block)) = self.requests.take_next(&mut self.spare) {
+        while let Some((to, mut block)) = self.requests.take_next() {
             if to == me {
                 self.participant.run(me, first, &mut block, now);
                 self.local_answers.push_back(block);
@@ -213,7 +212,7 @@ impl Core {
             let mut undelivered = Some(block);
             borrowed.with(to, &mut |lender| {
                 let mut block = undelivered.take().expect("a lender is called once");
-                if block.ops.len() > 1 {
+                if block.entries.len() > 1 {
                     lender.prefetch_blocks(std::iter::once(&*block));
                 }
                 lender.participant.run(me, first, &mut block, now);
@@ -238,9 +237,11 @@ impl Core {
 fn errand_of(block: &Block, op: &Op) -> Errand {
     match op.kind {
         OpKind::Group(group) if block.group(group).keep_for.is_some() => Errand::Locks,
-        OpKind::Run(_) | OpKind::Group(_) | OpKind::Watch(_) | OpKind::Unwatch(_) => {
-            Errand::Commands
-        }
+        OpKind::Run(_)
+        | OpKind::Entries
+        | OpKind::Group(_)
+        | OpKind::Watch(_)
+        | OpKind::Unwatch(_) => Errand::Commands,
         OpKind::Script(_) | OpKind::TryBlocking { .. } => Errand::Held,
         _ => Errand::Locks,
     }

@@ -18,7 +18,10 @@ const MOST_BYTES: usize = 64 << 10;
 impl Core {
     /// True if `block` has only plain commands, which take less time than waking this core would.
     pub fn is_brief(&self, block: &Block) -> bool {
-        block.ops.iter().all(|op| matches!(op.kind, OpKind::Run(_)))
+        block
+            .ops
+            .iter()
+            .all(|op| matches!(op.kind, OpKind::Run(_) | OpKind::Entries))
             && block.ops.iter().map(Op::words).sum::<usize>() <= MOST_WORDS
             && self.is_short(block, Errand::Commands)
     }
@@ -28,9 +31,12 @@ impl Core {
         let is_short = |op: &Op| match op.kind {
             // These take or move a few elements at the end of a value, however long that is.
             OpKind::Gather { command, .. } if takes_from_queue(command) => true,
-            OpKind::Run(command) | OpKind::Gather { command, .. } => {
-                self.is_brief_command(command, block, op)
+            OpKind::Gather { command, .. } => {
+                self.is_brief_command(command, block, op, 0..op.words())
             }
+            OpKind::Run(_) | OpKind::Entries => block.all_commands(op, |command, words| {
+                self.is_brief_command(command, block, op, words)
+            }),
             _ => true,
         };
         let saves_values = errand == Errand::Commands && self.shard_ref().is_walking();
@@ -38,13 +44,19 @@ impl Core {
     }
 
     /// True for PUBLISH, and for a command with keys whose values are small or don't affect its duration.
-    #[inline]
-    fn is_brief_command(&self, command: CommandId, block: &Block, op: &Op) -> bool {
+    #[inline(always)]
+    fn is_brief_command(
+        &self,
+        command: CommandId,
+        block: &Block,
+        op: &Op,
+        words: std::ops::Range<usize>,
+    ) -> bool {
         let row = table().row(command);
         // SET and MSET are not flagged as fast, although they only copy their arguments.
         let is_fast = row.flags.contains(Flags::FAST)
             || row.flags.contains(Flags::WRITE) && row.acl.contains(Acl::STRING);
-        let args = || block.args(op);
+        let args = || block.args(op).few(words.start, words.len());
         let is_small = |at: &usize| self.is_small(op, args().at(*at));
         let are_small = || match op.kind {
             OpKind::Gather { key, .. } => is_small(&(key as usize)),

@@ -22,6 +22,7 @@ use super::links::Announcements;
 use super::participant::Participant;
 use super::plan::{Owners, Plan, plan_on};
 use super::requests::Requests;
+use super::runs::RunReplies;
 use super::scattered::ScatteredTable;
 use super::slow::Slow;
 use super::stamp::{ShardId, Stamp, Tag};
@@ -31,7 +32,7 @@ use super::turns::Linked;
 use super::undo::REFUSED;
 use super::waits::Wait;
 use super::widening::widen;
-use crate::command::args::{Args, OwnedArgs};
+use crate::command::args::{Args, OwnedArgs, Span};
 use crate::command::error::CommandError;
 use crate::command::payload::Payload;
 use crate::command::table::{CommandId, table};
@@ -44,12 +45,8 @@ use crate::shard::context::Caller;
 use crate::shard::owned_slots::OwnedSlots;
 use crate::shard::watch::WatcherId;
 use crate::shard::{DbIndex, Shard};
-use crate::spares::{Spares, room_for};
+use crate::spares::room_for;
 use crate::time::UnixMillis;
-
-/// Total size in bytes of the empty blocks that are kept for reuse: enough for some ten thousand commands in
-/// flight. Blocks that the load does not need are freed soon, see [`Core::release_unused`].
-const SPARE_BLOCKS: usize = 8 << 20;
 
 /// The state of a command after it was submitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +67,16 @@ pub enum Submitted {
     /// [`Core::submit_declared`]. As it may have to run again, the caller must not submit later commands of its
     /// connection before it is answered.
     NeedsKeyLocks,
+}
+
+/// Replies in a block of answers.
+pub enum Replies<'b> {
+    /// The whole reply to one command.
+    One(Client, Cow<'b, [u8]>),
+    /// Replies to a run.
+    Run(RunReplies<'b>),
+    /// An error within the reply to an EXEC, for the statistics.
+    Failure(CommandId, &'b [u8]),
 }
 
 /// A command in the queue of MULTI.
@@ -146,7 +153,6 @@ pub struct Core {
     pub(super) returns: Vec<(ShardId, Box<Block>)>,
     /// Blocks with answers for this core itself, which need not go through the mesh.
     pub(super) local_answers: VecDeque<Box<Block>>,
-    pub(super) spare: Spares<Box<Block>>,
     pub(super) script_times: ScriptTimes,
     pub(super) intake: Intake,
     pub(super) transactions: HashMap<TransactionId, Box<Transaction>, foldhash::fast::RandomState>,
@@ -186,7 +192,6 @@ impl Core {
             requests: Requests::new(cores),
             returns: Vec::new(),
             local_answers: VecDeque::new(),
-            spare: Spares::new(SPARE_BLOCKS),
             script_times: ScriptTimes::default(),
             intake: Intake::default(),
             transactions: HashMap::default(),
@@ -263,6 +268,7 @@ impl Core {
     }
 
     /// Begins a tick. Commands of this core's own clients run at the time `logical` from now on.
+    #[inline]
     pub fn begin_tick(&mut self, logical: Stamp) {
         self.participant.begin_tick(logical);
     }
@@ -314,7 +320,11 @@ impl Core {
         self.collect_late();
     }
 
+    #[inline]
     pub(super) fn collect_late(&mut self) {
+        if self.participant.late.is_empty() {
+            return;
+        }
         for (to, block) in self.participant.take_late() {
             self.give_back(to, Box::new(block));
         }
@@ -336,48 +346,66 @@ impl Core {
         self.local_answers.pop_front()
     }
 
-    /// Processes a block of answers. Calls `reply` for each answer that is a client's complete reply; finished
-    /// transactions and shared strings are returned by [`Core::take_finished`].
-    pub fn take_answers(
-        &mut self,
-        mut block: Box<Block>,
-        reply: &mut impl FnMut(Client, Cow<'_, [u8]>),
-    ) {
-        for index in 0..block.ops.len() {
-            block.prefetch_answers(index);
-            let (op, done) = (&block.ops[index], block.done(index));
-            if done.answer == Answer::Deferred {
+    /// Processes a block of answers, and passes the replies for clients to `take`. Finished transactions and shared strings are
+    /// returned by [`Core::take_finished`].
+    pub fn take_answers(&mut self, mut block: Box<Block>, take: &mut dyn FnMut(Replies<'_>)) {
+        let mut spans = 0..0;
+        for index in 0..block.ops.len() - block.singled_out {
+            let op = &block.ops[index];
+            let (OpKind::Entries, ReplyTo::Client(first)) = (op.kind, op.reply_to) else {
+                self.take_answer(&mut block, index, take);
                 continue;
-            }
-            match op.reply_to {
-                ReplyTo::Nobody | ReplyTo::NobodyOf { .. } => {}
-                ReplyTo::Client(client) if matches!(op.kind, OpKind::Script(_)) => {
-                    if self.take_script_answer(client, &mut block, index) {
-                        reply(client, block.take_reply(index));
+            };
+            spans = spans.end..spans.end + op.entries().len();
+            take(Replies::Run(RunReplies {
+                first,
+                entries: &block.entries[op.entries()],
+                spans: &block.run_replies[spans.clone()],
+                bytes: &block.replies,
+            }));
+            if block.singled_out > 0 {
+                for number in spans.clone() {
+                    if let Span { start, len: 0 } = block.run_replies[number] {
+                        self.take_answer(&mut block, start as usize, take);
                     }
-                }
-                ReplyTo::Client(client) => {
-                    self.note_op(client, &block, index);
-                    match block.shared_reply(done.answer) {
-                        Some(string) => self.finished.push((client, Outcome::Shared(string))),
-                        None => reply(client, block.take_reply(index)),
-                    }
-                }
-                ReplyTo::Waiter(waiter) => {
-                    self.take_wait_answer(waiter, op.kind, done.took, block.reply(index))
-                }
-                ReplyTo::Task(id) => self.take_step(id, block.take_payload(index), done.took),
-                ReplyTo::Part { of, part } => self.gather(of, part, &mut block, index, reply),
-                ReplyTo::Transaction { id, unit, part } => {
-                    let payload = block.take_payload(index);
-                    let time = (done.took, block.ended);
-                    self.take_part(id, unit, part, time, block.reply(index), payload);
                 }
             }
         }
         if !block.is_split {
             block.clear();
-            self.spare.keep(block);
+            self.requests.spare.keep(block);
+        }
+    }
+
+    fn take_answer(&mut self, block: &mut Block, index: usize, take: &mut dyn FnMut(Replies<'_>)) {
+        block.prefetch_answers(index);
+        let (op, done) = (&block.ops[index], block.done(index));
+        match op.reply_to {
+            _ if done.answer == Answer::Deferred => {}
+            ReplyTo::Nobody | ReplyTo::NobodyOf { .. } => {}
+            ReplyTo::Client(client) if matches!(op.kind, OpKind::Script(_)) => {
+                if self.take_script_answer(client, block, index) {
+                    take(Replies::One(client, block.take_reply(index)));
+                }
+            }
+            ReplyTo::Client(client) => {
+                self.note_op(client, block, index);
+                match block.shared_reply(done.answer) {
+                    Some(string) => self.finished.push((client, Outcome::Shared(string))),
+                    None => take(Replies::One(client, block.take_reply(index))),
+                }
+            }
+            ReplyTo::Exec { client, .. } => self.take_exec_answer(client, block, index, take),
+            ReplyTo::Waiter(waiter) => {
+                self.take_wait_answer(waiter, op.kind, done.took, block.reply(index))
+            }
+            ReplyTo::Task(id) => self.take_step(id, block.take_payload(index), done.took),
+            ReplyTo::Part { of, part } => self.gather(of, part, block, index, take),
+            ReplyTo::Transaction { id, unit, part } => {
+                let payload = block.take_payload(index);
+                let time = (done.took, block.ended);
+                self.take_part(id, unit, part, time, block.reply(index), payload);
+            }
         }
     }
 
@@ -390,8 +418,7 @@ impl Core {
         self.returns.shrink_to(room_for(self.returns.len()));
         self.local_answers
             .shrink_to(room_for(self.local_answers.len()));
-        self.spare.release_unused();
-        self.requests.release_empty(|block| self.spare.keep(block));
+        self.requests.spare.release_unused();
         self.scattered.release_unused();
     }
 
@@ -406,13 +433,14 @@ impl Core {
     }
 
     /// True if there are blocks to flush.
+    #[inline]
     pub fn has_outgoing(&self) -> bool {
         !self.returns.is_empty() || !self.local_answers.is_empty() || !self.requests.are_empty()
     }
 
     /// Takes the requests for all cores, this one included.
     pub fn take_requests(&mut self, mut send: impl FnMut(ShardId, Box<Block>)) {
-        while let Some((to, block)) = self.requests.take_next(&mut self.spare) {
+        while let Some((to, block)) = self.requests.take_next() {
             send(to, block);
         }
     }
@@ -426,10 +454,12 @@ impl Core {
 
     /// Takes the blocks that return to their senders with answers.
     pub fn take_returns(&mut self, mut send: impl FnMut(ShardId, Box<Block>)) {
-        for (to, block) in self.returns.drain(..) {
-            send(to, block);
+        if !self.returns.is_empty() {
+            for (to, block) in self.returns.drain(..) {
+                send(to, block);
+            }
         }
-        for block in self.local_answers.drain(..) {
+        while let Some(block) = self.local_answers.pop_front() {
             send(self.me, block);
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! Invariant: [`Transaction::remaining`] counts every operation that will be answered.
 
-use super::block::{Group, OpKind, ReplyTo};
+use super::block::{Entry, Group, OpKind, ReplyTo};
 use super::borrowing::Intake;
 use super::core::{Core, Watching};
 use super::plan::Plan;
@@ -12,10 +12,12 @@ use super::transaction::{Stage, Transaction, Unit};
 use crate::command::args::Args;
 use crate::command::execute::{first_key_word, key_positions};
 use crate::command::payload::Payload;
-use crate::command::spec::{Command, Reach, Run};
-use crate::command::table::CommandId;
+use crate::command::spec::{Reach, Run};
+use crate::command::table::{CommandId, table};
+use crate::keyspace::key::Key;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
+use crate::shard::known_key::MAX_KNOWN_KEYS;
 
 /// The part number of a group's own answer.
 pub(super) const GROUP: u32 = u32::MAX;
@@ -35,7 +37,7 @@ const _: () = assert!(TURN < UNLOCKED && UNLOCKED < GROUP && LOOKED_UP > u16::MA
 /// The common properties of a command's parts.
 pub(super) struct Parts<'a> {
     pub kind: OpKind,
-    pub command: &'static Command,
+    pub command: CommandId,
     pub db: DbIndex,
     pub caller: Caller,
     pub plan: &'a Plan,
@@ -84,15 +86,7 @@ impl Core {
         watching: Option<&Watching>,
     ) {
         for shard in shards {
-            let watcher = watching.map(|watching| watching.watcher);
-            let group = Group {
-                size: 0,
-                keep_for: None,
-                everything: false,
-                is_undoable: false,
-                watcher,
-                watched: watching.map(Watching::mask).unwrap_or_default(),
-            };
+            let group = Group::watching(watching);
             let reply_to = ReplyTo::Transaction {
                 id: transaction.id,
                 unit: 0,
@@ -118,11 +112,11 @@ impl Core {
         kind: fn(CommandId) -> OpKind,
     ) {
         let unit = &transaction.units[index];
-        let (Some(id), Some(command)) = (unit.command, unit.row()) else {
+        let Some(command) = unit.command else {
             return;
         };
         let parts = Parts {
-            kind: kind(id),
+            kind: kind(command),
             command,
             db: unit.db,
             caller: transaction.caller,
@@ -163,11 +157,12 @@ impl Core {
                 sent = 1;
             }
             Plan::Split(owners) => {
-                let Run::PerKey { width, .. } = command.run else {
+                let (row, seed) = (table().row(command), self.shard_ref().seed());
+                let Run::PerKey { width, .. } = row.run else {
                     return 0;
                 };
-                let first = first_key_word(command);
-                for (key, shard) in owners.iter().enumerate() {
+                let first = first_key_word(row);
+                for (key, &(shard, slot)) in owners.0.iter().enumerate() {
                     if !wanted(shard) {
                         continue;
                     }
@@ -175,7 +170,12 @@ impl Core {
                     if !block.has_loose_words() {
                         block.add_words(&args.few(0, first));
                     }
-                    block.add_words(&args.few(first + key * width, width));
+                    let words = args.few(first + key * width, width);
+                    block.add_words(&words);
+                    if key < MAX_KNOWN_KEYS && !row.keys.is_empty() {
+                        let key = Key::in_slot(words.at(0), slot, seed);
+                        block.add_entry(Entry::new(command, db, key.into()));
+                    }
                 }
                 let has_events = self.publishes_events();
                 for shard in owners.iter().filter(|shard| wanted(*shard)) {

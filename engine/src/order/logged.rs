@@ -38,11 +38,11 @@ impl Now {
 
 impl Participant {
     /// Begins a tick at this logical time.
+    #[inline]
     pub(super) fn begin_tick(&mut self, logical: Stamp) {
         self.shard.indexes.tick = logical;
         if logical != self.now.logical {
-            let after_own = self.behind_own();
-            self.now.place = self.now.place.max(after_own);
+            self.now.place = self.behind_own();
             self.now.logical = logical;
             self.now.own = 0;
         }
@@ -102,7 +102,7 @@ impl Participant {
                 | OpKind::ServeBlocked(_),
                 ReplyTo::Transaction { id, unit, .. },
             ) => (Some(id), unit),
-            (_, ReplyTo::Transaction { unit, .. }) => (None, unit),
+            (_, ReplyTo::Transaction { unit, .. } | ReplyTo::Exec { unit, .. }) => (None, unit),
             _ => (None, 0),
         };
         let held = holder.and_then(|id| self.locks.position_of(Holder(id.0)));
@@ -180,6 +180,7 @@ impl Participant {
 
     /// The position after all that has run here, both messages and the core's own operations. More may follow at the
     /// same logical time.
+    #[inline]
     pub(super) fn behind_own(&self) -> LogPosition {
         let (me, own) = (self.shard.owned_slots().me(), self.now.own);
         let own = LogPosition::of_local(self.now.logical, me, own.wrapping_add(1)).before();

@@ -20,8 +20,6 @@ use super::link_directory::LinkDirectory;
 use super::links::Links;
 use super::lock_table::{Holder, LockKey, LockKeys, LockTable, Scope};
 use super::logged::Now;
-use super::lookahead::Lookahead;
-use super::packed::Unpacking;
 use super::paused_script::Paused;
 use super::script::ScriptRunner;
 use super::serving::Asker;
@@ -34,7 +32,7 @@ use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::{execute_in, key_positions, remember_read};
 use crate::command::look::look;
 use crate::command::payload::Payload;
-use crate::command::spec::{Command, Reach};
+use crate::command::spec::{Command, Reach, Run};
 use crate::command::table::{CommandId, table};
 use crate::effect::log_position::LogPosition;
 use crate::keyspace::key::Key;
@@ -97,9 +95,8 @@ pub struct Participant {
     pub(super) snapshot_reservations: Vec<SnapshotReservation>,
     pub(super) loan: LoanRole,
     pub(super) cold: ColdWaits,
-    /// Kept between blocks for its memory.
-    pub(super) lookahead: Option<Box<Lookahead>>,
-    pub(super) unpacking: Option<Box<Unpacking>>,
+    /// The keys of the running command, as far as its sender has hashed them.
+    known: Vec<KnownKey>,
 }
 
 impl Participant {
@@ -129,15 +126,13 @@ impl Participant {
 
             loan: LoanRole::None,
             cold: ColdWaits::default(),
-            lookahead: None,
-            unpacking: None,
+            known: Vec::new(),
         }
     }
 
     /// Frees reserve memory, and the room that a burst of waiting operations has left.
     pub(super) fn release_unused(&mut self) {
         self.cold.release_unused();
-        self.unpacking = None;
         self.locks.release_unused();
         self.parked.shrink_to(room_for(self.parked.len()));
         for watched in self.watched.values_mut() {
@@ -208,21 +203,32 @@ impl Participant {
     /// position of submission number 0.
     pub fn run(&mut self, from: ShardId, first: LogPosition, block: &mut Block, now: UnixMillis) {
         self.shard.meter.start();
-        let mut lookahead = self.lookahead.take().unwrap_or_default();
-        lookahead.restart();
         let own_work = std::mem::take(&mut self.shard.heavy_work);
-        let mut index = 0;
-        while index < block.ops.len() {
+        let (mut index, end) = (0, block.ops.len());
+        while index < end {
             let now = self.shard.time_of_command(now);
-            let known = lookahead.keys_of(&self.shard, block, index);
             let op = &block.ops[index];
+            block.prefetch_requests(op);
             self.at(first.after(op.submission));
             let count = match op.kind {
+                OpKind::Entries => {
+                    self.run_entries(
+                        block,
+                        index,
+                        OpContext {
+                            from,
+                            own: None,
+                            now,
+                        },
+                    );
+                    1
+                }
                 OpKind::Run(command)
                     if self.is_unhindered()
-                        && (self.shard.tier.is_none() || self.is_hot(block, index, known, now)) =>
+                        && (self.shard.tier.is_none()
+                            || self.needs(block, index, now).is_empty()) =>
                 {
-                    self.run_unhindered(command, block, index, known, now);
+                    self.run_unhindered(command, block, index, now);
                     1
                 }
                 _ => self.run_unit(from, block, index, now),
@@ -232,24 +238,27 @@ impl Participant {
             }
             index += count;
         }
-        self.lookahead = Some(lookahead);
-        let batch = (self.shard.limits.step * block.ops.len())
-            .checked_div(std::mem::replace(&mut self.shard.heavy_work, own_work));
-        block.heavy_batch = batch.and_then(|it| u16::try_from(it + 1).ok()?.try_into().ok());
+        block.heavy_batch = match std::mem::replace(&mut self.shard.heavy_work, own_work) {
+            0 => None,
+            work => u16::try_from(self.shard.limits.step * block.commands() / work + 1)
+                .ok()
+                .and_then(std::num::NonZero::new),
+        };
         if self.shard.has_memory_limit() {
             // The sender admits its next commands before this shard's tick or loan ends.
             self.shard.publish_growth();
         }
     }
 
-    /// Tells the sender of an operation how much the data has grown since it had the size `before`. This is noted in the block
-    /// that has the answer: after a wait for a lock, that is not the block in which the operation has arrived.
+    /// Tells the sender of an operation how much each of its `commands` has added since the data had the size `before`. This is
+    /// noted in the block that has the answer: after a wait for a lock, that is not the block in which the operation has arrived.
     #[inline]
-    fn note_growth(&self, block: &mut Block, op: usize, before: u64) {
+    pub(super) fn note_growth(&self, block: &mut Block, op: usize, before: u64, commands: usize) {
         let bytes = self.shard.limited_bytes().saturating_sub(before);
-        if bytes >= MIN_NOTED_GROWTH
+        if bytes >= MIN_NOTED_GROWTH * commands as u64
             && let Some(origin) = block.ops[op].caller.origin()
         {
+            let bytes = bytes / commands as u64;
             block.growths.push(Growth { origin, bytes });
         }
     }
@@ -267,7 +276,6 @@ impl Participant {
         command: CommandId,
         block: &mut Block,
         index: usize,
-        known: &[KnownKey],
         now: UnixMillis,
     ) {
         let (start, changes) = (block.replies.len(), self.shard.changes);
@@ -276,16 +284,22 @@ impl Participant {
         }
         block.prefetch_room();
         let data_before = self.shard.limited_bytes();
-        self.run_command(command, block, index, known, now, true);
-        self.note_growth(block, index, data_before);
+        self.run_command(command, block, index, now, true);
+        self.note_growth(block, index, data_before, 1);
         if self.shard.log.needs_positions() {
             self.record_op(changes, block, index);
         }
+        self.answer_op(block, index, start);
+        block.ended = self.shard.meter.ended();
+    }
+
+    /// Records the reply of a command: a shared string, or the bytes from `start` on.
+    #[inline]
+    pub(super) fn answer_op(&mut self, block: &mut Block, index: usize, start: usize) {
         match self.shard.shared_reply.take() {
             Some(string) => block.set_shared_answer(index, string),
             None => block.set_answer(index, start),
         }
-        block.ended = self.shard.meter.ended();
     }
 
     #[inline(always)]
@@ -294,21 +308,30 @@ impl Participant {
         command: CommandId,
         block: &mut Block,
         index: usize,
-        known: &[KnownKey],
         now: UnixMillis,
         may_share_reply: bool,
     ) {
-        let op = &block.ops[index];
+        block.prefetch_until(block.ops[index].entries().end, &self.shard);
+        let (op, registered) = (&block.ops[index], table().registered(command));
+        let (args, mut at) = (block.args(op), registered.first_key_index);
+        args.prefetch_later();
+        self.known.clear();
+        for entry in &block.entries[op.entries()] {
+            self.known.push(KnownKey::new(args.at(at), entry.key));
+            if let Run::PerKey { width, .. } = registered.row.run {
+                at += width;
+            }
+        }
         let context = ShardContext::new(&mut self.shard, op.db, now, op.caller);
-        let mut context = context.knowing(known).sharing_reply(may_share_reply);
+        let mut context = context.knowing(&self.known).sharing_reply(may_share_reply);
         let (args, replies) = block.args_and_replies(index);
-        execute_in(&mut context, table().row(command), &args, replies);
+        execute_in(&mut context, registered.row, &args, replies);
         block.done_mut(index).took = self.shard.meter.lap(command);
     }
 
     /// Runs or parks the operation `first`, with its group if it has one. Returns the number of operations.
     #[inline(never)]
-    fn run_unit(
+    pub(super) fn run_unit(
         &mut self,
         from: ShardId,
         block: &mut Block,
@@ -357,7 +380,7 @@ impl Participant {
             OpKind::Group(group) if block.group(group).keep_for.is_some() => {
                 self.lock_for_group(block.group(group), block, first, count, turn)
             }
-            OpKind::Packed => self.run_packed(block, first, turn),
+            OpKind::Entries => unreachable!("a run never waits as a whole"),
             // These belong to a transaction that holds its locks already.
             OpKind::RunHeld(_)
             | OpKind::Gather { .. }
@@ -528,7 +551,7 @@ impl Participant {
     ) {
         let data_before = self.shard.limited_bytes();
         self.run_ops_here(block, first, count, turn);
-        self.note_growth(block, first, data_before);
+        self.note_growth(block, first, data_before, 1);
         block.ended = self.shard.meter.ended();
     }
 
@@ -608,7 +631,7 @@ impl Participant {
         };
         match kind {
             OpKind::Run(command) | OpKind::RunHeld(command) => {
-                self.run_command(command, block, index, &[], now, false)
+                self.run_command(command, block, index, now, false)
             }
             OpKind::Step(command) => self.run_task_op(command, block, index, now),
             OpKind::Gather { command, .. } | OpKind::LookUp(command)
@@ -718,7 +741,9 @@ impl Participant {
             }
             OpKind::Script(_) => {}
             OpKind::Ready => unreachable!("`Ready` is only an answer"),
-            OpKind::Unlock(_) | OpKind::Packed => unreachable!("{kind:?} is never part of a group"),
+            OpKind::Unlock(_) | OpKind::Entries => {
+                unreachable!("{kind:?} is never part of a group")
+            }
         }
         true
     }

@@ -15,7 +15,6 @@ use super::transaction::Outcome;
 use super::undo::{REFUSED, Uncommitted};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::{Positions, key_positions};
-use crate::command::flags::Flags;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_form::EntryPosition;
 use crate::resp::reply::ReplyWriter;
@@ -183,23 +182,23 @@ impl Participant {
         block: &mut Block,
         index: usize,
     ) -> bool {
-        let op = &block.ops[index];
-        let OpKind::Script(command) = op.kind else {
+        let OpKind::Script(command) = block.ops[index].kind else {
             return false;
         };
-        let (db, caller, args) = (op.db, op.caller, OwnedArgs::copy(&block.args(op)));
+        let (mut replies, op) = (std::mem::take(&mut block.replies), &block.ops[index]);
         let start = Start {
             command,
-            args: args.as_args(),
-            db,
-            caller,
+            args: block.args(op),
+            db: op.db,
+            caller: op.caller,
         };
-        let mut reply = Vec::new();
-        let ran = self.run_script(start, turn, &mut reply, || block.split_out(index, 1));
-        self.unpin_script(turn.from, &block.ops[index]);
-        match block.replies.is_empty() {
-            true => block.replies = reply,
-            false => block.replies.extend_from_slice(&reply),
+        let ran = self.run_script(start, turn, &mut replies, || {
+            Block::of_script(start, op.reply_to)
+        });
+        self.unpin_script(turn.from, op);
+        block.replies = replies;
+        if ran == ScriptResult::Pauses {
+            block.done_mut(index).answer = super::block::Answer::Deferred;
         }
         match ran {
             ScriptResult::Ended => block.done_mut(index).took = self.shard.meter.lap(command),
@@ -229,8 +228,10 @@ impl Core {
         if shards.any(|other| other != shard) || self.are_linked(&keys, args) {
             return Submitted::NeedsKeyLocks;
         }
+        let (kind, reply_to) = (OpKind::Script(command), ReplyTo::Client(request.client));
         if self.must_send(shard, request, row, args) {
-            self.send_script(request, command, args, shard);
+            self.requests.begin();
+            self.requests[shard].push_args(kind, request.db, request.caller, reply_to, args);
             return Submitted::PendingAlone;
         }
         self.begin_own();
@@ -245,7 +246,7 @@ impl Core {
             own: None,
             now: request.now,
         };
-        let block = || Block::of_request(request, command, args);
+        let block = || Block::of_script(script, reply_to);
         match self.participant.run_script(script, turn, out, block) {
             ScriptResult::NeedsAllLocks => Submitted::NeedsAllLocks,
             ScriptResult::Pauses => {
@@ -281,23 +282,6 @@ impl Core {
             Some(Needs::Declared) | None => {}
         }
         Some(keys)
-    }
-
-    fn send_script(
-        &mut self,
-        request: Request,
-        command: CommandId,
-        args: &Args<'_>,
-        shard: ShardId,
-    ) {
-        self.requests.begin();
-        self.requests[shard].push(
-            OpKind::Script(command),
-            request.db,
-            request.caller,
-            ReplyTo::Client(request.client),
-            args.iter(),
-        );
     }
 
     /// Handles the answer of a script that was sent to one shard. Returns true if it is the client's reply; otherwise the
@@ -348,23 +332,16 @@ impl Core {
 impl Block {
     /// True if each operation is a script, or a command that only reads.
     pub fn writes_only_in_scripts(&self) -> bool {
-        self.ops.iter().all(|op| match op.kind {
-            OpKind::Script(_) => true,
-            OpKind::Run(command) => table().row(command).flags.contains(Flags::READONLY),
-            _ => false,
-        })
+        self.ops
+            .iter()
+            .all(|op| matches!(op.kind, OpKind::Script(_)) || self.only_reads(op))
     }
 
-    /// A block with the script of a client of this core, which has not run yet.
-    fn of_request(request: Request, command: CommandId, args: &Args<'_>) -> Block {
-        let mut block = Block::default();
-        block.push(
-            OpKind::Script(command),
-            request.db,
-            request.caller,
-            ReplyTo::Client(request.client),
-            args.iter(),
-        );
+    /// A block for the later answer of a script.
+    fn of_script(script: Start<'_>, reply_to: ReplyTo) -> Block {
+        let (mut block, kind) = (Block::default(), OpKind::Script(script.command));
+        block.is_split = true;
+        block.push_args(kind, script.db, script.caller, reply_to, &script.args);
         block
     }
 }

@@ -15,18 +15,21 @@ use crate::resp::outgoing::{LARGE, Outgoing};
 use crate::resp::spliced::bulk_len;
 use crate::value::string::shared::SharedBytes;
 
+/// Number of sent replies from which their places are dropped, although later commands are unanswered.
+const MOST_SENT: u32 = 1024;
+
 /// Queue that puts a connection's replies into the order of its commands.
 #[derive(Debug, Default)]
 pub struct Pipeline {
     /// The number of the first place in `places`.
     first: u32,
-    places: VecDeque<ReplyPlace>,
+    /// Number of places at the start of `places` whose replies have left.
+    sent: u32,
+    places: Vec<ReplyPlace>,
     /// Small replies that wait for earlier ones. Some of the bytes may be sent already.
     early: Vec<u8>,
-    /// Number of bytes in `early` that are not sent yet.
-    early_left: usize,
-    /// Push messages in order, each with the number of the place before which it is sent.
-    asides: VecDeque<(u32, Vec<u8>)>,
+    /// Push messages and large replies in order, each with the number of the place before which it is sent.
+    asides: VecDeque<(u32, Aside)>,
     /// Number of bytes in all replies and push messages that wait.
     held: usize,
     /// Logical time of the tick in which a command last went through the mesh.
@@ -35,22 +38,24 @@ pub struct Pipeline {
     is_served: bool,
 }
 
-/// The enum fits into the size of a `Vec`, as the other variants use the space of its pointer and length.
-const _: () = assert!(size_of::<ReplyPlace>() == size_of::<Vec<u8>>());
+const _: () = assert!(size_of::<ReplyPlace>() == 8 && LARGE <= 1 << u16::BITS);
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 enum ReplyPlace {
     Waiting {
         command: CommandId,
         /// True if the client has turned replies off (CLIENT REPLY OFF).
         muted: bool,
     },
-    /// A reply without bytes, such as a muted one. As a range it could outlive the bytes before it in `early`.
-    Empty,
-    /// A range of `early` that is not empty.
-    Here { start: usize, len: usize },
-    /// A large reply in its own buffer.
-    Large(Vec<u8>),
+    /// A range of `early`. An empty one starts at 0, as it could outlive the bytes before it.
+    Here { start: u32, len: u16 },
+}
+
+const EMPTY: ReplyPlace = ReplyPlace::Here { start: 0, len: 0 };
+
+#[derive(Debug)]
+enum Aside {
+    Bytes(Vec<u8>),
     /// A bulk string that is not copied.
     Shared(SharedBytes),
 }
@@ -63,8 +68,9 @@ impl Pipeline {
     }
 
     /// Number of commands that wait for their own reply or for an earlier one.
+    #[inline]
     pub fn depth(&self) -> usize {
-        self.places.len()
+        self.places.len() - self.sent as usize
     }
 
     /// Number of bytes in replies and push messages that are held back.
@@ -117,8 +123,7 @@ impl Pipeline {
     #[inline]
     pub fn wait(&mut self, command: CommandId, muted: bool) -> u32 {
         let place = self.next_place();
-        self.places
-            .push_back(ReplyPlace::Waiting { command, muted });
+        self.places.push(ReplyPlace::Waiting { command, muted });
         place
     }
 
@@ -133,146 +138,167 @@ impl Pipeline {
 
     /// The commands that are not answered yet.
     pub fn unanswered(&self) -> impl Iterator<Item = CommandId> {
-        (0..self.depth() as u32).filter_map(|index| self.command(self.first.wrapping_add(index)))
+        (self.sent..self.places.len() as u32)
+            .filter_map(|index| self.command(self.first.wrapping_add(index)))
     }
 
     /// Takes the reply of a command that was answered at once. It is sent after the replies of all earlier commands.
+    #[inline]
     pub fn answer_now(&mut self, reply: Cow<'_, [u8]>, out: &mut Outgoing) {
-        if self.places.is_empty() {
-            out.push(reply);
-        } else {
-            let here = self.keep(reply);
-            self.places.push_back(here);
+        if self.is_idle() {
+            return out.push(reply);
         }
+        let here = self.keep(self.next_place(), reply);
+        self.places.push(here);
     }
 
     /// As [`Pipeline::answer_now`], for a bulk string that is not copied.
     pub fn answer_shared_now(&mut self, string: SharedBytes, out: &mut Outgoing) {
-        if self.places.is_empty() {
-            out.push_shared(string);
-        } else {
-            self.held += bulk_len(&string);
-            self.places.push_back(ReplyPlace::Shared(string));
-        }
+        let place = self.wait(CommandId::from_index(0), false);
+        self.answer_shared(place, string, out);
     }
 
     /// As [`Pipeline::answer`], for a bulk string that is not copied.
     pub fn answer_shared(&mut self, place: u32, string: SharedBytes, out: &mut Outgoing) {
         let index = place.wrapping_sub(self.first) as usize;
         if let Some(ReplyPlace::Waiting { muted: false, .. }) = self.places.get(index) {
-            if index > 0 {
-                self.held += bulk_len(&string);
-                self.places[index] = ReplyPlace::Shared(string);
-                return;
-            }
-            out.push_shared(string);
+            self.held += bulk_len(&string);
+            self.set_aside(place, place.wrapping_add(1), Aside::Shared(string));
         }
         self.answer(place, Cow::Borrowed(&[]), out);
     }
 
     /// Sends a push message as soon as all commands before `place` are answered, which may be now.
     pub fn send_before(&mut self, place: u32, message: &[u8], out: &mut Outgoing) {
-        if place == self.first {
-            out.extend_from_slice(message);
-        } else {
-            self.held += message.len();
-            let first = self.first;
-            let distance = |place: u32| place.wrapping_sub(first);
-            debug_assert!(
-                distance(place) as usize <= self.places.len(),
-                "a message leaves before a command that is under way, or the next one"
-            );
-            let behind = self.asides.iter().rev();
-            let later = behind.take_while(|(other, _)| distance(*other) > distance(place));
-            let at = self.asides.len() - later.count();
-            self.asides.insert(at, (place, message.to_vec()));
+        let index = place.wrapping_sub(self.first);
+        debug_assert!(
+            (self.sent..=self.places.len() as u32).contains(&index),
+            "a message leaves before a command that is under way, or the next one"
+        );
+        if index == self.sent {
+            return out.extend_from_slice(message);
         }
+        self.held += message.len();
+        self.set_aside(place, place, Aside::Bytes(message.to_vec()));
+    }
+
+    /// Keeps `aside` until the place `due` is next. It follows all that is due at the place `after`.
+    #[cold]
+    fn set_aside(&mut self, after: u32, due: u32, aside: Aside) {
+        let index = |place: u32| place.wrapping_sub(self.first);
+        let at = self
+            .asides
+            .partition_point(|(other, _)| index(*other) <= index(after));
+        self.asides.insert(at, (due, aside));
     }
 
     /// Takes the reply of the command in a place, and appends to `out` all replies that can be sent now.
     #[inline(always)]
     pub fn answer(&mut self, place: u32, reply: Cow<'_, [u8]>, out: &mut Outgoing) {
         let index = place.wrapping_sub(self.first) as usize;
-        let Some(ReplyPlace::Waiting { muted, .. }) = self.places.get(index) else {
+        let Some(&ReplyPlace::Waiting { muted, .. }) = self.places.get(index) else {
             debug_assert!(false, "a place is answered once");
             return;
         };
-        let reply = if *muted {
-            Cow::Borrowed(&[][..])
-        } else {
-            reply
-        };
-        if index > 0 {
-            self.places[index] = self.keep(reply);
+        if index > self.sent as usize {
+            self.places[index] = if muted {
+                EMPTY
+            } else {
+                self.keep(place, reply)
+            };
             return;
         }
-        out.push(reply);
-        self.advance(out);
+        self.places[index] = EMPTY;
+        if !muted {
+            out.push(reply);
+        }
         loop {
-            match self.places.front_mut() {
-                Some(ReplyPlace::Empty) => {}
-                Some(ReplyPlace::Here { start, len }) => {
-                    let (start, len) = (*start, *len);
-                    out.extend_from_slice(&self.early[start..start + len]);
-                    self.held -= len;
-                    self.early_left -= len;
-                }
-                Some(ReplyPlace::Large(reply)) => {
-                    self.held -= reply.len();
-                    out.push(Cow::Owned(std::mem::take(reply)));
-                }
-                Some(ReplyPlace::Shared(string)) => {
-                    self.held -= bulk_len(string);
-                    out.push_shared(string.clone());
-                }
-                Some(ReplyPlace::Waiting { .. }) | None => return,
+            self.sent += 1;
+            if !self.asides.is_empty() {
+                self.send_asides(out);
             }
-            self.advance(out);
+            match self.places.get(self.sent as usize) {
+                Some(&ReplyPlace::Here { start, len }) => {
+                    out.extend_from_slice(&self.early[start as usize..][..len.into()]);
+                    self.held -= usize::from(len);
+                }
+                Some(ReplyPlace::Waiting { .. }) if self.sent < MOST_SENT => return,
+                _ => return self.forget_sent(),
+            }
         }
     }
 
     #[inline(always)]
-    fn keep(&mut self, reply: Cow<'_, [u8]>) -> ReplyPlace {
+    fn keep(&mut self, place: u32, reply: Cow<'_, [u8]>) -> ReplyPlace {
+        if self.early.len() + reply.len() > self.early.capacity() {
+            self.compact();
+        }
         self.held += reply.len();
-        match reply {
-            Cow::Owned(own) if own.len() >= LARGE => ReplyPlace::Large(own),
-            reply if reply.is_empty() => ReplyPlace::Empty,
-            reply => {
-                if self.early_left == 0 {
-                    self.early.clear();
-                }
-                let start = self.early.len();
+        match (u32::try_from(self.early.len()), reply.len()) {
+            (_, 0) => EMPTY,
+            (Ok(start), len @ ..LARGE) => {
                 self.early.extend_from_slice(&reply);
-                self.early_left += reply.len();
                 ReplyPlace::Here {
                     start,
-                    len: reply.len(),
+                    len: len as u16,
                 }
+            }
+            _ => {
+                self.set_aside(
+                    place,
+                    place.wrapping_add(1),
+                    Aside::Bytes(reply.into_owned()),
+                );
+                EMPTY
             }
         }
     }
 
-    /// Removes the first place, whose reply is in `out`.
-    #[inline(always)]
-    fn advance(&mut self, out: &mut Outgoing) {
-        self.places.pop_front();
-        self.first = self.first.wrapping_add(1);
-        if !self.asides.is_empty() || self.places.is_empty() {
-            self.tidy(out);
+    /// Drops the sent bytes of `early` if they are most of it. A client may always have unanswered commands.
+    #[cold]
+    fn compact(&mut self) {
+        if self.early.len() <= 2 * self.held + self.depth() {
+            return;
         }
+        let mut kept = Vec::with_capacity(self.early.len());
+        for place in &mut self.places[self.sent as usize..] {
+            if let ReplyPlace::Here {
+                start,
+                len: len @ 1..,
+            } = place
+            {
+                let old = std::mem::replace(start, kept.len() as u32);
+                kept.extend_from_slice(&self.early[old as usize..][..usize::from(*len)]);
+            }
+        }
+        self.early = kept;
     }
 
-    /// Sends the push messages that are due, and empties `early` if no command is unanswered.
-    fn tidy(&mut self, out: &mut Outgoing) {
-        let first = self.first;
-        while let Some((_, message)) = self.asides.front().filter(|(place, _)| *place == first) {
-            out.extend_from_slice(message);
-            self.held -= message.len();
-            self.asides.pop_front();
+    #[cold]
+    fn send_asides(&mut self, out: &mut Outgoing) {
+        let (next, before) = (self.first.wrapping_add(self.sent), out.len());
+        let count = self
+            .asides
+            .iter()
+            .take_while(|(due, _)| *due == next)
+            .count();
+        for (_, aside) in self.asides.drain(..count) {
+            match aside {
+                Aside::Bytes(bytes) => out.push(Cow::Owned(bytes)),
+                Aside::Shared(string) => out.push_shared(string),
+            }
         }
-        if self.places.is_empty() {
-            debug_assert!(self.asides.is_empty(), "messages leave with the replies");
-            debug_assert_eq!((self.held, self.early_left), (0, 0), "nothing is held back");
+        self.held -= out.len() - before;
+    }
+
+    fn forget_sent(&mut self) {
+        self.first = self.first.wrapping_add(self.sent);
+        self.places.drain(..std::mem::take(&mut self.sent) as usize);
+        if self.is_idle() {
+            debug_assert!(
+                self.asides.is_empty() && self.held == 0,
+                "nothing is held back"
+            );
             self.early.clear();
             self.early.shrink_to(16 << 10);
         }
@@ -312,7 +338,10 @@ mod tests {
         let (mut pipeline, mut out) = (Pipeline::default(), Outgoing::default());
         let (mut unanswered, mut expected) = (Vec::new(), Vec::new());
         for number in 0..20_000u32 {
-            let reply = vec![number as u8; dice.below(4) as usize];
+            let reply = vec![
+                number as u8;
+                dice.below(4) as usize + LARGE * usize::from(dice.below(500) == 0)
+            ];
             let is_muted = dice.below(3) == 0;
             if !is_muted {
                 expected.extend_from_slice(&reply);
@@ -327,7 +356,13 @@ mod tests {
         for (place, reply) in unanswered {
             pipeline.answer(place, reply.into(), &mut out);
         }
-        assert!(pipeline.is_idle() && out.tail == expected);
+        let mut sent: Vec<_> = out
+            .take_full()
+            .into_iter()
+            .map(|full| full.into_buffer())
+            .collect();
+        sent.push(out.tail);
+        assert!(pipeline.is_idle() && sent.concat() == expected);
     }
 
     #[test]
@@ -377,13 +412,12 @@ mod tests {
         let (mut pipeline, mut out) = (Pipeline::default(), Outgoing::default());
         let get = CommandId::from_index(1);
         let mut first = pipeline.wait(get, false);
-        for _ in 0..1000 {
+        for _ in 0..10_000 {
             let next = pipeline.wait(get, false);
-            pipeline.answer(next, vec![b'x'; 100].into(), &mut out);
-            let behind = pipeline.wait(get, false);
+            pipeline.answer_now(vec![b'x'; 100].into(), &mut out);
             pipeline.answer(first, b"1".into(), &mut out);
-            first = behind;
+            first = next;
         }
-        assert!(pipeline.early.capacity() < 1000);
+        assert!(pipeline.early.capacity() < 1000 && pipeline.places.capacity() < 3000);
     }
 }

@@ -37,14 +37,14 @@ impl Plan {
     }
 }
 
-/// The shard of each key of a split command, in the order of the keys.
+/// The shard and the slot of each key of a split command, in the order of the keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Owners(SmallVec<[ShardId; 16]>);
+pub struct Owners(pub(super) SmallVec<[(ShardId, Slot); 12]>);
 
 impl Owners {
     /// The shard of the first key, of the second, and so on.
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = ShardId> {
-        self.0.iter().copied()
+        self.0.iter().map(|(shard, _)| *shard)
     }
 }
 
@@ -156,14 +156,16 @@ fn split(
     placement: &Placement,
     here: ShardId,
 ) -> Plan {
-    let mut owners = SmallVec::<[ShardId; 16]>::new();
+    let mut owners = Owners::default();
     for at in (first..args.len()).step_by(width) {
-        owners.push(placement.of_slot(Slot::of(args.at(at))));
+        let slot = Slot::of(args.at(at));
+        owners.0.push((placement.of_slot(slot), slot));
     }
-    let only = owners.first().copied().unwrap_or(here);
-    match owners.iter().all(|owner| *owner == only) {
+    let only = owners.iter().next().unwrap_or(here);
+    let is_whole = owners.iter().all(|owner| owner == only);
+    match is_whole {
         true => Plan::One(only),
-        false => Plan::Split(Owners(owners)),
+        false => Plan::Split(owners),
     }
 }
 

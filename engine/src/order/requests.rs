@@ -6,14 +6,18 @@ use super::block::{Block, Op};
 use super::stamp::ShardId;
 use crate::spares::Spares;
 
+/// Total size in bytes of the empty blocks that are kept for reuse: enough for some ten thousand commands in
+/// flight. Blocks that the load does not need are freed soon.
+const SPARE_BLOCKS: usize = 8 << 20;
+
 /// One block for each core. New operations carry the current submission number.
 pub(super) struct Requests {
-    /// By core. None if that core has got no request lately.
+    /// By core. None if nothing is collected for that core.
     blocks: Vec<Option<Box<Block>>>,
-    /// The cores whose blocks were changed since they last left.
+    /// The cores that have a block.
     receivers: Vec<ShardId>,
-    /// By core: true if it is among those.
-    is_listed: Vec<bool>,
+    /// Empty blocks.
+    pub(super) spare: Spares<Box<Block>>,
     submission: u32,
 }
 
@@ -24,7 +28,7 @@ impl Requests {
         Requests {
             blocks: blocks.take(usize::from(shards)).collect(),
             receivers: Vec::new(),
-            is_listed: vec![false; shards.into()],
+            spare: Spares::new(SPARE_BLOCKS),
             submission: 0,
         }
     }
@@ -36,17 +40,21 @@ impl Requests {
         self.submission
     }
 
+    /// The number that the next submission will have.
+    #[inline]
+    pub(super) fn next_submission(&self) -> u32 {
+        self.submission.wrapping_add(1)
+    }
+
     /// Resets the submission number, and returns the last one. To be called when all blocks leave with one position.
     pub(super) fn restart(&mut self) -> u32 {
         std::mem::take(&mut self.submission)
     }
 
-    /// Passes the empty blocks to `keep`. A block that was large once would otherwise stay so while its receiver gets nothing.
-    pub(super) fn release_empty(&mut self, keep: impl FnMut(Box<Block>)) {
-        let blocks = self.blocks.iter_mut();
-        blocks
-            .filter_map(|block| block.take_if(|block| block.is_empty()))
-            .for_each(keep);
+    #[inline(never)]
+    fn open(&mut self, core: ShardId) {
+        self.receivers.push(core);
+        self.blocks[core.index()] = Some(self.spare.take());
     }
 
     /// The blocks that have operations, with their receivers.
@@ -64,23 +72,19 @@ impl Requests {
     }
 
     /// True if all blocks are empty.
+    #[inline]
     pub(super) fn are_empty(&self) -> bool {
         self.iter().next().is_none()
     }
 
-    /// Takes a block with operations, and leaves one of the `spare` blocks in its place.
+    /// Takes a block with operations.
     #[inline]
-    pub(super) fn take_next(
-        &mut self,
-        spare: &mut Spares<Box<Block>>,
-    ) -> Option<(ShardId, Box<Block>)> {
+    pub(super) fn take_next(&mut self) -> Option<(ShardId, Box<Block>)> {
         loop {
             let to = self.receivers.pop()?;
-            self.is_listed[to.index()] = false;
-            if let Some(block) = &mut self.blocks[to.index()]
-                && !block.is_empty()
-            {
-                return Some((to, std::mem::replace(block, spare.take())));
+            match self.blocks[to.index()].take()? {
+                block if block.is_empty() => self.spare.keep(block),
+                block => return Some((to, block)),
             }
         }
     }
@@ -99,10 +103,10 @@ impl Index<ShardId> for Requests {
 impl IndexMut<ShardId> for Requests {
     #[inline(always)]
     fn index_mut(&mut self, shard: ShardId) -> &mut Block {
-        if !std::mem::replace(&mut self.is_listed[shard.index()], true) {
-            self.receivers.push(shard);
+        if self.blocks[shard.index()].is_none() {
+            self.open(shard);
         }
-        let block = self.blocks[shard.index()].get_or_insert_default();
+        let block = self.blocks[shard.index()].as_mut().expect("it is open");
         block.submission = self.submission;
         block
     }

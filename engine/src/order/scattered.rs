@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 use super::block::{Block, Client, OpKind, ReplyTo, ScatteredId};
-use super::core::{Core, Request, Submitted};
+use super::core::{Core, Replies, Request, Submitted};
 use super::hops::Parts;
 use super::plan::Plan;
 use super::slow::Measured;
@@ -20,8 +20,6 @@ use crate::spares::{Reusable, Spares};
 
 /// Bytes of memory kept for reuse: enough for some hundred clients that use pipelining.
 const SPARE: usize = 2 << 20;
-/// Capacity in bytes that the reply buffer keeps.
-const REPLY_KEPT: usize = 1 << 10;
 
 /// A command that waits for answers.
 struct Scattered {
@@ -60,7 +58,7 @@ pub(super) struct ScatteredTable {
     free: Vec<ScatteredId>,
     spare: Spares<Memory>,
     /// The reply that is being joined.
-    reply: Vec<u8>,
+    pub(super) reply: Vec<u8>,
 }
 
 impl Default for ScatteredTable {
@@ -95,6 +93,16 @@ impl ScatteredTable {
         memory
     }
 
+    /// Passes the joined reply on.
+    pub(super) fn pass_reply(&mut self, client: Client, take: &mut dyn FnMut(Replies<'_>)) {
+        let reply = match self.reply.capacity() < LARGE {
+            true => Cow::Borrowed(&self.reply[..]),
+            false => Cow::Owned(std::mem::take(&mut self.reply)),
+        };
+        take(Replies::One(client, reply));
+        self.reply.clear();
+    }
+
     fn recycle(&mut self, mut memory: Memory) {
         memory.replies.iter_mut().for_each(Vec::clear);
         self.spare.keep(memory);
@@ -102,6 +110,7 @@ impl ScatteredTable {
 
     pub(super) fn release_unused(&mut self) {
         self.spare.release_unused();
+        self.reply = Vec::new();
     }
 }
 
@@ -129,7 +138,7 @@ impl Core {
         let of = self.scattered.place();
         let parts = Parts {
             kind: OpKind::Run(command),
-            command: table().row(command),
+            command,
             db: request.db,
             caller: request.caller,
             plan: &plan,
@@ -155,14 +164,14 @@ impl Core {
         Submitted::Pending
     }
 
-    /// Takes a shard's answer for its part, the operation `index` of `block`. Calls `reply` if it was the last one.
+    /// Takes a shard's answer for its part, the operation `index` of `block`. Calls `take` if it was the last one.
     pub(super) fn gather(
         &mut self,
         of: ScatteredId,
         part: u32,
         block: &mut Block,
         index: usize,
-        reply: &mut dyn FnMut(Client, Cow<'_, [u8]>),
+        take: &mut dyn FnMut(Replies<'_>),
     ) {
         let place = &mut self.scattered.places[of.index()];
         let Some(scattered) = place else {
@@ -182,48 +191,31 @@ impl Core {
             && let Some(whole) = place.take()
         {
             self.scattered.free.push(of);
-            self.join_scattered(whole, reply);
+            self.join_scattered(whole, take);
         }
     }
 
-    fn join_scattered(&mut self, whole: Scattered, reply: &mut dyn FnMut(Client, Cow<'_, [u8]>)) {
+    fn join_scattered(&mut self, whole: Scattered, take: &mut dyn FnMut(Replies<'_>)) {
         let Scattered {
-            client,
-            caller,
             command,
-            plan,
-            memory,
             took,
             ended,
             ..
         } = whole;
-        let row = table().row(command);
-        join_parts(
-            row,
-            &plan,
-            &memory.replies,
-            caller,
-            &mut self.scattered.reply,
-        );
-        let replied = self.scattered.reply.len();
+        let (row, out) = (table().row(command), &mut self.scattered.reply);
+        join_parts(row, &whole.plan, &whole.memory.replies, whole.caller, out);
+        let measured = Measured {
+            took,
+            ended,
+            replied: out.len(),
+        };
         self.note_time(
-            client,
+            whole.client,
             command,
-            Measured {
-                took,
-                ended,
-                replied,
-            },
-            &memory.args.as_args(),
+            measured,
+            &whole.memory.args.as_args(),
         );
-        let out = &mut self.scattered.reply;
-        if out.len() >= LARGE {
-            reply(client, Cow::Owned(std::mem::take(out)));
-        } else {
-            reply(client, Cow::Borrowed(out));
-            out.clear();
-            out.shrink_to(REPLY_KEPT);
-        }
-        self.scattered.recycle(memory);
+        self.scattered.pass_reply(whole.client, take);
+        self.scattered.recycle(whole.memory);
     }
 }

@@ -1,15 +1,15 @@
 //! The start of a client's command: it runs at once, joins the block for its shard, or begins a transaction.
 
-use super::block::{OpKind, ReplyTo};
+use super::block::ReplyTo;
 use super::cold::needs_cold;
 use super::core::{Core, Request, Submitted, answer_error};
 use super::plan::{Plan, placed_keys, plan_on};
-use super::prepared::{Keyed, Prepared};
+use super::prepared::Prepared;
 use super::script::is_script;
 use super::stamp::ShardId;
 use super::transaction::Unit;
 use crate::command::args::{Args, OwnedArgs};
-use crate::command::execute::{execute_handler, execute_in};
+use crate::command::execute::execute_in;
 use crate::command::flags::Flags;
 use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
@@ -19,7 +19,6 @@ use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::shard::known_key::KnownKey;
 use crate::value::string::shared::SharedBytes;
-use std::slice;
 
 impl Core {
     /// Runs a command, or sends it to its shards. If the reply is available at once, it is appended to `out`.
@@ -30,7 +29,7 @@ impl Core {
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        let prepared = self.prepare(table().registered(command), request.db, args);
+        let prepared = Prepared::new(table().registered(command), args, self.shard_ref().seed());
         let submitted = self.submit_sharing(request, &prepared, args, out);
         self.copy_shared_reply(out);
         submitted
@@ -48,32 +47,6 @@ impl Core {
         if let Some(string) = self.take_shared_reply() {
             ReplyWriter::new(out, Protocol::Resp2).bulk(&string);
         }
-    }
-
-    /// True if no lock, snapshot or tier can keep a command from running at once.
-    #[inline]
-    pub fn is_unobstructed(&self) -> bool {
-        self.participant.is_unhindered() && self.shard_ref().tier.is_none()
-    }
-
-    /// As [`Core::submit_sharing`] with the result [`Submitted::Done`], without the checks. Invariant: the core
-    /// [is unobstructed](Core::is_unobstructed), and the request neither must travel nor [is linked](Core::is_linked).
-    #[inline(always)]
-    pub fn run_keyed(
-        &mut self,
-        request: Request,
-        keyed: Keyed<'_>,
-        args: &Args<'_>,
-        out: &mut Vec<u8>,
-    ) {
-        debug_assert!(
-            self.is_unobstructed() && !request.must_travel && !self.is_linked(keyed.row, args)
-        );
-        let changes = self.shard_ref().changes;
-        let mut context = self.begin_at_once(request, slice::from_ref(keyed.key));
-        execute_handler(&mut context, keyed.row, keyed.handler, args, out);
-        self.participant.record(changes, request.db, args);
-        self.serve_after(request.now);
     }
 
     /// Gives a command that runs at once its position in the log, and its context.
@@ -105,11 +78,9 @@ impl Core {
         out: &mut Vec<u8>,
     ) -> Submitted {
         let command = prepared.command;
-        let shard = match (prepared.key.slot(), command.row.run) {
-            (Some(slot), _)
-                if command.keyed_handler.is_some() && !self.is_linked(command.row, args) =>
-            {
-                self.placement.of_slot(slot)
+        let shard = match (prepared.as_keyed(args), command.row.run) {
+            (Some(keyed), _) if !self.is_linked(command.row, args) => {
+                self.placement.of_slot(keyed.key.slot)
             }
             (_, Run::Publish(_)) => self.me(),
             (_, Run::Task(begin)) => {
@@ -209,39 +180,26 @@ impl Core {
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        let Request {
-            client,
-            caller,
-            db,
-            now,
-            ..
-        } = request;
+        let Request { db, now, .. } = request;
         let command = prepared.command.id;
         let row = prepared.command.row;
-        let mut known = prepared.key.here();
         let must_send = self.must_send(shard, request, row, args);
-        if must_send
-            || self.shard_ref().tier.is_some()
-                && needs_cold(self.shard_ref(), row, db, args, now, &mut known)
-        {
+        if must_send || needs_cold(self.shard_ref(), row, db, args, now, prepared.key) {
             if !must_send && self.detach_own_read(request, command, args) {
                 return Submitted::Pending;
             }
             self.requests.begin();
-            let block = &mut self.requests[shard];
-            block.push_args(
-                OpKind::Run(command),
-                db,
-                caller,
-                ReplyTo::Client(client),
+            self.requests[shard].push_command(
+                &request,
+                prepared,
+                ReplyTo::Client(request.client),
                 args,
             );
-            block.set_slot(prepared.key.slot());
             return Submitted::Pending;
         }
         let changes = self.shard_ref().changes;
         execute_in(
-            &mut self.begin_at_once(request, known.as_slice()),
+            &mut self.begin_at_once(request, prepared.known_key(args).as_slice()),
             row,
             args,
             out,
@@ -280,17 +238,8 @@ impl Core {
         row: &Command,
         args: &Args<'_>,
     ) -> bool {
-        let lacks_values = || {
-            self.shard_ref().tier.is_some()
-                && needs_cold(
-                    self.shard_ref(),
-                    row,
-                    request.db,
-                    args,
-                    request.now,
-                    &mut None,
-                )
-        };
+        let lacks_values =
+            || needs_cold(self.shard_ref(), row, request.db, args, request.now, None);
         !(self.must_send(shard, request, row, args) || self.is_linked(row, args) || lacks_values())
     }
 

@@ -25,7 +25,7 @@ use crate::command::payload::Payload;
 use crate::command::spec::{Command, Join, Reach, Run};
 use crate::command::table::{CommandId, table};
 use crate::key::placement::Placement;
-use crate::resp::elements::{array_elements, integer, is_error};
+use crate::resp::elements::{array_elements, elements, integer, is_error};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
@@ -302,8 +302,8 @@ pub(super) fn join_parts(
 /// Joins array replies. Each part has one element for each key of its shard, in the order of the keys.
 fn join_by_key(plan: &Plan, parts: &[Vec<u8>], reply: &mut ReplyWriter<'_>) {
     let Plan::Split(owners) = plan else { return };
-    let answers = parts.iter().map(|part| array_elements(part).into_iter());
-    let mut answers: Vec<_> = answers.collect();
+    let mut answers: smallvec::SmallVec<[_; 16]> =
+        parts.iter().map(|part| elements(part)).collect();
     reply.array(owners.iter().len());
     for owner in owners.iter() {
         reply.raw(answers[owner.index()].next().unwrap_or_default());

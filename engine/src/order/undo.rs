@@ -74,8 +74,10 @@ impl Uncommitted {
     pub(super) fn end(&mut self, shard: &mut Shard) {
         self.record = shard.end_recording();
         self.exchange_log(shard);
-        self.notices
-            .extend(shard.split_notices(self.before.notices));
+        if shard.has_notices() {
+            self.notices
+                .extend(shard.split_notices(self.before.notices));
+        }
         let touched = (self.before.touched..).map_while(|index| shard.waiting.touched(index));
         self.touched
             .extend(touched.map(|touched| touched.name.clone()));

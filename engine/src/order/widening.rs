@@ -33,7 +33,7 @@ pub(super) struct Widened {
 }
 
 /// None if the command can run as it is.
-#[inline]
+#[inline(always)]
 pub(super) fn widen(shard: &Shard, command: CommandId, args: &Args<'_>) -> Option<Widened> {
     widen_by(table().row(command).relation()?, shard, command, args)
 }

@@ -16,7 +16,7 @@ use smallvec::SmallVec;
 use super::access;
 pub use super::caller::{Caller, UserTicket};
 use super::guard::Guard;
-use super::known_key::KnownKey;
+use super::known_key::{KnownKey, MAX_KNOWN_KEYS};
 use super::notices::MoveEnd;
 use super::owned_slots::OwnedSlots;
 use super::parcel::{Loan, Parcel};
@@ -255,7 +255,7 @@ impl<'a> ShardContext<'a> {
         for (item, key) in next.iter_mut().zip(keys) {
             let key = self.key(key);
             self.database().prefetch_table(key.slot());
-            *item = Some(KnownKey::new(key, self.db, 0));
+            *item = Some((self.db, key.into()));
         }
         self.shard.prefetch(next.iter().flatten().copied());
     }
@@ -440,27 +440,27 @@ impl<'a> ShardContext<'a> {
     }
 
     /// Prefetches the keys of a command, and runs its handler, which reads them one after the other. The first key is
-    /// the word `first`, and each further key follows `width` words later. Only the first 128 keys are prefetched, as
-    /// more would evict each other from the cache.
+    /// the word `first`, and each further key follows `width` words later.
     pub(crate) fn with_prefetched<T>(
         &mut self,
         args: &Args<'_>,
         (first, width): (usize, usize),
         handler: impl FnOnce(&mut ShardContext<'_>) -> T,
     ) -> T {
-        const MAX_KEYS: usize = 128;
-        const TOGETHER: usize = 16;
-        let words = (first..args.len()).step_by(width).take(MAX_KEYS);
-        if words.len() <= self.known.len().max(1) {
+        let end = args.len().min(first + MAX_KNOWN_KEYS * width);
+        if end <= first + self.known.len().max(1) * width {
             return handler(self);
         }
-        let known: SmallVec<[KnownKey; TOGETHER]> = words
-            .map(|at| KnownKey::new(Key::new(args.at(at), self.shard.seed), self.db, 0))
-            .inspect(|key| self.database().prefetch_table(key.slot))
-            .collect();
-        known
-            .chunks(TOGETHER)
-            .for_each(|keys| self.shard.prefetch(keys.iter().copied()));
+        let mut known = SmallVec::<[KnownKey; 16]>::new();
+        let mut at = first;
+        while at < end {
+            let key = Key::new(args.at(at), self.shard.seed);
+            self.database().prefetch_table(key.slot());
+            known.push(KnownKey::new(key.bytes(), key.into()));
+            at += width;
+        }
+        self.shard
+            .prefetch(known.iter().map(|known| (self.db, known.key)));
         handler(&mut ShardContext {
             shard: self.shard,
             known: &known,

@@ -1,8 +1,29 @@
 //! Keys that were hashed to prefetch their memory, so that their command need not hash them again.
 
-use super::DbIndex;
 use crate::key::slot::Slot;
 use crate::keyspace::key::Key;
+
+/// Most keys of one command that are hashed and prefetched in advance. More would evict each other from the cache.
+pub(crate) const MAX_KNOWN_KEYS: usize = 128;
+
+/// Slot and hash of a key. All cores hash with one seed, so these travel with their command.
+#[derive(Clone, Copy, Debug)]
+#[repr(C, packed(2))]
+pub struct KeyHash {
+    pub(crate) hash: u64,
+    /// The slot.
+    pub slot: Slot,
+}
+
+impl From<Key<'_>> for KeyHash {
+    #[inline]
+    fn from(key: Key<'_>) -> Self {
+        KeyHash {
+            hash: key.hash(),
+            slot: key.slot(),
+        }
+    }
+}
 
 /// Slot and hash of a word of a command. The word is recognized by its address, which is cheaper than comparing it.
 ///
@@ -10,33 +31,26 @@ use crate::keyspace::key::Key;
 #[derive(Clone, Copy, Debug)]
 pub struct KnownKey {
     address: usize,
-    len: u32,
-    pub(crate) hash: u64,
-    pub(crate) slot: Slot,
-    pub(crate) db: DbIndex,
-    /// Index of the command in its block.
-    pub(crate) op: u32,
+    len: usize,
+    pub(crate) key: KeyHash,
 }
 
 impl KnownKey {
-    /// Records a key of the command with index `op`.
+    /// Records that `word` has this slot and hash.
     #[inline]
-    pub fn new(key: Key<'_>, db: DbIndex, op: usize) -> Self {
+    pub fn new(word: &[u8], key: KeyHash) -> Self {
         KnownKey {
-            address: key.bytes().as_ptr().addr(),
-            len: key.bytes().len() as u32,
-            hash: key.hash(),
-            slot: key.slot(),
-            db,
-            op: op as u32,
+            address: word.as_ptr().addr(),
+            len: word.len(),
+            key,
         }
     }
 
     /// Returns the key if `word` is the recorded word itself.
     #[inline]
     pub(crate) fn of<'k>(&self, word: &'k [u8]) -> Option<Key<'k>> {
-        let is_same = word.as_ptr().addr() == self.address && word.len() == self.len as usize;
-        is_same.then(|| Key::with_hash(word, self.slot, self.hash))
+        let is_same = word.as_ptr().addr() == self.address && word.len() == self.len;
+        is_same.then(|| Key::with_hash(word, self.key.slot, self.key.hash))
     }
 }
 
@@ -49,7 +63,7 @@ mod tests {
     fn only_the_recorded_word_is_recognized() {
         let words = *b"keykey";
         let key = Key::new(&words[..3], HashSeed(1));
-        let known = KnownKey::new(key, DbIndex(0), 0);
+        let known = KnownKey::new(key.bytes(), key.into());
         let again = known.of(&words[..3]).unwrap();
         assert_eq!((again.slot(), again.hash()), (key.slot(), key.hash()));
         assert!(known.of(&words[..2]).is_none(), "a prefix is another key");

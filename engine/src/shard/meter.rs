@@ -32,6 +32,8 @@ pub struct Meter {
     /// The last clock reading.
     last: u64,
     times: Vec<CommandTime>,
+    /// Sum of all durations, also of those that were not counted.
+    total: u64,
 }
 
 /// A command that has ended and is not recorded yet.
@@ -74,6 +76,7 @@ impl Default for Meter {
             cut: 0,
             last: 0,
             times: Vec::new(),
+            total: 0,
         }
     }
 }
@@ -132,6 +135,11 @@ impl Meter {
     /// End of the last command that was measured.
     pub fn ended(&self) -> u64 {
         self.ended
+    }
+
+    /// The time in all commands since the start.
+    pub fn total(&self) -> u64 {
+        self.total
     }
 
     /// Resets all counters.
@@ -199,6 +207,7 @@ impl Meter {
     fn end(&mut self) {
         let now = (self.clock)();
         self.took = now.wrapping_sub(self.last);
+        self.total = self.total.wrapping_add(self.took);
         self.last = now;
         self.ended = match std::mem::take(&mut self.cut) {
             0 => now,
@@ -222,6 +231,7 @@ impl Meter {
     /// Records a run of `command` that was measured elsewhere, in the same unit.
     pub fn record(&mut self, command: CommandId, took: u64) {
         self.ended = self.now();
+        self.total = self.total.wrapping_add(took);
         if self.counts {
             self.add(command, took);
         }

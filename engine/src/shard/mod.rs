@@ -42,7 +42,7 @@ use crate::effect::message::Subscribers;
 use crate::effect::notice::Notice;
 pub use crate::keyspace::DbIndex;
 use crate::keyspace::database::Database;
-use crate::keyspace::database::Located;
+use crate::keyspace::database::Lookups;
 use crate::keyspace::key::{HashSeed, Key};
 use crate::keyspace::sizes::SizeCounts;
 use crate::limits::{AccessPolicy, Limits};
@@ -55,7 +55,7 @@ use crate::value::string::shared::SharedBytes;
 use databases::Databases;
 use eviction::{Eviction, Ledger};
 use garbage::{Garbage, free_retired};
-use known_key::KnownKey;
+use known_key::KeyHash;
 use meter::Meter;
 use own_expiries::OwnExpiries;
 use owned_slots::OwnedSlots;
@@ -65,8 +65,7 @@ use undo_record::UndoRecord;
 use waiting::WaitTable;
 use watch::{Presence, WatchTable};
 
-/// Maximum number of keys that are prefetched together. More of them would evict each other from the processor's first cache.
-pub const MOST_PREFETCHED: usize = 32;
+pub use crate::keyspace::database::MOST_PREFETCHED;
 
 /// Maximum number of warnings kept for the server's log. Further ones are dropped.
 const MOST_WARNINGS: usize = 64;
@@ -276,29 +275,16 @@ impl Shard {
         &mut self.databases[db.0 as usize]
     }
 
-    /// Prefetches the memory of up to [`MOST_PREFETCHED`] keys, so that the accesses overlap.
+    /// Prefetches the memory of `keys`, so that the accesses of up to [`MOST_PREFETCHED`] of them overlap.
     #[inline(never)]
-    pub fn prefetch(&self, keys: impl Iterator<Item = KnownKey>) {
-        let mut places = [None; MOST_PREFETCHED];
-        let mut count = 0;
-        for key in keys {
-            places[count] = self.locate(&key).inspect(Located::prefetch_bucket);
-            count += 1;
-        }
-        let mut entries = [None; MOST_PREFETCHED];
-        for (entry, place) in entries.iter_mut().zip(&places[..count]) {
-            if let Some(place) = place {
-                *entry = place.prefetch_entry();
+    pub fn prefetch(&self, keys: impl Iterator<Item = (DbIndex, KeyHash)>) {
+        let mut lookups = Lookups::default();
+        for (db, key) in keys {
+            if let Some(place) = self.database(db).locate(key.slot, key.hash) {
+                lookups.add(place);
             }
         }
-        for entry in entries[..count].iter().flatten() {
-            entry.prefetch_value();
-        }
-    }
-
-    #[inline(always)]
-    pub(crate) fn locate(&self, key: &KnownKey) -> Option<Located<'_>> {
-        self.database(key.db).locate(key.slot, key.hash)
+        lookups.finish();
     }
 
     /// Records a write. This is the only place that informs watchers, blocked clients, client-side caches and

@@ -77,8 +77,8 @@ impl UnderWay {
         self.kib = self.kib.saturating_sub(tag.kib.into());
     }
 
-    /// Ends packed commands, which are too short to have a size.
-    pub fn end_packed(&mut self, count: u64) {
+    /// Ends commands that are too short to have a size.
+    pub fn end_short(&mut self, count: u64) {
         self.units = self.units.saturating_sub(count);
     }
 

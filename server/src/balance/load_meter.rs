@@ -185,15 +185,11 @@ impl LoadMeter {
 
     /// Ignores a change of the counters that is no work of this core.
     pub(super) fn skip_counters(&mut self, context: &CoreContext) {
-        let (counts, times) = (
+        let (counts, time) = (
             &context.statistics.counts,
-            context.engine.shard_ref().meter.times(),
+            context.engine.shard_ref().meter.total(),
         );
-        self.counters = [
-            counts.commands,
-            counts.ticks,
-            times.iter().map(|it| it.total).sum(),
-        ];
+        self.counters = [counts.commands, counts.ticks, time];
     }
 
     /// Begins to measure under a new layout.

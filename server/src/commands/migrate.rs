@@ -27,7 +27,7 @@ pub(super) const MIGRATE: Command = Command {
         .find_keys(find_keys)
         .secrets(Secrets::InOptions(6, secrets::migrate_option)),
     arity: Arity::AtLeast(6),
-    flags: Flags::WRITE,
+    flags: Flags::WRITE.union(Flags::MIGRATES),
     acl: Acl::KEYSPACE.union(Acl::DANGEROUS),
     keys: &[
         KeySpec::at(3, MOVED),

@@ -13,8 +13,9 @@ use crate::sessions::blocked::Refusal;
 use crate::sessions::output::answer_shared;
 use crate::sessions::users::note_denied;
 use engine::order::Outcome;
+use engine::order::block::Block;
 use engine::order::block::{Client, Growth};
-use engine::order::packed::PACKED;
+use engine::order::core::Replies;
 use engine::resp::elements::is_error;
 use runtime::net::ConnId;
 use std::borrow::Cow;
@@ -23,70 +24,90 @@ impl ServerCore {
     /// Handles the answers of this core to its own requests.
     pub(super) fn take_own_answers(&mut self) {
         while let Some(block) = self.context.engine.next_local_answers() {
-            self.take_answer(Answer::Block(block));
+            self.take_block(block);
         }
     }
 
     /// Handles the answer to an earlier request.
     pub(crate) fn take_answer(&mut self, answer: Answer) {
         match answer {
-            Answer::Block(mut block) => {
-                let CoreContext {
-                    engine,
-                    connections,
-                    outgoing:
-                        Outgoing {
-                            dirty, resumable, ..
-                        },
-                    statistics,
-                    ..
-                } = &mut self.context;
-                let mut recorded = Vec::new();
-                let growths = std::mem::take(&mut block.growths);
-                let max_commands = block.heavy_batch.and_then(|it| {
-                    let all = it.get().saturating_mul(engine.placement().shards());
-                    std::num::NonZeroU8::new(all.try_into().unwrap_or(u8::MAX))
-                });
-                engine.take_answers(block, &mut |client, reply| {
-                    if is_stream(client) || is_replay(client) {
-                        let is_needed = is_error(&reply) || client.place == PACKED;
-                        recorded.push((client, is_needed.then(|| reply.to_vec())));
-                    }
-                    if let Some(connection) =
-                        connections.get_mut(ConnId::from_bits(client.connection))
-                    {
-                        if is_error(&reply) {
-                            statistics.answered(connection.pipeline.command(client.place), &reply);
-                        }
-                        connection.output.expectation.max_commands = max_commands;
-                        let goes_on = connection.take_reply(client.place, reply);
-                        mark_dirty(dirty, connection);
-                        if let Some(hold) = goes_on {
-                            resumable.push((connection.conn, hold));
-                        }
-                    }
-                });
-                self.context.clock.is_heavy |= max_commands.is_some();
-                for (client, reply) in recorded {
-                    self.answer(client, reply.unwrap_or_default());
-                }
-                note_slow_on_shards(&mut self.context);
-                while let Some((conn, hold)) = self.context.outgoing.resumable.pop() {
-                    self.context.release(conn, hold);
-                }
-                self.take_finished();
-                // Last, as each of the replies has lowered the estimate.
-                for growth in growths {
-                    expect_growth(&mut self.context, growth);
-                }
-            }
+            Answer::Block(block) => self.take_block(block),
             Answer::Messages(entries) => self.pubsub.receive(entries),
             Answer::Log(shipment) => self.log.take_shipment(*shipment),
             Answer::Ask { ask, from, result } => self.take_ask_answer(ask, from, result),
         }
     }
 
+    fn take_block(&mut self, mut block: Box<Block>) {
+        let CoreContext {
+            engine,
+            connections,
+            outgoing: Outgoing {
+                dirty, resumable, ..
+            },
+            statistics,
+            ..
+        } = &mut self.context;
+        let (mut recorded, mut applied, mut replayed) = (Vec::new(), 0, 0);
+        let growths = std::mem::take(&mut block.growths);
+        let max_commands = block.heavy_batch.and_then(|batch| {
+            let all = batch.get().saturating_mul(engine.placement().shards());
+            std::num::NonZeroU8::new(all.try_into().unwrap_or(u8::MAX))
+        });
+        engine.take_answers(block, &mut |replies| {
+            let client = match &replies {
+                Replies::Failure(command, reply) => return statistics.check_reply(*command, reply),
+                Replies::Run(run) if is_stream(run.first) => return applied += run.iter().count(),
+                Replies::Run(run) if is_replay(run.first) => return replayed += run.iter().count(),
+                Replies::Run(run) => run.first,
+                Replies::One(client, reply) if is_stream(*client) || is_replay(*client) => {
+                    return recorded.push((*client, is_error(reply).then(|| reply.to_vec())));
+                }
+                Replies::One(client, _) => *client,
+            };
+            let Some(connection) = connections.get_mut(ConnId::from_bits(client.connection)) else {
+                return;
+            };
+            connection.output.expectation.max_commands = max_commands;
+            let goes_on = match replies {
+                Replies::Run(run) => connection.take_replies(&run),
+                Replies::One(_, reply) => {
+                    if is_error(&reply) {
+                        statistics.answered(connection.pipeline.command(client.place), &reply);
+                    }
+                    connection.take_reply(client.place, reply)
+                }
+                Replies::Failure(..) => None,
+            };
+            mark_dirty(dirty, connection);
+            if let Some(hold) = goes_on {
+                resumable.push((connection.conn, hold));
+            }
+        });
+        self.context.clock.is_heavy |= max_commands.is_some();
+        if !recorded.is_empty() {
+            for (client, reply) in recorded {
+                self.answer(client, reply.unwrap_or_default());
+            }
+        }
+        if applied > 0 {
+            self.replication.applied_run(applied as u64);
+        }
+        if replayed > 0 {
+            self.log.replayed_run(&self.context, replayed as u64);
+        }
+        while let Some((conn, hold)) = self.context.outgoing.resumable.pop() {
+            self.context.release(conn, hold);
+        }
+        self.take_finished();
+        // Last, as each of the replies has lowered the estimate.
+        for growth in &growths {
+            expect_growth(&mut self.context, *growth);
+        }
+    }
+
     /// Delivers the outcomes of finished transactions to the clients that wait for them.
+    #[inline]
     pub(crate) fn take_finished(&mut self) {
         note_slow_on_shards(&mut self.context);
         // Handling an outcome may finish further transactions.

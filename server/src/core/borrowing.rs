@@ -36,7 +36,10 @@ pub(crate) fn is_possible(context: &CoreContext) -> bool {
 /// The kind of the collected requests, if they may be delivered now.
 #[inline]
 pub(crate) fn errand(context: &CoreContext) -> Option<Errand> {
-    context.engine.errand().filter(|_| !has_message(context))
+    if !context.engine.has_outgoing() || has_message(context) {
+        return None;
+    }
+    context.engine.errand()
 }
 
 /// True if a request other than a block waits for the flush, such as an invalidation or a line for MONITOR. Lenders flush
@@ -148,6 +151,9 @@ pub(crate) fn answer_log_questions(
     context: &mut CoreContext,
     mut answer: impl FnMut(ShardId) -> bool,
 ) {
+    if !context.has_mail() {
+        return;
+    }
     context
         .outgoing
         .mail

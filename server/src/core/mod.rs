@@ -289,7 +289,7 @@ impl ServerCore {
         context
             .engine
             .take_returns(|to, block| send(to, Mail::Answer(Answer::Block(block))));
-        for (to, mail) in context.outgoing.mail.drain(..) {
+        while let Some((to, mail)) = context.outgoing.mail.pop_front() {
             send(to, mail);
         }
     }

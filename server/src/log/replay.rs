@@ -14,7 +14,6 @@ use engine::command::listing::is_script;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
 use engine::order::core::{Request, Submitted};
-use engine::order::packed::commands_answered;
 use engine::order::{ExecReply, ShardId};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
@@ -74,7 +73,11 @@ impl CoreLog {
             let name = id.map(|id| table().full_name(id).to_string());
             replay_failed(context, &name.unwrap_or_default(), error);
         }
-        let count = commands_answered(command, reply);
+        self.replayed_run(context, 1);
+    }
+
+    /// Counts replayed commands that have succeeded.
+    pub(crate) fn replayed_run(&mut self, context: &CoreContext, count: u64) {
         self.replaying.under_way -= count;
         context.process.storage.append_only.replay.answered(count);
     }
@@ -120,7 +123,7 @@ fn replay_step(core: &mut ServerCore, step: Step) {
     let command = match &step {
         Step::Command(id, ..) | Step::Session(id, _) => Some(*id),
         Step::Exec(queue) => queue.first().and_then(|queued| queued.command),
-        Step::Packed(..) | Step::JsonSource(_) => None,
+        Step::Run(..) | Step::JsonSource(_) => None,
     };
     let place = command.map_or(0, |id| id.index() as u32);
     let request = |db| Request {
@@ -156,15 +159,14 @@ fn replay_step(core: &mut ServerCore, step: Step) {
                 _ => {}
             }
         }
-        Step::Packed(db, commands, bytes) => {
-            let (request, mut start) = (request(db), 0);
-            for (packable, len) in commands {
-                core.context.engine.submit_packed(
-                    request,
-                    packable,
-                    &bytes[start..][..len as usize],
-                );
-                start += len as usize;
+        Step::Run(db, commands, words) => {
+            let mut run = core.context.engine.begin_run(request(db));
+            let mut words = words.as_args();
+            for (command, len) in commands {
+                core.context
+                    .engine
+                    .add_recorded(&mut run, command, &words.few(0, len));
+                words = words.skip(len);
             }
         }
         Step::Exec(queue) => {

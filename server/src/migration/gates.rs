@@ -6,17 +6,17 @@ use crate::sessions::Hold;
 use crate::sessions::gates::flags::may_write;
 use crate::sessions::gates::{Gate, Stop, When};
 use engine::command::args::Args;
-use engine::command::id::Known;
+use engine::command::flags::Flags;
 use engine::command::key_arguments::found_at_all;
 use engine::command::listing::is_script;
 use engine::command::table::{CommandId, table};
 
 /// Refuses MIGRATE in a transaction.
 pub(crate) const MIGRATE_ALONE: Gate = Gate {
-    when: When::Client(|client| client.transaction.is_open()),
-    check: |candidate| match candidate.row().known() {
-        Some(Known::Migrate) => Err(ALONE.into()),
-        _ => Ok(()),
+    when: When::Command(Flags::MIGRATES),
+    check: |candidate| match candidate.connection.transaction.is_open() {
+        true => Err(ALONE.into()),
+        false => Ok(()),
     },
 };
 

@@ -122,10 +122,15 @@ fn note_request(context: &CoreContext, connection: &Connection, args: &Args<'_>)
 }
 
 /// Records the slow commands that shards report.
+#[inline]
 pub(crate) fn note_slow_on_shards(context: &mut CoreContext) {
-    if !context.engine.has_slow() {
-        return;
+    if context.engine.has_slow() {
+        take_slow(context);
     }
+}
+
+#[cold]
+fn take_slow(context: &mut CoreContext) {
     let slow = context.engine.take_slow().into_iter();
     for slow in slow.filter(|slow| !is_own(slow.client)) {
         let connection = context

@@ -5,8 +5,9 @@
 
 use engine::command::args::{Args, SharedWords, Span};
 use engine::command::table::{CommandId, Registered, table};
+use engine::keyspace::key::HashSeed;
 use engine::order::core::Core;
-use engine::order::prepared::{FirstKey, Prepared};
+use engine::order::prepared::Prepared;
 use engine::resp::whole_requests::WholeRequests;
 use engine::shard::DbIndex;
 use engine::value::string::shared::SharedBytes;
@@ -93,13 +94,7 @@ impl Batch {
 
     /// Finds the command and the first key of each request. `last` is the client's previous command.
     #[inline(never)]
-    pub(super) fn prepare(
-        &mut self,
-        engine: &Core,
-        db: DbIndex,
-        last: Option<CommandId>,
-        input: &[u8],
-    ) {
+    pub(super) fn prepare(&mut self, seed: HashSeed, last: Option<CommandId>, input: &[u8]) {
         let mut last = last.map(|id| table().registered(id));
         for request in &mut self.requests {
             let args = request.args(input, &self.spans, &self.shared);
@@ -109,20 +104,32 @@ impl Batch {
                 _ => find_command(request.args(input, &self.spans, &self.shared)),
             };
             if let Some(command) = last {
-                request.prepared = Some(engine.prepare(command, db, &args));
+                request.prepared = Some(Prepared::new(command, &args, seed));
             }
         }
     }
 
     /// Prefetches the memory that the requests will access. Stops at the first request for another shard: from there on all go
     /// through the mesh, and the cores that run them prefetch for themselves.
-    pub(super) fn prefetch(&self, engine: &Core) {
+    #[inline(never)]
+    pub(super) fn prefetch(&self, engine: &Core, db: DbIndex) {
+        let (shard, mut count) = (engine.shard_ref(), 0);
         let keys = self
             .requests
             .iter()
-            .filter_map(|request| Some(&request.prepared.as_ref()?.key));
-        let own = keys.take_while(|key| !matches!(key, FirstKey::Elsewhere(_)));
-        engine.shard_ref().prefetch(own.filter_map(FirstKey::here));
+            .filter_map(|request| request.prepared.as_ref()?.key);
+        let database = shard.database(db);
+        for key in keys
+            .clone()
+            .take_while(|key| engine.placement().of_slot(key.slot) == engine.me())
+        {
+            database.prefetch_table(key.slot);
+            count += 1;
+        }
+        // A single lookup has no other one to overlap with.
+        if count > 1 {
+            shard.prefetch(keys.take(count).map(|key| (db, key)));
+        }
     }
 
     /// Makes `word` the argument at `index` of the first request.
@@ -151,5 +158,6 @@ impl Batch {
 #[inline(never)]
 pub(super) fn find_command(args: Args<'_>) -> Option<&'static Registered> {
     args.get(0)?;
-    table().resolve(&args).ok().map(|id| table().registered(id))
+    let search = || table().resolve(&args).ok().map(|id| table().registered(id));
+    table().guess(&args).or_else(search)
 }

@@ -47,6 +47,9 @@ pub(crate) struct CoreSessions {
     pub(crate) departures: Departures,
     /// Time at which a request with a large argument was last complete.
     pub(crate) last_large_argument: Option<SteadyMillis>,
+    /// Reused list for the keys of a [preview](super::preview).
+    pub(super) previewed: Vec<(engine::shard::DbIndex, engine::shard::known_key::KeyHash)>,
+    pub(super) queue_spares: super::transaction::QueueSpares,
     /// Reused buffer for a reply.
     pub(super) scratch: Vec<u8>,
 }

@@ -68,7 +68,7 @@ impl ServerCore {
             connection.replication.note_write();
         }
         if connection.transaction.is_open() && !leaves_queue(row) {
-            return queue_command(&mut self.context, connection, id, args, muted);
+            return queue_command(self, connection, prepared, args, muted);
         }
         connection.last_command = Some(id);
         if let Run::Blocking(waits) = row.run
@@ -397,20 +397,24 @@ pub(super) fn next_request(
 /// Adds a command to the client's open transaction.
 #[inline(never)]
 fn queue_command(
-    context: &mut CoreContext,
+    core: &mut ServerCore,
     connection: &mut Connection,
-    id: CommandId,
+    prepared: &Prepared,
     args: &Args<'_>,
     muted: bool,
 ) {
-    if Buffer::Transactions.is_exceeded(&context.process, &context.settings)
-        && connection.transaction.memory() >= LARGE
+    let (context, id) = (&mut core.context, prepared.command.id);
+    if connection.transaction.memory() >= LARGE
+        && Buffer::Transactions.is_exceeded(&context.process, &context.settings)
     {
         return refuse_command(context, connection, Some(id), &QUEUES_FULL, muted);
     }
     let flags = gate_flags(context, id, args);
-    connection.transaction.push(id, flags, args);
-    respond(connection, muted, |reply| reply.simple("QUEUED"));
+    let spares = &mut core.sessions.queue_spares;
+    if let Some(queue) = connection.transaction.queue_mut() {
+        queue.push(prepared, flags, args, spares);
+    }
+    respond(connection, muted, b"+QUEUED\r\n");
 }
 
 /// Handles a command that a gate has stopped.
@@ -437,7 +441,7 @@ fn stop_command(
             connection.cluster.repeat_command();
             hold_back(connection, id, args, muted, reason);
         }
-        Stop::Answered(reply) => respond(connection, muted, |writer| writer.raw(reply)),
+        Stop::Answered(reply) => respond(connection, muted, reply),
         Stop::Forwarded => {
             end_caching(connection);
             connection.last_command = Some(id);
@@ -472,7 +476,9 @@ fn refuse_command(
     connection.transaction.note_refusal();
     end_caching(connection);
     context.statistics.rejected(id, error);
-    respond(connection, muted, |reply| reply.error(error.line()));
+    let mut reply = Vec::new();
+    ReplyWriter::new(&mut reply, connection.protocol).error(error.line());
+    respond(connection, muted, &reply);
 }
 
 /// Replies to an EXEC that is refused, and discards its transaction.
@@ -519,18 +525,11 @@ pub(super) fn end_caching(connection: &mut Connection) {
     }
 }
 
-fn respond(connection: &mut Connection, muted: bool, write: impl FnOnce(&mut ReplyWriter<'_>)) {
-    if muted {
-        return;
+#[inline(always)]
+fn respond(connection: &mut Connection, muted: bool, reply: &[u8]) {
+    if !muted {
+        connection
+            .pipeline
+            .answer_now(reply.into(), &mut connection.out);
     }
-    if connection.pipeline.is_idle() {
-        return write(&mut ReplyWriter::new(
-            &mut connection.out.tail,
-            connection.protocol,
-        ));
-    }
-    let mut bytes = Vec::new();
-    write(&mut ReplyWriter::new(&mut bytes, connection.protocol));
-    let reply = Cow::Owned(bytes);
-    connection.pipeline.answer_now(reply, &mut connection.out);
 }

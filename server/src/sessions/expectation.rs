@@ -55,9 +55,17 @@ impl Expectation {
     /// Updates the estimate with a reply of `len` bytes.
     #[inline]
     pub(crate) fn learn(&mut self, len: usize) {
-        match self.outdated {
-            0 => self.largest -= self.largest / 8,
-            _ => self.outdated -= 1,
+        self.learn_many(1, len);
+    }
+
+    /// The same for `count` replies of at most `len` bytes.
+    #[inline]
+    pub(super) fn learn_many(&mut self, count: u16, len: usize) {
+        let mut recent = count.saturating_sub(self.outdated);
+        self.outdated = self.outdated.saturating_sub(count);
+        while recent > 0 && self.largest as usize > len {
+            self.largest -= self.largest.div_ceil(8);
+            recent -= 1;
         }
         self.raise(len);
     }
@@ -77,6 +85,12 @@ impl Expectation {
             self.largest = self.largest.max(AT_FIRST);
             self.outdated = depth.saturating_sub(1) as u16;
         }
+    }
+
+    /// True if a command with this number and a request of `len` bytes leaves [`Expectation::is_full`] as it is.
+    #[inline]
+    pub(super) fn covers(&self, number: usize, len: usize) -> bool {
+        self.used >> (number % 64) & 1 == 1 && len <= self.largest.max(MIN_BYTES) as usize
     }
 
     /// True if no command may follow `depth` unanswered ones.

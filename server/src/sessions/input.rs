@@ -20,6 +20,7 @@ use data::ordered::OrderedMap;
 use data::table::cell::prefetch_whole;
 use engine::command::args::{Args, Span};
 use engine::order::borrowing::Intake;
+use engine::order::prepared::Prepared;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::resp::request::{Parsed, ProtocolError, RequestLimits, RequestParser, Sender};
@@ -67,7 +68,7 @@ pub(crate) struct ClientInput {
     /// few are parsed in vain.
     ahead: u8,
     /// Size in bytes of the request that was parsed last.
-    request_len: u32,
+    pub(super) request_len: u32,
     held_back: Option<Box<HeldRequest>>,
     /// True while the runtime does not read from the socket.
     is_paused: bool,
@@ -568,9 +569,9 @@ impl ServerCore {
     ) -> Option<usize> {
         batch.requests().first()?;
         let engine = &mut self.context.engine;
-        batch.prepare(engine, connection.db, connection.last_command, input);
+        batch.prepare(engine.shard_ref().seed(), connection.last_command, input);
         if batch.len() > 1 && !connection.pipeline.travels(self.context.clock.logical) {
-            batch.prefetch(engine);
+            batch.prefetch(engine, connection.db);
         }
         engine.shard().meter.start();
         let mut caller = None;
@@ -579,7 +580,7 @@ impl ServerCore {
         while !has_to_wait && let Some(request) = batch.requests().get(ran) {
             self.context.update_time();
             ran += self
-                .run_locally(connection, batch, ran, input)
+                .take_run(connection, batch, ran, input)
                 .unwrap_or_else(|| {
                     connection.input.request_len = (request.end - batch.bytes_of(ran)) as u32;
                     self.dispatch(
@@ -605,8 +606,8 @@ impl ServerCore {
     fn run_inline(&mut self, connection: &mut Connection, args: Args<'_>, len: usize) {
         connection.input.request_len = len as u32;
         let engine = &mut self.context.engine;
-        let prepared =
-            batch::find_command(args).map(|command| engine.prepare(command, connection.db, &args));
+        let prepared = batch::find_command(args)
+            .map(|command| Prepared::new(command, &args, engine.shard_ref().seed()));
         engine.shard().meter.start();
         self.context.update_time();
         self.dispatch(connection, &args, prepared.as_ref(), &mut None);

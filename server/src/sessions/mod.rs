@@ -18,7 +18,6 @@ mod http;
 pub mod input;
 mod late_pop;
 pub mod lifecycle;
-mod local_run;
 pub(crate) mod output;
 pub mod pause;
 pub(crate) mod pending;
@@ -26,6 +25,7 @@ mod preview;
 pub mod registry;
 pub(crate) mod relocation;
 pub(crate) mod reply_coalescing;
+mod runs;
 pub(crate) mod socket;
 pub mod transaction;
 pub(crate) mod turns;
@@ -50,6 +50,7 @@ use engine::command::table::CommandId;
 use engine::order::ShardId;
 use engine::order::block::Client;
 use engine::order::pipeline::Pipeline;
+use engine::order::runs::RunReplies;
 use engine::resp::outgoing::Outgoing;
 use engine::resp::reply::Protocol;
 use engine::session::client::options::ClientOptions;
@@ -430,6 +431,19 @@ impl Connection {
     pub(crate) fn take_reply(&mut self, place: u32, reply: Cow<'_, [u8]>) -> Option<Hold> {
         self.output.expectation.learn(reply.len());
         self.pipeline.answer(place, reply, &mut self.out);
+        self.ended_hold()
+    }
+
+    /// As [`Connection::take_reply`], for the replies to a run.
+    #[inline]
+    pub(crate) fn take_replies(&mut self, replies: &RunReplies<'_>) -> Option<Hold> {
+        let (mut count, mut longest) = (0, 0);
+        for (place, reply) in replies.iter() {
+            (count, longest) = (count + 1, reply.len().max(longest));
+            self.pipeline
+                .answer(place, Cow::Borrowed(reply), &mut self.out);
+        }
+        self.output.expectation.learn_many(count, longest);
         self.ended_hold()
     }
 

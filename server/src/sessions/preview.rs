@@ -3,10 +3,11 @@
 //!
 //! Invariant: a preview changes nothing. So it may guess: the input may also be the rest of an earlier request.
 
-use super::batch::{MOST, find_command};
+use super::batch::find_command;
 use crate::core::ServerCore;
 use data::table::cell::prefetch;
 use engine::command::args::Args;
+use engine::order::prepared::Prepared;
 use engine::resp::request::{RequestLimits, RequestParser};
 use runtime::net::ConnId;
 
@@ -33,7 +34,7 @@ impl ServerCore {
             context.connections.prefetch(conn);
         }
         let spans = &mut self.sessions.batch.parsing;
-        let mut keys = inputs.filter_map(|(conn, bytes)| {
+        let keys = inputs.filter_map(|(conn, bytes)| {
             spans.clear();
             let len = RequestParser::default()
                 .whole_requests(bytes, &RequestLimits::default())?
@@ -45,18 +46,16 @@ impl ServerCore {
                 .filter(|_| len == bytes.len())?
                 .db;
             let args = Args::new(bytes, spans);
-            context
-                .engine
-                .prepare(find_command(args)?, db, &args)
-                .key
-                .here()
+            let key = Prepared::new(find_command(args)?, &args, shard.seed()).key?;
+            shard.database(db).prefetch_table(key.slot);
+            (context.engine.placement().of_slot(key.slot) == context.me()).then_some((db, key))
         });
-        loop {
-            let next: [_; MOST] = std::array::from_fn(|_| keys.next());
-            shard.prefetch(next.iter().flatten().copied());
-            if next[MOST - 1].is_none() {
-                return;
-            }
+        // The tables have to be on their way before the first one is read.
+        let previewed = &mut self.sessions.previewed;
+        previewed.clear();
+        previewed.extend(keys);
+        if previewed.len() > 1 {
+            shard.prefetch(previewed.iter().copied());
         }
     }
 }

@@ -99,6 +99,14 @@ impl Tracked {
         }
     }
 
+    /// True if CLIENT CACHING applies to the next command.
+    pub fn is_after_caching(&self) -> bool {
+        matches!(
+            self.mode,
+            Mode::OptIn { caches: true } | Mode::OptOut { skips: true }
+        )
+    }
+
     /// Ends the effect of CLIENT CACHING after one command.
     pub fn end_caching(&mut self) {
         match &mut self.mode {

@@ -8,6 +8,7 @@
 use engine::order::block::{Block, OpKind};
 use engine::order::borrowing::LoanRole;
 use engine::order::core::Core;
+use engine::order::core::Replies;
 use engine::order::{LogicalTime, ShardId, Stamp, Tag};
 use engine::random::Random;
 use engine::shard::waiting::WaiterId;
@@ -265,10 +266,12 @@ impl SimCore {
 
     pub(super) fn take_answers(&mut self, answers: Block, around: &mut Surroundings<'_>) {
         let clients = &mut *around.clients;
-        self.engine
-            .take_answers(Box::new(answers), &mut |client, reply| {
-                clients[client.connection as usize].answer(client.place, &reply);
-            });
+        self.engine.take_answers(Box::new(answers), &mut |replies| {
+            let Replies::One(client, reply) = replies else {
+                unreachable!("these clients submit each command alone")
+            };
+            clients[client.connection as usize].answer(client.place, &reply);
+        });
         self.take_finished(around);
     }
 

@@ -18,7 +18,7 @@ mod snapshot;
 
 pub use cold::Offloaded;
 pub use defrag::Pass;
-pub use prefetch::Located;
+pub use prefetch::{Located, Lookups, MOST_PREFETCHED};
 
 use super::chunk::{self, Chunk, SlotTable};
 use super::cold::Extent;
@@ -294,8 +294,15 @@ impl Database {
             let old = entry.expiry();
             let (expiry, access) = (expiry(old), access(Some(entry.access())));
             entry.set_access(access);
-            // No count changes if sizes and expiry stay the same.
-            if expiry.is_none() && old.is_none() && entry.overwrite_bytes(&value) {
+            // No count changes if the size stays the same, and a lifetime is at most replaced.
+            if expiry.is_some() == old.is_some() && entry.overwrite_bytes(&value) {
+                if let Some(at) = expiry {
+                    entry.replace_expiry(
+                        at,
+                        reschedule(&mut self.wheel, &key, entry.entry(), expiry),
+                    );
+                    self.count_for_sweep();
+                }
                 return true;
             }
             let share = self.shares.at_slot(key.slot());
@@ -509,12 +516,19 @@ impl Database {
         }
     }
 
+    #[inline]
     fn count_for_sweep(&mut self) {
         self.since_sweep += 1;
-        if self.since_sweep < SWEEP_EVERY || self.wheel.len() <= 2 * self.expiring + STALE_ALLOWED {
+        if self.since_sweep >= SWEEP_EVERY {
+            self.sweep();
+        }
+    }
+
+    fn sweep(&mut self) {
+        self.since_sweep = 0;
+        if self.wheel.len() <= 2 * self.expiring + STALE_ALLOWED {
             return;
         }
-        self.since_sweep = 0;
         for due in self.wheel.take_for_sweep() {
             let time = self.wheel.time_of(due.key);
             let wheel = &mut self.wheel;

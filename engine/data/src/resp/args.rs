@@ -8,6 +8,7 @@
 use std::ops::Index;
 
 pub use super::request::Span;
+use crate::table::cell::prefetch;
 use crate::value::string::shared::{SHARED_FROM, SharedBytes};
 
 /// Arguments with allocations of their own.
@@ -124,6 +125,7 @@ impl<'a> Args<'a> {
     }
 
     /// True if the argument at `index` exists and equals `word`, ignoring case.
+    #[inline]
     pub fn is(&self, index: usize, word: &str) -> bool {
         self.get(index)
             .is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
@@ -162,6 +164,15 @@ impl<'a> Args<'a> {
             len: span.len,
         });
         Some((&self.bytes[start as usize..end as usize], spans))
+    }
+
+    /// Prefetches the words and spans that follow at some distance, for commands that another core has written in a row.
+    #[inline(always)]
+    pub fn prefetch_later(&self) {
+        if let Some(first) = self.spans.first() {
+            prefetch(self.bytes.as_ptr().wrapping_add(first.start as usize + 384));
+            prefetch(self.spans.as_ptr().wrapping_add(32).cast());
+        }
     }
 
     /// The arguments from index `first` on.
@@ -231,7 +242,11 @@ impl OwnedArgs {
             return (0..args.len()).for_each(|index| self.push_from(args, index));
         };
         self.bytes.extend_from_slice(stretch);
-        self.spans.extend(spans);
+        // Most commands have too few words to repay the preparations of `extend`.
+        self.spans.reserve(args.len());
+        for span in spans {
+            self.spans.push(span);
+        }
     }
 
     /// Appends an argument.
@@ -263,6 +278,7 @@ impl OwnedArgs {
     }
 
     /// Removes all arguments and keeps the memory.
+    #[inline]
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.spans.clear();
@@ -276,6 +292,7 @@ impl OwnedArgs {
     }
 
     /// Allocated memory in bytes.
+    #[inline]
     pub fn allocated(&self) -> usize {
         let shared: usize = self.shared_words().0.iter().map(|word| word.len()).sum();
         shared + self.bytes.capacity() + self.spans.capacity() * size_of::<Span>()

@@ -32,6 +32,7 @@ pub fn element_len(encoded: &[u8]) -> Option<usize> {
     (at <= encoded.len()).then_some(at)
 }
 
+#[inline]
 fn line_len(encoded: &[u8]) -> Option<usize> {
     encoded
         .windows(2)
@@ -41,22 +42,29 @@ fn line_len(encoded: &[u8]) -> Option<usize> {
 
 /// Returns the elements of an encoded array or set, or nothing for any other reply.
 pub fn array_elements(encoded: &[u8]) -> Vec<&[u8]> {
-    let Some(header) =
-        line_len(encoded).filter(|_| matches!(encoded.first(), Some(b'*' | b'~' | b'>')))
-    else {
-        return Vec::new();
-    };
-    let mut rest = &encoded[header..];
-    let mut elements = Vec::new();
-    while let Some(len) = element_len(rest) {
-        let (element, behind) = rest.split_at(len);
-        elements.push(element);
-        rest = behind;
-        if rest.is_empty() {
-            break;
+    elements(encoded).collect()
+}
+
+/// As [`array_elements`], one at a time.
+#[inline]
+pub fn elements(encoded: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let header = line_len(encoded).filter(|_| matches!(encoded.first(), Some(b'*' | b'~' | b'>')));
+    let mut rest = &encoded[header.unwrap_or(encoded.len())..];
+    std::iter::from_fn(move || rest.split_off(..bulk_len(rest).or_else(|| element_len(rest))?))
+}
+
+/// The length that the header of a bulk string announces for the whole element.
+#[inline]
+fn bulk_len(encoded: &[u8]) -> Option<usize> {
+    let mut len = 0_u32;
+    for (digits, byte) in encoded.strip_prefix(b"$")?.iter().enumerate() {
+        match byte {
+            b'0'..=b'9' => len = len.checked_mul(10)?.checked_add((byte - b'0').into())?,
+            b'\r' if digits > 0 => return Some(digits + len as usize + "$\r\n\r\n".len()),
+            _ => break,
         }
     }
-    elements
+    None
 }
 
 /// Returns the number of an encoded integer reply.

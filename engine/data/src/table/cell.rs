@@ -76,9 +76,15 @@ pub fn prefetch(memory: *const u8) {
 /// Prefetches all cache lines of a value, so that their misses overlap.
 #[inline]
 pub fn prefetch_whole<T>(value: &T) {
-    for offset in (0..size_of::<T>()).step_by(64) {
-        prefetch(ptr::from_ref(value).cast::<u8>().wrapping_add(offset));
+    // A loop over single lines would take three times the instructions.
+    const TOGETHER: usize = 8;
+    let line =
+        |number: usize| prefetch(ptr::from_ref(value).cast::<u8>().wrapping_add(64 * number));
+    let lines = size_of::<T>().div_ceil(64);
+    for group in 0..lines / TOGETHER {
+        (0..TOGETHER).for_each(|number| line(group * TOGETHER + number));
     }
+    (lines - lines % TOGETHER..lines).for_each(line);
 }
 
 /// Prefetches a cache line for writing, which also removes it from the caches of other cores.

@@ -3,6 +3,7 @@
 use crate::command::table::CommandId;
 use crate::key::partition::PartitionMask;
 use crate::key::placement::ShardId;
+use crate::order::core::Watching;
 use crate::shard::waiting::{Descriptor, WaiterId};
 use crate::shard::watch::WatcherId;
 
@@ -44,6 +45,13 @@ pub enum ReplyTo {
     },
     /// A client: the answer is its reply.
     Client(Client),
+    /// A client whose EXEC is one group. The answers of that group form its reply.
+    Exec {
+        /// The client.
+        client: Client,
+        /// Number of the command within the transaction.
+        unit: u32,
+    },
     /// A blocked client, known to its home core.
     Waiter(WaiterId),
     /// A task of the sending core.
@@ -76,8 +84,8 @@ pub enum OpKind {
     Script(CommandId),
     /// As `Run`, for a transaction that already holds the locks.
     RunHeld(CommandId),
-    /// Run the recorded commands in the word, see [`crate::order::packed`].
-    Packed,
+    /// Run the commands that are its entries: this shard's part of a [run](crate::order::runs).
+    Entries,
     /// Run the following operations of this group together, once their keys are unlocked.
     Group(GroupIndex),
     /// Read a key for a command that the coordinator decides. The words are the command's; `key` is the index of the
@@ -169,7 +177,7 @@ pub enum OpKind {
 pub struct GroupIndex(pub(super) u32);
 
 /// Operations that run together or not at all.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Group {
     /// Number of operations in the group.
     pub size: u32,
@@ -186,4 +194,15 @@ pub struct Group {
     pub watcher: Option<WatcherId>,
     /// The partitions of the watched keys.
     pub watched: PartitionMask,
+}
+
+impl Group {
+    /// A group that keeps no locks, and ends these watches.
+    pub(in crate::order) fn watching(watching: Option<&Watching>) -> Group {
+        Group {
+            watcher: watching.map(|watching| watching.watcher),
+            watched: watching.map(Watching::mask).unwrap_or_default(),
+            ..Group::default()
+        }
+    }
 }

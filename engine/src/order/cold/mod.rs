@@ -39,7 +39,7 @@ use crate::keyspace::cold::Extent;
 use crate::keyspace::{DbIndex, Key};
 use crate::resp::args::Args;
 use crate::shard::Shard;
-use crate::shard::known_key::KnownKey;
+use crate::shard::known_key::KeyHash;
 use crate::shard::tiering::{Offloading, Unavailable};
 use crate::tier::piece_reads::PieceId;
 use crate::time::UnixMillis;
@@ -205,30 +205,28 @@ pub(super) fn needs_of(
     needs
 }
 
-/// True if [`needs_of`] finds a value. A hot command with one key pays one lookup, and leaves its hash in `known`.
-#[inline(never)]
+/// True if [`needs_of`] finds a value. A hot command whose only key is `first_key` pays one lookup.
+#[inline(always)]
 pub(super) fn needs_cold(
     shard: &Shard,
     row: &Command,
     db: DbIndex,
     args: &Args<'_>,
     now: UnixMillis,
-    known: &mut Option<KnownKey>,
+    first_key: Option<KeyHash>,
 ) -> bool {
-    if row.keys.len() == 1
-        && let Some(word) = super::plan::only_key(row, args)
-    {
-        let key = Key::new(word, shard.seed());
-        *known = Some(KnownKey::new(key, db, 0));
-        if shard
+    let is_hot = |(word, key): (&[u8], KeyHash)| {
+        let entry = shard
             .database(db)
-            .get(key)
-            .is_none_or(|entry| !entry.is_cold() && !entry.may_have_pieces())
-        {
-            return false;
-        }
-    }
-    !needs_of(shard, row, db, args, None, now).is_empty()
+            .get(Key::with_hash(word, key.slot, key.hash));
+        row.keys.len() == 1
+            && entry.is_none_or(|entry| !entry.is_cold() && !entry.may_have_pieces())
+    };
+    shard.tier.is_some()
+        && !super::plan::only_key(row, args)
+            .zip(first_key)
+            .is_some_and(is_hot)
+        && !needs_of(shard, row, db, args, None, now).is_empty()
 }
 
 /// The indices of the keys at which an operation may need values.
@@ -257,7 +255,7 @@ fn fail(block: &mut Block, index: usize, why: Unavailable) {
 }
 
 impl Participant {
-    fn needs(&self, block: &Block, index: usize, now: UnixMillis) -> Needs {
+    pub(super) fn needs(&self, block: &Block, index: usize, now: UnixMillis) -> Needs {
         let (op, shard) = (&block.ops[index], &self.shard);
         let args = &block.args(op);
         match op.kind {
@@ -297,32 +295,6 @@ impl Participant {
             }
             _ => Needs::new(),
         }
-    }
-
-    /// True if a command of a block needs no cold value. `known` are its keys that are hashed already.
-    #[inline(never)]
-    pub(super) fn is_hot(
-        &self,
-        block: &Block,
-        index: usize,
-        known: &[KnownKey],
-        now: UnixMillis,
-    ) -> bool {
-        let op = &block.ops[index];
-        if let (OpKind::Run(command), [known]) = (op.kind, known)
-            && let [spec] = table().row(command).keys
-            && let Some(key) = spec
-                .only_index()
-                .and_then(|at| known.of(block.args(op).get(at)?))
-            && self
-                .shard
-                .database(op.db)
-                .get(key)
-                .is_none_or(|entry| !entry.is_cold() && !entry.may_have_pieces())
-        {
-            return true;
-        }
-        self.needs(block, index, now).is_empty()
     }
 
     /// Decides whether the operation `index` of a group runs now.

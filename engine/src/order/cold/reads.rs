@@ -217,7 +217,7 @@ impl Core {
         if !only_reads(table().row(command), args) {
             return false;
         }
-        let mut block = self.spare.take();
+        let mut block = self.requests.spare.take();
         block.push_args(
             OpKind::Run(command),
             request.db,

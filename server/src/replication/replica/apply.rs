@@ -27,7 +27,6 @@ use engine::command::table::{CommandId, table};
 use engine::order::ExecReply;
 use engine::order::block::Client;
 use engine::order::core::{Queued, Request, Submitted};
-use engine::order::packed::{PACKED, commands_answered};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::shard::waiting::Descriptor;
@@ -39,7 +38,7 @@ use runtime::net::ConnId;
 use runtime::waiting::Waiting;
 use std::collections::VecDeque;
 use storage::log::json_source::warn_of_rounding;
-use storage::log::recorded::{Admitted, Refusal, admit, admit_packable, database_of};
+use storage::log::recorded::{Admitted, Refusal, admit, admit_for_run, database_of};
 use storage::log::replay::{is_session, queued};
 use storage::replication::members::on_replica::learn_members;
 use storage::replication::replica::durable::Durable;
@@ -145,14 +144,15 @@ impl Applying {
 }
 
 impl CoreReplication {
+    /// Counts commands of a run that have succeeded.
+    pub(crate) fn applied_run(&mut self, count: u64) {
+        if let Some(followed) = &mut self.followed {
+            followed.applying.under_way.end_short(count);
+        }
+    }
+
     /// Handles the reply to a unit of the stream. `place` is the [`Tag`] of its request.
     pub(crate) fn applied(&mut self, context: &mut CoreContext, place: u32, reply: &[u8]) {
-        if let (PACKED, Some(followed)) = (place, &mut self.followed) {
-            return followed
-                .applying
-                .under_way
-                .end_packed(commands_answered(place, reply));
-        }
         let refusal = check_applied(context, Tag::from_bits(place).command.into(), reply);
         self.end_unit(place, refusal);
     }
@@ -194,7 +194,7 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
         if is_held || applying.refusal.is_some() {
             return Ok(());
         }
-        submit_packed(&mut core.context, applying);
+        submit_run(&mut core.context, applying);
         let Applying {
             units,
             waiting,
@@ -355,8 +355,8 @@ fn plan_exec(
     Ok(())
 }
 
-/// Submits the next commands as long as they can travel packed, which most can.
-fn submit_packed(context: &mut CoreContext, applying: &mut Applying) {
+/// Submits the next commands as long as they can be part of a run, which most can.
+fn submit_run(context: &mut CoreContext, applying: &mut Applying) {
     let Applying {
         units,
         under_way,
@@ -368,17 +368,18 @@ fn submit_packed(context: &mut CoreContext, applying: &mut Applying) {
         json_source(context),
         context.engine.shard_ref().limits,
     );
-    let request = stream_request(context, Tag::from_bits(PACKED), db);
+    let request = stream_request(context, Tag::from_bits(0), db);
+    let mut run = context.engine.begin_run(request);
     let taken = units.take_while(|words, bytes| {
-        let Some(packable) =
-            admit_packable(last, words, bytes.len(), db, &limits).filter(|_| !under_way.is_full())
+        let Some(command) =
+            admit_for_run(last, words, bytes.len(), db, &limits).filter(|_| !under_way.is_full())
         else {
             return false;
         };
         warn_of_rounding(source, words);
-        context.statistics.called(packable.command());
-        under_way.begin(Tag::new(packable.command(), 0));
-        context.engine.submit_packed(request, packable, bytes);
+        context.statistics.called(command);
+        under_way.begin(Tag::new(command, 0));
+        context.engine.add_recorded(&mut run, command, words);
         true
     });
     applying.sent.extend_from_slice(taken);

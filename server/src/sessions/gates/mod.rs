@@ -91,7 +91,8 @@ static GATES: [&Gate; 31] = [
     &EARLIER_MESSAGES,
 ];
 
-/// The gates that stay active in the usual state of a cluster node, a replica and a cache.
+/// The gates that stay active in the usual state of a restricted user, a cluster node, a replica and a cache.
+const OF_USER: GateSet = GateSet(1 << 4);
 const OF_CLUSTER: GateSet = GateSet(1 << 8);
 const OF_REPLICA: GateSet = GateSet(1 << 10);
 const OF_CACHE: GateSet = GateSet(1 << 20);
@@ -173,7 +174,7 @@ impl GateSet {
     /// True if each gate of the set admits most commands after a quick look.
     #[inline]
     pub(super) fn are_usual(self) -> bool {
-        (OF_CLUSTER | OF_REPLICA | OF_CACHE).has(self)
+        (OF_USER | OF_CLUSTER | OF_REPLICA | OF_CACHE).has(self)
     }
 
     #[inline]
@@ -242,19 +243,21 @@ impl ServerCore {
     ) -> bool {
         let row = prepared.command.row;
         // The flags of EXEC and of scripts depend on their commands.
-        let only_reads = matches!(row.run, Run::OneShard(_))
+        let only_reads = matches!(row.run, Run::OneShard(_) | Run::PerKey { .. })
             && !row.flags.intersects(flags::WRITES | Flags::DENYOOM);
         active.are_usual()
             && (only_reads || !active.has(OF_REPLICA))
             && (only_reads || !active.has(OF_CACHE) || memory::has_room_for(&self.context, args))
+            && (!active.has(OF_USER) || permission::admits(connection, prepared.command.id, args))
             && (!active.has(OF_CLUSTER)
-                || serves_plainly(
-                    self,
-                    connection,
-                    prepared.command.id,
-                    args,
-                    prepared.key.slot(),
-                ))
+                || !connection.transaction.is_open()
+                    && serves_plainly(
+                        self,
+                        connection,
+                        prepared.command.id,
+                        args,
+                        prepared.key.map(|key| key.slot),
+                    ))
     }
 
     #[inline(never)]

@@ -1,7 +1,11 @@
 //! Authentication and ACL rules.
 
 use super::{Gate, When};
+use crate::sessions::Connection;
 use crate::sessions::users::admit_command;
+use acl::check::{Occasion, admit};
+use engine::command::args::Args;
+use engine::command::table::CommandId;
 
 /// Refuses commands of clients that have not authenticated, or whose user may not run them.
 pub(super) const PERMISSION: Gate = Gate {
@@ -16,3 +20,12 @@ pub(super) const PERMISSION: Gate = Gate {
         )?)
     },
 };
+
+/// The usual case of [`PERMISSION`], in which it has nothing to record.
+#[inline]
+pub(super) fn admits(client: &Connection, command: CommandId, args: &Args<'_>) -> bool {
+    let user = client.login.user();
+    client.login.is_authenticated()
+        && !client.transaction.is_open()
+        && admit(user, client.db, command, args, Occasion::Called).is_ok()
+}

@@ -47,7 +47,13 @@ fn queue(core: &ServerCore, client: &mut Connection, line: &str) {
     let args = words.as_args();
     let command = table().resolve(&args).expect("the command exists");
     let flags = gate_flags(&core.context, command, &args);
-    client.transaction.push(command, flags, &args);
+    let prepared = engine::order::prepared::Prepared::new(
+        table().registered(command),
+        &args,
+        core.context.process.seed,
+    );
+    let queue = client.transaction.queue_mut().expect("MULTI is open");
+    queue.push(&prepared, flags, &args, &mut Default::default());
 }
 
 #[test]
@@ -145,6 +151,7 @@ fn the_first_gate_decides_the_error() {
 #[test]
 fn the_quick_look_names_the_right_gates() {
     for (set, expected) in [
+        (super::OF_USER, &super::permission::PERMISSION),
         (super::OF_CLUSTER, &super::CLUSTER),
         (super::OF_REPLICA, &super::READ_ONLY),
         (super::OF_CACHE, &super::memory::MEMORY),

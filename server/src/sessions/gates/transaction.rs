@@ -6,8 +6,8 @@ use engine::command::flags::Flags;
 
 /// Refuses commands with the flag `no_multi` in a transaction.
 pub(super) const NO_MULTI: Gate = Gate {
-    when: When::Client(|client| client.transaction.is_open()),
-    check: |candidate| match candidate.row().flags.contains(Flags::NO_MULTI) {
+    when: When::Command(Flags::NO_MULTI),
+    check: |candidate| match candidate.connection.transaction.is_open() {
         true => Err(NOT_IN_MULTI.into()),
         false => Ok(()),
     },

@@ -15,9 +15,9 @@ use engine::command::error::CommandError;
 use engine::command::id::Known;
 use engine::command::listing::is_script;
 use engine::command::spec::Run;
-use engine::command::table::table;
 use engine::command::traits::Traits;
 use engine::order::core::{Queued, Request};
+use engine::order::single_exec::LocalExec;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::shard::waiting::Descriptor;
@@ -46,11 +46,27 @@ impl ServerCore {
             steps::lock(context, request, watching, &queue.commands)
         } else {
             admit_for_shards(context, connection, &mut queue.commands);
-            if watching.is_none()
-                && !self.monitoring.is_active
-                && let Some(exec) = local::begin(context, request, &queue.commands)
+            let commands = queue
+                .commands
+                .iter()
+                .filter(|queued| !is_answered_here(queued))
+                .map(|queued| (queued.prepared, queued.args.as_args()));
+            let is_whole = !queue.commands.iter().any(is_answered_here);
+            let selects = |queued: &QueuedCommand| queued.command.is(Known::Select);
+            let engine = &mut context.engine;
+            if !self.monitoring.is_active
+                && (is_whole || !queue.commands.iter().any(selects))
+                && let Some(holder) = engine.only_holder(commands.clone())
             {
-                return Ok(local::run(context, connection, exec, queue.commands, reply));
+                if watching.is_none()
+                    && let Some(exec) = LocalExec::begin(engine, holder, request)
+                {
+                    return Ok(local::run(self, connection, exec, queue.commands, reply));
+                }
+                if is_whole && engine.send_exec(holder, &request, commands, watching.as_ref()) {
+                    self.sessions.queue_spares.keep(queue.commands);
+                    return Ok(Answered::InTurn);
+                }
             }
             let units = plan(context, &queue.commands, connection.db);
             match units.iter().any(|unit| unit.command.is_some_and(is_script)) {
@@ -60,7 +76,7 @@ impl ServerCore {
                 false => context.engine.submit_exec(request, units, watching),
             }
             // MONITOR reports the commands in order, and only once it is certain that the transaction runs.
-            if !queue.commands.iter().any(is_answered_here) && !self.monitoring.is_active {
+            if is_whole && !self.monitoring.is_active {
                 return Ok(Answered::InTurn);
             }
             Locks::Unneeded
@@ -124,12 +140,12 @@ pub(super) fn admit_for_shards(
 }
 
 pub(super) fn is_session(queued: &QueuedCommand) -> bool {
-    matches!(table().row(queued.command).run, Run::Session(_))
+    matches!(queued.prepared.command.row.run, Run::Session(_))
 }
 
 /// True if the connection's core runs a command, and it matters when.
 fn needs_steps(queued: &QueuedCommand) -> bool {
-    is_session(queued) && !table().row(queued.command).has(Traits::PRIVATE)
+    is_session(queued) && !queued.prepared.command.row.has(Traits::PRIVATE)
 }
 
 /// True if this core provides the reply, because it runs the command or the command was refused.

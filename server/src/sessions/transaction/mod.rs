@@ -4,7 +4,8 @@
 //!
 //! | The queue has | It runs |
 //! |---|---|
-//! | commands on keys, PUBLISH, scripts | as one transaction of the engine, or at once (`local.rs`) |
+//! | commands whose keys have one holder | at once (`local.rs`), or as one group on that holder |
+//! | other commands on keys, PUBLISH, scripts | as one transaction of the engine |
 //! | also private commands, such as PING and SELECT | the same; the connection's core then adds their replies |
 //! | any other command, such as INFO, HELLO or SCRIPT LOAD | in steps, under all locks (`steps.rs`) |
 
@@ -25,7 +26,7 @@ use engine::order::Exclusive;
 use engine::order::core::Watching;
 use engine::session::client::options::ReplyMode;
 use engine::shard::DbIndex;
-pub(crate) use queue::{Queue, leaves_queue};
+pub(crate) use queue::{Queue, QueueSpares, leaves_queue};
 
 /// State of a client's transactions. Most clients use none, so it is allocated at the first MULTI or WATCH.
 #[derive(Default)]
@@ -69,7 +70,7 @@ impl ClientTransaction {
         self.0.as_ref()?.queue.as_ref()
     }
 
-    fn queue_mut(&mut self) -> Option<&mut Queue> {
+    pub(super) fn queue_mut(&mut self) -> Option<&mut Queue> {
         self.0.as_mut()?.queue.as_mut()
     }
 
@@ -117,7 +118,8 @@ impl ClientTransaction {
         let outline = |queue: &Queue| {
             let mut copy = Queue::default();
             for queued in &queue.commands {
-                copy.push(queued.command, Flags::empty(), &Args::new(&[], &[]));
+                let (words, spares) = (Args::new(&[], &[]), &mut QueueSpares::default());
+                copy.push(&queued.prepared, Flags::empty(), &words, spares);
             }
             copy
         };
@@ -129,14 +131,6 @@ impl ClientTransaction {
                 ..State::default()
             })
         }))
-    }
-
-    /// Adds a command to the transaction, which is open. `flags` are those that gates check.
-    pub(super) fn push(&mut self, command: CommandId, flags: Flags, args: &Args<'_>) {
-        debug_assert!(self.is_open(), "only MULTI queues commands");
-        if let Some(queue) = self.queue_mut() {
-            queue.push(command, flags, args);
-        }
     }
 
     /// Makes EXEC fail, as a command was refused instead of being queued.
@@ -171,13 +165,10 @@ impl Connection {
     /// Begins to queue commands, after MULTI.
     pub(crate) fn begin_queue(&mut self) {
         self.transaction.state().queue = Some(Queue::default());
-        self.update_gates();
     }
 
     /// Ends the queue of MULTI, and returns it.
     pub(crate) fn end_queue(&mut self) -> Option<Queue> {
-        let queue = self.transaction.0.as_mut()?.queue.take();
-        self.update_gates();
-        queue
+        self.transaction.0.as_mut()?.queue.take()
     }
 }

@@ -7,12 +7,14 @@ use engine::command::flags::Flags;
 use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
+use engine::order::prepared::Prepared;
 use engine::shard::DbIndex;
 
 /// A queued command.
 pub(crate) struct QueuedCommand {
     /// The command.
     pub(crate) command: CommandId,
+    pub(super) prepared: Prepared,
     /// Its arguments, beginning with the name.
     pub(crate) args: OwnedArgs,
     /// Error reply, if EXEC found that the user no longer has the permission.
@@ -32,6 +34,28 @@ pub(crate) struct Queue {
     common_flags: Flags,
 }
 
+/// The memory of a core's last short queue, for the next one.
+#[derive(Default)]
+pub(crate) struct QueueSpares {
+    commands: Vec<QueuedCommand>,
+    args: Vec<OwnedArgs>,
+}
+
+impl QueueSpares {
+    pub(super) fn keep(&mut self, mut commands: Vec<QueuedCommand>) {
+        const MOST_COMMANDS: usize = 128;
+        const MOST_BYTES: usize = 256;
+        while let Some(QueuedCommand { args, .. }) = commands.pop() {
+            if self.args.len() < MOST_COMMANDS && args.allocated() <= MOST_BYTES {
+                self.args.push(args);
+            }
+        }
+        if commands.capacity() <= MOST_COMMANDS {
+            self.commands = commands;
+        }
+    }
+}
+
 impl Default for Queue {
     fn default() -> Self {
         Queue {
@@ -47,13 +71,24 @@ impl Default for Queue {
 
 impl Queue {
     /// Adds a command. `flags` are those that gates check.
-    pub(crate) fn push(&mut self, command: CommandId, flags: Flags, args: &Args<'_>) {
+    pub(crate) fn push(
+        &mut self,
+        prepared: &Prepared,
+        flags: Flags,
+        words: &Args<'_>,
+        spares: &mut QueueSpares,
+    ) {
         self.any_flags |= flags;
         self.common_flags &= flags;
-        let args = OwnedArgs::copy(args);
+        if self.commands.is_empty() {
+            std::mem::swap(&mut self.commands, &mut spares.commands);
+        }
+        let mut args = spares.args.pop().unwrap_or_default();
+        args.assign(words);
         self.bytes += args.allocated() + size_of::<QueuedCommand>();
         self.commands.push(QueuedCommand {
-            command,
+            command: prepared.command.id,
+            prepared: *prepared,
             args,
             refusal: None,
         });

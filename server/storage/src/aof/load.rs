@@ -3,7 +3,7 @@
 use super::repair::apply_or_postpone;
 use crate::Storage;
 use crate::log::json_source;
-use crate::log::recorded::{Admitted, Refusal, admit, admit_packable};
+use crate::log::recorded::{Admitted, Refusal, admit, admit_for_run};
 use crate::log::replay::{Step, is_session, queued, step};
 use crate::snapshot::load::{Loader, load_front};
 use crate::snapshot::loading::{Began, Destination};
@@ -11,7 +11,6 @@ use config::Settings;
 use config::topic::general::os_text;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::table::CommandId;
-use engine::effect::stream::encode;
 use engine::limits::Limits;
 use engine::order::ShardId;
 use engine::order::core::Queued;
@@ -416,7 +415,7 @@ impl Run<'_> {
         match role {
             Role::Select | Role::Multi => {}
             Role::Exec => self.exec()?,
-            Role::Alone(db) if self.pack(db, args) => self.count_step()?,
+            Role::Alone(db) if self.add_to_run(db, args) => self.count_step()?,
             Role::Alone(db) | Role::Queued(db) => return self.command(role, db, args),
         }
         Ok(Taken::Yes)
@@ -450,22 +449,21 @@ impl Run<'_> {
         Ok(Taken::Yes)
     }
 
-    /// Adds a command to those that travel unparsed. Returns false if it is not of that kind.
-    fn pack(&mut self, db: DbIndex, args: &Args<'_>) -> bool {
+    /// Adds a command to a run. Returns false if it is not of that kind.
+    fn add_to_run(&mut self, db: DbIndex, args: &Args<'_>) -> bool {
         let len = args
             .iter()
             .map(|word| word.len() + "$0\r\n\r\n".len())
             .sum();
-        let Some(packable) = admit_packable(&mut self.last, args, len, db, &self.limits) else {
+        let Some(command) = admit_for_run(&mut self.last, args, len, db, &self.limits) else {
             return false;
         };
-        if !matches!(self.steps.last(), Some(Step::Packed(last_db, ..)) if *last_db == db) {
-            self.steps.push(Step::Packed(db, Vec::new(), Vec::new()));
+        if !matches!(self.steps.last(), Some(Step::Run(last_db, ..)) if *last_db == db) {
+            self.steps.push(Step::Run(db, Vec::new(), OwnedArgs::new()));
         }
-        if let Some(Step::Packed(_, commands, bytes)) = self.steps.last_mut() {
-            let start = bytes.len();
-            encode(args, bytes);
-            commands.push((packable, (bytes.len() - start) as u32));
+        if let Some(Step::Run(_, commands, words)) = self.steps.last_mut() {
+            args.iter().for_each(|word| words.push(word));
+            commands.push((command, args.len()));
         }
         self.bytes += len;
         true

@@ -15,7 +15,6 @@ use engine::command::spec::{Command, Run};
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
 use engine::limits::Limits;
-use engine::order::packed::Packable;
 use engine::shard::DbIndex;
 use persistence::rdb::FaultKind;
 use persistence::snapshot::LoadFault;
@@ -152,23 +151,26 @@ pub fn admit(args: &Args<'_>, db: DbIndex, limits: &Limits) -> Result<Admitted, 
     admit_as(id, args, db, limits).map_err(|error| Refusal::new(args, Some(&error)))
 }
 
-/// As [`admit`], for a command of `len` bytes that can travel packed; None for others. It is often the same as the `last` one.
+/// As [`admit`], for a command of `len` bytes that can be part of a run; None for others. It is often the same as the `last` one.
 #[inline(always)]
-pub fn admit_packable(
+pub fn admit_for_run(
     last: &mut Option<CommandId>,
     args: &Args<'_>,
     len: usize,
     db: DbIndex,
     limits: &Limits,
-) -> Option<Packable> {
+) -> Option<CommandId> {
     let id = table().resolve_after(*last, args).ok()?;
-    let packable = Packable::of(id, args, len)?;
+    // Only longer commands count towards the bytes that are under way.
+    if len >= 1 << 10 || !table().registered(id).is_keyed(args) {
+        return None;
+    }
     let row = table().row(id);
     if row.flags.contains(Flags::PROTECTED) || check(row, args, db, limits).is_err() {
         return None;
     }
     *last = Some(id);
-    Some(packable)
+    Some(id)
 }
 
 #[inline]

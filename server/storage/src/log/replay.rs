@@ -8,7 +8,6 @@ use engine::command::listing::is_script;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::core::Queued;
-use engine::order::packed::Packable;
 use engine::shard::DbIndex;
 use engine::value::json::Source;
 use parking_lot::{Mutex, MutexGuard};
@@ -25,8 +24,8 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 pub enum Step {
     /// A single command.
     Command(CommandId, DbIndex, OwnedArgs),
-    /// Commands with the lengths of their requests, and these requests.
-    Packed(DbIndex, Vec<(Packable, u32)>, Vec<u8>),
+    /// Commands with one key each and the numbers of their words, and all these words.
+    Run(DbIndex, Vec<(CommandId, usize)>, OwnedArgs),
     /// Commands between MULTI and EXEC.
     Exec(Vec<Queued>),
     /// A command that runs on no shard, such as FUNCTION LOAD. It runs after all earlier steps have ended.
@@ -40,7 +39,7 @@ impl Step {
     #[inline]
     pub fn count(&self) -> u64 {
         match self {
-            Step::Packed(_, commands, _) => commands.len() as u64,
+            Step::Run(_, commands, _) => commands.len() as u64,
             _ => 1,
         }
     }

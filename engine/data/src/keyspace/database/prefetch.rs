@@ -6,6 +6,7 @@ use crate::key::slot::Slot;
 use crate::keyspace::entry::{Entry, EntryBox};
 use crate::table::cell::prefetch;
 use crate::table::segment::Segment;
+use arrayvec::ArrayVec;
 
 /// The part of a table in which a key would be.
 #[derive(Clone, Copy)]
@@ -31,16 +32,34 @@ impl Database {
     }
 }
 
-impl<'a> Located<'a> {
-    /// Prefetches the key's bucket.
+/// Maximum number of keys that are prefetched together. More of them would evict each other from the processor's first cache.
+pub const MOST_PREFETCHED: usize = 32;
+
+/// Lookups whose buckets are being prefetched.
+#[derive(Default)]
+pub struct Lookups<'a>(ArrayVec<Located<'a>, MOST_PREFETCHED>);
+
+impl<'a> Lookups<'a> {
+    /// Prefetches the bucket of a key.
     #[inline(always)]
-    pub fn prefetch_bucket(&self) {
-        self.segment.prefetch_bucket(self.hash);
+    pub fn add(&mut self, place: Located<'a>) {
+        if self.0.is_full() {
+            self.finish();
+        }
+        place.segment.prefetch_bucket(place.hash);
+        self.0.push(place);
     }
 
-    /// Prefetches the key's entry. Returns that entry, or rarely another one, for [`Entry::prefetch_value`].
-    #[inline(always)]
-    pub fn prefetch_entry(self) -> Option<Entry<'a>> {
-        self.segment.prefetch_item(self.hash)
+    /// Prefetches the entries of the added keys, and then their values.
+    #[inline(never)]
+    pub fn finish(&mut self) {
+        let mut entries = ArrayVec::<Entry<'_>, MOST_PREFETCHED>::new();
+        for place in &self.0 {
+            if let Some(entry) = place.segment.prefetch_item(place.hash) {
+                entries.push(entry);
+            }
+        }
+        entries.iter().for_each(Entry::prefetch_value);
+        self.0.clear();
     }
 }
