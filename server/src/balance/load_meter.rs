@@ -18,7 +18,7 @@ pub(super) const PERIOD: i64 = 20;
 const WORK_PER_READING: Duration = Duration::from_millis(2);
 
 engine::counters! {
-    /// Load of a core in a period, in microseconds.
+    /// Load of a core in a period. Times are in microseconds.
     pub struct Load {
         /// Length of the period.
         elapsed,
@@ -26,6 +26,8 @@ engine::counters! {
         working,
         /// Time spent waiting for a processor.
         waiting,
+        /// Number of commands of its clients.
+        commands,
         /// Time spent in commands, as opposed to sockets and messages.
         in_commands,
         /// Time that scripts with all locks take if several cores hold the keys.
@@ -177,6 +179,7 @@ impl LoadMeter {
         self.skip_counters(context);
         let [commands, ticks, time] =
             [0, 1, 2].map(|at| self.counters[at].saturating_sub(before[at]));
+        self.load.commands += commands;
         self.load.in_commands += to_micros(context, time);
         let totals = &mut context.process.balance.reports.lock().totals[context.me().index()];
         totals.commands += commands;

@@ -16,6 +16,7 @@ mod isolation;
 pub(crate) mod layout;
 pub(crate) mod load_meter;
 mod neighbours;
+mod payoff;
 mod planner;
 mod policy;
 pub(crate) mod reassignment;

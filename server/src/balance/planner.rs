@@ -256,6 +256,11 @@ impl Planner {
                     .try_into()
                     .unwrap_or(u16::MAX),
             },
+            rate: self
+                .loads
+                .iter()
+                .map(|load| 1e6 * load.commands as f64 / load.elapsed.max(1) as f64)
+                .sum(),
             commands: sum(0..self.roles.cores(), |load| load.in_commands),
             serial: sum(0..self.roles.cores(), |load| load.serial),
         }

@@ -3,6 +3,7 @@
 //! 1. The processor time that serving clients and holding keys have taken is the **demand**.
 //! 2. When the serving cores or the holders are busy, the server takes the fewest cores on which that demand leaves room.
 //! 3. When it has fitted on clearly fewer cores for two seconds, the server takes those.
+//! 4. When further cores have [lowered the rate](super::payoff), the server gives them back.
 //!
 //! For example, 6 serving cores and 2 holders are each busy 90 % of the time. So serving takes 5.4 processors and holding 1.8,
 //! which at a use of 70 % makes 8 serving cores and 3 holders.
@@ -154,6 +155,8 @@ pub(super) struct Measurement {
     pub(super) busy: f64,
     /// Number of clients that have sent anything lately. Further cores would have none.
     pub(super) clients: u16,
+    /// Commands a second.
+    pub(super) rate: f64,
     /// Work in commands, in units of one processor.
     pub(super) commands: f64,
     /// Work that scripts with all locks take if several cores hold the keys.
@@ -168,6 +171,7 @@ pub(super) struct Policy {
     calm_since: SteadyMillis,
     /// The work in scripts with all locks less its tolerated share, summed over the last dozens of periods.
     serial_excess: f64,
+    payoff: super::payoff::Payoff,
 }
 
 impl Policy {
@@ -188,13 +192,20 @@ impl Policy {
         if self.serial_excess > 0.0 || excess > 0.0 && current.holders == 1 {
             limits.holders.get_or_insert(1);
         }
-        let is_allowed = current.serving.end <= limits.processors
-            && current.cores() <= limits.partitions
-            && limits
-                .holders
-                .is_none_or(|holders| holders == current.holders);
-        let wanted = if !is_allowed {
+        let is_allowed = |roles: &Roles| {
+            roles.serving.end <= limits.processors
+                && roles.cores() <= limits.partitions
+                && limits
+                    .holders
+                    .is_none_or(|holders| holders == roles.holders)
+        };
+        let better = self.payoff.observe(now, current, &load).filter(is_allowed);
+        let wanted = if !is_allowed(current) {
             Some(limits.fit(self.highest))
+        } else if better.is_some() {
+            better
+        } else if load.busy >= BUSY && self.payoff.advises_against_more(now) {
+            return None;
         } else if load.busy >= BUSY {
             let factor = if load.busy >= SATURATED {
                 HIDDEN_DEMAND

@@ -9,6 +9,8 @@ struct Model {
     clients: u16,
     /// Share of the holders' work that is in scripts with all locks.
     serial_share: f64,
+    /// Factor by which commands cost more on several cores.
+    spread_cost: f64,
 }
 
 impl Model {
@@ -26,6 +28,7 @@ impl Model {
             },
             now: SteadyMillis(1_000_000),
             serial_share: 0.0,
+            spread_cost: 1.0,
             clients: 1000,
         }
     }
@@ -36,12 +39,18 @@ impl Model {
         let mut changes = 0;
         for _ in 0..millis / 20 {
             self.now.0 += 20;
+            let offered = offered.times(if self.roles.cores() > 1 {
+                self.spread_cost
+            } else {
+                1.0
+            });
             let peak = self.limits.peak(&self.roles, offered);
             let demand = offered.times(1.0 / peak.max(1.0));
             let load = Measurement {
                 demand,
                 busy: peak.min(1.0),
                 clients: self.clients,
+                rate: 1e6 * (serving + holding) / peak.max(1.0),
                 commands: demand.holding,
                 serial: self.serial_share * demand.holding,
             };
@@ -183,4 +192,21 @@ fn one_busy_connection_neither_gets_more_cores_nor_bars_them() {
     assert_eq!(server.offer(1.0, 1.0, 30_000), 0);
     server.clients = 32;
     assert_eq!(server.offer(1.0, 1.0, 20), 1);
+}
+
+#[test]
+fn cores_stay_only_if_they_raise_the_rate() {
+    for (processors, spread_cost, cores) in [(2, 1.3, 2), (2, 2.5, 1), (16, 2.5, 16), (16, 30.0, 1)]
+    {
+        let mut server = Model {
+            spread_cost,
+            ..Model::new(processors)
+        };
+        server.offer(20.0, 20.0, 1000);
+        assert_eq!(server.offer(20.0, 20.0, 15_000), 0);
+        assert_eq!(server.roles.cores(), cores, "{spread_cost} on {processors}");
+        server.spread_cost = 1.0;
+        server.offer(20.0, 20.0, 6000);
+        assert_eq!(server.roles.cores(), processors, "a failure is forgotten");
+    }
 }
