@@ -95,6 +95,25 @@ fn copy(target: &mut [MaybeUninit<u8>], bytes: &[u8]) {
     };
 }
 
+/// Appends the `len` bytes at `start` of `source`. Short ranges take one copy of a fixed size, without a call or a branch on
+/// their length, if both buffers go on for long enough.
+#[inline(always)]
+pub fn append_range(out: &mut Vec<u8>, source: &[u8], start: usize, len: usize) {
+    const FIXED: usize = 64;
+    let before = out.len();
+    match (
+        source.get(start..start + FIXED),
+        out.spare_capacity_mut().first_chunk_mut::<FIXED>(),
+    ) {
+        // SAFETY: both ranges have `FIXED` bytes, and one is borrowed exclusively. The first `len` of them are then initialized.
+        (Some(from), Some(to)) if len <= FIXED => unsafe {
+            std::ptr::copy_nonoverlapping(from.as_ptr(), to.as_mut_ptr().cast(), FIXED);
+            out.set_len(before + len);
+        },
+        _ => out.extend_from_slice(&source[start..start + len]),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,6 +6,7 @@ use data::limits::Limits;
 
 use super::args::Args;
 use super::error::CommandError;
+use super::flags::{Acl, Flags};
 use super::keys::{KeyFlags, KeySpec};
 use super::spec::Command;
 use crate::value::ValueRef;
@@ -94,4 +95,14 @@ pub(crate) fn wanted_pieces(row: &Command, key: &KeyUse<'_>, value: ValueRef<'_>
         _ => Ok(()),
     };
     wants
+}
+
+/// True if a command may move the value of such a key: to another name, or to another shard that reads it. It then has to wait
+/// until a snapshot has saved all of the value. Changes in place keep the old value for the snapshot, and so do overwriting and
+/// deletion, see [`crate::keyspace::walk`].
+pub(crate) fn takes_elsewhere(row: &Command, spec: &KeySpec) -> bool {
+    let renames =
+        row.acl.contains(Acl::KEYSPACE) && spec.flags.contains(KeyFlags::RW | KeyFlags::DELETE);
+    let lends = row.acl.intersects(Acl::SET | Acl::SORTEDSET) && spec.flags.contains(KeyFlags::RO);
+    row.flags.intersects(Flags::WRITE | Flags::MAY_REPLICATE) && (renames || lends)
 }

@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use super::core::Request;
 use super::frozen_time::HopTime;
-use super::prepared::Prepared;
+use super::prepared::{Entry, Prepared};
 use crate::command::args::{Args, OwnedArgs, SharedWords, Span};
 use crate::command::flags::Flags;
 use crate::command::payload::Payload;
@@ -41,7 +41,6 @@ use crate::shard::tracking::Origin;
 use crate::spares::Reusable;
 use crate::table::cell::{prefetch, prefetch_to_write};
 use crate::value::string::shared::SharedBytes;
-pub(super) use entries::Entry;
 pub use kinds::{Client, Group, GroupIndex, OpKind, ReplyTo, ScatteredId, TransactionId};
 
 /// Capacity in bytes that an emptied block keeps for words, and again for replies. A larger buffer is freed as a whole.
@@ -51,7 +50,7 @@ const ROOM_KEPT: usize = 64 << 10;
 const ROOM_PER_OP: usize = 512;
 
 /// Highest offset in the buffers for words and replies. Unit tests reach it with little memory.
-const MAX_OFFSET: usize = if cfg!(test) {
+pub(super) const MAX_OFFSET: usize = if cfg!(test) {
     1 << 20
 } else {
     u32::MAX as usize
@@ -350,7 +349,7 @@ impl Block {
     ) {
         let command = prepared.command.id;
         if let Some(key) = prepared.key {
-            self.add_entry(Entry::new(command, request.db, key));
+            self.add_entry(Entry::of_key(command, request.db, key));
         }
         self.push_args(
             OpKind::Run(command),
@@ -361,24 +360,16 @@ impl Block {
         );
     }
 
-    /// Adds words for an operation that [`Block::push_words`] will add. The words lie close together in the request, so
-    /// one copy takes them including the bytes between them.
+    /// Adds words for an operation that [`Block::push_words`] will add.
     #[inline(always)]
     pub(super) fn add_words(&mut self, words: &Args<'_>) {
-        let Some((stretch, spans)) = words.stretch() else {
-            return self.add_shared_words(words);
-        };
-        let base = self.offset_for(stretch.len());
-        self.bytes.extend_from_slice(stretch);
-        // Most commands have too few words to repay the preparations of `extend`.
-        for Span { start, len } in spans {
-            let start = base + start;
-            self.spans.push(Span { start, len });
+        if !words.append_to(&mut self.bytes, &mut self.spans, MAX_OFFSET) {
+            self.add_shared_words(words);
         }
         self.prefetch_next_words();
     }
 
-    /// As [`Block::add_words`], if some of the words may have allocations of their own.
+    /// As [`Block::add_words`], if some of the words may have allocations of their own, or do not fit.
     #[cold]
     fn add_shared_words(&mut self, words: &Args<'_>) {
         for index in 0..words.len() {

@@ -357,11 +357,13 @@ impl Core {
                 continue;
             };
             spans = spans.end..spans.end + op.entries().len();
+            block.prefetch_run_replies(spans.clone());
             take(Replies::Run(RunReplies {
                 first,
                 entries: &block.entries[op.entries()],
                 spans: &block.run_replies[spans.clone()],
                 bytes: &block.replies,
+                is_whole: block.singled_out == 0,
             }));
             if block.singled_out > 0 {
                 for number in spans.clone() {
@@ -649,13 +651,9 @@ impl Core {
         TransactionId(self.next_transaction - 1)
     }
 
-    /// Serves clients that are blocked on changed keys. To be called after changes that no command made.
-    pub fn serve_touched(&mut self, now: UnixMillis) {
-        self.serve_after(now);
-    }
-
+    /// Serves clients that are blocked on changed keys. To be called after changes outside a block.
     #[inline]
-    pub(super) fn serve_after(&mut self, now: UnixMillis) {
+    pub fn serve_touched(&mut self, now: UnixMillis) {
         if self.participant.shard.waiting.has_touched() {
             self.serve_unblocked(now);
         }

@@ -3,10 +3,11 @@
 //!
 //! Invariant: [`Transaction::remaining`] counts every operation that will be answered.
 
-use super::block::{Entry, Group, OpKind, ReplyTo};
+use super::block::{Group, OpKind, ReplyTo};
 use super::borrowing::Intake;
 use super::core::{Core, Watching};
-use super::plan::Plan;
+use super::plan::{Owners, Plan};
+use super::prepared::Entry;
 use super::stamp::ShardId;
 use super::transaction::{Stage, Transaction, Unit};
 use crate::command::args::Args;
@@ -137,15 +138,14 @@ impl Core {
     ) -> usize {
         let Parts {
             kind,
-            command,
             db,
             caller,
-            plan,
             args,
+            ..
         } = parts;
         let wanted = |shard: ShardId| only.is_none_or(|only| only == shard);
         let mut sent = 0;
-        match plan {
+        match parts.plan {
             Plan::One(shard) if wanted(*shard) => {
                 self.requests[*shard].push_args(kind, db, caller, reply_to(0), &args);
                 sent = 1;
@@ -156,39 +156,7 @@ impl Core {
                 block.push_args(kind, db, caller, reply_to(0), &args);
                 sent = 1;
             }
-            Plan::Split(owners) => {
-                let (row, seed) = (table().row(command), self.shard_ref().seed());
-                let Run::PerKey { width, .. } = row.run else {
-                    return 0;
-                };
-                let first = first_key_word(row);
-                for (key, &(shard, slot)) in owners.0.iter().enumerate() {
-                    if !wanted(shard) {
-                        continue;
-                    }
-                    let block = &mut self.requests[shard];
-                    if !block.has_loose_words() {
-                        block.add_words(&args.few(0, first));
-                    }
-                    let words = args.few(first + key * width, width);
-                    block.add_words(&words);
-                    if key < MAX_KNOWN_KEYS && !row.keys.is_empty() {
-                        let key = Key::in_slot(words.at(0), slot, seed);
-                        block.add_entry(Entry::new(command, db, key.into()));
-                    }
-                }
-                let has_events = self.publishes_events();
-                for shard in owners.iter().filter(|shard| wanted(*shard)) {
-                    let block = &mut self.requests[shard];
-                    if block.has_loose_words() {
-                        block.push_words(kind, db, caller, reply_to(u32::from(shard.0)));
-                        if has_events {
-                            block.attach(super::messages::ranks_on(shard, owners));
-                        }
-                        sent += 1;
-                    }
-                }
-            }
+            Plan::Split(owners) => sent = self.send_split(&parts, owners, only, &reply_to),
             Plan::Everywhere => {
                 let shards = ShardId::first(self.placement.shards());
                 for shard in shards.filter(|shard| wanted(*shard)) {
@@ -198,6 +166,49 @@ impl Core {
                 }
             }
             Plan::One(_) | Plan::Steps(_) => {}
+        }
+        sent
+    }
+
+    /// As [`Core::send_shares`], for a command that splits by key.
+    #[inline(never)]
+    fn send_split(
+        &mut self,
+        parts: &Parts<'_>,
+        owners: &Owners,
+        only: Option<ShardId>,
+        reply_to: &dyn Fn(u32) -> ReplyTo,
+    ) -> usize {
+        let (row, seed) = (table().row(parts.command), self.shard_ref().seed());
+        let Run::PerKey { width, .. } = row.run else {
+            return 0;
+        };
+        let (first, args) = (first_key_word(row), parts.args);
+        let hashed = MAX_KNOWN_KEYS * usize::from(!row.keys.is_empty());
+        for (key, &(shard, slot)) in owners.0.iter().enumerate() {
+            if only.is_some_and(|only| only != shard) {
+                continue;
+            }
+            let (block, words) = (
+                self.requests.loose(shard),
+                args.few(first + key * width, width),
+            );
+            if !block.has_loose_words() {
+                block.add_words(&args.few(0, first));
+            }
+            block.add_words(&words);
+            if key < hashed {
+                let key = Key::in_slot(words.at(0), slot, seed);
+                block.add_entry(Entry::of_key(parts.command, parts.db, key.into()));
+            }
+        }
+        let (has_events, mut sent) = (self.publishes_events(), 0);
+        while let Some((shard, block)) = self.requests.next_loose() {
+            block.push_words(parts.kind, parts.db, parts.caller, reply_to(shard.0.into()));
+            if has_events {
+                block.attach(super::messages::ranks_on(shard, owners));
+            }
+            sent += 1;
         }
         sent
     }

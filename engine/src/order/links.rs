@@ -182,7 +182,13 @@ impl Core {
     /// True if a command may unblock another one that only a transaction can serve.
     #[inline]
     pub fn is_linked(&self, row: &Command, args: &Args<'_>) -> bool {
-        !self.participant.links.is_empty() && self.meets_link(row, args)
+        self.has_links() && self.meets_link(row, args)
+    }
+
+    /// False if no command is linked.
+    #[inline]
+    pub fn has_links(&self) -> bool {
+        !self.participant.links.is_empty()
     }
 
     #[inline(never)]

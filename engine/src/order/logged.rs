@@ -30,6 +30,15 @@ pub(super) struct Now {
 }
 
 impl Now {
+    /// See [`Participant::begin_own`].
+    #[inline]
+    pub(super) fn begin_own(&mut self, me: super::ShardId) -> LogPosition {
+        self.own = self.own.wrapping_add(1);
+        self.place = LogPosition::of_local(self.logical, me, self.own).max(self.place.behind());
+        self.unit = self.place;
+        self.place
+    }
+
     /// The position of the current unit.
     pub(super) fn unit(&self) -> LogPosition {
         self.unit
@@ -52,11 +61,8 @@ impl Participant {
     /// them, as the core has not reached the logical time of the tick yet.
     #[inline]
     pub(super) fn begin_own(&mut self) {
-        self.now.own = self.now.own.wrapping_add(1);
-        let me = self.shard.owned_slots().me();
-        let place = LogPosition::of_local(self.now.logical, me, self.now.own);
-        self.at(place.max(self.now.place.behind()));
-        self.shard.log.position = EntryPosition::Unit(self.now.place, 0);
+        let place = self.now.begin_own(self.shard.owned_slots().me());
+        self.shard.log.position = EntryPosition::Unit(place, 0);
     }
 
     /// Takes positions among the core's own operations for the submissions `0..=last` of a delivery. Returns the first.

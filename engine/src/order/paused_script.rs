@@ -255,7 +255,7 @@ impl Core {
             }
             ScriptResult::NeedsOwnThread => unreachable!("a lender serves no clients"),
             ScriptResult::Ended => {
-                self.serve_after(request.now);
+                self.serve_touched(request.now);
                 Submitted::Done
             }
         }

@@ -9,11 +9,13 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
+use super::runs::RunReplies;
 use super::stamp::Stamp;
 use crate::command::table::CommandId;
 use crate::resp::outgoing::{LARGE, Outgoing};
 use crate::resp::spliced::bulk_len;
 use crate::value::string::shared::SharedBytes;
+use data::appender::append_range;
 
 /// Number of sent replies from which their places are dropped, although later commands are unanswered.
 const MOST_SENT: u32 = 1024;
@@ -127,6 +129,14 @@ impl Pipeline {
         place
     }
 
+    /// As [`Pipeline::wait`], for commands that are not muted.
+    #[inline]
+    pub fn wait_all(&mut self, commands: impl Iterator<Item = CommandId>) {
+        let muted = false;
+        self.places
+            .extend(commands.map(|command| ReplyPlace::Waiting { command, muted }));
+    }
+
     /// The command in a place, unless it is answered.
     #[inline]
     pub fn command(&self, place: u32) -> Option<CommandId> {
@@ -143,7 +153,7 @@ impl Pipeline {
     }
 
     /// Takes the reply of a command that was answered at once. It is sent after the replies of all earlier commands.
-    #[inline]
+    #[inline(always)]
     pub fn answer_now(&mut self, reply: Cow<'_, [u8]>, out: &mut Outgoing) {
         if self.is_idle() {
             return out.push(reply);
@@ -209,41 +219,106 @@ impl Pipeline {
             return;
         }
         self.places[index] = EMPTY;
+        self.sent += 1;
         if !muted {
             out.push(reply);
         }
-        loop {
-            self.sent += 1;
-            if !self.asides.is_empty() {
-                self.send_asides(out);
+        self.send_due(out);
+    }
+
+    /// Takes the replies of one holder to a run.
+    pub fn answer_run(&mut self, run: &RunReplies<'_>, out: &mut Outgoing) {
+        let replies = run.entries.iter().zip(run.spans);
+        let (from, len) = (
+            run.spans[0].start,
+            run.spans[run.spans.len() - 1].range().end,
+        );
+        let bytes = run.bytes.get(from as usize..len).unwrap_or_default();
+        // One more copy of short replies costs less than a decision for each.
+        if !run.is_whole
+            || run.spans.len() == 1
+            || bytes.len() > 256 * run.spans.len()
+            || self.early.len() > i32::MAX as usize
+        {
+            for (entry, span) in replies.filter(|(_, span)| span.len > 0) {
+                let place = run.first.place.wrapping_add(entry.rank.into());
+                self.answer(place, run.bytes[span.range()].into(), out);
             }
-            match self.places.get(self.sent as usize) {
-                Some(&ReplyPlace::Here { start, len }) => {
-                    out.extend_from_slice(&self.early[start as usize..][..len.into()]);
-                    self.held -= usize::from(len);
-                }
-                Some(ReplyPlace::Waiting { .. }) if self.sent < MOST_SENT => return,
-                _ => return self.forget_sent(),
+            return;
+        }
+        let base = self.store(bytes);
+        let (first, shift) = (
+            run.first.place.wrapping_sub(self.first),
+            base.wrapping_sub(from),
+        );
+        let (places, mut last) = (&mut self.places[..], 0);
+        for (entry, span) in replies {
+            last = first.wrapping_add(entry.rank.into());
+            debug_assert!(matches!(
+                places[last as usize],
+                ReplyPlace::Waiting { muted: false, .. }
+            ));
+            let (start, len) = (span.start.wrapping_add(shift), span.len as u16);
+            places[last as usize] = ReplyPlace::Here { start, len };
+        }
+        if matches!(places[self.sent as usize], ReplyPlace::Here { .. }) {
+            let later = places.len() - last as usize;
+            self.send_due(out);
+            if self.depth() < later {
+                self.early.truncate(base as usize);
             }
         }
     }
 
+    /// Appends the replies and messages to `out` that wait for no earlier command.
+    fn send_due(&mut self, out: &mut Outgoing) {
+        let before = out.len();
+        out.tail.reserve(self.held.min(LARGE / 4));
+        loop {
+            let due = self
+                .asides
+                .front()
+                .map(|(due, _)| due.wrapping_sub(self.first));
+            let end = due.map_or(self.places.len(), |due| due as usize);
+            let (mut rest, early) = (&self.places[self.sent as usize..end], &self.early[..]);
+            while let [ReplyPlace::Here { start, len }, later @ ..] = rest {
+                append_range(&mut out.tail, early, *start as usize, usize::from(*len));
+                rest = later;
+            }
+            self.sent = (end - rest.len()) as u32;
+            match rest.is_empty().then(|| self.asides.pop_front()).flatten() {
+                Some((_, Aside::Bytes(bytes))) => out.push(Cow::Owned(bytes)),
+                Some((_, Aside::Shared(string))) => out.push_shared(string),
+                None => break,
+            }
+        }
+        self.held -= out.len() - before;
+        if self.depth() == 0 || self.sent >= MOST_SENT {
+            self.forget_sent();
+        }
+    }
+
+    /// Appends replies to `early`, and returns their offset.
     #[inline(always)]
-    fn keep(&mut self, place: u32, reply: Cow<'_, [u8]>) -> ReplyPlace {
-        if self.early.len() + reply.len() > self.early.capacity() {
+    fn store(&mut self, replies: &[u8]) -> u32 {
+        if self.early.len() + replies.len() > self.early.capacity() {
             self.compact();
         }
-        self.held += reply.len();
-        match (u32::try_from(self.early.len()), reply.len()) {
-            (_, 0) => EMPTY,
-            (Ok(start), len @ ..LARGE) => {
-                self.early.extend_from_slice(&reply);
-                ReplyPlace::Here {
-                    start,
-                    len: len as u16,
-                }
-            }
-            _ => {
+        self.held += replies.len();
+        self.early.extend_from_slice(replies);
+        (self.early.len() - replies.len()) as u32
+    }
+
+    #[inline(always)]
+    fn keep(&mut self, place: u32, reply: Cow<'_, [u8]>) -> ReplyPlace {
+        match reply.len() {
+            0 => EMPTY,
+            len @ ..LARGE if self.early.len() <= i32::MAX as usize => ReplyPlace::Here {
+                start: self.store(&reply),
+                len: len as u16,
+            },
+            len => {
+                self.held += len;
                 self.set_aside(
                     place,
                     place.wrapping_add(1),
@@ -274,26 +349,12 @@ impl Pipeline {
         self.early = kept;
     }
 
-    #[cold]
-    fn send_asides(&mut self, out: &mut Outgoing) {
-        let (next, before) = (self.first.wrapping_add(self.sent), out.len());
-        let count = self
-            .asides
-            .iter()
-            .take_while(|(due, _)| *due == next)
-            .count();
-        for (_, aside) in self.asides.drain(..count) {
-            match aside {
-                Aside::Bytes(bytes) => out.push(Cow::Owned(bytes)),
-                Aside::Shared(string) => out.push_shared(string),
-            }
-        }
-        self.held -= out.len() - before;
-    }
-
     fn forget_sent(&mut self) {
         self.first = self.first.wrapping_add(self.sent);
-        self.places.drain(..std::mem::take(&mut self.sent) as usize);
+        let depth = self.depth();
+        self.places
+            .copy_within(std::mem::take(&mut self.sent) as usize.., 0);
+        self.places.truncate(depth);
         if self.is_idle() {
             debug_assert!(
                 self.asides.is_empty() && self.held == 0,

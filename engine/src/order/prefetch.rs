@@ -1,9 +1,11 @@
 //! Prefetching for the commands of blocks. A long block prefetches its keys in portions while it runs. With many cores most
 //! blocks are short, so those of a tick are prefetched together.
 
-use super::block::{Block, Entry};
+use super::block::Block;
 use super::core::Core;
-use crate::shard::{MOST_PREFETCHED, Shard};
+use super::prepared::Entry;
+use crate::keyspace::database::Lookups;
+use crate::shard::{DbIndex, MOST_PREFETCHED, Shard};
 use crate::table::cell::prefetch;
 
 /// Most keys of a short block.
@@ -14,11 +16,11 @@ impl Core {
     pub fn prefetch_blocks<'b>(&self, blocks: impl Iterator<Item = &'b Block> + Clone) {
         blocks.clone().for_each(Block::prefetch_first_requests);
         let short = blocks
-            .map(|block| &block.entries)
+            .map(|block| &block.entries[..])
             .filter(|entries| entries.len() <= SHORT);
         // A single lookup has no other one to overlap with.
-        if short.clone().map(Vec::len).sum::<usize>() > 1 {
-            prefetch_keys(self.shard_ref(), short.flatten());
+        if short.clone().map(<[_]>::len).sum::<usize>() > 1 {
+            prefetch_keys(self.shard_ref(), short);
         }
     }
 }
@@ -32,7 +34,7 @@ impl Block {
             let end = end
                 .max(self.prefetched + MOST_PREFETCHED)
                 .min(self.entries.len());
-            prefetch_keys(shard, self.entries[self.prefetched..end].iter());
+            prefetch_keys(shard, std::iter::once(&self.entries[self.prefetched..end]));
             self.prefetched = end;
         }
         is_due
@@ -40,16 +42,23 @@ impl Block {
 }
 
 #[inline(never)]
-fn prefetch_keys<'e>(shard: &Shard, entries: impl Iterator<Item = &'e Entry> + Clone) {
-    entries.clone().for_each(|entry| {
-        prefetch(
-            std::ptr::from_ref(entry)
-                .wrapping_add(MOST_PREFETCHED)
-                .cast(),
-        );
-        shard
-            .database(entry.likely_db())
-            .prefetch_table(entry.key.slot);
-    });
-    shard.prefetch(entries.map(|entry| (entry.likely_db(), entry.key)));
+fn prefetch_keys<'e>(shard: &Shard, lists: impl Iterator<Item = &'e [Entry]> + Clone) {
+    let database = |entry: &Entry| shard.database(DbIndex(entry.db.into()));
+    for entries in lists.clone() {
+        for entry in entries {
+            prefetch(
+                std::ptr::from_ref(entry)
+                    .wrapping_add(MOST_PREFETCHED)
+                    .cast(),
+            );
+            database(entry).prefetch_table(entry.key.slot);
+        }
+    }
+    let mut lookups = Lookups::default();
+    for entries in lists {
+        for entry in entries {
+            lookups.add(database(entry), entry.key.slot, entry.key.hash);
+        }
+    }
+    lookups.finish();
 }

@@ -2,8 +2,9 @@
 //! Prefetching, the gates, routing and the handler all use them, also on another core.
 
 use crate::command::args::Args;
-use crate::command::table::Registered;
+use crate::command::table::{CommandId, Registered};
 use crate::keyspace::key::{HashSeed, Key};
+use crate::shard::DbIndex;
 use crate::shard::known_key::{KeyHash, KnownKey};
 
 /// A request that is about to be submitted.
@@ -13,13 +14,6 @@ pub struct Prepared {
     pub command: &'static Registered,
     /// Its first key, if that has a fixed position.
     pub key: Option<KeyHash>,
-}
-
-/// A request for a handler with one key. It can be part of a [run](super::runs).
-#[derive(Clone, Copy)]
-pub struct Keyed {
-    pub(super) command: &'static Registered,
-    pub(super) key: KeyHash,
 }
 
 impl Prepared {
@@ -33,16 +27,47 @@ impl Prepared {
         Prepared { command, key }
     }
 
-    /// The request, if it is of this simplest kind.
+    /// The request, with this number of words, as a command of a [run](super::runs), if it is for a handler with one key.
     #[inline(always)]
-    pub fn as_keyed(&self, args: &Args<'_>) -> Option<Keyed> {
-        let (command, key) = (self.command, self.key?);
-        (args.len() <= command.max_keyed_words).then_some(Keyed { command, key })
+    pub fn entry(&self, db: DbIndex, words: usize) -> Option<Entry> {
+        let mut entry = Entry::of_key(self.command.id, db, self.key?);
+        entry.words = words as u8;
+        (words <= self.command.max_keyed_words).then_some(entry)
     }
 
     /// The first key, for the handler.
     #[inline(always)]
     pub(super) fn known_key(&self, args: &Args<'_>) -> Option<KnownKey> {
         Some(KnownKey::new(self.command.first_key(args)?, self.key?))
+    }
+}
+
+/// A hashed key with its command, as it travels in a block.
+#[derive(Clone, Copy, Debug)]
+pub struct Entry {
+    /// The key.
+    pub key: KeyHash,
+    /// The command.
+    pub command: CommandId,
+    /// The low bits of the database's number, for prefetching.
+    pub(super) db: u16,
+    /// In a run: number of the command's words.
+    pub(super) words: u8,
+    /// In a run that travels: number of its earlier commands, for all holders together.
+    pub(super) rank: u8,
+}
+
+const _: () = assert!(size_of::<Entry>() == 16);
+
+impl Entry {
+    #[inline(always)]
+    pub(super) fn of_key(command: CommandId, db: DbIndex, key: KeyHash) -> Entry {
+        Entry {
+            key,
+            command,
+            db: db.0 as u16,
+            words: 0,
+            rank: 0,
+        }
     }
 }

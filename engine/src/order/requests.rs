@@ -16,6 +16,8 @@ pub(super) struct Requests {
     blocks: Vec<Option<Box<Block>>>,
     /// The cores that have a block.
     receivers: Vec<ShardId>,
+    /// The cores whose blocks have words that belong to no operation yet.
+    loose: Vec<ShardId>,
     /// Empty blocks.
     pub(super) spare: Spares<Box<Block>>,
     submission: u32,
@@ -28,6 +30,7 @@ impl Requests {
         Requests {
             blocks: blocks.take(usize::from(shards)).collect(),
             receivers: Vec::new(),
+            loose: Vec::new(),
             spare: Spares::new(SPARE_BLOCKS),
             submission: 0,
         }
@@ -40,21 +43,31 @@ impl Requests {
         self.submission
     }
 
-    /// The number that the next submission will have.
+    /// Takes `count` further numbers for the current submission.
     #[inline]
-    pub(super) fn next_submission(&self) -> u32 {
-        self.submission.wrapping_add(1)
+    pub(super) fn skip(&mut self, count: u32) {
+        self.submission = self.submission.wrapping_add(count);
+    }
+
+    /// The block of a core, to which the caller adds words. [`Requests::next_loose`] returns it later, for their operation.
+    #[inline(always)]
+    pub(super) fn loose(&mut self, core: ShardId) -> &mut Block {
+        let block = self.blocks[core.index()]
+            .get_or_insert_with(|| open(core, &mut self.receivers, &mut self.spare));
+        if !block.has_loose_words() {
+            self.loose.push(core);
+        }
+        block
+    }
+
+    #[inline(always)]
+    pub(super) fn next_loose(&mut self) -> Option<(ShardId, &mut Block)> {
+        self.loose.pop().map(|core| (core, &mut self[core]))
     }
 
     /// Resets the submission number, and returns the last one. To be called when all blocks leave with one position.
     pub(super) fn restart(&mut self) -> u32 {
         std::mem::take(&mut self.submission)
-    }
-
-    #[inline(never)]
-    fn open(&mut self, core: ShardId) {
-        self.receivers.push(core);
-        self.blocks[core.index()] = Some(self.spare.take());
     }
 
     /// The blocks that have operations, with their receivers.
@@ -103,11 +116,15 @@ impl Index<ShardId> for Requests {
 impl IndexMut<ShardId> for Requests {
     #[inline(always)]
     fn index_mut(&mut self, shard: ShardId) -> &mut Block {
-        if self.blocks[shard.index()].is_none() {
-            self.open(shard);
-        }
-        let block = self.blocks[shard.index()].as_mut().expect("it is open");
+        let block = self.blocks[shard.index()]
+            .get_or_insert_with(|| open(shard, &mut self.receivers, &mut self.spare));
         block.submission = self.submission;
         block
     }
+}
+
+#[cold]
+fn open(core: ShardId, receivers: &mut Vec<ShardId>, spare: &mut Spares<Box<Block>>) -> Box<Block> {
+    receivers.push(core);
+    spare.take()
 }

@@ -1,226 +1,292 @@
-//! A **run** is a sequence of one client's commands with one key each. Each holder gets its part as one operation, with an entry
-//! of 16 bytes for each command, and answers with the spans of the replies.
+//! A **run** is a sequence of one client's commands with one key each. One loop runs them, whether at once on the client's core
+//! or on their holders. Each holder gets its part as one operation with an [`Entry`] for each command, and answers with the spans
+//! of the replies.
 //!
 //! A command that has to wait, or whose reply needs more than a copy, is **singled out**: its holder makes it an ordinary
 //! operation. So locks, cold values, errors and the slow log know nothing of runs.
 //!
 //! Invariant: each command has the position in the order that it would have as an operation of its own.
 
-use super::block::{Block, Client, Entry};
+use super::block::{Block, Client, MAX_OFFSET, OpKind, ReplyTo};
 use super::cold::needs_cold;
 use super::core::{Core, Request, Submitted};
 use super::participant::{OpContext, Participant};
-use super::prepared::{Keyed, Prepared};
+use super::prepared::{Entry, Prepared};
 use crate::command::args::{Args, Span};
 use crate::command::execute::execute_handler;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_form::EntryPosition;
-use crate::shard::DbIndex;
-use crate::shard::context::{Caller, ShardContext};
+use crate::effect::log_position::LogPosition;
+use crate::resp::elements::is_error;
+use crate::resp::outgoing::LARGE;
+use crate::shard::context::ShardContext;
+use crate::shard::eviction::Room;
 use crate::shard::known_key::KnownKey;
-use crate::table::cell::prefetch;
+use crate::shard::{DbIndex, Shard};
+use crate::table::cell::prefetch_to_write;
 use crate::time::UnixMillis;
 
-/// A run to which commands are being added. Invariant: nothing else is submitted meanwhile.
-pub struct OpenRun {
-    /// The request of its first command.
-    pub(super) request: Request,
-    pub(super) first_submission: u32,
+/// Commands of a run that have not run yet.
+#[derive(Clone, Copy)]
+pub struct Commands<'a> {
+    /// One for each command.
+    pub entries: &'a [Entry],
+    /// Their words in a row. Others may follow.
+    pub words: Args<'a>,
 }
 
-impl OpenRun {
-    /// Most commands of a run.
-    pub const MAX_COMMANDS: usize = 1 << u8::BITS;
+impl<'a> Iterator for Commands<'a> {
+    type Item = (&'a Entry, Args<'a>);
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Self::Item> {
+        let entry = self.entries.split_off_first()?;
+        Some((entry, self.words.take(entry.words.into())))
+    }
 }
 
-/// The replies of one holder to a run.
+/// A command that has run and is timed, and whose reply needs more than a copy.
+pub struct Unusual<'a> {
+    /// Its words.
+    pub args: Args<'a>,
+    /// Offset of its reply.
+    pub start: usize,
+}
+
+/// The replies of one holder to a run. None is an error.
 pub struct RunReplies<'b> {
     /// The place of the run's first command.
     pub first: Client,
     pub(super) entries: &'b [Entry],
-    pub(super) spans: &'b [Span],
+    /// One for each entry; empty if that was singled out.
+    pub spans: &'b [Span],
     pub(super) bytes: &'b [u8],
+    /// True if no command of the block was singled out.
+    pub(super) is_whole: bool,
 }
 
 impl RunReplies<'_> {
-    /// The replies with their places in the pipeline, without those that were singled out. None is an error.
-    #[inline(always)]
-    pub fn iter(&self) -> impl Iterator<Item = (u32, &[u8])> {
-        let all = self.entries.iter().zip(self.spans);
-        all.filter(|(_, span)| span.len > 0).map(|(entry, span)| {
-            let reply = &self.bytes[span.range()];
-            prefetch(reply.as_ptr().wrapping_add(512));
-            (self.first.place.wrapping_add(entry.rank.into()), reply)
-        })
+    /// Number of replies.
+    #[inline]
+    pub fn count(&self) -> usize {
+        match self.is_whole {
+            true => self.spans.len(),
+            false => self.spans.iter().filter(|span| span.len > 0).count(),
+        }
+    }
+}
+
+/// A run to which commands are being added. Invariant: nothing else is submitted before [`Core::end_run`].
+pub struct OpenRun {
+    request: Request,
+    len: u8,
+}
+
+impl OpenRun {
+    /// Its commands get consecutive places in the pipeline, from that of `request` on. A caller without a connection has no
+    /// pipeline, and gets the number of a command as its place.
+    #[inline]
+    pub fn new(request: Request) -> OpenRun {
+        OpenRun { request, len: 0 }
     }
 }
 
 impl Core {
-    /// Begins a run. Its commands get consecutive places in the pipeline, from that of `request` on. A caller without
-    /// a connection has no pipeline, and gets the number of a command as its place.
-    #[inline]
-    pub fn begin_run(&self, request: Request) -> OpenRun {
-        OpenRun {
-            request,
-            first_submission: self.requests.next_submission(),
+    /// Sends at most 255 commands to their holders, this core among them. Invariant: none is [linked](Core::is_linked).
+    pub fn send_run(&mut self, request: Request, commands: Commands<'_>) {
+        let mut run = OpenRun::new(request);
+        for (entry, args) in commands {
+            self.add_to_run(&mut run, *entry, &args);
         }
+        self.end_run(&mut run);
     }
 
-    /// Sends a command to its holder, which may be this core. Invariant: it is not [linked](Core::is_linked).
     #[inline(always)]
-    pub fn add_to_run(&mut self, run: &OpenRun, keyed: Keyed, args: &Args<'_>) {
-        let rank = self.requests.begin() - run.first_submission;
-        debug_assert!((rank as usize) < OpenRun::MAX_COMMANDS);
-        let entry = Entry::new(keyed.command.id, run.request.db, keyed.key);
-        self.requests[self.placement.of_slot(keyed.key.slot)].push_to_run(run, entry, args);
+    fn add_to_run(&mut self, run: &mut OpenRun, mut entry: Entry, args: &Args<'_>) {
+        let block = self.requests.loose(self.placement.of_slot(entry.key.slot));
+        entry.rank = run.len;
+        run.len += 1;
+        block.add_entry(entry);
+        block.add_words(args);
     }
 
-    /// Sends a [keyed](Prepared::as_keyed) command of a stream or an AOF. `run` is replaced when it has ended.
+    /// Sends a [keyed](crate::command::table::Registered::is_keyed) command of a stream or an AOF.
     #[inline(always)]
     pub fn add_recorded(&mut self, run: &mut OpenRun, command: CommandId, args: &Args<'_>) {
         let prepared = Prepared::new(table().registered(command), args, self.shard_ref().seed());
-        if let Some(keyed) = prepared.as_keyed(args)
-            && !self.is_linked(prepared.command.row, args)
-        {
-            self.add_to_run(run, keyed, args);
-            if self.requests.next_submission() - run.first_submission < OpenRun::MAX_COMMANDS as u32
-            {
-                return;
-            }
-        } else {
-            let mut request = run.request;
-            request.client.place = command.index() as u32;
-            let submitted = self.submit_sharing(request, &prepared, args, &mut Vec::new());
-            debug_assert_eq!(submitted, Submitted::Pending, "it must travel");
+        let is_linked = self.is_linked(prepared.command.row, args);
+        if is_linked || run.len == u8::MAX {
+            self.end_run(run);
         }
-        *run = self.begin_run(run.request);
+        if is_linked {
+            run.request.client.place = command.index() as u32;
+            let submitted = self.submit_sharing(run.request, &prepared, args, &mut Vec::new());
+            return debug_assert_eq!(submitted, Submitted::Pending, "it must travel");
+        }
+        let entry = prepared
+            .entry(run.request.db, args.len())
+            .expect("it is keyed");
+        self.add_to_run(run, entry, args);
     }
 
-    /// True if this core holds the key of a command.
-    #[inline(always)]
-    pub fn holds(&self, keyed: Keyed) -> bool {
-        self.placement.of_slot(keyed.key.slot) == self.me()
-    }
-
-    /// True if no lock, snapshot or tier can keep any command from running at once.
+    /// Gives the added commands their positions, and leaves `run` empty.
     #[inline]
-    pub fn is_unobstructed(&self) -> bool {
-        self.participant.is_unobstructed()
+    pub fn end_run(&mut self, OpenRun { request, len }: &mut OpenRun) {
+        let Some(further) = std::mem::take(len).checked_sub(1) else {
+            return;
+        };
+        self.requests.begin();
+        while let Some((_, block)) = self.requests.next_loose() {
+            block.push_words(
+                OpKind::Entries,
+                request.db,
+                request.caller,
+                ReplyTo::Client(request.client),
+            );
+        }
+        self.requests.skip(further.into());
     }
 
-    /// True if none of them keeps this command from it.
-    #[inline(always)]
-    pub fn is_ready_for(&self, request: &Request, keyed: Keyed, args: &Args<'_>) -> bool {
-        self.participant
-            .is_ready_for(keyed, request.db, request.now, args)
-    }
-
-    /// Runs a command at once; [`Core::take_shared_reply`] has to follow. Invariant: the core holds its key and is ready for it,
-    /// and it neither must travel nor [is linked](Core::is_linked).
-    #[inline(always)]
-    pub fn run_keyed(
+    /// Runs some of `commands` at once, and removes them: none if the first has to wait. Stops when `out` has `full_at` bytes, or
+    /// if anything else needs the caller's attention. [`Core::serve_touched`] has to follow.
+    ///
+    /// Invariant: this core holds their keys, and they neither must travel nor [are linked](Core::is_linked).
+    pub fn run_at_once<'a>(
         &mut self,
         request: &Request,
-        keyed: Keyed,
-        args: &Args<'_>,
+        commands: &mut Commands<'a>,
         out: &mut Vec<u8>,
-    ) {
-        debug_assert!(
-            self.holds(keyed) && !request.must_travel && self.is_ready_for(request, keyed, args)
-        );
-        self.begin_own();
-        let Request {
-            db, caller, now, ..
-        } = *request;
-        self.participant
-            .run_keyed(keyed, db, caller, now, args, out);
-        self.serve_after(now);
+        full_at: usize,
+    ) -> Option<Unusual<'a>> {
+        let (me, participant) = (self.me(), &mut self.participant);
+        let is_alone = participant.has_obstacles();
+        if is_alone && !participant.may_begin(*commands, request.db, request.now) {
+            return None;
+        }
+        let Participant { shard, now, .. } = participant;
+        let (full_at, changes) = (if is_alone { 0 } else { full_at }, shard.changes);
+        let goes_on = |shard: &Shard, _, out: &[u8]| {
+            out.len() < full_at
+                && !shard.tracking.has_invalid()
+                && !shard.has_done_heavy_step()
+                && (shard.changes == changes || shard.room() == Room::Available)
+        };
+        let context = ShardContext::new(shard, request.db, request.now, request.caller);
+        run_commands(context, commands, out, |_| now.begin_own(me), goes_on)
     }
 }
 
-impl Participant {
-    #[inline(always)]
-    fn is_unobstructed(&self) -> bool {
-        self.is_unhindered() && self.shard.tier.is_none()
-    }
-
-    #[inline(never)]
-    fn is_ready_for(&self, keyed: Keyed, db: DbIndex, now: UnixMillis, args: &Args<'_>) -> bool {
-        let row = keyed.command.row;
-        self.may_run(row, db, args) && !needs_cold(&self.shard, row, db, args, now, Some(keyed.key))
-    }
-
-    #[inline(always)]
-    fn run_keyed(
-        &mut self,
-        keyed: Keyed,
-        db: DbIndex,
-        caller: Caller,
-        now: UnixMillis,
-        args: &Args<'_>,
-        out: &mut Vec<u8>,
-    ) {
-        let (command, changes) = (keyed.command, self.shard.changes);
+/// Runs commands as long as they need nothing but a copy of their reply, and `goes_on` is true for the span of that.
+#[inline(always)]
+fn run_commands<'a>(
+    context: ShardContext<'_>,
+    commands: &mut Commands<'a>,
+    out: &mut Vec<u8>,
+    mut position: impl FnMut(&Entry) -> LogPosition,
+    mut goes_on: impl FnMut(&Shard, Span, &[u8]) -> bool,
+) -> Option<Unusual<'a>> {
+    let (table, db, context) = (table(), context.db(), &mut context.sharing_reply(true));
+    let needs_positions = context.shard().log.needs_positions();
+    let (slow, large) = context.shard().meter.reported_from();
+    let plain_lens = 1..large.min(LARGE);
+    for (entry, args) in commands {
+        args.prefetch_later();
+        let (command, start) = (table.registered(entry.command), out.len());
+        let changes = context.shard().changes;
+        if needs_positions {
+            context.shard().log.position = EntryPosition::Unit(position(entry), 0);
+        }
+        context.set_first_key(KnownKey::new(args.at(command.first_key_index), entry.key));
         let handler = command.keyed_handler.expect("a keyed command has one");
-        let known = [KnownKey::new(args.at(command.first_key_index), keyed.key)];
-        let context = ShardContext::new(&mut self.shard, db, now, caller);
-        let mut context = context.knowing(&known).sharing_reply(true);
-        execute_handler(&mut context, command.row, handler, args, out);
-        self.record(changes, db, args);
+        execute_handler(context, command.row, handler, &args, out);
+        let shard = context.shard();
+        if shard.log.is_read {
+            shard.log.record(shard.changes - changes, db, &args);
+        }
+        let (took, reply) = (shard.meter.lap(entry.command), &out[start..]);
+        if took >= slow
+            || !plain_lens.contains(&reply.len())
+            || is_error(reply)
+            || start > MAX_OFFSET
+        {
+            return Some(Unusual { args, start });
+        }
+        debug_assert!(shard.shared_reply.is_none(), "such a reply has no bytes");
+        let (start, len) = (start as u32, reply.len() as u32);
+        if !goes_on(shard, Span { start, len }, out)
+            || shard.waiting.has_touched()
+            || shard.is_time_outdated()
+        {
+            break;
+        }
+    }
+    None
+}
+
+impl Participant {
+    /// True if locks or cold values make it necessary to check each command.
+    #[inline(always)]
+    fn has_obstacles(&self) -> bool {
+        !self.locks.is_empty() || self.shard.tier.is_some()
+    }
+
+    /// True if none of them holds up the first of `commands`.
+    #[inline(never)]
+    fn may_begin(&self, mut commands: Commands<'_>, db: DbIndex, now: UnixMillis) -> bool {
+        commands.next().is_some_and(|(entry, args)| {
+            let row = table().row(entry.command);
+            self.may_run(row, db, &args)
+                && !needs_cold(&self.shard, row, db, &args, now, Some(entry.key))
+        })
     }
 
     /// Runs this shard's part of a run, which is the operation `index`.
     #[inline(never)]
     pub(super) fn run_entries(&mut self, block: &mut Block, index: usize, turn: OpContext) {
-        let (op, table) = (&block.ops[index], table());
-        let (db, caller, entries) = (op.db, op.caller, op.entries());
+        let op = &block.ops[index];
+        let (db, caller, entries, words) = (op.db, op.caller, op.entries(), op.words());
         let (first, data_before) = (self.message_position(), self.shard.limited_bytes());
-        let is_unobstructed = self.is_unobstructed();
-        let (mut word, mut now) = (0, turn.now);
-        for number in entries.clone() {
-            if block.prefetch_until(number + 1, &self.shard) {
-                self.shard.meter.start();
-            }
-            block.prefetch_room();
-            let entry = block.entries[number];
-            let keyed = Keyed {
-                command: table.registered(entry.command),
-                key: entry.key,
+        if block.prefetch_until(entries.end, &self.shard) {
+            self.shard.meter.start();
+        }
+        let (mut done, mut word) = (0, 0);
+        while done < entries.len() {
+            let now = self.shard.time_of_command(turn.now);
+            let (all, out, spans) = block.run_and_replies(index);
+            let mut rest = Commands {
+                entries: &all.entries[done..],
+                words: all.words.skip(word),
             };
-            let position = first.after(entry.rank.into());
-            self.at(position);
-            if self.shard.is_time_outdated() {
-                now = self.shard.read_time(now);
-            }
-            let (args, replies) = block.args_and_replies(index);
-            let (args, start) = (args.few(word, entry.words.into()), replies.len());
-            args.prefetch_later();
-            if is_unobstructed || self.is_ready_for(keyed, db, now, &args) {
-                if self.shard.log.needs_positions() {
-                    self.shard.log.position = EntryPosition::Unit(position, 0);
-                }
-                self.run_keyed(keyed, db, caller, now, &args, replies);
-                let took = self.shard.meter.lap(entry.command);
-                if self.shard.meter.is_reported(took, replies.len() - start)
-                    || !block.add_plain_reply(start)
-                {
-                    let single = block.single_out(index, entry, word);
-                    block.done_mut(single).took = took;
-                    self.answer_op(block, single, start);
-                }
-                debug_assert!(
-                    self.shard.shared_reply.is_none(),
-                    "a shared reply has no bytes"
-                );
+            let position = |entry: &Entry| first.after(entry.rank.into());
+            let is_alone = self.has_obstacles();
+            let is_ready = !is_alone || self.may_begin(rest, db, now);
+            let mut unusual = None;
+            if is_ready {
+                let goes_on = |_: &Shard, span, out: &[u8]| {
+                    prefetch_to_write(out.as_ptr_range().end.wrapping_add(256));
+                    spans.push(span);
+                    !is_alone
+                };
+                let context = ShardContext::new(&mut self.shard, db, now, caller);
+                unusual =
+                    run_commands(context, &mut rest, out, position, goes_on).map(|last| last.start);
             } else {
-                let single = block.single_out(index, entry, word);
+                rest.next();
+            }
+            (done, word) = (entries.len() - rest.entries.len(), words - rest.words.len());
+            let last = all.entries[done - 1];
+            self.at(position(&last));
+            if let Some(start) = unusual {
+                let single = block.single_out(index, last, word);
+                block.done_mut(single).took = self.shard.meter.took();
+                self.answer_op(block, single, start);
+            } else if !is_ready {
+                let single = block.single_out(index, last, word);
                 self.run_unit(turn.from, block, single, now);
-                now = self.shard.time_of_command(now);
             }
             if self.shard.waiting.has_touched() {
                 self.serve_touched(now);
             }
-            word += usize::from(entry.words);
         }
         self.note_growth(block, index, data_before, entries.len());
         block.ended = self.shard.meter.ended();

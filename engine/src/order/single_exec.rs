@@ -25,8 +25,8 @@ impl Core {
         let (shard, mut only) = (self.shard_ref(), None);
         for (prepared, args) in commands {
             let row = prepared.command.row;
-            let holder = match prepared.as_keyed(&args) {
-                Some(keyed) => self.placement.of_slot(keyed.key.slot),
+            let holder = match prepared.key.filter(|_| prepared.command.is_keyed(&args)) {
+                Some(key) => self.placement.of_slot(key.slot),
                 None if is_script(row)
                     || row.relation().is_some() && self.placement.shards() > 1 =>
                 {
@@ -114,7 +114,7 @@ impl LocalExec {
     /// None unless an EXEC with this [only holder](Core::only_holder) can run at once.
     #[inline]
     pub fn begin(core: &mut Core, holder: ShardId, request: Request) -> Option<Self> {
-        if holder != core.me() || request.must_travel || !core.is_unobstructed() {
+        if holder != core.me() || request.must_travel || !core.participant.is_unhindered() {
             return None;
         }
         let paused = core.shard_ref().meter.pause();
@@ -158,7 +158,7 @@ impl LocalExec {
 
     /// Serves the clients that the commands have unblocked.
     pub fn end(self, core: &mut Core) {
-        core.serve_after(self.request.now);
+        core.serve_touched(self.request.now);
         core.shard().meter.resume(self.paused);
     }
 }

@@ -12,10 +12,9 @@ use super::core::Core;
 use super::lock_table::Holder;
 use super::participant::Participant;
 use crate::command::args::Args;
-use crate::command::flags::{Acl, Flags};
-use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::Command;
 use crate::command::table::table;
+use crate::command::value_use::takes_elsewhere;
 use crate::keyspace::key::Key;
 use crate::shard::DbIndex;
 use crate::time::UnixMillis;
@@ -25,20 +24,6 @@ pub(super) struct SnapshotReservation {
     db: DbIndex,
     key: Box<[u8]>,
     holder: Holder,
-}
-
-/// Flags of commands that may change their keys.
-const CHANGES: Flags = Flags::WRITE.union(Flags::MAY_REPLICATE);
-
-/// ACL categories of types whose values may be read by other shards.
-const LENT: Acl = Acl::SET.union(Acl::SORTEDSET);
-
-/// True if a command may move the value of such a key: to another name, or to another shard that reads it. Changes in
-/// place keep the old value for the snapshot, and so do overwriting and deletion, see [`crate::keyspace::walk`].
-fn takes_elsewhere(row: &Command, spec: &KeySpec) -> bool {
-    let renames = KeyFlags::RW.union(KeyFlags::DELETE);
-    row.acl.contains(Acl::KEYSPACE) && spec.flags.contains(renames)
-        || row.acl.intersects(LENT) && spec.flags.contains(KeyFlags::RO)
 }
 
 impl Participant {
@@ -55,9 +40,6 @@ impl Participant {
         args: &'a Args<'_>,
     ) -> Vec<&'a [u8]> {
         let mut kept = Vec::new();
-        if !row.flags.intersects(CHANGES) {
-            return kept;
-        }
         for spec in row.keys.iter().filter(|spec| takes_elsewhere(row, spec)) {
             spec.each(args, &mut |at| {
                 let key = Key::new(args.at(at), self.shard.seed());

@@ -78,9 +78,9 @@ impl Core {
         out: &mut Vec<u8>,
     ) -> Submitted {
         let command = prepared.command;
-        let shard = match (prepared.as_keyed(args), command.row.run) {
-            (Some(keyed), _) if !self.is_linked(command.row, args) => {
-                self.placement.of_slot(keyed.key.slot)
+        let shard = match (prepared.entry(request.db, args.len()), command.row.run) {
+            (Some(entry), _) if !self.is_linked(command.row, args) => {
+                self.placement.of_slot(entry.key.slot)
             }
             (_, Run::Publish(_)) => self.me(),
             (_, Run::Task(begin)) => {
@@ -212,7 +212,7 @@ impl Core {
             true => self.participant.record_deletions(),
             false => self.participant.record(changes, db, args),
         }
-        self.serve_after(now);
+        self.serve_touched(now);
         Submitted::Done
     }
 
@@ -253,7 +253,7 @@ impl Core {
         let changes = self.shard_ref().changes;
         execute_in(&mut self.begin_at_once(request, &[]), row, args, out);
         self.participant.record(changes, request.db, args);
-        self.serve_after(request.now);
+        self.serve_touched(request.now);
         Submitted::Done
     }
 

@@ -203,7 +203,7 @@ impl Core {
             .participant
             .try_here(wait.asker(id), wait.may_block, args, now, out);
         self.participant.record(changes, wait.db, args);
-        self.serve_after(now);
+        self.serve_touched(now);
         if answered {
             if wait.uses_link {
                 self.unlink(&wait.link);

@@ -58,6 +58,8 @@ pub struct ShardContext<'a> {
     caller: Caller,
     /// Keys of the command that are hashed and prefetched already.
     known: &'a [KnownKey],
+    /// The first of them, or the only key.
+    first_key: KnownKey,
     /// Index of the known key that was used last. Handlers take their keys in order.
     last_known: Cell<usize>,
     /// True if the handler may leave its reply in [`Shard::shared_reply`].
@@ -87,6 +89,7 @@ impl<'a> ShardContext<'a> {
             due_by,
             caller,
             known: &[],
+            first_key: KnownKey::NONE,
             last_known: Cell::new(0),
             may_share_reply: false,
             may_repeat_keys: true,
@@ -101,7 +104,18 @@ impl<'a> ShardContext<'a> {
     /// Provides the keys of the command that are hashed and prefetched already.
     #[inline]
     pub(crate) fn knowing(self, known: &'a [KnownKey]) -> Self {
-        ShardContext { known, ..self }
+        let first_key = known.first().copied().unwrap_or(KnownKey::NONE);
+        ShardContext {
+            known,
+            first_key,
+            ..self
+        }
+    }
+
+    /// Provides the first key of the next command.
+    #[inline(always)]
+    pub(crate) fn set_first_key(&mut self, key: KnownKey) {
+        self.first_key = key;
     }
 
     /// Allows the handler to leave its reply in [`Shard::shared_reply`], from where the caller then has to take it.
@@ -228,7 +242,7 @@ impl<'a> ShardContext<'a> {
 
     #[inline(always)]
     fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
-        match self.known.first().and_then(|first| first.of(bytes)) {
+        match self.first_key.of(bytes) {
             Some(key) => key,
             None => self.known_key(bytes),
         }
@@ -237,16 +251,20 @@ impl<'a> ShardContext<'a> {
     /// Hashes the key unless it is the current or the next known one. Not inlined, to keep handlers small.
     #[inline(never)]
     fn known_key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
-        let hashed = || Key::new(bytes, self.shard.seed);
-        let at = |index: usize| {
-            self.known
-                .get(index)?
-                .of(bytes)
-                .inspect(|_| self.last_known.set(index))
-        };
-        let known = at(self.last_known.get()).or_else(|| at(self.last_known.get() + 1));
-        debug_assert!(known.is_none_or(|key| key.hash() == hashed().hash()));
-        known.unwrap_or_else(hashed)
+        let last = self.last_known.get();
+        for index in [last + 1, last] {
+            if let Some(key) = self.known.get(index).and_then(|known| known.of(bytes)) {
+                debug_assert_eq!(key.hash(), Key::new(bytes, self.shard.seed).hash());
+                self.last_known.set(index);
+                return key;
+            }
+        }
+        self.hashed(bytes)
+    }
+
+    #[inline(never)]
+    fn hashed<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
+        Key::new(bytes, self.shard.seed)
     }
 
     /// Prefetches the memory of up to 16 keys that will be read next.
@@ -777,10 +795,36 @@ impl<'a> ShardContext<'a> {
         if !self.alive(key) {
             return false;
         }
+        self.replace_expiry(key, expiry, event);
+        true
+    }
+
+    /// Sets the expiry of `key` if it exists, and `allows` is true for its present expiry. Returns true if so.
+    #[inline]
+    pub fn set_expiry_if(
+        &mut self,
+        key: &[u8],
+        at: UnixMillis,
+        allows: impl FnOnce(Option<UnixMillis>) -> bool,
+    ) -> bool {
+        let key = self.key(key);
+        let Some(entry) = self.shard.database(self.db).get(key) else {
+            return false;
+        };
+        let present = entry.expiry();
+        let may_be_gone =
+            present.is_some_and(|at| at <= self.due_by) || entry.has_due_fields(self.due_by);
+        let is_allowed = (!may_be_gone || self.alive(key)) && allows(present);
+        if is_allowed {
+            self.replace_expiry(key, Some(at), Event::EXPIRE);
+        }
+        is_allowed
+    }
+
+    fn replace_expiry(&mut self, key: Key<'_>, expiry: Option<UnixMillis>, event: Event) {
         self.shard.keep_expiry(self.db, key);
         self.shard.database_mut(self.db).set_expiry(key, expiry);
         self.shard.commit(self.db, key, event);
-        true
     }
 
     /// Moves a value out of its key without recording a change; see [`crate::command::spec::Steps::gather`]. One of

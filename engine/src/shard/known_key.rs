@@ -36,6 +36,16 @@ pub struct KnownKey {
 }
 
 impl KnownKey {
+    /// Matches no word, as none has this address.
+    pub(crate) const NONE: KnownKey = KnownKey {
+        address: 0,
+        len: 0,
+        key: KeyHash {
+            hash: 0,
+            slot: Slot::new(0).expect("it is the first slot"),
+        },
+    };
+
     /// Records that `word` has this slot and hash.
     #[inline]
     pub fn new(word: &[u8], key: KeyHash) -> Self {

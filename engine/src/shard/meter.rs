@@ -116,6 +116,12 @@ impl Meter {
         self.is_notable(took) || replied >= self.reported_reply
     }
 
+    /// The duration, and the size of a reply, below which no command [is reported](Meter::is_reported).
+    #[inline]
+    pub fn reported_from(&self) -> (u64, usize) {
+        (self.notable, self.reported_reply)
+    }
+
     /// True if a log needs it.
     pub fn is_logged(&self, took: u64, replied: usize) -> bool {
         self.is_notable(took) || replied >= self.large_reply

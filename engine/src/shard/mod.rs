@@ -276,13 +276,11 @@ impl Shard {
     }
 
     /// Prefetches the memory of `keys`, so that the accesses of up to [`MOST_PREFETCHED`] of them overlap.
-    #[inline(never)]
+    #[inline(always)]
     pub fn prefetch(&self, keys: impl Iterator<Item = (DbIndex, KeyHash)>) {
         let mut lookups = Lookups::default();
         for (db, key) in keys {
-            if let Some(place) = self.database(db).locate(key.slot, key.hash) {
-                lookups.add(place);
-            }
+            lookups.add(self.database(db), key.slot, key.hash);
         }
         lookups.finish();
     }

@@ -57,8 +57,8 @@ impl ServerCore {
         engine.take_answers(block, &mut |replies| {
             let client = match &replies {
                 Replies::Failure(command, reply) => return statistics.check_reply(*command, reply),
-                Replies::Run(run) if is_stream(run.first) => return applied += run.iter().count(),
-                Replies::Run(run) if is_replay(run.first) => return replayed += run.iter().count(),
+                Replies::Run(run) if is_stream(run.first) => return applied += run.count(),
+                Replies::Run(run) if is_replay(run.first) => return replayed += run.count(),
                 Replies::Run(run) => run.first,
                 Replies::One(client, reply) if is_stream(*client) || is_replay(*client) => {
                     return recorded.push((*client, is_error(reply).then(|| reply.to_vec())));

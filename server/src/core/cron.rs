@@ -34,11 +34,15 @@ const LARGE_RECENT: i64 = 1000;
 /// Period in milliseconds of the checks of clients, replicas, save points and memory.
 const PERIOD: i64 = 100;
 
+/// Time in milliseconds for which unused blocks and tables are kept. Making them again costs a burst a fifth of its work.
+const RELEASE_PERIOD: i64 = 1000;
+
 /// Schedule and state of the periodic work.
 #[derive(Default)]
 pub struct Cron {
     next_expiry: SteadyMillis,
     next_period: SteadyMillis,
+    next_release: SteadyMillis,
     more: bool,
     /// The shard's count of changed elements at the end of the last slice.
     changes: u64,
@@ -50,6 +54,22 @@ impl Cron {
     /// True if the last time slice ended before the work was done.
     pub fn has_more(&self) -> bool {
         self.more
+    }
+
+    /// Records the memory use, and frees buffers and pages that are not in use.
+    fn return_memory(&mut self, context: &mut CoreContext) {
+        context.engine.shard().publish_memory();
+        let used = context.process.threads.allocations.used(context.me());
+        context.process.records.memory.saw(used as usize);
+        if context.steady >= self.next_release || context.settings.memory.maxmemory.bytes() > 0 {
+            self.next_release = SteadyMillis(context.steady.0 + RELEASE_PERIOD);
+            context.engine.release_unused();
+            context.outgoing.buffers.release_unused();
+        }
+        allocator::return_unused();
+        if context.me() == ShardId(0) {
+            allocator::return_unused_of_common_arena();
+        }
     }
 
     /// Expires keys and frees memory until everything is done or the time slice is over.
@@ -123,7 +143,7 @@ impl ServerCore {
             modules::run(self, |module| module.periodic);
             serve_timed(&mut self.context);
             self.context.statistics.sample(self.context.steady);
-            return_memory(&mut self.context);
+            self.cron.return_memory(&mut self.context);
             self.defrag.check_fragmentation(&mut self.context);
             self.watch_resident_memory();
             if self.context.me() == ShardId(0) {
@@ -157,7 +177,7 @@ impl ServerCore {
         self.choose_retention();
         self.cron.run_slice(&mut self.context);
         self.cron.next_period = SteadyMillis(self.context.steady.0 + 10 * PERIOD);
-        return_memory(&mut self.context);
+        self.cron.return_memory(&mut self.context);
     }
 
     /// Makes memory return to the kernel as it is freed, while a large value is freed over several slices. The kernel needs
@@ -209,18 +229,5 @@ fn serve_timed(context: &mut CoreContext) {
     if !context.engine.shard_ref().keeps_expired(context.now) {
         context.engine.shard().waiting.touch_timed();
         context.engine.serve_touched(context.now);
-    }
-}
-
-/// Records the memory use, and frees buffers and pages that are not in use.
-fn return_memory(context: &mut CoreContext) {
-    context.engine.shard().publish_memory();
-    let used = context.process.threads.allocations.used(context.me());
-    context.process.records.memory.saw(used as usize);
-    context.engine.release_unused();
-    context.outgoing.buffers.release_unused();
-    allocator::return_unused();
-    if context.me() == ShardId(0) {
-        allocator::return_unused_of_common_arena();
     }
 }

@@ -14,6 +14,7 @@ use engine::command::listing::is_script;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
 use engine::order::core::{Request, Submitted};
+use engine::order::runs::OpenRun;
 use engine::order::{ExecReply, ShardId};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
@@ -160,14 +161,14 @@ fn replay_step(core: &mut ServerCore, step: Step) {
             }
         }
         Step::Run(db, commands, words) => {
-            let mut run = core.context.engine.begin_run(request(db));
+            let mut run = OpenRun::new(request(db));
             let mut words = words.as_args();
             for (command, len) in commands {
                 core.context
                     .engine
-                    .add_recorded(&mut run, command, &words.few(0, len));
-                words = words.skip(len);
+                    .add_recorded(&mut run, command, &words.take(len));
             }
+            core.context.engine.end_run(&mut run);
         }
         Step::Exec(queue) => {
             let request = request(DbIndex(0));

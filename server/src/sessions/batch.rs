@@ -7,7 +7,7 @@ use engine::command::args::{Args, SharedWords, Span};
 use engine::command::table::{CommandId, Registered, table};
 use engine::keyspace::key::HashSeed;
 use engine::order::core::Core;
-use engine::order::prepared::Prepared;
+use engine::order::prepared::{Entry, Prepared};
 use engine::resp::whole_requests::WholeRequests;
 use engine::shard::DbIndex;
 use engine::value::string::shared::SharedBytes;
@@ -27,6 +27,13 @@ pub(super) struct BatchedRequest {
 }
 
 impl BatchedRequest {
+    #[inline(always)]
+    pub(super) fn entry(&self, db: DbIndex) -> Option<Entry> {
+        self.prepared
+            .as_ref()?
+            .entry(db, self.spans.end - self.spans.start)
+    }
+
     #[inline(always)]
     fn args<'a>(&self, input: &'a [u8], spans: &'a [Span], shared: &'a SharedWords) -> Args<'a> {
         Args::with_shared(input, &spans[self.spans.clone()], shared)
@@ -95,13 +102,16 @@ impl Batch {
     /// Finds the command and the first key of each request. `last` is the client's previous command.
     #[inline(never)]
     pub(super) fn prepare(&mut self, seed: HashSeed, last: Option<CommandId>, input: &[u8]) {
-        let mut last = last.map(|id| table().registered(id));
+        let table = table();
+        let mut last = last.map(|id| table.registered(id));
         for request in &mut self.requests {
             let args = request.args(input, &self.spans, &self.shared);
             last = match last {
                 Some(command) if command.is_called_by(&args) => last,
                 // A copy of its own lets `args` stay in registers.
-                _ => find_command(request.args(input, &self.spans, &self.shared)),
+                _ => table
+                    .guess(&args)
+                    .or_else(|| find_command(request.args(input, &self.spans, &self.shared))),
             };
             if let Some(command) = last {
                 request.prepared = Some(Prepared::new(command, &args, seed));
@@ -145,6 +155,12 @@ impl Batch {
 
     pub(super) fn requests(&self) -> &[BatchedRequest] {
         &self.requests
+    }
+
+    /// The arguments of a request, followed by those of the later ones.
+    #[inline(always)]
+    pub(super) fn words_from<'a>(&'a self, request: &BatchedRequest, input: &'a [u8]) -> Args<'a> {
+        Args::with_shared(input, &self.spans[request.spans.start..], &self.shared)
     }
 
     /// Returns the arguments of a request. `input` must be the input that was parsed.

@@ -49,6 +49,8 @@ pub(crate) struct CoreSessions {
     pub(crate) last_large_argument: Option<SteadyMillis>,
     /// Reused list for the keys of a [preview](super::preview).
     pub(super) previewed: Vec<(engine::shard::DbIndex, engine::shard::known_key::KeyHash)>,
+    /// Reused list for the commands of a run.
+    pub(super) entries: Vec<engine::order::prepared::Entry>,
     pub(super) queue_spares: super::transaction::QueueSpares,
     /// Reused buffer for a reply.
     pub(super) scratch: Vec<u8>,

@@ -165,7 +165,10 @@ impl ServerCore {
             .engine
             .submit_sharing(request, prepared, args, out)
         {
-            Submitted::Done => count_reply(&mut self.context, connection, id, args, start),
+            Submitted::Done => {
+                self.context.engine.shard().meter.lap(id);
+                count_reply(&mut self.context, connection, id, args, start)
+            }
             later => self.travel(connection, request, id, args, muted, later),
         }
     }
@@ -358,7 +361,7 @@ fn find_caller(
     caller
 }
 
-/// Concludes a command that has run at once, and has appended its reply to the client's last buffer at `start`.
+/// Concludes a command that has run at once and is timed, and has appended its reply to the client's last buffer at `start`.
 #[inline(always)]
 pub(super) fn count_reply(
     context: &mut CoreContext,
@@ -367,7 +370,7 @@ pub(super) fn count_reply(
     args: &Args<'_>,
     start: usize,
 ) {
-    let took = context.engine.shard().meter.lap(id);
+    let took = context.engine.shard().meter.took();
     let reply = &connection.out.tail[start..];
     let mut replied = reply.len();
     context.statistics.check_reply(id, reply);

@@ -93,6 +93,15 @@ impl Expectation {
         self.used >> (number % 64) & 1 == 1 && len <= self.largest.max(MIN_BYTES) as usize
     }
 
+    /// A number of commands, from 1 to `wanted`, that may follow `depth` unanswered ones.
+    #[inline]
+    pub(super) fn room_after(&self, depth: usize, mut wanted: usize) -> usize {
+        while wanted > 1 && self.is_full(depth + wanted - 1) {
+            wanted /= 2;
+        }
+        wanted
+    }
+
     /// True if no command may follow `depth` unanswered ones.
     #[inline]
     pub(super) fn is_full(&self, depth: usize) -> bool {

@@ -579,18 +579,16 @@ impl ServerCore {
         let mut has_to_wait = false;
         while !has_to_wait && let Some(request) = batch.requests().get(ran) {
             self.context.update_time();
-            ran += self
-                .take_run(connection, batch, ran, input)
-                .unwrap_or_else(|| {
-                    connection.input.request_len = (request.end - batch.bytes_of(ran)) as u32;
-                    self.dispatch(
-                        connection,
-                        &batch.args(request, input),
-                        request.prepared.as_ref(),
-                        &mut caller,
-                    );
-                    1
-                });
+            let may_begin_run =
+                request.entry(connection.db).is_some() && !connection.transaction.is_open();
+            if may_begin_run && let taken @ 1.. = self.take_run(connection, batch, ran, input) {
+                ran += taken;
+            } else {
+                connection.input.request_len = (request.end - batch.bytes_of(ran)) as u32;
+                let args = batch.args(request, input);
+                self.dispatch(connection, &args, request.prepared.as_ref(), &mut caller);
+                ran += 1;
+            }
             has_to_wait = must_wait(
                 &mut self.context,
                 connection,

@@ -437,13 +437,12 @@ impl Connection {
     /// As [`Connection::take_reply`], for the replies to a run.
     #[inline]
     pub(crate) fn take_replies(&mut self, replies: &RunReplies<'_>) -> Option<Hold> {
-        let (mut count, mut longest) = (0, 0);
-        for (place, reply) in replies.iter() {
-            (count, longest) = (count + 1, reply.len().max(longest));
-            self.pipeline
-                .answer(place, Cow::Borrowed(reply), &mut self.out);
-        }
-        self.output.expectation.learn_many(count, longest);
+        let lens = replies.spans.iter().map(|span| span.len as usize);
+        let count = replies.count() as u16;
+        self.output
+            .expectation
+            .learn_many(count, lens.fold(0, usize::max));
+        self.pipeline.answer_run(replies, &mut self.out);
         self.ended_hold()
     }
 

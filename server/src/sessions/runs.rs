@@ -5,170 +5,195 @@
 //! and after the first one that may hold its client.
 
 use super::Connection;
-use super::batch::{self, Batch, BatchedRequest};
+use super::batch::{Batch, BatchedRequest};
 use super::dispatch::{count_reply, next_request};
-use super::gate_set::GateSet;
 use super::gates::flags::WRITES;
 use crate::core::ServerCore;
+use crate::core::context::CoreContext;
 use crate::tracking::invalidation::notify_readers;
-use engine::command::args::Args;
+use engine::command::flags::Flags;
 use engine::order::core::Request;
-use engine::order::prepared::Prepared;
-use engine::order::runs::OpenRun;
+use engine::order::prepared::Entry;
+use engine::order::runs::Commands;
 use engine::resp::outgoing::LARGE;
-
-const _: () = assert!(batch::MOST <= OpenRun::MAX_COMMANDS);
-
-/// The requests of a batch from the start of a run on, and the decisions for that run.
-struct Run<'a> {
-    batch: &'a Batch,
-    requests: &'a [BatchedRequest],
-    input: &'a [u8],
-    gates: GateSet,
-    client: Request,
-}
+use engine::shard::eviction::Room;
 
 impl ServerCore {
-    /// Runs or sends the run that begins with the request `first`, if there is one. Returns the number of its requests.
-    #[inline(always)]
+    /// Runs or sends the run that begins with the request `first`, which has an entry. Returns the number of its requests.
+    #[inline(never)]
     pub(super) fn take_run(
         &mut self,
         connection: &mut Connection,
         batch: &Batch,
         first: usize,
         input: &[u8],
-    ) -> Option<usize> {
-        let requests = &batch.requests()[first..];
-        let keyed = requests[0]
-            .prepared?
-            .as_keyed(&batch.args(&requests[0], input))?;
-        if connection.transaction.is_open()
-            || !connection.options.gets_replies()
+    ) -> usize {
+        let is_after_caching = connection
+            .tracked
+            .as_ref()
+            .is_some_and(|tracked| tracked.is_after_caching());
+        if !connection.options.gets_replies()
             || self.monitoring.is_active
-            || connection
-                .tracked
-                .as_ref()
-                .is_some_and(|tracked| tracked.is_after_caching())
+            || is_after_caching
+            || !self.active_gates(connection).are_usual()
         {
-            return None;
+            return 0;
         }
-        let gates = Some(self.active_gates(connection)).filter(|gates| gates.are_usual())?;
         let caller = connection.caller(&self.context.settings.memory.client_output_buffer_limit);
         let client = next_request(&self.context, connection, caller);
-        let mut run = Run {
-            batch,
-            requests,
-            input,
-            gates,
-            client,
+        let (engine, requests) = (&self.context.engine, &batch.requests()[first..]);
+        let is_own = |entry: Entry| engine.placement().of_slot(entry.key.slot) == engine.me();
+        let own = match (engine.placement().shards(), engine.me().index()) {
+            _ if client.must_travel => 0,
+            (1, 0) => requests.len(),
+            _ => requests
+                .iter()
+                .take_while(|request| request.entry(client.db).is_some_and(is_own))
+                .count(),
         };
-        let taken = if client.must_travel || !self.context.engine.holds(keyed) {
-            self.send_run(connection, &run, batch.bytes_of(first))
-        } else if connection.pipeline.is_idle() {
-            self.run_at_once(connection, &mut run)
-        } else {
-            0
+        let most = match own {
+            0 => connection
+                .output
+                .expectation
+                .room_after(connection.pipeline.depth(), requests.len()),
+            _ if connection.pipeline.is_idle() => own,
+            _ => return 0,
         };
-        (taken > 0).then_some(taken)
+        let mut entries = std::mem::take(&mut self.sessions.entries);
+        self.admit(connection, batch, &requests[..most], input, &mut entries);
+        let commands = Commands {
+            entries: &entries,
+            words: batch.words_from(&requests[0], input),
+        };
+        let taken = match own {
+            0 => self.send_run(
+                connection,
+                client,
+                commands,
+                requests,
+                batch.bytes_of(first),
+            ),
+            _ => run_at_once(&mut self.context, connection, client, commands),
+        };
+        let called = entries[..taken].iter().map(|entry| entry.command);
+        connection.last_command = called.clone().next_back().or(connection.last_command);
+        self.context.statistics.called_all(called);
+        entries.clear();
+        self.sessions.entries = entries;
+        taken
     }
 
-    /// Counts a command as called, unless it needs a closer look.
+    /// Adds the entries of `requests`, up to the first one that needs a closer look.
     #[inline(always)]
     fn admit(
         &mut self,
-        gates: GateSet,
         connection: &mut Connection,
-        prepared: &Prepared,
-        args: &Args<'_>,
-    ) -> bool {
-        let command = prepared.command;
-        if self.context.engine.is_linked(command.row, args)
-            || !self.passes_plainly(gates, connection, prepared, args)
-        {
-            return false;
+        batch: &Batch,
+        requests: &[BatchedRequest],
+        input: &[u8],
+        entries: &mut Vec<Entry>,
+    ) {
+        let gates = self.gates_of_run(connection, &batch.args(&requests[0], input), input.len());
+        let (engine, db, mut flags) = (&self.context.engine, connection.db, Flags::empty());
+        let needs_words = !gates.is_empty() || engine.has_links();
+        for request in requests {
+            let (Some(prepared), Some(entry)) = (&request.prepared, request.entry(db)) else {
+                break;
+            };
+            let row = prepared.command.row;
+            if needs_words || row.flags.intersects(super::gates::ALWAYS_CHECKED) {
+                let args = batch.args(request, input);
+                if engine.is_linked(row, &args)
+                    || !self.passes_plainly(gates, connection, prepared, &args)
+                {
+                    break;
+                }
+            }
+            flags |= row.flags;
+            entries.push(entry);
         }
-        if command.row.flags.intersects(WRITES) {
+        if flags.intersects(WRITES) {
             connection.replication.note_write();
         }
-        connection.last_command = Some(command.id);
-        self.context.statistics.called(command.id);
-        true
     }
 
-    /// Sends a run, which begins at the byte `start` of the input, to the holders of its keys.
-    #[inline(never)]
-    fn send_run(&mut self, connection: &mut Connection, run: &Run<'_>, mut start: usize) -> usize {
-        let (depth, expectation) = (connection.pipeline.depth(), connection.output.expectation);
-        let mut room = run.requests.len();
-        while room > 1 && expectation.is_full(depth + room - 1) {
-            room /= 2;
-        }
-        let open = self.context.engine.begin_run(run.client);
-        for request in &run.requests[..room] {
-            let Some(prepared) = &request.prepared else {
-                break;
-            };
-            let (id, args) = (prepared.command.id, run.batch.args(request, run.input));
-            let Some(keyed) = prepared.as_keyed(&args) else {
-                break;
-            };
-            if !self.admit(run.gates, connection, prepared, &args) {
-                break;
-            }
-            self.log.journaling.note_command(&connection.pipeline);
-            self.context.engine.add_to_run(&open, keyed, &args);
-            connection
-                .pipeline
-                .travel(self.context.clock.logical, id, false);
+    /// Sends commands, whose `requests` begin at the byte `start` of the input, to their holders. Returns their number.
+    #[inline(always)]
+    fn send_run(
+        &mut self,
+        connection: &mut Connection,
+        client: Request,
+        mut commands: Commands<'_>,
+        requests: &[BatchedRequest],
+        mut start: usize,
+    ) -> usize {
+        let (expectation, mut count) = (connection.output.expectation, 0);
+        for (entry, request) in commands.entries.iter().zip(requests) {
             let len = request.end - std::mem::replace(&mut start, request.end);
             connection.input.request_len = len as u32;
-            if !expectation.covers(id.index(), len) {
+            count += 1;
+            if !expectation.covers(entry.command.index(), len) {
                 break;
             }
         }
-        connection.pipeline.depth() - depth
-    }
-
-    /// Runs the first commands of a run, as long as this core holds their keys. Their replies go straight to the output.
-    #[inline(never)]
-    fn run_at_once(&mut self, connection: &mut Connection, run: &mut Run<'_>) -> usize {
-        // With this much output the client may have to read first, or its last buffer has to be sealed.
-        let room = (connection.output.expectation.room as usize).saturating_sub(connection.owed());
-        let full_at =
-            connection.out.len() + room.min(LARGE.saturating_sub(connection.out.tail.len()));
-        let engine = &self.context.engine;
-        let takes_all = engine.placement().shards() == 1 && engine.is_unobstructed();
-        for (ran, request) in run.requests.iter().enumerate() {
-            let Some(prepared) = &request.prepared else {
-                return ran;
-            };
-            let (engine, args) = (&self.context.engine, run.batch.args(request, run.input));
-            let Some(keyed) = prepared.as_keyed(&args) else {
-                return ran;
-            };
-            let is_ready = takes_all
-                || engine.holds(keyed)
-                    && (engine.is_unobstructed() || engine.is_ready_for(&run.client, keyed, &args));
-            if !is_ready || !self.admit(run.gates, connection, prepared, &args) {
-                return ran;
-            }
-            let (context, out) = (&mut self.context, &mut connection.out.tail);
-            let start = out.len();
-            context.engine.run_keyed(&run.client, keyed, &args, out);
-            count_reply(context, connection, prepared.command.id, &args, start);
-            let shard = context.engine.shard_ref();
-            if shard.tracking.has_invalid()
-                || shard.has_done_heavy_step()
-                || connection.out.len() >= full_at
-            {
-                notify_readers(context, Some(connection));
-                return ran + 1;
-            }
-            if shard.is_time_outdated() {
-                context.update_time();
-                run.client.now = context.now;
-            }
+        commands.entries = &commands.entries[..count];
+        if let [earlier @ .., last] = commands.entries {
+            let pipeline = &mut connection.pipeline;
+            pipeline.wait_all(earlier.iter().map(|entry| entry.command));
+            self.log.journaling.note_command(pipeline);
+            pipeline.travel(self.context.clock.logical, last.command, false);
+            self.context.engine.send_run(client, commands);
         }
-        run.requests.len()
+        count
+    }
+}
+
+/// Runs commands whose keys this core holds. Their replies go straight to the output. Returns their number.
+#[inline(always)]
+fn run_at_once(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    mut client: Request,
+    all: Commands<'_>,
+) -> usize {
+    // With this much output the client may have to read first, or its last buffer has to be sealed.
+    let room = (connection.output.expectation.room as usize).saturating_sub(connection.owed());
+    let full_at = LARGE.min(connection.out.tail.len() + room);
+    let sealed = connection.out.len() - connection.out.tail.len();
+    let (mut rest, mut ran) = (all, 0);
+    loop {
+        let unusual =
+            context
+                .engine
+                .run_at_once(&client, &mut rest, &mut connection.out.tail, full_at);
+        let before = std::mem::replace(&mut ran, all.entries.len() - rest.entries.len());
+        if let Some(last) = unusual {
+            count_reply(
+                context,
+                connection,
+                all.entries[ran - 1].command,
+                &last.args,
+                last.start,
+            );
+        }
+        if context.engine.shard_ref().waiting.has_touched() {
+            context.engine.serve_touched(client.now);
+            context.engine.shard().meter.start();
+        }
+        notify_readers(context, Some(connection));
+        let (shard, out) = (context.engine.shard_ref(), &connection.out);
+        let may_be_held = || {
+            out.tail.len() >= full_at
+                || out.len() - out.tail.len() > sealed
+                || shard.has_done_heavy_step()
+                || shard.room() != Room::Available
+                || connection.hold != super::Hold::None
+                || !connection.pipeline.is_idle()
+        };
+        if rest.entries.is_empty() || ran == before || may_be_held() {
+            return ran;
+        }
+        context.update_time();
+        client.now = context.now;
     }
 }

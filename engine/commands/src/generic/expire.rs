@@ -151,23 +151,25 @@ fn expire(
         args.at(1),
         form.moment(integer(args.at(2))?, context.now())?,
     );
-    let allowed = context
-        .peek_outline(key)
-        .is_some_and(|entry| condition.allows(entry.expiry(), at));
-    if allowed {
-        if at <= context.due_by() {
+    let allows = |present| condition.allows(present, at);
+    let allowed;
+    if at <= context.due_by() {
+        allowed = context
+            .peek_outline(key)
+            .is_some_and(|entry| allows(entry.expiry()));
+        if allowed {
             let deletion = deletion(context.limits().lazy_expire);
             context.delete(key, Event::DEL);
             context.log().instead(&[deletion, key]);
-        } else {
-            context.set_expiry(key, Some(at), Event::EXPIRE);
-            if context.log().is_read {
-                context.log().instead(&[
-                    b"PEXPIREAT",
-                    key,
-                    itoa::Buffer::new().format(at.0).as_bytes(),
-                ]);
-            }
+        }
+    } else {
+        allowed = context.set_expiry_if(key, at, allows);
+        if allowed && context.log().is_read {
+            context.log().instead(&[
+                b"PEXPIREAT",
+                key,
+                itoa::Buffer::new().format(at.0).as_bytes(),
+            ]);
         }
     }
     reply.integer(allowed.into());

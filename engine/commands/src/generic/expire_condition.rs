@@ -22,14 +22,14 @@ impl ExpireCondition {
     /// Parses the options from index `first` on.
     pub(super) fn parse(args: &Args<'_>, first: usize) -> Result<Self, CommandError> {
         let mut condition = ExpireCondition::default();
-        for (at, word) in args.iter().enumerate().skip(first) {
+        for at in first..args.len() {
             match () {
                 () if args.is(at, "nx") => condition.nx = true,
                 () if args.is(at, "xx") => condition.xx = true,
                 () if args.is(at, "gt") => condition.gt = true,
                 () if args.is(at, "lt") => condition.lt = true,
                 () => {
-                    let word = String::from_utf8_lossy(word);
+                    let word = String::from_utf8_lossy(args.at(at));
                     return Err(CommandError::with(format!("ERR Unsupported option {word}")));
                 }
             }

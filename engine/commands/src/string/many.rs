@@ -15,6 +15,7 @@ use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::{ShardContext, Ttl};
 use engine::shard::parcel::Parcel;
+use engine::value::ValueRef;
 use engine::value::string::StringValue;
 use engine::value::{NewValue, Value};
 
@@ -50,7 +51,13 @@ fn mget(
     reply.array(keys.len());
     for key in keys.iter() {
         // A key of another type counts as missing.
-        reply_string(reply, context.read_string(key).unwrap_or(None));
+        let string = context
+            .read_inline(key)
+            .and_then(|entry| match entry.value() {
+                ValueRef::String(string) => Some(string),
+                _ => None,
+            });
+        reply_string(reply, string);
     }
     Ok(())
 }

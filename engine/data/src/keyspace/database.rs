@@ -18,7 +18,7 @@ mod snapshot;
 
 pub use cold::Offloaded;
 pub use defrag::Pass;
-pub use prefetch::{Located, Lookups, MOST_PREFETCHED};
+pub use prefetch::{Lookups, MOST_PREFETCHED};
 
 use super::chunk::{self, Chunk, SlotTable};
 use super::cold::Extent;

@@ -73,6 +73,11 @@ impl Wheels {
             if self.stepping >= count {
                 self.stepping = 0;
             }
+            // Most wheels are those of other cores' partitions.
+            if self.wheels.values()[self.stepping].len() == 0 {
+                self.stepping += 1;
+                continue;
+            }
             match self.change(Partition(self.stepping as u16), |wheel| wheel.step(now)) {
                 Step::Done => self.stepping += 1,
                 step => return step,
@@ -89,7 +94,10 @@ impl Wheels {
     }
 
     pub(super) fn has_work(&self, now: UnixMillis) -> bool {
-        self.wheels.values().iter().any(|wheel| wheel.has_work(now))
+        self.wheels
+            .values()
+            .iter()
+            .any(|wheel| wheel.len() > 0 && wheel.has_work(now))
     }
 
     /// The partition that has the position at `fraction` of 2^64 among all positions.

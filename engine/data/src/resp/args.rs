@@ -8,6 +8,7 @@
 use std::ops::Index;
 
 pub use super::request::Span;
+use crate::appender::append_range;
 use crate::table::cell::prefetch;
 use crate::value::string::shared::{SHARED_FROM, SharedBytes};
 
@@ -166,6 +167,42 @@ impl<'a> Args<'a> {
         Some((&self.bytes[start as usize..end as usize], spans))
     }
 
+    /// Appends the [stretch](Args::stretch) to `bytes`, and the arguments' new places to `spans`. Returns false instead if there
+    /// is none, or if `bytes` would exceed `max_len`.
+    #[inline(always)]
+    pub fn append_to(&self, bytes: &mut Vec<u8>, spans: &mut Vec<Span>, max_len: usize) -> bool {
+        let (Some(first), Some(last)) = (self.spans.first(), self.spans.last()) else {
+            return true;
+        };
+        let (start, base) = (first.start as usize, bytes.len());
+        let len = last.start.wrapping_add(last.len).wrapping_sub(first.start) as usize;
+        if !self.shared.0.is_empty() || base + len > max_len {
+            return false;
+        }
+        append_range(bytes, self.bytes, start, len);
+        let shift = (base as u32).wrapping_sub(first.start);
+        let moved = |span: &Span| Span {
+            start: span.start.wrapping_add(shift),
+            ..*span
+        };
+        // Most commands have too few words to repay the preparations of a loop.
+        match self.spans {
+            [only] => spans.push(moved(only)),
+            [_, _] => spans.extend_from_slice(&[moved(first), moved(last)]),
+            [_, middle, _] => spans.extend_from_slice(&[moved(first), moved(middle), moved(last)]),
+            all => spans.extend(all.iter().map(moved)),
+        }
+        true
+    }
+
+    /// Removes and returns the first `count` arguments. Panics if there are fewer.
+    #[inline(always)]
+    pub fn take(&mut self, count: usize) -> Args<'a> {
+        let spans;
+        (spans, self.spans) = self.spans.split_at(count);
+        Args { spans, ..*self }
+    }
+
     /// Prefetches the words and spans that follow at some distance, for commands that another core has written in a row.
     #[inline(always)]
     pub fn prefetch_later(&self) {
@@ -238,14 +275,8 @@ impl OwnedArgs {
     /// that a single copy is enough.
     pub fn assign(&mut self, args: &Args<'_>) {
         self.clear();
-        let Some((stretch, spans)) = args.stretch() else {
-            return (0..args.len()).for_each(|index| self.push_from(args, index));
-        };
-        self.bytes.extend_from_slice(stretch);
-        // Most commands have too few words to repay the preparations of `extend`.
-        self.spans.reserve(args.len());
-        for span in spans {
-            self.spans.push(span);
+        if !args.append_to(&mut self.bytes, &mut self.spans, usize::MAX) {
+            (0..args.len()).for_each(|index| self.push_from(args, index));
         }
     }
 

@@ -71,6 +71,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// Appends a reply that is already encoded in the client's protocol version.
+    #[inline]
     pub fn raw(&mut self, encoded: &[u8]) {
         if self.is_full() {
             return;

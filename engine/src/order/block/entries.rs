@@ -3,49 +3,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Block, MAX_OFFSET, Op, OpKind, ReplyTo};
-use crate::command::args::{Args, OwnedArgs, Span};
+use super::{Block, Op, OpKind, ReplyTo};
+use crate::command::args::{OwnedArgs, Span};
 use crate::command::table::CommandId;
-use crate::order::runs::OpenRun;
-use crate::resp::elements::is_error;
-use crate::resp::outgoing::LARGE;
-use crate::shard::DbIndex;
-use crate::shard::known_key::KeyHash;
-use crate::table::cell::prefetch_to_write;
-
-/// A key that the sender has hashed, and in a run also its command.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::order) struct Entry {
-    pub key: KeyHash,
-    pub command: CommandId,
-    /// The low bits of the database's number.
-    db: u16,
-    /// In a run: number of the command's words.
-    pub words: u8,
-    /// In a run: number of its earlier commands, for all holders together.
-    pub rank: u8,
-}
-
-const _: () = assert!(size_of::<Entry>() == 16);
-
-impl Entry {
-    #[inline(always)]
-    pub(in crate::order) fn new(command: CommandId, db: DbIndex, key: KeyHash) -> Entry {
-        Entry {
-            key,
-            command,
-            db: db.0 as u16,
-            words: 0,
-            rank: 0,
-        }
-    }
-
-    /// The database in which the key is prefetched.
-    #[inline(always)]
-    pub(in crate::order) fn likely_db(&self) -> DbIndex {
-        DbIndex(self.db.into())
-    }
-}
+use crate::order::prepared::Entry;
+use crate::order::runs::Commands;
+use crate::table::cell::{prefetch, prefetch_to_write};
 
 impl Op {
     /// The indices of its entries.
@@ -63,59 +26,27 @@ impl Block {
         prefetch_to_write(self.entries.as_ptr_range().end.wrapping_add(16).cast());
     }
 
-    /// Appends a command to the operation that has this block's part of `run`.
+    /// The commands of the operation `run`, the buffer for their replies, and the list for the spans of these.
     #[inline(always)]
-    pub(in crate::order) fn push_to_run(&mut self, run: &OpenRun, entry: Entry, args: &Args<'_>) {
-        let rank = (self.submission - run.first_submission) as u8;
-        self.add_words(args);
-        self.add_entry(Entry {
-            words: args.len() as u8,
-            rank,
-            ..entry
-        });
-        match self.ops.last_mut() {
-            // No span is taken if the earlier words have just moved outside.
-            Some(op) if op.submission == run.first_submission && self.taken_spans > 0 => {
-                debug_assert!(
-                    matches!(op.kind, OpKind::Entries),
-                    "a submission is of one kind"
-                );
-                op.words += args.len() as u32;
-                op.entries.end += 1;
-                self.taken_spans = self.spans.len();
-            }
-            _ => {
-                self.submission = run.first_submission;
-                let request = &run.request;
-                self.push_words(
-                    OpKind::Entries,
-                    request.db,
-                    request.caller,
-                    ReplyTo::Client(request.client),
-                );
-            }
-        }
+    pub(in crate::order) fn run_and_replies(
+        &mut self,
+        run: usize,
+    ) -> (Commands<'_>, &mut Vec<u8>, &mut Vec<Span>) {
+        let op = &self.ops[run];
+        let entries = &self.entries[op.entries()];
+        let words = op.args(&self.bytes, &self.spans, &self.shared, &self.outside);
+        (
+            Commands { entries, words },
+            &mut self.replies,
+            &mut self.run_replies,
+        )
     }
 
-    /// Records the bytes of `replies` from `start` on as the reply of a run's next command. Returns false instead if the
-    /// sender has to do more than copy them.
-    #[inline(always)]
-    pub(in crate::order) fn add_plain_reply(&mut self, start: usize) -> bool {
-        let reply = &self.replies[start..];
-        let is_plain = (1..LARGE).contains(&reply.len()) && start <= MAX_OFFSET && !is_error(reply);
-        if is_plain {
-            self.run_replies.push(Span {
-                start: start as u32,
-                len: reply.len() as u32,
-            });
-        }
-        is_plain
-    }
-
-    /// Makes the next command of the operation `run`, which begins at its word `word`, an operation at the end of the block.
+    /// Makes the next command of the operation `run`, which ends before its word `end`, an operation at the end of the block.
     /// Returns its index.
     #[cold]
-    pub(in crate::order) fn single_out(&mut self, run: usize, entry: Entry, word: usize) -> usize {
+    pub(in crate::order) fn single_out(&mut self, run: usize, entry: Entry, end: usize) -> usize {
+        let word = end - usize::from(entry.words);
         let (index, run) = (self.ops.len(), &self.ops[run]);
         let first_word = if run.first_word as usize <= self.spans.len() {
             run.first_word + word as u32
@@ -146,6 +77,17 @@ impl Block {
         });
         self.singled_out += 1;
         index
+    }
+
+    /// Prefetches about as many replies as these spans have, at some distance after them.
+    #[inline]
+    pub(in crate::order) fn prefetch_run_replies(&self, spans: Range<usize>) {
+        let start = self.run_replies[spans.start].start as usize + 768;
+        let later = self.replies.get(start..).unwrap_or_default();
+        later
+            .chunks(64)
+            .take(spans.len())
+            .for_each(|line| prefetch(line.as_ptr()));
     }
 
     /// Number of commands and other operations.

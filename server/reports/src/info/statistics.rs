@@ -56,6 +56,14 @@ impl Statistics {
         }
     }
 
+    /// As [`Statistics::called`], for several commands.
+    #[inline]
+    pub fn called_all(&mut self, commands: impl ExactSizeIterator<Item = CommandId>) {
+        self.counts.commands += commands.len() as u64;
+        let counts = &mut self.by_command[..];
+        commands.for_each(|id| counts[id.index()].calls += 1);
+    }
+
     /// Counts a command that starts to run.
     #[inline]
     pub fn called(&mut self, id: CommandId) {

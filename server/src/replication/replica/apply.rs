@@ -27,6 +27,7 @@ use engine::command::table::{CommandId, table};
 use engine::order::ExecReply;
 use engine::order::block::Client;
 use engine::order::core::{Queued, Request, Submitted};
+use engine::order::runs::OpenRun;
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::shard::waiting::Descriptor;
@@ -369,7 +370,7 @@ fn submit_run(context: &mut CoreContext, applying: &mut Applying) {
         context.engine.shard_ref().limits,
     );
     let request = stream_request(context, Tag::from_bits(0), db);
-    let mut run = context.engine.begin_run(request);
+    let mut run = OpenRun::new(request);
     let taken = units.take_while(|words, bytes| {
         let Some(command) =
             admit_for_run(last, words, bytes.len(), db, &limits).filter(|_| !under_way.is_full())
@@ -382,6 +383,7 @@ fn submit_run(context: &mut CoreContext, applying: &mut Applying) {
         context.engine.add_recorded(&mut run, command, words);
         true
     });
+    context.engine.end_run(&mut run);
     applying.sent.extend_from_slice(taken);
 }
 

@@ -17,7 +17,7 @@ pub(super) const MEMORY: Gate = Gate {
 };
 
 /// Size in bytes below which a value is left to eviction, however small the limit is.
-const SMALL: u64 = 64 << 10;
+pub(super) const SMALL: u64 = 64 << 10;
 
 /// The usual case of [`MEMORY`], in which it admits any command with these arguments.
 #[inline]

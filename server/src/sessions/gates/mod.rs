@@ -145,7 +145,7 @@ impl From<CommandError> for Stop {
 }
 
 /// Flags of commands that a gate checks in any state.
-const ALWAYS_CHECKED: Flags = {
+pub(super) const ALWAYS_CHECKED: Flags = {
     let (mut flags, mut at) = (Flags::empty(), 0);
     while at < GATES.len() {
         if let When::Command(flag) = GATES[at].when {
@@ -218,6 +218,22 @@ impl ServerCore {
             self.sessions.gates = GateSet::of_core(self);
         }
         self.sessions.gates | connection.gates
+    }
+
+    /// The gates that need a look at each command of a run with `len` bytes. Only its `first` command can have words apart from these.
+    #[inline(always)]
+    pub(super) fn gates_of_run(
+        &mut self,
+        connection: &Connection,
+        first: &Args<'_>,
+        len: usize,
+    ) -> GateSet {
+        let active = self.active_gates(connection);
+        let has_room = || len as u64 <= memory::SMALL && memory::has_room_for(&self.context, first);
+        match active.has(OF_CACHE) && has_room() {
+            true => GateSet(active.0 & !OF_CACHE.0),
+            false => active,
+        }
     }
 
     /// True if a quick look shows that the `active` gates would admit a command.

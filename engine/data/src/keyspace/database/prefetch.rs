@@ -10,7 +10,7 @@ use arrayvec::ArrayVec;
 
 /// The part of a table in which a key would be.
 #[derive(Clone, Copy)]
-pub struct Located<'a> {
+struct Located<'a> {
     segment: &'a Segment<EntryBox>,
     hash: u64,
 }
@@ -22,13 +22,6 @@ impl Database {
         if let Some(table) = self.slot(slot.index()) {
             prefetch(std::ptr::from_ref(table).cast());
         }
-    }
-
-    /// Reads the table of a slot. None if the slot has no table.
-    #[inline(always)]
-    pub fn locate(&self, slot: Slot, hash: u64) -> Option<Located<'_>> {
-        let segment = self.slot(slot.index())?.segment(hash);
-        Some(Located { segment, hash })
     }
 }
 
@@ -42,12 +35,16 @@ pub struct Lookups<'a>(ArrayVec<Located<'a>, MOST_PREFETCHED>);
 impl<'a> Lookups<'a> {
     /// Prefetches the bucket of a key.
     #[inline(always)]
-    pub fn add(&mut self, place: Located<'a>) {
+    pub fn add(&mut self, database: &'a Database, slot: Slot, hash: u64) {
+        let Some(table) = database.slot(slot.index()) else {
+            return;
+        };
         if self.0.is_full() {
             self.finish();
         }
-        place.segment.prefetch_bucket(place.hash);
-        self.0.push(place);
+        let segment = table.segment(hash);
+        self.0.push(Located { segment, hash });
+        segment.prefetch_bucket(hash);
     }
 
     /// Prefetches the entries of the added keys, and then their values.
