@@ -1,5 +1,8 @@
 //! Hash slots as Redis Cluster defines them: CRC16 (XMODEM polynomial) of the key or its hash tag, modulo 16384.
 
+#[cfg(target_arch = "x86_64")]
+mod carryless;
+
 /// One of the 16384 hash slots. Invariant: the number is less than [`Slot::COUNT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(u16);
@@ -9,7 +12,27 @@ impl Slot {
     pub const COUNT: u16 = 16384;
 
     /// Returns the slot of a key.
+    #[inline]
     pub fn of(key: &[u8]) -> Slot {
+        #[cfg(target_arch = "x86_64")]
+        if std::arch::is_x86_feature_detected!("pclmulqdq") {
+            // SAFETY: the processor has this feature.
+            return unsafe { Slot::by_multiplication(key) };
+        }
+        Slot::by_tables(key)
+    }
+
+    #[cfg(target_arch = "x86_64")]
+    #[target_feature(enable = "pclmulqdq")]
+    fn by_multiplication(key: &[u8]) -> Slot {
+        match carryless::crc16_of_untagged(key) {
+            Some(sum) => Slot(sum % Slot::COUNT),
+            None => Slot::by_tables(key),
+        }
+    }
+
+    #[inline(never)]
+    fn by_tables(key: &[u8]) -> Slot {
         let hashed = if has_brace(key) { hash_tag(key) } else { key };
         Slot(crc16(hashed) % Slot::COUNT)
     }
@@ -126,6 +149,7 @@ fn sum_of_group(group: &[u8]) -> u16 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
     use proptest::prelude::*;
 
     #[test]
@@ -169,6 +193,21 @@ mod tests {
         #[test]
         fn checksums_match_the_crc16_crate(bytes in proptest::collection::vec(any::<u8>(), 0..100)) {
             prop_assert_eq!(crc16(&bytes), crc16::State::<crc16::XMODEM>::calculate(&bytes));
+        }
+    }
+
+    #[test]
+    fn every_processor_finds_the_same_slots() {
+        let mut state = 1_u64;
+        let mut byte = || {
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
+            (state >> 56) as u8
+        };
+        for len in (0..200).cycle().take(20_000) {
+            let key: Vec<u8> = (0..len).map(|_| byte()).collect();
+            assert_eq!(Slot::of(&key), Slot::by_tables(&key), "{key:?}");
         }
     }
 }

@@ -13,7 +13,7 @@ pub struct Key<'a> {
 
 impl<'a> Key<'a> {
     /// Computes slot and hash of the key.
-    #[inline]
+    #[inline(always)]
     pub fn new(bytes: &'a [u8], seed: HashSeed) -> Key<'a> {
         Key::in_slot(bytes, Slot::of(bytes), seed)
     }

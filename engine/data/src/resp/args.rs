@@ -190,6 +190,16 @@ impl<'a> Args<'a> {
             [only] => spans.push(moved(only)),
             [_, _] => spans.extend_from_slice(&[moved(first), moved(last)]),
             [_, middle, _] => spans.extend_from_slice(&[moved(first), moved(middle), moved(last)]),
+            [_, second, third, _] => {
+                spans.extend_from_slice(&[moved(first), moved(second), moved(third), moved(last)])
+            }
+            [_, second, third, fourth, _] => spans.extend_from_slice(&[
+                moved(first),
+                moved(second),
+                moved(third),
+                moved(fourth),
+                moved(last),
+            ]),
             all => spans.extend(all.iter().map(moved)),
         }
         true
@@ -273,6 +283,7 @@ impl OwnedArgs {
 
     /// Replaces the arguments by those of `args` and reuses the memory. Also copies the few bytes between the arguments, so
     /// that a single copy is enough.
+    #[inline]
     pub fn assign(&mut self, args: &Args<'_>) {
         self.clear();
         if !args.append_to(&mut self.bytes, &mut self.spans, usize::MAX) {

@@ -30,20 +30,27 @@ pub const MOST_PREFETCHED: usize = 32;
 
 /// Lookups whose buckets are being prefetched.
 #[derive(Default)]
-pub struct Lookups<'a>(ArrayVec<Located<'a>, MOST_PREFETCHED>);
+pub struct Lookups<'a> {
+    places: ArrayVec<Located<'a>, MOST_PREFETCHED>,
+    /// Consecutive commands often have the same key.
+    last_hash: u64,
+}
 
 impl<'a> Lookups<'a> {
     /// Prefetches the bucket of a key.
     #[inline(always)]
     pub fn add(&mut self, database: &'a Database, slot: Slot, hash: u64) {
+        if std::mem::replace(&mut self.last_hash, hash) == hash {
+            return;
+        }
         let Some(table) = database.slot(slot.index()) else {
             return;
         };
-        if self.0.is_full() {
+        if self.places.is_full() {
             self.finish();
         }
         let segment = table.segment(hash);
-        self.0.push(Located { segment, hash });
+        self.places.push(Located { segment, hash });
         segment.prefetch_bucket(hash);
     }
 
@@ -51,12 +58,12 @@ impl<'a> Lookups<'a> {
     #[inline(never)]
     pub fn finish(&mut self) {
         let mut entries = ArrayVec::<Entry<'_>, MOST_PREFETCHED>::new();
-        for place in &self.0 {
+        for place in &self.places {
             if let Some(entry) = place.segment.prefetch_item(place.hash) {
                 entries.push(entry);
             }
         }
         entries.iter().for_each(Entry::prefetch_value);
-        self.0.clear();
+        self.places.clear();
     }
 }
