@@ -7,6 +7,9 @@ use std::time::Duration;
 /// Milliseconds for which a measurement runs. The kernel counts the time of other programs coarsely.
 const MEASURING_TIME: i64 = 200;
 
+/// Part of a processor that does not count as taken. A second core pays beside a client that needs half a processor.
+const SHARED_PART: f64 = 0.15;
+
 /// The use that other programs make of the server's processors.
 #[derive(Debug, Default)]
 pub(super) struct Neighbours {
@@ -24,9 +27,11 @@ impl Neighbours {
         processors: u16,
         read: impl FnOnce() -> Duration,
     ) {
+        // A second core may be waiting for the first result.
+        let length = MEASURING_TIME / if self.taken.is_none() { 2 } else { 1 };
         if self
             .start
-            .is_some_and(|(since, _)| now.0 - since.0 < MEASURING_TIME)
+            .is_some_and(|(since, _)| now.0 - since.0 < length)
         {
             return;
         }
@@ -37,6 +42,7 @@ impl Neighbours {
         let taken = total
             .saturating_sub(before)
             .div_duration_f64(now.since(since));
+        let taken = (taken - SHARED_PART).max(0.0);
         // Small differences must not change the layout.
         let tolerance = (f64::from(processors) / 16.0).max(0.6);
         let former = self.taken(processors);
@@ -77,8 +83,11 @@ mod tests {
     }
 
     #[test]
-    fn the_second_processor_is_taken_only_while_others_hardly_use_it() {
-        assert_eq!(left(2, [0.0, 0.5, 0.3, 0.5, 0.7, 2.0]), [1, 1, 2, 2, 1, 1]);
+    fn the_second_processor_is_taken_only_while_others_leave_much_of_it() {
+        assert_eq!(
+            left(2, [0.0, 0.65, 0.5, 0.65, 0.85, 2.0]),
+            [1, 1, 2, 2, 1, 1]
+        );
     }
 
     #[test]

@@ -204,8 +204,6 @@ impl Policy {
             Some(limits.fit(self.highest))
         } else if better.is_some() {
             better
-        } else if load.busy >= BUSY && self.payoff.advises_against_more(now) {
-            return None;
         } else if load.busy >= BUSY {
             let factor = if load.busy >= SATURATED {
                 HIDDEN_DEMAND
@@ -213,6 +211,9 @@ impl Policy {
                 1.0
             };
             limits.processors = limits.processors.min(load.clients.max(current.cores()));
+            if self.payoff.advises_against_more(now) {
+                limits.processors = limits.processors.min(current.cores());
+            }
             let more = limits.fit(demand.times(factor));
             // Another division of the same cores has to be clearly better, or noise would keep changing it.
             let margin = if more.cores() > current.cores() {
