@@ -49,6 +49,8 @@ const ROOM_KEPT: usize = 64 << 10;
 /// filled are needed again in the next tick, and new ones would cause page faults.
 const ROOM_PER_OP: usize = 512;
 
+/// Smallest [`Growth`] in bytes that is reported. The sender reserves this much for any command.
+const MIN_NOTED_GROWTH: u64 = 4 << 10;
 /// Highest offset in the buffers for words and replies. Unit tests reach it with little memory.
 pub(super) const MAX_OFFSET: usize = if cfg!(test) {
     1 << 20
@@ -532,6 +534,16 @@ impl Block {
     pub(super) fn args_and_replies(&mut self, op: usize) -> (Args<'_>, &mut Vec<u8>) {
         let args = self.ops[op].args(&self.bytes, &self.spans, &self.shared, &self.outside);
         (args, &mut self.replies)
+    }
+
+    /// Tells the sender of an operation the most that one of its commands has added to the data.
+    #[inline]
+    pub(super) fn note_growth(&mut self, op: usize, bytes: u64) {
+        if bytes >= MIN_NOTED_GROWTH
+            && let Some(origin) = self.ops[op].caller.origin()
+        {
+            self.growths.push(Growth { origin, bytes });
+        }
     }
 
     /// The result of an operation.

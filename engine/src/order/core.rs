@@ -814,11 +814,7 @@ impl Core {
     /// Releases the locks. With `settles`, the transaction ends only when all shards have done so.
     pub(super) fn unlock(&mut self, mut transaction: Box<Transaction>, settles: bool) {
         let reply_to = match settles {
-            true => ReplyTo::Transaction {
-                id: transaction.id,
-                unit: 0,
-                part: UNLOCKED,
-            },
+            true => transaction.id.part(0, UNLOCKED),
             false => ReplyTo::Nobody,
         };
         self.requests.begin();

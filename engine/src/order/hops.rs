@@ -88,11 +88,7 @@ impl Core {
     ) {
         for shard in shards {
             let group = Group::watching(watching);
-            let reply_to = ReplyTo::Transaction {
-                id: transaction.id,
-                unit: 0,
-                part: GROUP,
-            };
+            let reply_to = transaction.id.part(0, GROUP);
             let block = &mut self.requests[*shard];
             let words = std::iter::empty();
             let open = block.open_group(group, transaction.caller, reply_to, words);
@@ -240,18 +236,13 @@ impl Core {
                 .map(|watching| watching.watcher);
             let is_reached = |reach: &Reach| reach.is_on(*shard, &self.placement);
             let group = Group {
-                size: 0,
                 keep_for: Some(transaction.id),
                 everything: transaction.holds_all() || reaches.iter().any(is_reached),
                 is_undoable: transaction.is_undoable,
                 watcher,
-                watched: watching.map(Watching::mask).unwrap_or_default(),
+                ..Group::watching(watching)
             };
-            let reply_to = ReplyTo::Transaction {
-                id: transaction.id,
-                unit: 0,
-                part: GROUP,
-            };
+            let reply_to = transaction.id.part(0, GROUP);
             let keys = self.lock_keys(transaction, *shard);
             let block = &mut self.requests[*shard];
             let words = keys.iter().map(<[u8; 8]>::as_slice);
@@ -305,11 +296,9 @@ impl Core {
                     key: *at as u32,
                     may_repeat_keys: unit.may_repeat_keys,
                 };
-                let reply_to = ReplyTo::Transaction {
-                    id: transaction.id,
-                    unit: transaction.number(index),
-                    part: number as u32,
-                };
+                let reply_to = transaction
+                    .id
+                    .part(transaction.number(index), number as u32);
                 unit.push_for_key(&mut self.requests[*shard], kind, caller, reply_to);
                 transaction.remaining += 1;
             }
@@ -322,11 +311,9 @@ impl Core {
             return;
         };
         for part in 0..lookups.parts() {
-            let reply_to = ReplyTo::Transaction {
-                id: transaction.id,
-                unit: transaction.number(index),
-                part: LOOKED_UP + part as u32,
-            };
+            let reply_to = transaction
+                .id
+                .part(transaction.number(index), LOOKED_UP + part as u32);
             self.requests[lookups.shard(part)].push(
                 OpKind::LookUp(command),
                 unit.db,
@@ -357,11 +344,7 @@ impl Core {
                 let key = *at as u32;
                 let kind = OpKind::Apply { command, key };
                 let reply_to = match is_awaited {
-                    true => ReplyTo::Transaction {
-                        id,
-                        unit: number,
-                        part: APPLIED,
-                    },
+                    true => id.part(number, APPLIED),
                     false => ReplyTo::NobodyOf { id, unit: number },
                 };
                 transaction.remaining += usize::from(is_awaited);

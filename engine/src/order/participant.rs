@@ -13,7 +13,7 @@ use std::sync::Arc;
 use crate::ordered::{OrderedMap, OrderedSet};
 use hashbrown::HashMap;
 
-use super::block::{Answer, Block, Group, Growth, OpKind};
+use super::block::{Answer, Block, Group, OpKind};
 use super::borrowing::LoanRole;
 use super::cold::{Admission, ColdWaits};
 use super::link_directory::LinkDirectory;
@@ -43,9 +43,6 @@ use crate::shard::{DbIndex, Shard};
 use crate::spares::room_for;
 use crate::time::UnixMillis;
 
-/// Smallest [`Growth`] in bytes that is reported. The sender reserves this much for any command.
-const MIN_NOTED_GROWTH: u64 = 4 << 10;
-
 /// First id of holders that are no transactions: operations that wait for a lock but do not keep it.
 pub(super) const PASSING: u64 = 1 << 63;
 
@@ -57,6 +54,14 @@ pub(super) struct OpContext {
     /// The holder of the locks for which they had to wait.
     pub own: Option<Holder>,
     pub now: UnixMillis,
+}
+
+impl OpContext {
+    /// For operations that have not waited.
+    pub(super) fn new(from: ShardId, now: UnixMillis) -> Self {
+        let own = None;
+        OpContext { from, own, now }
+    }
 }
 
 struct Parked {
@@ -212,15 +217,7 @@ impl Participant {
             self.at(first.after(op.submission));
             let count = match op.kind {
                 OpKind::Entries => {
-                    self.run_entries(
-                        block,
-                        index,
-                        OpContext {
-                            from,
-                            own: None,
-                            now,
-                        },
-                    );
+                    self.run_entries(block, index, OpContext::new(from, now));
                     1
                 }
                 OpKind::Run(command)
@@ -231,7 +228,7 @@ impl Participant {
                     self.run_unhindered(command, block, index, now);
                     1
                 }
-                _ => self.run_unit(from, block, index, now),
+                _ => self.run_unit(block, index, OpContext::new(from, now)),
             };
             if self.shard.waiting.has_touched() {
                 self.serve_touched(now);
@@ -247,19 +244,6 @@ impl Participant {
         if self.shard.has_memory_limit() {
             // The sender admits its next commands before this shard's tick or loan ends.
             self.shard.publish_growth();
-        }
-    }
-
-    /// Tells the sender of an operation how much each of its `commands` has added since the data had the size `before`. This is
-    /// noted in the block that has the answer: after a wait for a lock, that is not the block in which the operation has arrived.
-    #[inline]
-    pub(super) fn note_growth(&self, block: &mut Block, op: usize, before: u64, commands: usize) {
-        let bytes = self.shard.limited_bytes().saturating_sub(before);
-        if bytes >= MIN_NOTED_GROWTH * commands as u64
-            && let Some(origin) = block.ops[op].caller.origin()
-        {
-            let bytes = bytes / commands as u64;
-            block.growths.push(Growth { origin, bytes });
         }
     }
 
@@ -285,7 +269,10 @@ impl Participant {
         block.prefetch_room();
         let data_before = self.shard.limited_bytes();
         self.run_command(command, block, index, now, true);
-        self.note_growth(block, index, data_before, 1);
+        block.note_growth(
+            index,
+            self.shard.limited_bytes().saturating_sub(data_before),
+        );
         if self.shard.log.needs_positions() {
             self.record_op(changes, block, index);
         }
@@ -315,13 +302,16 @@ impl Participant {
         let (op, registered) = (&block.ops[index], table().registered(command));
         let (args, mut at) = (block.args(op), registered.first_key_index);
         args.prefetch_later();
+        let width = match registered.row.run {
+            Run::PerKey { width, .. } => width,
+            _ => 0,
+        };
         self.known.clear();
-        for entry in &block.entries[op.entries()] {
-            self.known.push(KnownKey::new(args.at(at), entry.key));
-            if let Run::PerKey { width, .. } = registered.row.run {
+        self.known
+            .extend(block.entries[op.entries()].iter().map(|entry| {
                 at += width;
-            }
-        }
+                KnownKey::new(args.at(at - width), entry.key)
+            }));
         let context = ShardContext::new(&mut self.shard, op.db, now, op.caller);
         let mut context = context.knowing(&self.known).sharing_reply(may_share_reply);
         let (args, replies) = block.args_and_replies(index);
@@ -331,13 +321,7 @@ impl Participant {
 
     /// Runs or parks the operation `first`, with its group if it has one. Returns the number of operations.
     #[inline(never)]
-    pub(super) fn run_unit(
-        &mut self,
-        from: ShardId,
-        block: &mut Block,
-        first: usize,
-        now: UnixMillis,
-    ) -> usize {
+    pub(super) fn run_unit(&mut self, block: &mut Block, first: usize, turn: OpContext) -> usize {
         let count = match block.ops[first].kind {
             OpKind::Group(group) => 1 + block.group(group).size as usize,
             _ => 1,
@@ -346,24 +330,13 @@ impl Participant {
             first + count <= block.ops.len(),
             "a group ends within its block"
         );
-        self.run_or_park(from, block, first, count, now);
+        self.run_or_park(block, first, count, turn);
         count
     }
 
     #[inline]
-    fn run_or_park(
-        &mut self,
-        from: ShardId,
-        block: &mut Block,
-        first: usize,
-        count: usize,
-        now: UnixMillis,
-    ) {
-        let turn = OpContext {
-            from,
-            own: None,
-            now,
-        };
+    fn run_or_park(&mut self, block: &mut Block, first: usize, count: usize, turn: OpContext) {
+        let now = turn.now;
         if self.shard.is_walking() {
             self.reserve_for_snapshot(block, first, count);
         }
@@ -407,7 +380,7 @@ impl Participant {
                 command, waiter, ..
             } if !self.locks.is_empty() || self.shard.tier.is_some() => {
                 self.tie_early(waiter, command, &block.args(&block.ops[first]));
-                self.run_when_free(from, block, first, count, LockKeys::new(), now);
+                self.run_when_free(block, first, count, LockKeys::new(), turn);
             }
             OpKind::Run(_)
             | OpKind::Step(_)
@@ -417,7 +390,7 @@ impl Participant {
             | OpKind::Watch(_)
             | OpKind::Unwatch(_) => {
                 let watched = self.watch_keys(block, first);
-                self.run_when_free(from, block, first, count, watched, now);
+                self.run_when_free(block, first, count, watched, turn);
             }
         }
     }
@@ -460,18 +433,13 @@ impl Participant {
 
     fn run_when_free(
         &mut self,
-        from: ShardId,
         block: &mut Block,
         first: usize,
         count: usize,
         watched: LockKeys,
-        now: UnixMillis,
+        turn: OpContext,
     ) {
-        let turn = OpContext {
-            from,
-            own: None,
-            now,
-        };
+        let OpContext { from, now, .. } = turn;
         if self.locks.is_empty() {
             return self.run_ops(block, first, count, turn);
         }
@@ -551,7 +519,10 @@ impl Participant {
     ) {
         let data_before = self.shard.limited_bytes();
         self.run_ops_here(block, first, count, turn);
-        self.note_growth(block, first, data_before, 1);
+        block.note_growth(
+            first,
+            self.shard.limited_bytes().saturating_sub(data_before),
+        );
         block.ended = self.shard.meter.ended();
     }
 
@@ -617,11 +588,8 @@ impl Participant {
     /// Returns false if the rest of the group must not run.
     #[inline]
     fn run_op(&mut self, block: &mut Block, index: usize, now: UnixMillis) -> bool {
-        let (kind, db, caller) = (
-            block.ops[index].kind,
-            block.ops[index].db,
-            block.ops[index].caller,
-        );
+        let op = &block.ops[index];
+        let (kind, db, caller) = (op.kind, op.db, op.caller);
         let asker = |id, command, socket| Asker {
             id,
             command,

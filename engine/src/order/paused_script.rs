@@ -241,11 +241,7 @@ impl Core {
             db: request.db,
             caller: request.caller,
         };
-        let turn = OpContext {
-            from: self.me(),
-            own: None,
-            now: request.now,
-        };
+        let turn = OpContext::new(self.me(), request.now);
         let block = || Block::of_script(script, reply_to);
         match self.participant.run_script(script, turn, out, block) {
             ScriptResult::NeedsAllLocks => Submitted::NeedsAllLocks,

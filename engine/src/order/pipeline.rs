@@ -180,12 +180,7 @@ impl Pipeline {
 
     /// Sends a push message as soon as all commands before `place` are answered, which may be now.
     pub fn send_before(&mut self, place: u32, message: &[u8], out: &mut Outgoing) {
-        let index = place.wrapping_sub(self.first);
-        debug_assert!(
-            (self.sent..=self.places.len() as u32).contains(&index),
-            "a message leaves before a command that is under way, or the next one"
-        );
-        if index == self.sent {
+        if !(self.sent + 1..=self.places.len() as u32).contains(&place.wrapping_sub(self.first)) {
             return out.extend_from_slice(message);
         }
         self.held += message.len();

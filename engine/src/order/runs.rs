@@ -17,6 +17,7 @@ use crate::command::execute::execute_handler;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_form::EntryPosition;
 use crate::effect::log_position::LogPosition;
+use crate::effect::readers::Readers;
 use crate::resp::elements::is_error;
 use crate::resp::outgoing::LARGE;
 use crate::shard::context::ShardContext;
@@ -189,6 +190,7 @@ fn run_commands<'a>(
     let needs_positions = context.shard().log.needs_positions();
     let (slow, large) = context.shard().meter.reported_from();
     let plain_lens = 1..large.min(LARGE);
+    debug_assert_eq!(context.caller().readers(), Readers::ALL, "it is no script");
     for (entry, args) in commands {
         args.prefetch_later();
         let (command, start) = (table.registered(entry.command), out.len());
@@ -245,11 +247,16 @@ impl Participant {
     pub(super) fn run_entries(&mut self, block: &mut Block, index: usize, turn: OpContext) {
         let op = &block.ops[index];
         let (db, caller, entries, words) = (op.db, op.caller, op.entries(), op.words());
-        let (first, data_before) = (self.message_position(), self.shard.limited_bytes());
+        let (first, mut size, mut growth) =
+            (self.message_position(), self.shard.limited_bytes(), 0);
+        let mut measure_growth = |shard: &Shard| {
+            let before = std::mem::replace(&mut size, shard.data_bytes());
+            growth = size.saturating_sub(before).max(growth);
+        };
         if block.prefetch_until(entries.end, &self.shard) {
             self.shard.meter.start();
         }
-        let (mut done, mut word) = (0, 0);
+        let (mut done, mut word, has_limit) = (0, 0, self.shard.has_memory_limit());
         while done < entries.len() {
             let now = self.shard.time_of_command(turn.now);
             let (all, out, spans) = block.run_and_replies(index);
@@ -262,7 +269,10 @@ impl Participant {
             let is_ready = !is_alone || self.may_begin(rest, db, now);
             let mut unusual = None;
             if is_ready {
-                let goes_on = |_: &Shard, span, out: &[u8]| {
+                let goes_on = |shard: &Shard, span, out: &[u8]| {
+                    if has_limit {
+                        measure_growth(shard);
+                    }
                     prefetch_to_write(out.as_ptr_range().end.wrapping_add(256));
                     spans.push(span);
                     !is_alone
@@ -282,13 +292,16 @@ impl Participant {
                 self.answer_op(block, single, start);
             } else if !is_ready {
                 let single = block.single_out(index, last, word);
-                self.run_unit(turn.from, block, single, now);
+                self.run_unit(block, single, OpContext { now, ..turn });
+            }
+            if has_limit {
+                measure_growth(&self.shard);
             }
             if self.shard.waiting.has_touched() {
                 self.serve_touched(now);
             }
         }
-        self.note_growth(block, index, data_before, entries.len());
+        block.note_growth(index, growth);
         block.ended = self.shard.meter.ended();
     }
 }

@@ -481,11 +481,7 @@ impl Core {
     pub(super) fn continue_locked_task(&mut self, transaction: &mut Transaction, index: usize) {
         let id = transaction.id;
         let number = transaction.number(index);
-        let reply_to = |part| ReplyTo::Transaction {
-            id,
-            unit: number,
-            part,
-        };
+        let reply_to = |part| id.part(number, part);
         let caller = transaction.caller_of(index);
         let unit = &mut transaction.units[index];
         let (Some(command), Plan::Steps(keys), [Payload::Task(task), ..], None) = (

@@ -304,6 +304,7 @@ fn join_by_key(plan: &Plan, parts: &[Vec<u8>], reply: &mut ReplyWriter<'_>) {
     let Plan::Split(owners) = plan else { return };
     let mut answers: smallvec::SmallVec<[_; 16]> =
         parts.iter().map(|part| elements(part)).collect();
+    let answers = &mut answers[..];
     reply.array(owners.iter().len());
     for owner in owners.iter() {
         reply.raw(answers[owner.index()].next().unwrap_or_default());

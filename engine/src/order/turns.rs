@@ -223,11 +223,9 @@ impl Core {
         let Some(extent) = transaction.linked.extent_of(shard) else {
             return;
         };
-        let reply_to = ReplyTo::Transaction {
-            id: transaction.id,
-            unit: transaction.number(transaction.units.len() - 1),
-            part: TURN,
-        };
+        let reply_to = transaction
+            .id
+            .part(transaction.number(transaction.units.len() - 1), TURN);
         let (kind, words) = (OpKind::ServeBlocked(transaction.id), std::iter::empty());
         let block = &mut self.requests[shard];
         block.push(kind, DbIndex(0), transaction.caller, reply_to, words);

@@ -12,7 +12,7 @@
 //! - All keys of a reply come from one hop, so the reply shows one position of the order.
 //! - If the keys of a step are dropped, so is its cursor, and the scan visits them again.
 
-use super::block::{OpKind, ReplyTo};
+use super::block::OpKind;
 use super::core::{Core, Request, Submitted};
 use super::plan::Plan;
 use super::transaction::{Stage, Transaction, Unit};
@@ -90,11 +90,7 @@ impl Core {
             let mut digits = itoa::Buffer::new();
             let cursor = digits.format(cursor::start_of(slot)).as_bytes();
             let word = |(at, word)| if at == walk.cursor { cursor } else { word };
-            let reply_to = ReplyTo::Transaction {
-                id: transaction.id,
-                unit: number,
-                part: unit.parts.len() as u32,
-            };
+            let reply_to = transaction.id.part(number, unit.parts.len() as u32);
             let words = args.iter().enumerate().map(word);
             let block = &mut self.requests[self.placement.holder(border)];
             block.push(kind(command), unit.db, transaction.caller, reply_to, words);

@@ -306,9 +306,11 @@ impl Spread {
 
     #[inline]
     fn bucket(&mut self, place: usize) -> &mut u32 {
-        if place.wrapping_sub(self.first) >= self.counts.len() {
-            self.widen(place);
+        let index = place.wrapping_sub(self.first);
+        if index < self.counts.len() {
+            return &mut self.counts[index];
         }
+        self.widen(place);
         &mut self.counts[place - self.first]
     }
 

@@ -63,6 +63,7 @@ pub(super) struct Use<'a> {
 }
 
 impl<'a> Use<'a> {
+    #[inline(always)]
     fn new(db: DbIndex, command: CommandId, args: &Args<'a>) -> Self {
         let command = as_clients_know_it(command);
         Use {
@@ -117,6 +118,7 @@ impl<'a> Use<'a> {
 ///
 /// # Errors
 /// The missing permission.
+#[inline]
 pub fn may_run(
     user: &User,
     db: DbIndex,

@@ -75,6 +75,7 @@ impl KeyPattern {
     }
 
     /// True if `key` matches and all kinds of access in `needed` are allowed.
+    #[inline(always)]
     pub(super) fn permits(&self, key: &[u8], needed: Permission) -> bool {
         self.permission.covers(needed)
             && match self.is_prefix {

@@ -22,6 +22,7 @@ pub(crate) enum Keys {
 impl Keys {
     const NONE: Self = Keys::Of(Vec::new(), OrderedMap::new());
 
+    #[inline(always)]
     fn permit(&self, key: &[u8], needed: Permission) -> bool {
         match self {
             Keys::All => true,
@@ -143,7 +144,7 @@ impl Selector {
     }
 
     /// Checks a command with its keys and channels.
-    #[inline]
+    #[inline(always)]
     pub(super) fn check(&self, request: &Use<'_>) -> Result<(), Denial> {
         if !request.needs_no_login() && !self.commands.allow(request.command, &request.args) {
             return Err(Denial::Command);

@@ -16,6 +16,9 @@ use std::ops::Range;
 /// Maximum number of requests parsed in advance.
 pub(super) const MOST: usize = engine::shard::MOST_PREFETCHED;
 
+/// The same while they go to their holders, which prefetch for themselves. Each holder then gets longer parts of runs.
+pub(super) const MOST_SENT: u8 = 127;
+
 /// A complete request.
 pub(super) struct BatchedRequest {
     /// Offset of its end from the start of the batch.

@@ -519,7 +519,7 @@ impl ServerCore {
                 connection.input.parser.restart();
                 break;
             }
-            connection.input.ahead = (2 * connection.input.ahead).min(batch::MOST as u8);
+            connection.input.ahead = (2 * connection.input.ahead).min(batch::MOST_SENT);
             at = match behind {
                 Behind::More => continue,
                 Behind::Inline { line, len } => {
@@ -702,11 +702,15 @@ fn parse_ahead(
 ) -> Behind {
     let limits = request_limits(context, connection);
     let ClientInput { parser, ahead, .. } = &mut connection.input;
+    let most = match connection.pipeline.travels(context.clock.logical) {
+        true => usize::from(*ahead),
+        false => usize::from(*ahead).min(batch::MOST),
+    };
     loop {
         // Before authentication this parser is not available. So each request runs before the next one is parsed, and may raise
         // the size limits for it.
         if let Some(whole) = parser.whole_requests(input, &limits) {
-            batch.parse_whole(whole, (*ahead).into());
+            batch.parse_whole(whole, most);
         }
         if batch.len() > 0 {
             return Behind::More;

@@ -24,6 +24,7 @@ mod reassigned_waiters;
 mod recorded_commands;
 mod references;
 mod refused_writes;
+mod runs;
 mod search;
 mod served_under_locks;
 mod tiered_queues;

@@ -98,3 +98,21 @@ fn a_pipeline_after_flushall_stops_near_the_limit() {
     }
     assert!(too_much.is_empty(), "{too_much:#?}");
 }
+
+#[test]
+fn small_commands_do_not_hide_the_growth_of_a_large_one_in_their_run() {
+    let mut server = HandDriven::new(SHARDS, settings());
+    let client = server.connect();
+    let small = pipeline("SETBIT {a} # 1", 31);
+    for lines in [
+        small.repeat(20),
+        small + "SETBIT {a}large 4000000 1",
+        pipeline("SETBIT {a}# 4000000 1", 200),
+    ] {
+        server.send(client, crate::runs::as_arrays(&lines).as_bytes());
+        server.settle();
+        server.take_received(client);
+    }
+    let bytes = data_bytes(&mut server, client);
+    assert!(bytes < LIMIT + LIMIT / 8, "{bytes}");
+}

@@ -11,6 +11,14 @@ use crate::shard::watch::WatcherId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TransactionId(pub u64);
 
+impl TransactionId {
+    /// The receiver of the answer for this part of the command with the number `unit`.
+    pub(in crate::order) fn part(self, unit: u32, part: u32) -> ReplyTo {
+        let id = self;
+        ReplyTo::Transaction { id, unit, part }
+    }
+}
+
 /// The place in a connection's pipeline that a reply belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Client {

@@ -225,11 +225,7 @@ impl Core {
             ReplyTo::Client(request.client),
             args,
         );
-        let turn = OpContext {
-            from: self.me(),
-            own: None,
-            now: request.now,
-        };
+        let turn = OpContext::new(self.me(), request.now);
         self.participant
             .detach_read(&mut block, 0, turn, std::mem::take)
     }

@@ -261,12 +261,15 @@ impl ServerCore {
         // The flags of EXEC and of scripts depend on their commands.
         let only_reads = matches!(row.run, Run::OneShard(_) | Run::PerKey { .. })
             && !row.flags.intersects(flags::WRITES | Flags::DENYOOM);
+        let is_queued = connection.transaction.is_open();
         active.are_usual()
             && (only_reads || !active.has(OF_REPLICA))
-            && (only_reads || !active.has(OF_CACHE) || memory::has_room_for(&self.context, args))
+            && (only_reads && !is_queued
+                || !active.has(OF_CACHE)
+                || memory::has_room_for(&self.context, args))
             && (!active.has(OF_USER) || permission::admits(connection, prepared.command.id, args))
             && (!active.has(OF_CLUSTER)
-                || !connection.transaction.is_open()
+                || !is_queued
                     && serves_plainly(
                         self,
                         connection,

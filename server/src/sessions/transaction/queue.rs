@@ -71,6 +71,7 @@ impl Default for Queue {
 
 impl Queue {
     /// Adds a command. `flags` are those that gates check.
+    #[inline]
     pub(crate) fn push(
         &mut self,
         prepared: &Prepared,
