@@ -11,6 +11,7 @@ use config::Settings;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
 use engine::command::table::table;
+use engine::order::prepared::Prepared;
 use engine::order::{ShardId, Stamp};
 use engine::time::{SteadyMillis, UnixMillis};
 use std::sync::Arc;
@@ -30,10 +31,11 @@ fn passes(core: &mut ServerCore, client: &mut Connection, line: &str) -> String 
     let words = words(line);
     let args: Args<'_> = words.as_args();
     let command = table().resolve(&args).expect("the command exists");
-    let prepared = core
-        .context
-        .engine
-        .prepare(table().registered(command), client.db, &args);
+    let prepared = Prepared::new(
+        table().registered(command),
+        &args,
+        core.context.process.seed,
+    );
     match core.pass_gates(client, &prepared, &args) {
         Ok(()) => "ok".to_owned(),
         Err(Stop::Error(error)) => error.code().to_owned(),
@@ -47,7 +49,7 @@ fn queue(core: &ServerCore, client: &mut Connection, line: &str) {
     let args = words.as_args();
     let command = table().resolve(&args).expect("the command exists");
     let flags = gate_flags(&core.context, command, &args);
-    let prepared = engine::order::prepared::Prepared::new(
+    let prepared = Prepared::new(
         table().registered(command),
         &args,
         core.context.process.seed,
