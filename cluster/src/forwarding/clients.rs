@@ -166,7 +166,8 @@ impl Client {
 
     pub(super) fn load(&self) -> Load {
         Load {
-            bytes: self.jobs.memory(),
+            bytes: self.jobs.memory()
+                + self.parts.as_deref().map_or(0, Parts::memory_of_later_jobs),
             watches: self.watch.is_some(),
             tracks: self.cache.is_some(),
         }

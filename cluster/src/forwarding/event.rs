@@ -1,12 +1,14 @@
 //! Inputs of the [`Forwarder`](super::Forwarder).
 
+use engine::command::args::Args;
 use engine::command::route::Merge;
 use engine::order::UnblockReason;
 use engine::time::SteadyMillis;
 use replication::{ReplicationId, ReplicationOffset};
 
 use super::{
-    ClientId, Command, Coverage, Goal, Identity, LinkId, Owners, Sender, Split, Tls, Writes,
+    ClientId, Command, Coverage, Division, Goal, Identity, LinkId, Owners, Sender, Split, Tls,
+    Writes,
 };
 use super::{Reach, Topic};
 
@@ -105,4 +107,7 @@ pub trait Facts {
     fn position(&self) -> (ReplicationId, ReplicationOffset);
     /// Appends FORWARD SCRIPTS with the cached scripts that `requests` name.
     fn write_scripts(&self, requests: &[u8], out: &mut Vec<u8>);
+
+    /// The way to run a command in parts. None if there is none, or without `plain-split`.
+    fn division(&self, args: &Args<'_>) -> Option<Division>;
 }

@@ -234,6 +234,17 @@ impl Jobs {
         self.push(job);
     }
 
+    /// Takes over all jobs of `other`, with new numbers.
+    pub(super) fn append(&mut self, other: &mut Jobs) {
+        debug_assert!(
+            !other.has_sent(),
+            "3: a link knows its jobs by their numbers"
+        );
+        while let Some(job) = other.remove(other.first) {
+            self.push_waiting(job);
+        }
+    }
+
     fn push(&mut self, job: Job) {
         self.has_write |= job.writes;
         self.bytes += job.memory();

@@ -7,11 +7,11 @@ use engine::time::SteadyMillis;
 
 use super::clients::Client;
 use super::everywhere::Everywhere;
-use super::jobs::Job;
+use super::jobs::{Job, Jobs};
 use super::receiving::Outcome;
-use super::split::Assembly;
+use super::split::{Assembly, divide_job};
 use super::topology::Topology;
-use super::{Command, Forwarder, Goal, JobKind, Sender};
+use super::{Command, Facts, Forwarder, Goal, JobKind, Sender};
 
 /// The reply of a part whose server does not count.
 pub(super) const LEFT_OUT: &[u8] = b"";
@@ -23,6 +23,8 @@ pub(super) struct Parts {
     first: u64,
     replies: Vec<Vec<u8>>,
     scope: Scope,
+    /// The client's later jobs, which wait until all parts are answered.
+    later_jobs: Jobs,
 }
 
 /// The kind of a command's parts.
@@ -43,6 +45,11 @@ pub(super) enum Next {
 }
 
 impl Parts {
+    /// Bytes of the jobs that wait for them.
+    pub(super) fn memory_of_later_jobs(&self) -> usize {
+        self.later_jobs.memory()
+    }
+
     /// The earliest time at which they are sent.
     pub(super) fn start(&self) -> Option<SteadyMillis> {
         match &self.scope {
@@ -99,10 +106,27 @@ impl Client {
             first: self.jobs.numbers().end,
             replies: vec![Vec::new(); parts.len()],
             scope,
+            later_jobs: Jobs::default(),
         }));
         for part in parts {
             self.jobs.push_waiting(Job::new(part, now));
         }
+    }
+
+    /// Replaces the first job by its parts, after a move has separated its keys. Returns false if it has to stay whole.
+    pub(super) fn split_first_job(&mut self, facts: &dyn Facts) -> bool {
+        let divide = |job: &Job| Some((divide_job(job, facts)?, job.since));
+        let Some(((parts, assembly), since)) = self.jobs.iter().next().and_then(divide) else {
+            return false;
+        };
+        self.jobs.remove(self.jobs.numbers().start);
+        let mut later_jobs = Jobs::default();
+        later_jobs.append(&mut self.jobs);
+        self.begin_parts(parts, Scope::Split(assembly), since);
+        if let Some(parts) = &mut self.parts {
+            parts.later_jobs = later_jobs;
+        }
+        true
     }
 
     /// Stores the reply of a part. Returns that of the command after its last part.
@@ -162,7 +186,10 @@ impl Client {
             Scope::Writes(_) => Next::Reply(merged(Merge::Least, &replies, job.writes)),
         };
         match next {
-            Next::Reply(reply) => Some(reply),
+            Next::Reply(reply) => {
+                self.jobs.append(&mut parts.later_jobs);
+                Some(reply)
+            }
             Next::Parts(more) => {
                 self.begin_parts(more, parts.scope, now);
                 None

@@ -134,6 +134,15 @@ impl Forwarder {
             if is_ordered && *lane.get_or_insert_with(|| node.clone()) != node {
                 break;
             }
+            let is_separated = node == Err(NoOwner::Several);
+            if is_separated
+                && self
+                    .clients
+                    .get_mut(id)
+                    .is_some_and(|client| client.split_first_job(facts))
+            {
+                return self.send_waiting(id, facts, out);
+            }
             match self.attempt((id, number), node, facts, out) {
                 None | Some(Attempt::Sent) => {}
                 Some(Attempt::Ended(reply)) => ended.push((number, reply)),
@@ -143,6 +152,10 @@ impl Forwarder {
                         break;
                     }
                 }
+            }
+            // Only the first job can be split.
+            if is_separated {
+                break;
             }
         }
         for (number, reply) in ended {

@@ -1,16 +1,17 @@
 //! `plain-split`: a command or a transaction runs in one part for each slot, so that no move can
 //! divide a part.
 
-use engine::command::args::Args;
+use engine::command::args::{Args, OwnedArgs};
 use engine::command::route::Merge;
 use engine::command::spec::{Join, Run};
 use engine::command::table::{CommandId, table};
 use engine::ordered::OrderedMap;
-use engine::resp::elements::array_elements;
+use engine::resp::elements::{array_elements, bulk, element_len, elements};
 
+use super::jobs::Job;
 use super::parts::{Scope, array_of, failure_of, merged};
 use super::wire::{write_control, write_words};
-use super::{Command, Forwarder, Goal, JobKind, Sender};
+use super::{Command, Facts, Forwarder, Goal, JobKind, Sender};
 use crate::routing::Spread;
 use crate::slots::Slot;
 
@@ -132,15 +133,53 @@ fn divide(args: &Args<'_>, division: Division, all: &mut BySlot<Part>) -> Divide
 
 impl Forwarder {
     pub(super) fn split(&mut self, sender: Sender<'_>, split: &Split<'_>) {
+        let (parts, assembly) = split.divide();
+        self.begin_parts(sender, parts, Scope::Split(assembly));
+    }
+}
+
+/// The parts of a job whose keys had one owner when it was made, if it may run in parts.
+pub(super) fn divide_job(job: &Job, facts: &dyn Facts) -> Option<(Vec<Command>, Assembly)> {
+    let mut rest = &job.request[..];
+    let requests = Vec::from_iter(std::iter::from_fn(|| rest.split_off(..element_len(rest)?)));
+    let (preface, commands) = match job.kind {
+        JobKind::Ordinary => requests.split_at(requests.len().checked_sub(1)?),
+        JobKind::Exec {
+            queued,
+            is_watched: false,
+        } => {
+            let (preface, from_multi) = requests.split_at(requests.len().checked_sub(queued + 2)?);
+            (preface, &from_multi[1..=queued])
+        }
+        _ => return None,
+    };
+    let words = |request| elements(request).filter_map(bulk).collect();
+    let commands: Vec<OwnedArgs> = commands.iter().copied().map(words).collect();
+    let commands = commands
+        .iter()
+        .map(OwnedArgs::as_args)
+        .map(|args| Some((args, facts.division(&args)?)));
+    let split = Split {
+        place: job.place,
+        commands: &Option::<Vec<_>>::from_iter(commands)?,
+        is_transaction: job.kind != JobKind::Ordinary,
+        writes: job.writes,
+        preface: &preface.concat(),
+    };
+    Some(split.divide())
+}
+
+impl Split<'_> {
+    fn divide(&self) -> (Vec<Command>, Assembly) {
         let Split {
             place,
             is_transaction,
             writes,
             ..
-        } = *split;
+        } = *self;
         let (mut parts, mut head, mut tail) =
-            (BySlot::default(), split.preface.to_vec(), Vec::new());
-        let commands = split
+            (BySlot::default(), self.preface.to_vec(), Vec::new());
+        let commands = self
             .commands
             .iter()
             .map(|(args, how)| divide(args, *how, &mut parts))
@@ -165,14 +204,11 @@ impl Forwarder {
                 },
                 writes,
             });
-        self.begin_parts(
-            sender,
-            parts.collect(),
-            Scope::Split(Assembly {
-                commands,
-                is_transaction,
-            }),
-        );
+        let assembly = Assembly {
+            commands,
+            is_transaction,
+        };
+        (parts.collect(), assembly)
     }
 }
 

@@ -2,7 +2,9 @@
 
 use crate::core::context::CoreContext;
 use cluster::forwarding::wire::write_words;
-use cluster::forwarding::{Facts, Identity};
+use cluster::forwarding::{Division, Facts, Identity};
+use engine::command::args::Args;
+use engine::command::table::table;
 use engine::ordered::OrderedSet;
 use engine::resp::elements::{array_elements, bulk, element_len};
 use lua::Sha;
@@ -39,6 +41,10 @@ impl Facts for CoreContext {
     fn position(&self) -> (ReplicationId, ReplicationOffset) {
         let history = self.process.replication.history();
         (history.id(), history.offset())
+    }
+
+    fn division(&self, args: &Args<'_>) -> Option<Division> {
+        Division::of(table().resolve(args).ok()?, args).filter(|_| self.settings.plain.split)
     }
 
     fn write_scripts(&self, mut requests: &[u8], out: &mut Vec<u8>) {

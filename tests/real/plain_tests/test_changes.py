@@ -71,6 +71,21 @@ class Changes(PlainTest):
         with writing(survivors, (A, B, C), kills=True, loses=True):
             cluster.kill(replica)
 
+    def test_a_waiting_command_is_split_when_a_move_separates_its_keys(self) -> None:
+        cluster = self.new_servers()
+        cluster.form([DARTER] * 2, [])
+        owner, other = cluster.nodes
+        other.set("plain-split", "yes")
+        owner.set("min-replicas-to-write", 9)
+        plain, in_multi, stays = self.connect(other), self.connect(other), tag_of(1)
+        plain.send(f"MSET {A}a 1 {stays}a 2", f"INCR {stays}a")
+        in_multi.send("MULTI", f"MSET {A}b 3 {stays}b 4", f"INCR {A}b", "EXEC")
+        await_figure(other, "total_forwarded_commands", 3)
+        cluster.move_by_keys(THIRDS[0], owner, other)
+        owner.set("min-replicas-to-write", 0)
+        self.assertEqual([plain.read(), plain.read()], ["OK", 3])
+        self.assertEqual([in_multi.read() for _ in range(4)][-1], ["OK", 4])
+
     def test_a_replica_forwards_reads_of_a_slot_that_leaves(self) -> None:
         cluster = self.new_servers()
         cluster.form([DARTER] * 2, [DARTER])

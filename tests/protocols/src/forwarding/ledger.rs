@@ -159,7 +159,6 @@ impl Ledger {
             }
             _ if has_code("-UNCERTAIN") => Some(Reply::Uncertain),
             _ if has_code("-UNAVAILABLE") => Some(Reply::NoEffect),
-            _ if has_code("-CROSSSLOT") && entry.keys.len() > 1 => Some(Reply::NoEffect),
             Kind::Pop(_) if has_code("-UNBLOCKED") => Some(Reply::NoEffect),
             Kind::Pop(Some(_)) | Kind::Transaction { is_watched: true } if has_code("*-1") => {
                 Some(Reply::NoEffect)

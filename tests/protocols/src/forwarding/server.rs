@@ -3,8 +3,10 @@
 use cluster::forwarding::owner::{Owner, Role};
 use cluster::forwarding::wire::write_words;
 use cluster::forwarding::{
-    Action, Counter, Coverage, Event, Facts, Forwarder, Identity, Owners, Tls,
+    Action, Counter, Coverage, Division, Event, Facts, Forwarder, Identity, Owners, Tls,
 };
+use engine::command::args::Args;
+use engine::command::route::Merge;
 use engine::time::SteadyMillis;
 use replication::{ReplicationId, ReplicationOffset};
 
@@ -65,6 +67,10 @@ impl Facts for Replica {
 
     fn position(&self) -> (ReplicationId, ReplicationOffset) {
         (history(), ReplicationOffset(self.offset as _))
+    }
+
+    fn division(&self, _: &Args<'_>) -> Option<Division> {
+        Some(Division::ByKey(1, Merge::ByKey))
     }
 
     fn write_scripts(&self, _: &[u8], out: &mut Vec<u8>) {
