@@ -28,6 +28,7 @@ pub fn subcommands(id: CommandId) -> Vec<CommandId> {
 }
 
 /// True if the command runs a script or function.
+#[inline]
 pub fn is_script(command: CommandId) -> bool {
     matches!(table().row(command).run, Run::Script)
 }

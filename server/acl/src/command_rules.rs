@@ -57,6 +57,7 @@ impl CommandRules {
     }
 
     /// True if `command`, as resolved by [`as_clients_know_it`], may run with these arguments.
+    #[inline(always)]
     pub(super) fn allow(&self, command: CommandId, args: &Args<'_>) -> bool {
         self.is_everything || self.has(command) || self.allow_first_argument(command, args)
     }

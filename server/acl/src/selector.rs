@@ -149,7 +149,9 @@ impl Selector {
         if !request.needs_no_login() && !self.commands.allow(request.command, &request.args) {
             return Err(Denial::Command);
         }
-        self.databases.check(request)?;
+        if matches!(self.databases, Databases::Of(_)) {
+            self.databases.check(request)?;
+        }
         let is_permitted = |(key, most_needed)| self.keys.permit(key, most_needed);
         if !matches!(self.keys, Keys::All) && !request.only_key().is_some_and(is_permitted) {
             for (at, flags) in request.keys() {
