@@ -180,11 +180,31 @@ impl ShardLog {
     }
 
     /// Moves the log entries of a command into the stream. `changes` is the number of changes that it made.
+    #[inline(always)]
     pub(crate) fn record(&mut self, changes: u64, db: DbIndex, words: &Args<'_>) {
         debug_assert!(
             self.is_read,
             "commands are recorded only while the log is read"
         );
+        let is_usual = self.expired.is_empty()
+            && matches!(self.form, LogForm::Verbatim)
+            && self.kept_from == Readers::default();
+        let (true, EntryPosition::Unit(place, command)) = (is_usual, self.position) else {
+            return self.record_any(changes, db, words);
+        };
+        self.has_failed = false;
+        if changes > 0 {
+            let part = Part::Unit {
+                command,
+                is_own: true,
+                readers: Readers::ALL,
+            };
+            self.stream.push(place, part, db, words);
+        }
+    }
+
+    #[inline(never)]
+    fn record_any(&mut self, changes: u64, db: DbIndex, words: &Args<'_>) {
         let has_failed = self.has_failed;
         let (expired, form) = self.take();
         // Each deletion of an expired key counted as a change.

@@ -12,8 +12,10 @@ use super::readers::{Reader, Readers};
 use crate::command::args::Args;
 use crate::effect::log_position::LogPosition;
 use crate::keyspace::DbIndex;
+use crate::resp::reply::{MAX_HEADER_BYTES, write_header};
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::resp::spliced::Spliced;
+use data::appender::append;
 
 /// The unit to which a command belongs, among those with the same position. Units are logged in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -74,7 +76,7 @@ pub struct Entry {
 }
 
 /// Bytes reserved for the header before the first word, and the end after the last one.
-const HEAD: usize = 32;
+const HEAD: usize = 2 * MAX_HEADER_BYTES + "\r\n".len();
 /// Maximum number of entries and of bytes for which a new stream reserves memory.
 const MOST_ROOM: (usize, usize) = (1 << 10, 64 << 10);
 
@@ -200,9 +202,7 @@ fn encode_sharing(words: &Args<'_>, out: &mut Spliced) {
 /// copied together with the bytes between them, which is much faster than a copy of each word.
 pub fn encode(words: &Args<'_>, out: &mut Vec<u8>) {
     let Some((stretch, mut spans)) = words.stretch() else {
-        let mut writer = ReplyWriter::new(out, Protocol::Resp2);
-        writer.array(words.len());
-        return words.iter().for_each(|word| writer.bulk(word));
+        return encode_by_words(words, out);
     };
     let first = spans.next().map_or(0, |span| span.len as usize);
     let mut end = first;
@@ -211,16 +211,27 @@ pub fn encode(words: &Args<'_>, out: &mut Vec<u8>) {
         end = (span.start + span.len) as usize;
         stands_before(gap, span.len)
     });
-    out.reserve(stretch.len() + HEAD);
+    if !is_as_sent || words.is_empty() {
+        return encode_by_words(words, out);
+    }
+    append(
+        out,
+        stretch.len() + HEAD,
+        #[inline(always)]
+        |out| {
+            write_header(out, b'*', words.len() as i64);
+            write_header(out, b'$', first as i64);
+            out.bytes(stretch);
+            out.array(*b"\r\n");
+        },
+    );
+}
+
+#[inline(never)]
+fn encode_by_words(words: &Args<'_>, out: &mut Vec<u8>) {
     let mut writer = ReplyWriter::new(out, Protocol::Resp2);
     writer.array(words.len());
-    if !is_as_sent || words.is_empty() {
-        words.iter().for_each(|word| writer.bulk(word));
-        return;
-    }
-    writer.bulk_header(first);
-    out.extend_from_slice(stretch);
-    out.extend_from_slice(b"\r\n");
+    words.iter().for_each(|word| writer.bulk(word));
 }
 
 /// True if `gap` is exactly the bytes that a client sends between a word and the next one of `len` bytes.

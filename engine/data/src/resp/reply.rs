@@ -11,7 +11,7 @@ use super::reply_bound::ReplyBound;
 use crate::appender::{Appender, INLINE_COPY, append};
 
 /// Length of a line with a type and the longest 64-bit integer.
-const MAX_HEADER_BYTES: usize = 23;
+pub const MAX_HEADER_BYTES: usize = 23;
 
 /// Protocol version of a client, selected with HELLO.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -320,7 +320,7 @@ fn decimal(buffer: &mut itoa::Buffer, value: i64) -> &[u8] {
 
 /// Writes a line with a type and a number.
 #[inline(always)]
-fn write_header(out: &mut Appender<'_>, kind: u8, value: i64) {
+pub fn write_header(out: &mut Appender<'_>, kind: u8, value: i64) {
     let digit = |place: u16| b'0' + (value as u16 / place % 10) as u8;
     match value {
         0..10 => out.array([kind, digit(1), b'\r', b'\n']),
