@@ -11,7 +11,7 @@ const TRIAL_TIME: i64 = 500;
 /// Milliseconds for which the rate of a failed trial counts. So trials take at most a fortieth of the time.
 const MEMORY_TIME: i64 = 20_000;
 /// Factor by which rates differ without a cause.
-const NOISE: f64 = 0.95;
+const NOISE: f64 = 0.97;
 /// Factor by which a rate rises only with other commands or clients.
 const OTHER_LOAD: f64 = 1.25;
 
