@@ -17,7 +17,7 @@ pub(crate) struct Workload {
     pub extra: Option<Extra>,
 }
 
-/// What happens besides the commands.
+/// An activity or a setting besides the commands.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extra {
     /// A replica takes all writes.

@@ -372,6 +372,12 @@ impl Shard {
         }
     }
 
+    /// True if there are lines for the server's log.
+    #[inline]
+    pub fn has_warnings(&self) -> bool {
+        !self.warnings.is_empty()
+    }
+
     /// Takes the lines for the server's log.
     pub fn take_warnings(&mut self) -> Vec<String> {
         std::mem::take(&mut self.warnings)

@@ -229,6 +229,12 @@ impl TrackTable {
         invalid
     }
 
+    /// True if there are invalidations for subscribed prefixes.
+    #[inline]
+    pub fn has_broadcast(&self) -> bool {
+        !self.broadcast.is_empty()
+    }
+
     /// Takes the invalidations for subscribed prefixes.
     pub fn take_broadcast(&mut self) -> Broadcast {
         std::mem::take(&mut self.broadcast)

@@ -157,6 +157,7 @@ static UNUSED_IN_SLABS: AtomicI64 = AtomicI64::new(0);
 const PUBLISH_STEP: u64 = 64 << 10;
 
 /// This thread's share of the unused bytes in slabs. Publishes it if it has changed enough.
+#[inline]
 fn unused_in_slabs() -> i64 {
     let unused = slabs::thread_unused();
     if unused.abs_diff(PUBLISHED.get()) >= PUBLISH_STEP {

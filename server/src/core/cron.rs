@@ -34,7 +34,7 @@ const LARGE_RECENT: i64 = 1000;
 /// Period in milliseconds of the checks of clients, replicas, save points and memory.
 const PERIOD: i64 = 100;
 
-/// Time in milliseconds for which unused blocks and tables are kept. Making them again costs a burst a fifth of its work.
+/// Time in milliseconds for which unused blocks and tables are kept. A later burst would have to make them again.
 const RELEASE_PERIOD: i64 = 1000;
 
 /// Schedule and state of the periodic work.

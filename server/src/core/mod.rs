@@ -257,8 +257,10 @@ impl ServerCore {
     /// Writes warnings, and passes the writes of this tick to the log. Both precede any reply about the same events.
     #[inline]
     fn record_effects(&mut self) {
-        for warning in self.context.engine.shard().take_warnings() {
-            tracing::warn!("{warning}");
+        if self.context.engine.shard_ref().has_warnings() {
+            for warning in self.context.engine.shard().take_warnings() {
+                tracing::warn!("{warning}");
+            }
         }
         let state = &self.context.process.storage.append_only;
         self.log

@@ -235,7 +235,9 @@ pub(crate) fn ship_writes(core: &mut ServerCore) {
     if std::mem::take(&mut core.log.shipping.is_asked) || has_news {
         core.log.ship_log(&mut core.context);
     }
-    merge_log(core);
+    if core.log.shipping.desk.is_some() {
+        merge_log(core);
+    }
 }
 
 /// On core 0: passes completely merged writes to the writer thread and the replicas, and asks other cores for missing ones.

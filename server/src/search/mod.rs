@@ -51,7 +51,10 @@ pub(crate) const MODULE: Module = Module {
             || core.context.engine.tasks.are_ready() && !core.context.is_paused()
             || may_have_work(core) && core.search.pause.is_none()
     },
-    deadline: |core| core.search.changes.deadline(),
+    deadline: |core| match core.search.changes.is_empty() {
+        true => None,
+        false => core.search.changes.deadline(),
+    },
     short_deadline: |core| core.search.pause.filter(|_| may_have_work(core)),
     client_closed: |core, client| core.context.engine.tasks.cancel(client.conn.bits()),
     is_needed: |core| core.context.engine.tasks.need_core() || !core.search.changes.is_empty(),

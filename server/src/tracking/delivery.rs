@@ -69,11 +69,7 @@ pub(crate) enum Cause {
 impl CoreTracking {
     /// Sends the changed keys that match a tracked prefix to all cores with such clients.
     pub(super) fn broadcast_invalid(&mut self, context: &mut CoreContext) {
-        let changed = context.engine.shard().tracking.take_broadcast();
-        if changed.is_empty() {
-            return;
-        }
-        let changed = Arc::new(changed);
+        let changed = Arc::new(context.engine.shard().tracking.take_broadcast());
         let me = context.me();
         let time = MonotonicClock.now();
         let listening: Vec<_> = context.process.tracking.prefix_cores().collect();

@@ -30,7 +30,9 @@ pub(crate) const MODULE: Module = Module {
     publish: |core| {
         core.tracking.limit_tracking(&mut core.context);
         invalidation::notify_readers(&mut core.context, None);
-        core.tracking.broadcast_invalid(&mut core.context);
+        if core.context.engine.shard_ref().tracking.has_broadcast() {
+            core.tracking.broadcast_invalid(&mut core.context);
+        }
     },
     has_work: |core| core.tracking.share.has_more(),
     client_closed: |core, client| {

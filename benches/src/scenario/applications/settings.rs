@@ -15,7 +15,7 @@ const PERIOD: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Setting {
     Plain,
-    /// One subscriber, to whom nothing is published.
+    /// One subscriber that gets no messages.
     Subscriber,
     AppendOnly,
     /// A `maxmemory` with room for three quarters of the data.

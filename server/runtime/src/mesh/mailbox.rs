@@ -147,6 +147,7 @@ impl<T, R> Mailbox<T, R> {
     }
 
     /// Number of flushes of `sender` that the owner has not taken.
+    #[cold]
     pub(super) fn flushes_of(&self, sender: ShardId) -> usize {
         let waiting = self.lock();
         let letters = waiting.letters.iter();

@@ -182,11 +182,11 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
 
     /// True if there is something to send and all its receivers have room.
     fn find_room(&mut self) -> bool {
-        let mut receivers = self.outbox.receivers.clone().into_members();
-        self.outbox.has_unsent() && receivers.all(|receiver| self.has_room(receiver))
+        let mut letters = 0..self.outbox.letters.len();
+        self.has_unsent() && letters.all(|at| self.has_room(self.outbox.letters[at].receiver))
     }
 
-    #[inline]
+    #[inline(always)]
     fn has_room(&mut self, receiver: ShardId) -> bool {
         let room = &mut self.room[receiver.index()];
         if *room == 0 {
@@ -199,7 +199,8 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
 
     /// Makes room for what is collected, beyond the capacity if need be. Only after [`Port::may_overdraw`].
     pub fn overdraw(&mut self) {
-        for receiver in self.outbox.receivers.clone().into_members() {
+        for at in 0..self.outbox.letters.len() {
+            let receiver = self.outbox.letters[at].receiver;
             if !self.has_room(receiver) {
                 self.room[receiver.index()] = 1;
                 self.overdrawn.insert(receiver);
@@ -211,8 +212,9 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
     #[inline]
     pub fn may_overdraw(&mut self) -> bool {
         if !self.overdrawn.is_empty() {
-            let receivers = std::mem::take(&mut self.overdrawn).into_members();
+            let receivers = std::mem::take(&mut self.overdrawn);
             self.overdrawn = receivers
+                .iter()
                 .filter(|receiver| !self.has_room(*receiver))
                 .collect();
         }
