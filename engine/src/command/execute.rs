@@ -47,21 +47,24 @@ pub(crate) fn execute_in(
     out: &mut Vec<u8>,
 ) {
     match command.run {
-        Run::OneShard(handler) => execute_handler(context, command, handler, args, out),
+        Run::OneShard(handler) => {
+            execute_handler(context, context.caller(), command, handler, args, out)
+        }
         _ => execute_any(context, command, args, out),
     }
 }
 
-/// As [`execute_in`], for a command that is just this handler.
+/// As [`execute_in`], for a command that is just this handler. A loop passes the same `caller` each time, so the bound of its
+/// replies is computed once.
 #[inline(always)]
 pub(crate) fn execute_handler(
     context: &mut ShardContext<'_>,
+    caller: Caller,
     command: &Command,
     handler: Handler,
     args: &Args<'_>,
     out: &mut Vec<u8>,
 ) {
-    let caller = context.caller();
     let mut reply = ReplyWriter::bounded(out, caller.protocol, caller.bound);
     let start = reply.position();
     if let Err(error) = handler(context, args, &mut reply) {

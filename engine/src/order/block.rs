@@ -41,6 +41,8 @@ use crate::shard::tracking::Origin;
 use crate::spares::Reusable;
 use crate::table::cell::{prefetch, prefetch_to_write};
 use crate::value::string::shared::SharedBytes;
+use data::appender::append;
+use data::value::string::shared::SHARED_FROM;
 pub use kinds::{Client, Group, GroupIndex, OpKind, ReplyTo, ScatteredId, TransactionId};
 
 /// Capacity in bytes that an emptied block keeps for words, and again for replies. A larger buffer is freed as a whole.
@@ -266,10 +268,15 @@ impl Block {
         self.push_words(kind, db, caller, reply_to);
     }
 
-    #[inline]
+    #[inline(always)]
     fn add_word(&mut self, word: &[u8]) {
         let (start, len) = (self.offset_for(word.len()), word.len() as u32);
-        self.bytes.extend_from_slice(word);
+        append(
+            &mut self.bytes,
+            word.len(),
+            #[inline(always)]
+            |out| out.bytes(word),
+        );
         self.spans.push(Span { start, len });
     }
 
@@ -344,41 +351,46 @@ impl Block {
     #[inline(always)]
     pub(super) fn push_command(
         &mut self,
-        request: &Request,
+        &Request { db, caller, .. }: &Request,
         prepared: &Prepared,
         reply_to: ReplyTo,
         args: &Args<'_>,
     ) {
         let command = prepared.command.id;
         if let Some(key) = prepared.key {
-            self.add_entry(Entry::of_key(command, request.db, key));
+            self.add_entry(Entry::of_key(command, db, key));
         }
-        self.push_args(
-            OpKind::Run(command),
-            request.db,
-            request.caller,
-            reply_to,
-            args,
-        );
+        self.push_args(OpKind::Run(command), db, caller, reply_to, args);
     }
 
     /// Adds words for an operation that [`Block::push_words`] will add.
     #[inline(always)]
     pub(super) fn add_words(&mut self, words: &Args<'_>) {
         if !words.append_to(&mut self.bytes, &mut self.spans, MAX_OFFSET) {
-            self.add_shared_words(words);
+            self.add_shared_words(words.skip(0));
         }
-        self.prefetch_next_words();
+        // Another core has read this memory, so the next writes would have to wait for its cache.
+        prefetch_to_write(self.bytes.as_ptr_range().end.wrapping_add(256));
+        prefetch_to_write(self.spans.as_ptr_range().end.wrapping_add(16).cast());
     }
 
     /// As [`Block::add_words`], if some of the words may have allocations of their own, or do not fit.
     #[cold]
-    fn add_shared_words(&mut self, words: &Args<'_>) {
+    fn add_shared_words(&mut self, words: Args<'_>) {
         for index in 0..words.len() {
             match words.shared(index).filter(|_| !self.shared.is_full()) {
                 Some(word) => self.spans.push(self.shared.push(word.clone())),
                 None => self.add_word(words.at(index)),
             }
+        }
+    }
+
+    /// As [`Block::add_words`], for one of them.
+    #[inline(always)]
+    pub(super) fn add_word_at(&mut self, words: &Args<'_>, index: usize) {
+        match words.at(index) {
+            word if word.len() < SHARED_FROM => self.add_word(word),
+            _ => self.add_shared_words(words.few(index, 1)),
         }
     }
 
@@ -413,56 +425,6 @@ impl Block {
             words: (self.spans.len() - first_word) as u32,
             payload: None,
         });
-        self.prefetch_next();
-    }
-
-    /// Prefetches the memory after the last operation. Another core has read it, so the next write would otherwise have
-    /// to wait for that core's cache.
-    #[inline]
-    fn prefetch_next(&self) {
-        let ops = self
-            .ops
-            .as_ptr()
-            .wrapping_add(self.ops.len() + 1)
-            .cast::<u8>();
-        prefetch_to_write(ops);
-        prefetch_to_write(ops.wrapping_add(64));
-    }
-
-    /// As [`Block::prefetch_next`], for words. A command with many keys adds several cache lines of them.
-    #[inline(always)]
-    fn prefetch_next_words(&self) {
-        prefetch_to_write(self.bytes.as_ptr().wrapping_add(self.bytes.len() + 256));
-        prefetch_to_write(
-            self.spans
-                .as_ptr()
-                .wrapping_add(self.spans.len() + 16)
-                .cast(),
-        );
-    }
-
-    /// Prefetches the operations that follow `op` at some distance. The sender has written them, so they are
-    /// in the cache of another core.
-    #[inline]
-    pub(super) fn prefetch_requests(&self, op: &Op) {
-        let later = std::ptr::from_ref(op).wrapping_add(8).cast::<u8>();
-        prefetch(later);
-        prefetch(later.wrapping_add(64));
-    }
-
-    /// Prefetches the room for later replies. The sender has read it when the block was last used.
-    #[inline]
-    pub(super) fn prefetch_room(&self) {
-        prefetch_to_write(self.replies.as_ptr().wrapping_add(self.replies.len() + 256));
-    }
-
-    /// Prefetches the answers that follow that of `op` at some distance, which the shard has written.
-    #[inline]
-    pub(super) fn prefetch_answers(&self, op: usize) {
-        prefetch(self.done.as_ptr().wrapping_add(op + 16).cast());
-        if let Answer::Reply { start, .. } = self.done(op).answer {
-            prefetch(self.replies.as_ptr().wrapping_add(start as usize + 512));
-        }
     }
 
     /// Adds the head of a group, with `words`. Operations pushed until [`Block::close_group`] belong to the group.
@@ -742,7 +704,7 @@ impl Block {
     }
 }
 
-/// The addresses of the first cache lines of `count` values. The loops over operations prefetch later lines themselves.
+/// The addresses of the first cache lines of `count` values.
 #[inline(always)]
 fn first_lines<T>(start: *const T, count: usize) -> impl Iterator<Item = *const u8> {
     let bytes = (count * size_of::<T>()).min(12 * 64);

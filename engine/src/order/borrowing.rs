@@ -212,9 +212,7 @@ impl Core {
             let mut undelivered = Some(block);
             borrowed.with(to, &mut |lender| {
                 let mut block = undelivered.take().expect("a lender is called once");
-                if block.entries.len() > 1 {
-                    lender.prefetch_blocks(std::iter::once(&*block));
-                }
+                lender.prefetch_short(std::iter::once(&*block));
                 lender.participant.run(me, first, &mut block, now);
                 lender.take_returns_for(me, answers);
                 answers.push_back(block);

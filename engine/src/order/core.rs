@@ -379,8 +379,8 @@ impl Core {
         }
     }
 
+    #[inline(always)]
     fn take_answer(&mut self, block: &mut Block, index: usize, take: &mut dyn FnMut(Replies<'_>)) {
-        block.prefetch_answers(index);
         let (op, done) = (&block.ops[index], block.done(index));
         match op.reply_to {
             _ if done.answer == Answer::Deferred => {}
@@ -397,7 +397,12 @@ impl Core {
                     None => take(Replies::One(client, block.take_reply(index))),
                 }
             }
-            ReplyTo::Exec { client, .. } => self.take_exec_answer(client, block, index, take),
+            ReplyTo::Exec { client, .. } => {
+                if let OpKind::Group(group) = op.kind {
+                    let size = block.group(group).size as usize;
+                    self.take_exec_answer(client, block, index, size, take)
+                }
+            }
             ReplyTo::Waiter(waiter) => {
                 self.take_wait_answer(waiter, op.kind, done.took, block.reply(index))
             }

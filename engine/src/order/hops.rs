@@ -132,38 +132,23 @@ impl Core {
         only: Option<ShardId>,
         reply_to: impl Fn(u32) -> ReplyTo,
     ) -> usize {
-        let Parts {
-            kind,
-            db,
-            caller,
-            args,
-            ..
-        } = parts;
-        let wanted = |shard: ShardId| only.is_none_or(|only| only == shard);
-        let mut sent = 0;
+        let mut send = |shard: ShardId, part| {
+            let is_wanted = only.is_none_or(|only| only == shard);
+            if is_wanted {
+                let (block, to) = (&mut self.requests[shard], reply_to(part));
+                block.push_args(parts.kind, parts.db, parts.caller, to, &parts.args);
+            }
+            usize::from(is_wanted)
+        };
         match parts.plan {
-            Plan::One(shard) if wanted(*shard) => {
-                self.requests[*shard].push_args(kind, db, caller, reply_to(0), &args);
-                sent = 1;
-            }
-            Plan::Walk(first) => {
-                debug_assert!(only.is_none(), "a SCAN is not sent in a group");
-                let block = &mut self.requests[self.placement.holder(*first)];
-                block.push_args(kind, db, caller, reply_to(0), &args);
-                sent = 1;
-            }
-            Plan::Split(owners) => sent = self.send_split(&parts, owners, only, &reply_to),
-            Plan::Everywhere => {
-                let shards = ShardId::first(self.placement.shards());
-                for shard in shards.filter(|shard| wanted(*shard)) {
-                    let reply_to = reply_to(u32::from(shard.0));
-                    self.requests[shard].push_args(kind, db, caller, reply_to, &args);
-                    sent += 1;
-                }
-            }
-            Plan::One(_) | Plan::Steps(_) => {}
+            Plan::One(shard) => send(*shard, 0),
+            Plan::Walk(first) => send(self.placement.holder(*first), 0),
+            Plan::Split(owners) => self.send_split(&parts, owners, only, &reply_to),
+            Plan::Everywhere => ShardId::first(self.placement.shards())
+                .map(|shard| send(shard, shard.0.into()))
+                .sum(),
+            Plan::Steps(_) => 0,
         }
-        sent
     }
 
     /// As [`Core::send_shares`], for a command that splits by key.
@@ -185,16 +170,16 @@ impl Core {
             if only.is_some_and(|only| only != shard) {
                 continue;
             }
-            let (block, words) = (
-                self.requests.loose(shard),
-                args.few(first + key * width, width),
-            );
+            let (block, at) = (self.requests.loose(shard), first + key * width);
             if !block.has_loose_words() {
-                block.add_words(&args.few(0, first));
+                (0..first).for_each(|name| block.add_word_at(&args, name));
             }
-            block.add_words(&words);
+            block.add_word_at(&args, at);
+            if width > 1 {
+                block.add_words(&args.few(at + 1, width - 1));
+            }
             if key < hashed {
-                let key = Key::in_slot(words.at(0), slot, seed);
+                let key = Key::in_slot(args.at(at), slot, seed);
                 block.add_entry(Entry::of_key(parts.command, parts.db, key.into()));
             }
         }

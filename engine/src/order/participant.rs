@@ -13,7 +13,7 @@ use std::sync::Arc;
 use crate::ordered::{OrderedMap, OrderedSet};
 use hashbrown::HashMap;
 
-use super::block::{Answer, Block, Group, OpKind};
+use super::block::{Answer, Block, Group, OpKind, ReplyTo};
 use super::borrowing::LoanRole;
 use super::cold::{Admission, ColdWaits};
 use super::link_directory::LinkDirectory;
@@ -37,7 +37,7 @@ use crate::command::table::{CommandId, table};
 use crate::effect::log_position::LogPosition;
 use crate::keyspace::key::Key;
 use crate::shard::context::ShardContext;
-use crate::shard::known_key::KnownKey;
+use crate::shard::known_key::{KnownKey, MAX_KNOWN_KEYS};
 use crate::shard::waiting::WaiterId;
 use crate::shard::{DbIndex, Shard};
 use crate::spares::room_for;
@@ -101,7 +101,7 @@ pub struct Participant {
     pub(super) loan: LoanRole,
     pub(super) cold: ColdWaits,
     /// The keys of the running command, as far as its sender has hashed them.
-    known: Vec<KnownKey>,
+    known: Box<[KnownKey; MAX_KNOWN_KEYS]>,
 }
 
 impl Participant {
@@ -131,7 +131,7 @@ impl Participant {
 
             loan: LoanRole::None,
             cold: ColdWaits::default(),
-            known: Vec::new(),
+            known: Box::new([KnownKey::NONE; MAX_KNOWN_KEYS]),
         }
     }
 
@@ -212,28 +212,11 @@ impl Participant {
         let (mut index, end) = (0, block.ops.len());
         while index < end {
             let now = self.shard.time_of_command(now);
-            let op = &block.ops[index];
-            block.prefetch_requests(op);
-            self.at(first.after(op.submission));
-            let count = match op.kind {
-                OpKind::Entries => {
-                    self.run_entries(block, index, OpContext::new(from, now));
-                    1
-                }
-                OpKind::Run(command)
-                    if self.is_unhindered()
-                        && (self.shard.tier.is_none()
-                            || self.needs(block, index, now).is_empty()) =>
-                {
-                    self.run_unhindered(command, block, index, now);
-                    1
-                }
-                _ => self.run_unit(block, index, OpContext::new(from, now)),
-            };
+            self.at(first.after(block.ops[index].submission));
+            index += self.run_unit(block, index, OpContext::new(from, now));
             if self.shard.waiting.has_touched() {
                 self.serve_touched(now);
             }
-            index += count;
         }
         block.heavy_batch = match std::mem::replace(&mut self.shard.heavy_work, own_work) {
             0 => None,
@@ -253,35 +236,8 @@ impl Participant {
         self.locks.is_empty() && !self.shard.is_walking() && self.script_states.is_empty()
     }
 
-    /// The steps of [`Participant::run_unit`] that remain for a command while [`Participant::is_unhindered`].
-    #[inline]
-    fn run_unhindered(
-        &mut self,
-        command: CommandId,
-        block: &mut Block,
-        index: usize,
-        now: UnixMillis,
-    ) {
-        let (start, changes) = (block.replies.len(), self.shard.changes);
-        if self.shard.log.needs_positions() {
-            self.set_position(&block.ops[index]);
-        }
-        block.prefetch_room();
-        let data_before = self.shard.limited_bytes();
-        self.run_command(command, block, index, now, true);
-        block.note_growth(
-            index,
-            self.shard.limited_bytes().saturating_sub(data_before),
-        );
-        if self.shard.log.needs_positions() {
-            self.record_op(changes, block, index);
-        }
-        self.answer_op(block, index, start);
-        block.ended = self.shard.meter.ended();
-    }
-
     /// Records the reply of a command: a shared string, or the bytes from `start` on.
-    #[inline]
+    #[inline(always)]
     pub(super) fn answer_op(&mut self, block: &mut Block, index: usize, start: usize) {
         match self.shard.shared_reply.take() {
             Some(string) => block.set_shared_answer(index, string),
@@ -296,45 +252,53 @@ impl Participant {
         block: &mut Block,
         index: usize,
         now: UnixMillis,
-        may_share_reply: bool,
     ) {
         block.prefetch_until(block.ops[index].entries().end, &self.shard);
         let (op, registered) = (&block.ops[index], table().registered(command));
         let (args, mut at) = (block.args(op), registered.first_key_index);
-        args.prefetch_later();
-        let width = match registered.row.run {
-            Run::PerKey { width, .. } => width,
-            _ => 0,
-        };
-        self.known.clear();
-        self.known
-            .extend(block.entries[op.entries()].iter().map(|entry| {
-                at += width;
-                KnownKey::new(args.at(at - width), entry.key)
-            }));
-        let context = ShardContext::new(&mut self.shard, op.db, now, op.caller);
-        let mut context = context.knowing(&self.known).sharing_reply(may_share_reply);
+        let entries = &block.entries[op.entries()];
+        let mut context = ShardContext::new(&mut self.shard, op.db, now, op.caller)
+            .sharing_reply(matches!(op.reply_to, ReplyTo::Client(_)));
+        if let [first, further @ ..] = entries {
+            context.set_first_key(KnownKey::new(args.at(at), first.key));
+            if let (Run::PerKey { width, .. }, [_, ..]) = (registered.row.run, further) {
+                let known = &mut self.known[..entries.len()];
+                for (known, entry) in known.iter_mut().zip(entries) {
+                    *known = KnownKey::new(args.at(at), entry.key);
+                    at += width;
+                }
+                context.set_known_keys(known);
+            }
+        }
         let (args, replies) = block.args_and_replies(index);
         execute_in(&mut context, registered.row, &args, replies);
         block.done_mut(index).took = self.shard.meter.lap(command);
     }
 
     /// Runs or parks the operation `first`, with its group if it has one. Returns the number of operations.
-    #[inline(never)]
+    #[inline(always)]
     pub(super) fn run_unit(&mut self, block: &mut Block, first: usize, turn: OpContext) -> usize {
-        let count = match block.ops[first].kind {
-            OpKind::Group(group) => 1 + block.group(group).size as usize,
-            _ => 1,
+        let (count, only_runs) = match block.ops[first].kind {
+            OpKind::Group(group) => {
+                let group = block.group(group);
+                let only_runs = group.keep_for.is_none() && group.watcher.is_none();
+                (1 + group.size as usize, only_runs)
+            }
+            kind => (1, matches!(kind, OpKind::Run(_))),
         };
         debug_assert!(
             first + count <= block.ops.len(),
             "a group ends within its block"
         );
-        self.run_or_park(block, first, count, turn);
+        match block.ops[first].kind {
+            OpKind::Entries => self.run_entries(block, first, turn),
+            _ if only_runs && self.is_unhindered() => self.run_ops(block, first, count, turn),
+            _ => self.run_or_park(block, first, count, turn),
+        }
         count
     }
 
-    #[inline]
+    #[inline(never)]
     fn run_or_park(&mut self, block: &mut Block, first: usize, count: usize, turn: OpContext) {
         let now = turn.now;
         if self.shard.is_walking() {
@@ -374,7 +338,6 @@ impl Participant {
             | OpKind::Served(_)
             | OpKind::Undo(_)
             | OpKind::Ready => self.run_ops(block, first, count, turn),
-            OpKind::Run(_) if self.locks.is_empty() => self.run_ops(block, first, count, turn),
             // While it waits for a lock or for the disk, later requests arrive that will find it blocked.
             OpKind::TryBlocking {
                 command, waiter, ..
@@ -559,7 +522,7 @@ impl Participant {
                 true => self.run_and_record(block, index, changes, turn.now),
                 false => self.run_undoable(block, index, changes, turn.now),
             };
-            block.set_answer(index, start);
+            self.answer_op(block, index, start);
             if !goes_on {
                 for skipped in index + 1..end {
                     block.done_mut(skipped).answer = Answer::Reply { start: 0, len: 0 };
@@ -570,7 +533,7 @@ impl Participant {
     }
 
     /// Returns false if the rest of the group must not run.
-    #[inline]
+    #[inline(always)]
     pub(super) fn run_and_record(
         &mut self,
         block: &mut Block,
@@ -578,16 +541,28 @@ impl Participant {
         changes: u64,
         now: UnixMillis,
     ) -> bool {
-        let goes_on = self.run_op(block, index, now);
+        match block.ops[index].kind {
+            OpKind::Run(command) | OpKind::RunHeld(command) => {
+                self.run_command(command, block, index, now)
+            }
+            OpKind::Group(group) => {
+                if block.group(group).keep_for.is_some() {
+                    let is_tracked = self.shard.tracking.is_used();
+                    block.set_payload(index, Payload::Grant { now, is_tracked });
+                }
+                return self.check_watch(block.group(group), block, now);
+            }
+            _ => self.run_op(block, index, now),
+        }
         if self.shard.log.needs_positions() {
             self.record_op(changes, block, index);
         }
-        goes_on
+        true
     }
 
-    /// Returns false if the rest of the group must not run.
-    #[inline]
-    fn run_op(&mut self, block: &mut Block, index: usize, now: UnixMillis) -> bool {
+    /// Runs an operation that is neither a plain command nor the head of a group.
+    #[inline(never)]
+    fn run_op(&mut self, block: &mut Block, index: usize, now: UnixMillis) {
         let op = &block.ops[index];
         let (kind, db, caller) = (op.kind, op.db, op.caller);
         let asker = |id, command, socket| Asker {
@@ -598,21 +573,11 @@ impl Participant {
             caller,
         };
         match kind {
-            OpKind::Run(command) | OpKind::RunHeld(command) => {
-                self.run_command(command, block, index, now, false)
-            }
             OpKind::Step(command) => self.run_task_op(command, block, index, now),
             OpKind::Gather { command, .. } | OpKind::LookUp(command)
                 if super::tasks::is_task(command) || block.has_task(index) =>
             {
                 self.run_task_op(command, block, index, now)
-            }
-            OpKind::Group(group) => {
-                if block.group(group).keep_for.is_some() {
-                    let is_tracked = self.shard.tracking.is_used();
-                    block.set_payload(index, Payload::Grant { now, is_tracked });
-                }
-                return self.check_watch(block.group(group), block, now);
             }
             OpKind::Gather {
                 command,
@@ -709,11 +674,12 @@ impl Participant {
             }
             OpKind::Script(_) => {}
             OpKind::Ready => unreachable!("`Ready` is only an answer"),
-            OpKind::Unlock(_) | OpKind::Entries => {
-                unreachable!("{kind:?} is never part of a group")
-            }
+            OpKind::Run(_)
+            | OpKind::RunHeld(_)
+            | OpKind::Group(_)
+            | OpKind::Unlock(_)
+            | OpKind::Entries => unreachable!("the callers run {kind:?}"),
         }
-        true
     }
 
     /// True if the transaction of an operation that needs locks holds those of its keys here.

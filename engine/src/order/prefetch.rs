@@ -15,18 +15,19 @@ impl Core {
     /// Prefetches for the first commands of `blocks`, which will run soon.
     pub fn prefetch_blocks<'b>(&self, blocks: impl Iterator<Item = &'b Block> + Clone) {
         blocks.clone().for_each(Block::prefetch_first_requests);
+        self.prefetch_short(blocks);
+    }
+
+    pub(super) fn prefetch_short<'b>(&self, blocks: impl Iterator<Item = &'b Block>) {
         let short = blocks
             .map(|block| &block.entries[..])
             .filter(|entries| entries.len() <= SHORT);
-        // A single lookup has no other one to overlap with.
-        if short.clone().map(<[_]>::len).sum::<usize>() > 1 {
-            prefetch_keys(self.shard_ref(), short);
-        }
+        prefetch_keys(self.shard_ref(), short);
     }
 }
 
 impl Block {
-    /// Prefetches the keys of the entries before `end`, and some more, unless that is done. Returns true if it was not.
+    /// Prefetches the next portion of keys if the entries before `end` need that. Returns true if it has done so.
     #[inline(always)]
     pub(super) fn prefetch_until(&mut self, end: usize, shard: &Shard) -> bool {
         let is_due = self.prefetched < end && self.entries.len() > SHORT;
@@ -42,22 +43,14 @@ impl Block {
 }
 
 #[inline(never)]
-fn prefetch_keys<'e>(shard: &Shard, lists: impl Iterator<Item = &'e [Entry]> + Clone) {
-    let database = |entry: &Entry| shard.database(DbIndex(entry.db.into()));
-    for entries in lists.clone() {
-        for entry in entries {
-            prefetch(
-                std::ptr::from_ref(entry)
-                    .wrapping_add(MOST_PREFETCHED)
-                    .cast(),
-            );
-            database(entry).prefetch_table(entry.key.slot);
-        }
-    }
+fn prefetch_keys<'e>(shard: &Shard, lists: impl Iterator<Item = &'e [Entry]>) {
     let mut lookups = Lookups::default();
     for entries in lists {
         for entry in entries {
-            lookups.add(database(entry), entry.key.slot, entry.key.hash);
+            let later = std::ptr::from_ref(entry).wrapping_add(MOST_PREFETCHED);
+            prefetch(later.cast());
+            let database = shard.database(DbIndex(entry.db.into()));
+            lookups.add(database, entry.key.slot, entry.key.hash);
         }
     }
     lookups.finish();

@@ -97,17 +97,16 @@ impl Core {
     pub fn send_run(&mut self, request: Request, commands: Commands<'_>) {
         let mut run = OpenRun::new(request);
         for (entry, args) in commands {
-            self.add_to_run(&mut run, *entry, &args);
+            self.add_to_run(&mut run, entry, &args);
         }
         self.end_run(&mut run);
     }
 
     #[inline(always)]
-    fn add_to_run(&mut self, run: &mut OpenRun, mut entry: Entry, args: &Args<'_>) {
+    fn add_to_run(&mut self, run: &mut OpenRun, entry: &Entry, args: &Args<'_>) {
         let block = self.requests.loose(self.placement.of_slot(entry.key.slot));
-        entry.rank = run.len;
+        block.add_entry(*entry).rank = run.len;
         run.len += 1;
-        block.add_entry(entry);
         block.add_words(args);
     }
 
@@ -127,7 +126,7 @@ impl Core {
         let entry = prepared
             .entry(run.request.db, args.len())
             .expect("it is keyed");
-        self.add_to_run(run, entry, args);
+        self.add_to_run(run, &entry, args);
     }
 
     /// Gives the added commands their positions, and leaves `run` empty.
@@ -173,13 +172,13 @@ impl Core {
                 && (shard.changes == changes || shard.room() == Room::Available)
         };
         let context = ShardContext::new(shard, request.db, request.now, request.caller);
-        run_commands(context, commands, out, |_| now.begin_own(me), goes_on)
+        run_commands::<false>(context, commands, out, |_| now.begin_own(me), goes_on)
     }
 }
 
 /// Runs commands as long as they need nothing but a copy of their reply, and `goes_on` is true for the span of that.
 #[inline(always)]
-fn run_commands<'a>(
+fn run_commands<'a, const HAS_TRAVELLED: bool>(
     context: ShardContext<'_>,
     commands: &mut Commands<'a>,
     out: &mut Vec<u8>,
@@ -189,10 +188,12 @@ fn run_commands<'a>(
     let (table, db, context) = (table(), context.db(), &mut context.sharing_reply(true));
     let needs_positions = context.shard().log.needs_positions();
     let (slow, large) = context.shard().meter.reported_from();
-    let plain_lens = 1..large.min(LARGE);
-    debug_assert_eq!(context.caller().readers(), Readers::ALL, "it is no script");
+    let (plain_lens, caller) = (1..large.min(LARGE), context.caller());
+    debug_assert_eq!(caller.readers(), Readers::ALL, "it is no script");
     for (entry, args) in commands {
-        args.prefetch_later();
+        if HAS_TRAVELLED {
+            args.prefetch_later();
+        }
         let (command, start) = (table.registered(entry.command), out.len());
         let changes = context.shard().changes;
         if needs_positions {
@@ -200,7 +201,7 @@ fn run_commands<'a>(
         }
         context.set_first_key(KnownKey::new(args.at(command.first_key_index), entry.key));
         let handler = command.keyed_handler.expect("a keyed command has one");
-        execute_handler(context, command.row, handler, &args, out);
+        execute_handler(context, caller, command.row, handler, &args, out);
         let shard = context.shard();
         if shard.log.is_read {
             shard.log.record(shard.changes - changes, db, &args);
@@ -278,8 +279,8 @@ impl Participant {
                     !is_alone
                 };
                 let context = ShardContext::new(&mut self.shard, db, now, caller);
-                unusual =
-                    run_commands(context, &mut rest, out, position, goes_on).map(|last| last.start);
+                unusual = run_commands::<true>(context, &mut rest, out, position, goes_on)
+                    .map(|last| last.start);
             } else {
                 rest.next();
             }

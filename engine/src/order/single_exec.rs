@@ -6,15 +6,15 @@ use super::core::{Core, Replies, Request, Watching};
 use super::plan::{Plan, plan_on};
 use super::prepared::Prepared;
 use super::script::is_script;
+use super::slow::Measured;
 use super::{Outcome, ShardId};
 use crate::command::args::Args;
 use crate::command::execute::execute_in;
-use crate::command::table::table;
+use crate::command::table::{CommandId, table};
 use crate::effect::log_form::EntryPosition;
 use crate::resp::elements::is_error;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
-use crate::shard::meter::Paused;
 
 impl Core {
     /// The shard that can run all `commands` by itself, if there is one. With a tier, they may have to wait between each other.
@@ -23,6 +23,9 @@ impl Core {
         commands: impl Iterator<Item = (Prepared, Args<'a>)>,
     ) -> Option<ShardId> {
         let (shard, mut only) = (self.shard_ref(), None);
+        if shard.tier.is_some() {
+            return None;
+        }
         for (prepared, args) in commands {
             let row = prepared.command.row;
             let holder = match prepared.key.filter(|_| prepared.command.is_keyed(&args)) {
@@ -41,7 +44,7 @@ impl Core {
                 return None;
             }
         }
-        shard.tier.is_none().then(|| only.unwrap_or(self.me()))
+        only.or(Some(self.me()))
     }
 
     /// Sends an EXEC to its [only holder](Core::only_holder). Returns false instead if it may depend on other keys.
@@ -69,21 +72,18 @@ impl Core {
         true
     }
 
-    /// Joins the replies of such an EXEC, if the operation `head` is the head of its group.
+    /// Joins the replies of such an EXEC, whose group has `size` commands after the operation `head`.
     pub(super) fn take_exec_answer(
         &mut self,
         client: Client,
         block: &mut Block,
         head: usize,
+        size: usize,
         take: &mut dyn FnMut(Replies<'_>),
     ) {
-        let OpKind::Group(group) = block.ops[head].kind else {
-            return;
-        };
         if block.reply(head) == b":0\r\n" {
             return self.finished.push((client, Outcome::Aborted));
         }
-        let size = block.group(group).size as usize;
         ReplyWriter::new(&mut self.scattered.reply, Protocol::Resp2).array(size);
         for index in head + 1..head + 1 + size {
             debug_assert_ne!(block.done(index).answer, super::block::Answer::Deferred);
@@ -98,67 +98,51 @@ impl Core {
         }
         self.scattered.pass_reply(client, take);
     }
-}
 
-/// An EXEC that runs at once. Nothing else may run on its shard until its [end](LocalExec::end).
-#[must_use]
-pub struct LocalExec {
-    request: Request,
-    /// Number of commands that have run.
-    ran: u32,
-    /// The time of EXEC itself, for which its commands don't count.
-    paused: Paused,
-}
-
-impl LocalExec {
-    /// None unless an EXEC with this [only holder](Core::only_holder) can run at once.
+    /// True if an EXEC with this [only holder](Core::only_holder) can [run at once](Core::run_exec).
     #[inline]
-    pub fn begin(core: &mut Core, holder: ShardId, request: Request) -> Option<Self> {
-        if holder != core.me() || request.must_travel || !core.participant.is_unhindered() {
-            return None;
-        }
-        let paused = core.shard_ref().meter.pause();
-        core.begin_own();
-        core.shard().meter.start();
-        Some(LocalExec {
-            request,
-            ran: 0,
-            paused,
-        })
+    pub fn may_run_exec(&self, holder: ShardId, request: &Request) -> bool {
+        holder == self.me() && !request.must_travel && self.participant.is_unhindered()
     }
 
-    /// Runs the next command, and appends its reply to `out`. Returns its duration in the meter's unit.
-    pub fn run(
+    /// Runs the commands of an EXEC, and appends their replies to `out`. Errors also go to `note_error`.
+    pub fn run_exec<'a>(
         &mut self,
-        core: &mut Core,
-        prepared: &Prepared,
-        args: &Args<'_>,
+        request: &Request,
+        commands: impl Iterator<Item = (Prepared, Args<'a>)>,
         out: &mut Vec<u8>,
-    ) -> u64 {
-        let (Request { db, now, .. }, participant) = (self.request, &mut core.participant);
-        let (command, known) = (prepared.command.id, prepared.known_key(args));
-        let changes = participant.shard.changes;
-        participant.shard.log.position = EntryPosition::Unit(participant.now.unit(), self.ran);
-        self.ran += 1;
-        let widened = super::widening::widen(&participant.shard, command, args);
-        let context = ShardContext::new(&mut participant.shard, db, now, self.request.caller);
-        let context = &mut context.knowing(known.as_slice());
-        match widened {
-            None => execute_in(context, prepared.command.row, args, out),
-            Some(wide) => execute_in(
-                context,
-                table().row(wide.command),
-                &wide.args.as_args(),
-                out,
-            ),
+        mut note_error: impl FnMut(CommandId, &[u8]),
+    ) {
+        // The commands don't count for the time of EXEC itself.
+        let paused = self.shard_ref().meter.pause();
+        self.begin_own();
+        self.shard().meter.start();
+        for ((prepared, args), unit) in commands.zip(0..) {
+            let (command, shard) = (prepared.command.id, &mut self.participant.shard);
+            let (start, changes) = (out.len(), shard.changes);
+            shard.log.position = EntryPosition::Unit(self.participant.now.unit(), unit);
+            let widened = super::widening::widen(shard, command, &args);
+            let (row, words) = match &widened {
+                None => (prepared.command.row, args),
+                Some(wide) => (table().row(wide.command), wide.args.as_args()),
+            };
+            let mut context = ShardContext::new(shard, request.db, request.now, request.caller);
+            if let Some(key) = prepared.known_key(&args) {
+                context.set_first_key(key);
+            }
+            execute_in(&mut context, row, &words, out);
+            self.participant.record(changes, request.db, &args);
+            let measured = Measured {
+                took: self.shard().meter.lap(command),
+                ended: self.shard().meter.ended(),
+                replied: out.len() - start,
+            };
+            self.note_time(request.client, command, measured, &args);
+            if is_error(&out[start..]) {
+                note_error(command, &out[start..]);
+            }
         }
-        participant.record(changes, db, args);
-        participant.shard.meter.lap(command)
-    }
-
-    /// Serves the clients that the commands have unblocked.
-    pub fn end(self, core: &mut Core) {
-        core.serve_touched(self.request.now);
-        core.shard().meter.resume(self.paused);
+        self.serve_touched(request.now);
+        self.shard().meter.resume(paused);
     }
 }

@@ -114,7 +114,7 @@ impl Core {
     }
 
     /// Records an answered operation of `block` that is a whole command of `client`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn note_op(&mut self, client: Client, block: &Block, index: usize) {
         let op = &block.ops[index];
         let done = block.done(index);

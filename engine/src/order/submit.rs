@@ -5,7 +5,6 @@ use super::cold::needs_cold;
 use super::core::{Core, Request, Submitted, answer_error};
 use super::plan::{Plan, placed_keys, plan_on};
 use super::prepared::Prepared;
-use super::script::is_script;
 use super::stamp::ShardId;
 use super::transaction::Unit;
 use crate::command::args::{Args, OwnedArgs};
@@ -17,7 +16,6 @@ use crate::command::task::{DataAccess, Pace};
 use crate::command::timeout::Timeout;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
-use crate::shard::known_key::KnownKey;
 use crate::value::string::shared::SharedBytes;
 
 impl Core {
@@ -31,7 +29,9 @@ impl Core {
     ) -> Submitted {
         let prepared = Prepared::new(table().registered(command), args, self.shard_ref().seed());
         let submitted = self.submit_sharing(request, &prepared, args, out);
-        self.copy_shared_reply(out);
+        if let Some(string) = self.take_shared_reply() {
+            ReplyWriter::new(out, Protocol::Resp2).bulk(&string);
+        }
         submitted
     }
 
@@ -40,31 +40,6 @@ impl Core {
     #[inline]
     pub fn take_shared_reply(&mut self) -> Option<SharedBytes> {
         self.participant.shard.shared_reply.take()
-    }
-
-    /// Appends the reply of [`Core::take_shared_reply`] to `out`, if there is one.
-    pub(super) fn copy_shared_reply(&mut self, out: &mut Vec<u8>) {
-        if let Some(string) = self.take_shared_reply() {
-            ReplyWriter::new(out, Protocol::Resp2).bulk(&string);
-        }
-    }
-
-    /// Gives a command that runs at once its position in the log, and its context.
-    #[inline(always)]
-    fn begin_at_once<'a>(
-        &'a mut self,
-        request: Request,
-        known: &'a [KnownKey],
-    ) -> ShardContext<'a> {
-        self.begin_own();
-        ShardContext::new(
-            &mut self.participant.shard,
-            request.db,
-            request.now,
-            request.caller,
-        )
-        .knowing(known)
-        .sharing_reply(true)
     }
 
     /// As [`Core::submit`], but a large string is not copied to `out`. After [`Submitted::Done`] the caller has to call
@@ -77,33 +52,12 @@ impl Core {
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        let command = prepared.command;
-        let shard = match (prepared.entry(request.db, args.len()), command.row.run) {
-            (Some(entry), _) if !self.is_linked(command.row, args) => {
-                self.placement.of_slot(entry.key.slot)
-            }
-            (_, Run::Publish(_)) => self.me(),
-            (_, Run::Task(begin)) => {
-                return self.submit_task(request, command.id, begin, args, out);
-            }
-            _ => return self.submit_planned(request, prepared, args, out),
-        };
-        self.submit_to(shard, request, prepared, args, out)
-    }
-
-    /// As [`Core::submit_sharing`], for any command.
-    #[inline(never)]
-    fn submit_planned(
-        &mut self,
-        request: Request,
-        prepared: &Prepared,
-        args: &Args<'_>,
-        out: &mut Vec<u8>,
-    ) -> Submitted {
-        let command = prepared.command.id;
-        let row = prepared.command.row;
-        if is_script(row) {
-            return self.submit_script(request, command, args, out);
+        let (command, row) = (prepared.command.id, prepared.command.row);
+        match row.run {
+            Run::Task(begin) => return self.submit_task(request, command, begin, args, out),
+            Run::Script => return self.submit_script(request, command, args, out),
+            Run::Publish(_) => return self.submit_to(self.me(), request, prepared, args, out),
+            _ => {}
         }
         if self.spares_related_keys(request, row, args) {
             return self.run_now(request, row, args, out);
@@ -171,7 +125,6 @@ impl Core {
     }
 
     /// Runs or sends a command that concerns `shard` alone.
-    #[inline(always)]
     fn submit_to(
         &mut self,
         shard: ShardId,
@@ -197,23 +150,7 @@ impl Core {
             );
             return Submitted::Pending;
         }
-        let changes = self.shard_ref().changes;
-        execute_in(
-            &mut self.begin_at_once(request, prepared.known_key(args).as_slice()),
-            row,
-            args,
-            out,
-        );
-        // As in Redis, expired keys that SCAN deletes are logged without MULTI and EXEC.
-        match self.shard_ref().log.is_read
-            && row.keys.is_empty()
-            && row.flags.contains(Flags::READONLY)
-        {
-            true => self.participant.record_deletions(),
-            false => self.participant.record(changes, db, args),
-        }
-        self.serve_touched(now);
-        Submitted::Done
+        self.run_now(request, row, args, out)
     }
 
     /// True if a command for `shard` can't run at once, and has to join a block.
@@ -250,10 +187,17 @@ impl Core {
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        let changes = self.shard_ref().changes;
-        execute_in(&mut self.begin_at_once(request, &[]), row, args, out);
-        self.participant.record(changes, request.db, args);
-        self.serve_touched(request.now);
+        self.begin_own();
+        let (Request { db, now, .. }, shard) = (request, &mut self.participant.shard);
+        let changes = shard.changes;
+        let context = ShardContext::new(shard, db, now, request.caller);
+        execute_in(&mut context.sharing_reply(true), row, args, out);
+        // As in Redis, expired keys that SCAN deletes are logged without MULTI and EXEC.
+        match shard.log.is_read && row.keys.is_empty() && row.flags.contains(Flags::READONLY) {
+            true => self.participant.record_deletions(),
+            false => self.participant.record(changes, db, args),
+        }
+        self.serve_touched(now);
         Submitted::Done
     }
 

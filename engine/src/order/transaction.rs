@@ -307,7 +307,7 @@ fn join_by_key(plan: &Plan, parts: &[Vec<u8>], reply: &mut ReplyWriter<'_>) {
     let answers = &mut answers[..];
     reply.array(owners.iter().len());
     for owner in owners.iter() {
-        reply.raw(answers[owner.index()].next().unwrap_or_default());
+        answers[owner.index()].copy_next(reply.buffer());
     }
 }
 

@@ -6,6 +6,8 @@
 //! - The values that a command needs are in memory, see [`crate::command::value_use`].
 //! - All keys of a command belong to this shard, as the planner has checked.
 
+mod moving;
+
 use crate::value::Type;
 use crate::value::Value;
 use std::cell::Cell;
@@ -17,9 +19,7 @@ use super::access;
 pub use super::caller::{Caller, UserTicket};
 use super::guard::Guard;
 use super::known_key::{KnownKey, MAX_KNOWN_KEYS};
-use super::notices::MoveEnd;
 use super::owned_slots::OwnedSlots;
-use super::parcel::{Loan, Parcel};
 use super::string_guard::StringGuard;
 use super::{DbIndex, Shard};
 use crate::command::args::Args;
@@ -103,13 +103,8 @@ impl<'a> ShardContext<'a> {
 
     /// Provides the keys of the command that are hashed and prefetched already.
     #[inline]
-    pub(crate) fn knowing(self, known: &'a [KnownKey]) -> Self {
-        let first_key = known.first().copied().unwrap_or(KnownKey::NONE);
-        ShardContext {
-            known,
-            first_key,
-            ..self
-        }
+    pub(crate) fn set_known_keys(&mut self, known: &'a [KnownKey]) {
+        self.known = known;
     }
 
     /// Provides the first key of the next command.
@@ -272,7 +267,6 @@ impl<'a> ShardContext<'a> {
         let mut next = [None; 16];
         for (item, key) in next.iter_mut().zip(keys) {
             let key = self.key(key);
-            self.database().prefetch_table(key.slot());
             *item = Some((self.db, key.into()));
         }
         self.shard.prefetch(next.iter().flatten().copied());
@@ -473,7 +467,6 @@ impl<'a> ShardContext<'a> {
         let mut at = first;
         while at < end {
             let key = Key::new(args.at(at), self.shard.seed);
-            self.database().prefetch_table(key.slot());
             known.push(KnownKey::new(key.bytes(), key.into()));
             at += width;
         }
@@ -825,108 +818,5 @@ impl<'a> ShardContext<'a> {
         self.shard.keep_expiry(self.db, key);
         self.shard.database_mut(self.db).set_expiry(key, expiry);
         self.shard.commit(self.db, key, event);
-    }
-
-    /// Moves a value out of its key without recording a change; see [`crate::command::spec::Steps::gather`]. One of
-    /// [`ShardContext::install`], [`ShardContext::moved_away`] and [`ShardContext::give_back`] has to follow.
-    pub fn detach(&mut self, key: &[u8]) -> Option<Parcel> {
-        let key = self.key(key);
-        if !self.alive(key) {
-            return None;
-        }
-        let detached = self.shard.database_mut(self.db).remove(key)?;
-        Some(Parcel {
-            value: detached.value,
-            expiry: detached.expiry,
-            access: Some(detached.access),
-        })
-    }
-
-    /// Puts back the value that [`ShardContext::detach`] has moved out. The key counts as unchanged.
-    pub fn give_back(&mut self, key: &[u8], parcel: Parcel) {
-        let key = self.key(key);
-        debug_assert!(
-            self.shard.database(self.db).get(key).is_none(),
-            "the lock of the key prevents other writes"
-        );
-        let access = parcel
-            .access
-            .unwrap_or_else(|| access::fresh(&self.shard.limits, self.now));
-        self.shard.database_mut(self.db).put(
-            key,
-            NewValue::Owned(parcel.value),
-            parcel.expiry,
-            access,
-        );
-        // The scan of a new index may have missed it.
-        self.shard
-            .index_key(self.db, key, super::indexes::Cause::Undo);
-    }
-
-    /// The value of `key` for a command that also reads values of other shards. A small value is copied, a large one is
-    /// moved out, as by [`ShardContext::detach`]. The apply step has to return it with [`ShardContext::take_back`]. If
-    /// a key is named twice, only the first read finds a large value. Errors: WRONGTYPE, if `accepts` returns false.
-    pub fn lend(
-        &mut self,
-        key: &[u8],
-        accepts: impl FnOnce(ValueRef<'_>) -> bool,
-    ) -> Result<Option<Loan>, CommandError> {
-        let Some(entry) = self.read(key) else {
-            return Ok(None);
-        };
-        let value = entry.value();
-        if !accepts(value) {
-            return Err(CommandError::WRONG_TYPE);
-        }
-        if value.is_large() && !matches!(value, ValueRef::String(_)) {
-            Ok(self.detach(key).map(Loan::Taken))
-        } else {
-            Ok(Some(Loan::Copy(value.to_owned())))
-        }
-    }
-
-    /// Returns a value that [`ShardContext::lend`] has moved out.
-    pub fn take_back(&mut self, key: &[u8], loan: Loan) {
-        if let Loan::Taken(parcel) = loan {
-            self.give_back(key, parcel);
-        }
-    }
-
-    /// Sets `key` to a value from another key or shard.
-    pub fn install(&mut self, key: &[u8], mut parcel: Parcel, event: Event) {
-        let series = super::series::series_in(&mut parcel.value);
-        let is_series = series.is_some();
-        if let Some(series) = series {
-            // A copy, or a series in another database, has no rules. RENAME has set the key already.
-            if *series.settings().key != *key || !matches!(event.name, "rename_to" | "restore") {
-                series.forget_all();
-            }
-            series.set_key(key);
-        }
-        let ttl = parcel.expiry.map_or(Ttl::Clear, Ttl::At);
-        let value = NewValue::Owned(parcel.value);
-        let earlier = self.shard.notices_len();
-        // For RENAME, MOVE, COPY and RESTORE, a key is also new if it replaces another one.
-        let is_new_key = event.class == EventClass::Generic;
-        if is_new_key && self.shard.limits.notify.contains(EventClass::New) && self.exists(key) {
-            self.also(key, Event::NEW);
-        }
-        self.put_with_access(key, value, ttl, parcel.access, event);
-        if is_series {
-            self.shard.index_series(self.db, key);
-        }
-        if is_new_key {
-            self.shard.rank_move(earlier, MoveEnd::Target);
-        }
-    }
-
-    /// Records that the value which [`ShardContext::detach`] has moved out of `key` was stored elsewhere.
-    pub fn moved_away(&mut self, key: &[u8], event: Event) {
-        let key = self.key(key);
-        let earlier = self.shard.notices_len();
-        self.shard.commit(self.db, key, event);
-        self.shard.rank_move(earlier, MoveEnd::Source);
-        // The write to the new key counts the elements.
-        self.counts(0);
     }
 }

@@ -109,7 +109,7 @@ impl ServerCore {
     /// Delivers the outcomes of finished transactions to the clients that wait for them.
     #[inline]
     pub(crate) fn take_finished(&mut self) {
-        note_slow_on_shards(&mut self.context);
+        note_slow_on_shards(&mut self.context, None);
         // Handling an outcome may finish further transactions.
         while self.context.engine.has_finished() {
             self.take_outcomes();

@@ -121,21 +121,22 @@ fn note_request(context: &CoreContext, connection: &Connection, args: &Args<'_>)
     }
 }
 
-/// Records the slow commands that shards report.
+/// Records the slow commands that shards report. `current` is the client that is being served, and so is not in the registry.
 #[inline]
-pub(crate) fn note_slow_on_shards(context: &mut CoreContext) {
+pub(crate) fn note_slow_on_shards(context: &mut CoreContext, current: Option<&Connection>) {
     if context.engine.has_slow() {
-        take_slow(context);
+        take_slow(context, current);
     }
 }
 
 #[cold]
-fn take_slow(context: &mut CoreContext) {
+fn take_slow(context: &mut CoreContext, current: Option<&Connection>) {
     let slow = context.engine.take_slow().into_iter();
     for slow in slow.filter(|slow| !is_own(slow.client)) {
         let connection = context
             .connections
-            .get(ConnId::from_bits(slow.client.connection));
+            .get(ConnId::from_bits(slow.client.connection))
+            .or(current.filter(|client| client.conn.bits() == slow.client.connection));
         let who = connection.map(logged_client).unwrap_or_default();
 
         let words = (&slow.args.as_args(), slow.cut.as_slice());

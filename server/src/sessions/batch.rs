@@ -17,7 +17,7 @@ use std::ops::Range;
 pub(super) const MOST: usize = engine::shard::MOST_PREFETCHED;
 
 /// The same while they go to their holders, which prefetch for themselves. Each holder then gets longer parts of runs.
-pub(super) const MOST_SENT: u8 = 127;
+pub(super) const MOST_FOR_HOLDERS: u8 = 127;
 
 /// A complete request.
 pub(super) struct BatchedRequest {
@@ -126,23 +126,10 @@ impl Batch {
     /// through the mesh, and the cores that run them prefetch for themselves.
     #[inline(never)]
     pub(super) fn prefetch(&self, engine: &Core, db: DbIndex) {
-        let (shard, mut count) = (engine.shard_ref(), 0);
-        let keys = self
-            .requests
-            .iter()
-            .filter_map(|request| request.prepared.as_ref()?.key);
-        let database = shard.database(db);
-        for key in keys
-            .clone()
-            .take_while(|key| engine.placement().of_slot(key.slot) == engine.me())
-        {
-            database.prefetch_table(key.slot);
-            count += 1;
-        }
-        // A single lookup has no other one to overlap with.
-        if count > 1 {
-            shard.prefetch(keys.take(count).map(|key| (db, key)));
-        }
+        let requests = self.requests.iter();
+        let keys = requests.filter_map(|request| request.prepared.as_ref()?.key);
+        let own = keys.take_while(|key| engine.placement().of_slot(key.slot) == engine.me());
+        engine.shard_ref().prefetch(own.map(|key| (db, key)));
     }
 
     /// Makes `word` the argument at `index` of the first request.

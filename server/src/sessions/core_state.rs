@@ -47,8 +47,6 @@ pub(crate) struct CoreSessions {
     pub(crate) departures: Departures,
     /// Time at which a request with a large argument was last complete.
     pub(crate) last_large_argument: Option<SteadyMillis>,
-    /// Reused list for the keys of a [preview](super::preview).
-    pub(super) previewed: Vec<(engine::shard::DbIndex, engine::shard::known_key::KeyHash)>,
     /// Reused list for the commands of a run.
     pub(super) entries: Vec<engine::order::prepared::Entry>,
     pub(super) queue_spares: super::transaction::QueueSpares,

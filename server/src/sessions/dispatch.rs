@@ -28,7 +28,6 @@ use engine::order::core::{Queued, Request, Submitted};
 use engine::order::prepared::Prepared;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::ReplyWriter;
-use engine::shard::context::Caller;
 use engine::shard::waiting::Descriptor;
 use runtime::waiting::Waiting;
 use std::borrow::Cow;
@@ -38,15 +37,12 @@ const KEPT_REPLY_BYTES: usize = 512;
 
 impl ServerCore {
     /// Runs a request of `connection`, without scheduling its output. An empty request is ignored.
-    ///
-    /// `caller` keeps the client's properties from one request of a batch to the next; it begins as None.
     #[inline(never)]
     pub(super) fn dispatch(
         &mut self,
         connection: &mut Connection,
         args: &Args<'_>,
         prepared: Option<&Prepared>,
-        caller: &mut Option<Caller>,
     ) {
         let Some(prepared) = prepared else {
             return self.refuse_request(connection, args);
@@ -55,7 +51,6 @@ impl ServerCore {
         let muted = connection.options.mutes_next();
         let id = prepared.command.id;
         let row = prepared.command.row;
-        let is_session = matches!(row.run, Run::Session(_));
         if matches!(row.run, Run::Session(_) | Run::Task(_) | Run::Blocking(_))
             && let Some(reason) = self.wait_for_turn(connection, id, args)
         {
@@ -76,13 +71,9 @@ impl ServerCore {
         {
             return hold_back(connection, id, args, muted, reason);
         }
-        if is_session {
-            *caller = None;
-            self.run_session(connection, id, args, muted);
-        } else {
-            let caller = caller.unwrap_or_else(|| find_caller(&self.context, connection, caller));
-            debug_assert_eq!(caller, find_caller(&self.context, connection, &mut None));
-            self.run_on_shards(connection, prepared, args, caller, muted);
+        match row.run {
+            Run::Session(_) => self.run_session(connection, id, args, muted),
+            _ => self.run_on_shards(connection, prepared, args, muted),
         }
         if self.monitoring.is_active
             || matches!(row.run, Run::Script)
@@ -149,82 +140,42 @@ impl ServerCore {
         connection: &mut Connection,
         prepared: &Prepared,
         args: &Args<'_>,
-        caller: Caller,
         muted: bool,
     ) {
-        let id = prepared.command.id;
-        self.context.statistics.called(id);
-        if !connection.pipeline.is_idle() || muted {
-            return self.run_with_stored_reply(connection, prepared, args, caller, muted);
-        }
-        let request = next_request(&self.context, connection, caller);
-        let out = &mut connection.out.tail;
-        let start = out.len();
-        match self
-            .context
-            .engine
-            .submit_sharing(request, prepared, args, out)
-        {
-            Submitted::Done => {
-                self.context.engine.shard().meter.lap(id);
-                count_reply(&mut self.context, connection, id, args, start)
-            }
-            later => self.travel(connection, request, id, args, muted, later),
-        }
-    }
-
-    /// Runs a command whose reply can't go straight to the output, as it is muted or has to wait for earlier replies.
-    #[inline(always)]
-    fn run_with_stored_reply(
-        &mut self,
-        connection: &mut Connection,
-        prepared: &Prepared,
-        args: &Args<'_>,
-        caller: Caller,
-        muted: bool,
-    ) {
-        let id = prepared.command.id;
-        let request = next_request(&self.context, connection, caller);
+        let (context, id) = (&mut self.context, prepared.command.id);
+        context.statistics.called(id);
+        let request = next_request(context, connection);
+        let is_direct = connection.pipeline.is_idle() && !muted;
         // Commands that go through the mesh are timed by the core that runs them, so they must not restart this core's meter.
-        if !request.must_travel {
-            self.context.engine.shard().meter.start();
+        if !is_direct && !request.must_travel {
+            context.engine.shard().meter.start();
         }
-        let scratch = &mut self.sessions.scratch;
-        scratch.clear();
-        match self
-            .context
-            .engine
-            .submit_sharing(request, prepared, args, scratch)
-        {
-            Submitted::Done => {
-                let took = self.context.engine.shard().meter.lap(id);
-                let shared = self.context.engine.take_shared_reply();
-                let replied = shared
-                    .as_ref()
-                    .map_or(scratch.len(), |string| bulk_len(string));
-                note_time(&mut self.context, connection, id, took, replied, args);
-                self.context.statistics.check_reply(id, scratch);
-                let Connection { pipeline, out, .. } = connection;
-                match shared {
-                    _ if muted => {}
-                    Some(string) => pipeline.answer_shared_now(string, out),
-                    None if scratch.len() < LARGE => {
-                        pipeline.answer_now(Cow::Borrowed(scratch), out)
-                    }
-                    None => pipeline.answer_now(Cow::Owned(std::mem::take(scratch)), out),
-                }
-            }
-            Submitted::Pending => {
-                _ = connection
-                    .pipeline
-                    .travel(self.context.clock.logical, id, muted)
-            }
-            later => self.travel(connection, request, id, args, muted, later),
+        let (mut stored, start) = (Vec::new(), connection.out.tail.len());
+        let out = match is_direct {
+            true => &mut connection.out.tail,
+            false => &mut stored,
+        };
+        match context.engine.submit_sharing(request, prepared, args, out) {
+            Submitted::Done => {}
+            later => return self.travel(connection, request, id, args, muted, later),
+        }
+        let took = context.engine.shard().meter.lap(id);
+        if is_direct {
+            return count_reply(context, connection, id, args, start);
+        }
+        let shared = context.engine.take_shared_reply();
+        let replied = shared.as_deref().map_or(stored.len(), bulk_len);
+        note_time(context, connection, id, took, replied, args);
+        context.statistics.check_reply(id, &stored);
+        let Connection { pipeline, out, .. } = connection;
+        match shared {
+            _ if muted => {}
+            Some(string) => pipeline.answer_shared_now(string, out),
+            None => pipeline.answer_now(stored.into(), out),
         }
     }
 
     /// Reserves a reply place for a command that is answered later. The shards that run it measure its time.
-    #[inline(never)]
     fn travel(
         &mut self,
         connection: &mut Connection,
@@ -309,7 +260,6 @@ impl ServerCore {
                 let muted = muted && !connection.transaction.is_running();
                 connection.pipeline.wait(id, muted);
                 connection.hold = Hold::Answer;
-                self.continue_local_exec(connection);
             }
             Answered::InTurn => {
                 connection.pipeline.travel(context.clock.logical, id, muted);
@@ -347,20 +297,6 @@ impl ServerCore {
     }
 }
 
-/// Returns the client's properties for its next command. Stores them in `kept` if only a session command can change them.
-#[inline(never)]
-fn find_caller(
-    context: &CoreContext,
-    connection: &mut Connection,
-    kept: &mut Option<Caller>,
-) -> Caller {
-    let caller = connection.caller(&context.settings.memory.client_output_buffer_limit);
-    if connection.tracked.is_none() && !connection.forwarding.takes_part() {
-        *kept = Some(caller);
-    }
-    caller
-}
-
 /// Concludes a command that has run at once and is timed, and has appended its reply to the client's last buffer at `start`.
 #[inline(always)]
 pub(super) fn count_reply(
@@ -382,14 +318,10 @@ pub(super) fn count_reply(
 }
 
 #[inline(always)]
-pub(super) fn next_request(
-    context: &CoreContext,
-    connection: &mut Connection,
-    caller: Caller,
-) -> Request {
+pub(super) fn next_request(context: &CoreContext, connection: &mut Connection) -> Request {
     Request {
         client: connection.next_client(),
-        caller,
+        caller: connection.caller(&context.settings.memory.client_output_buffer_limit),
         db: connection.db,
         socket: Descriptor(connection.socket.descriptor),
         must_travel: connection.pipeline.must_travel(context.clock.logical),

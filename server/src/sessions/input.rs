@@ -519,7 +519,7 @@ impl ServerCore {
                 connection.input.parser.restart();
                 break;
             }
-            connection.input.ahead = (2 * connection.input.ahead).min(batch::MOST_SENT);
+            connection.input.ahead = (2 * connection.input.ahead).min(batch::MOST_FOR_HOLDERS);
             at = match behind {
                 Behind::More => continue,
                 Behind::Inline { line, len } => {
@@ -574,8 +574,7 @@ impl ServerCore {
             batch.prefetch(engine, connection.db);
         }
         engine.shard().meter.start();
-        let mut caller = None;
-        let mut ran = 0;
+        let (mut ran, mut used) = (0, 0);
         let mut has_to_wait = false;
         while !has_to_wait && let Some(request) = batch.requests().get(ran) {
             self.context.update_time();
@@ -583,17 +582,14 @@ impl ServerCore {
                 request.entry(connection.db).is_some() && !connection.transaction.is_open();
             if may_begin_run && let taken @ 1.. = self.take_run(connection, batch, ran, input) {
                 ran += taken;
+                used = batch.bytes_of(ran);
             } else {
-                connection.input.request_len = (request.end - batch.bytes_of(ran)) as u32;
+                connection.input.request_len = (request.end - used) as u32;
                 let args = batch.args(request, input);
-                self.dispatch(connection, &args, request.prepared.as_ref(), &mut caller);
-                ran += 1;
+                self.dispatch(connection, &args, request.prepared.as_ref());
+                (ran, used) = (ran + 1, request.end);
             }
-            has_to_wait = must_wait(
-                &mut self.context,
-                connection,
-                input.len() - batch.bytes_of(ran) + later,
-            );
+            has_to_wait = must_wait(&mut self.context, connection, input.len() - used + later);
         }
         self.context.mark(connection);
         has_to_wait.then_some(ran)
@@ -608,7 +604,7 @@ impl ServerCore {
             .map(|command| Prepared::new(command, &args, engine.shard_ref().seed()));
         engine.shard().meter.start();
         self.context.update_time();
-        self.dispatch(connection, &args, prepared.as_ref(), &mut None);
+        self.dispatch(connection, &args, prepared.as_ref());
         self.context.mark(connection);
         note_requests(&self.context, connection, len, [args].into_iter());
     }

@@ -47,15 +47,8 @@ impl ServerCore {
                 .db;
             let args = Args::new(bytes, spans);
             let key = Prepared::new(find_command(args)?, &args, shard.seed()).key?;
-            shard.database(db).prefetch_table(key.slot);
             (context.engine.placement().of_slot(key.slot) == context.me()).then_some((db, key))
         });
-        // The tables have to be on their way before the first one is read.
-        let previewed = &mut self.sessions.previewed;
-        previewed.clear();
-        previewed.extend(keys);
-        if previewed.len() > 1 {
-            shard.prefetch(previewed.iter().copied());
-        }
+        shard.prefetch(keys);
     }
 }

@@ -39,8 +39,7 @@ impl ServerCore {
         {
             return 0;
         }
-        let caller = connection.caller(&self.context.settings.memory.client_output_buffer_limit);
-        let client = next_request(&self.context, connection, caller);
+        let client = next_request(&self.context, connection);
         let (engine, requests) = (&self.context.engine, &batch.requests()[first..]);
         let is_own = |entry: Entry| engine.placement().of_slot(entry.key.slot) == engine.me();
         let own = match (engine.placement().shards(), engine.me().index()) {

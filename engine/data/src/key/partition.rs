@@ -81,8 +81,9 @@ impl Partitioning {
     /// The partition of a slot.
     #[inline]
     pub fn of_slot(self, slot: Slot) -> Partition {
-        let within = slot.index() & (self.period() - 1);
-        Partition(((within * usize::from(self.count)) >> self.period_bits) as u16)
+        // The position within the period, as a fraction of 65,536.
+        let within = ((slot.index() << 16) >> self.period_bits) as u16;
+        Partition(((u32::from(within) * u32::from(self.count)) >> 16) as u16)
     }
 
     /// The partition of a key.

@@ -47,24 +47,57 @@ pub fn array_elements(encoded: &[u8]) -> Vec<&[u8]> {
 
 /// As [`array_elements`], one at a time.
 #[inline]
-pub fn elements(encoded: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let header = line_len(encoded).filter(|_| matches!(encoded.first(), Some(b'*' | b'~' | b'>')));
-    let mut rest = &encoded[header.unwrap_or(encoded.len())..];
-    std::iter::from_fn(move || rest.split_off(..bulk_len(rest).or_else(|| element_len(rest))?))
+pub fn elements(encoded: &[u8]) -> Elements<'_> {
+    Elements {
+        rest: match encoded {
+            [b'*', _, b'\r', b'\n', rest @ ..] => rest,
+            [b'*' | b'~' | b'>', ..] => line_len(encoded).map_or(&[], |header| &encoded[header..]),
+            _ => &[],
+        },
+    }
 }
 
-/// The length that the header of a bulk string announces for the whole element.
-#[inline]
-fn bulk_len(encoded: &[u8]) -> Option<usize> {
-    let mut len = 0_u32;
-    for (digits, byte) in encoded.strip_prefix(b"$")?.iter().enumerate() {
+/// The remaining elements of an encoded array.
+pub struct Elements<'a> {
+    rest: &'a [u8],
+}
+
+impl Elements<'_> {
+    /// Appends the next element to `out`, if there is one.
+    #[inline(always)]
+    pub fn copy_next(&mut self, out: &mut Vec<u8>) {
+        let source = self.rest;
+        if let Some(element) = self.next() {
+            crate::appender::append_range(out, source, 0, element.len());
+        }
+    }
+}
+
+impl<'a> Iterator for Elements<'a> {
+    type Item = &'a [u8];
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<&'a [u8]> {
+        let len = short_string_len(self.rest).or_else(|| element_len(self.rest))?;
+        self.rest.split_off(..len)
+    }
+}
+
+/// As [`element_len`], but only for a null or a bulk string of under 10,000 bytes, and by its header alone.
+#[inline(always)]
+fn short_string_len(encoded: &[u8]) -> Option<usize> {
+    let [b'$', header @ ..] = encoded.first_chunk::<6>()? else {
+        return None;
+    };
+    let mut len = 0;
+    for (digits, byte) in header.iter().enumerate() {
         match byte {
-            b'0'..=b'9' => len = len.checked_mul(10)?.checked_add((byte - b'0').into())?,
-            b'\r' if digits > 0 => return Some(digits + len as usize + "$\r\n\r\n".len()),
+            b'0'..=b'9' => len = 10 * len + usize::from(byte - b'0'),
+            b'\r' if digits > 0 => return Some(digits + len + "$\r\n\r\n".len()),
             _ => break,
         }
     }
-    None
+    header.starts_with(b"-1\r\n").then_some("$-1\r\n".len())
 }
 
 /// Returns the number of an encoded integer reply.

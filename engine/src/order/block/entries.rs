@@ -21,9 +21,12 @@ impl Op {
 impl Block {
     /// Adds the next key of the operation that [`Block::push_words`] will add.
     #[inline(always)]
-    pub(in crate::order) fn add_entry(&mut self, entry: Entry) {
+    pub(in crate::order) fn add_entry(&mut self, entry: Entry) -> &mut Entry {
+        let index = self.entries.len();
         self.entries.push(entry);
-        prefetch_to_write(self.entries.as_ptr_range().end.wrapping_add(16).cast());
+        let entry = &mut self.entries[index];
+        prefetch_to_write(std::ptr::from_ref(entry).wrapping_add(16).cast());
+        entry
     }
 
     /// The commands of the operation `run`, the buffer for their replies, and the list for the spans of these.

@@ -40,8 +40,6 @@ pub(super) struct Assembly {
     pub(super) queue: Vec<QueuedCommand>,
     /// Number of these commands that were reported to MONITOR clients. All of them have replies.
     pub(super) shown: usize,
-    /// True if the shard's commands have run within the call of EXEC, so that no answer will arrive.
-    pub(super) has_run_locally: bool,
     /// True if EXEC began under CLIENT REPLY OFF, so that its array has no header.
     pub(super) is_muted: bool,
     /// Arguments of EXEC.

@@ -2,13 +2,15 @@
 
 use super::assembly::{Assembly, Locks};
 use super::queue::QueuedCommand;
+use super::steps;
 use super::watch::end_watch;
-use super::{local, steps};
 use crate::commands::call::Answered;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::monitoring::note_slow_on_shards;
 use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
+use crate::sessions::dispatch::next_request;
 use crate::sessions::users::admit_queued_as;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
@@ -16,11 +18,9 @@ use engine::command::id::Known;
 use engine::command::listing::is_script;
 use engine::command::spec::Run;
 use engine::command::traits::Traits;
-use engine::order::core::{Queued, Request};
-use engine::order::single_exec::LocalExec;
+use engine::order::core::Queued;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
-use engine::shard::waiting::Descriptor;
 
 impl ServerCore {
     /// Runs the transaction of `connection`. `args` are the arguments of EXEC.
@@ -40,7 +40,7 @@ impl ServerCore {
                 "EXECABORT Transaction discarded because of previous errors.",
             ));
         }
-        let request = request_of(context, connection);
+        let request = next_request(context, connection);
         let watching = connection.transaction.state().watching.take();
         let locks = if queue.commands.iter().any(needs_steps) {
             steps::lock(context, request, watching, &queue.commands)
@@ -49,21 +49,22 @@ impl ServerCore {
             let commands = queue
                 .commands
                 .iter()
-                .filter(|queued| !is_answered_here(queued))
                 .map(|queued| (queued.prepared, queued.args.as_args()));
-            let is_whole = !queue.commands.iter().any(is_answered_here);
-            let selects = |queued: &QueuedCommand| queued.command.is(Known::Select);
+            // MONITOR reports the commands in order, and only once it is certain that the transaction runs.
+            let is_whole =
+                !queue.commands.iter().any(is_answered_here) && !self.monitoring.is_active;
             let engine = &mut context.engine;
-            if !self.monitoring.is_active
-                && (is_whole || !queue.commands.iter().any(selects))
-                && let Some(holder) = engine.only_holder(commands.clone())
-            {
-                if watching.is_none()
-                    && let Some(exec) = LocalExec::begin(engine, holder, request)
-                {
-                    return Ok(local::run(self, connection, exec, queue.commands, reply));
+            if is_whole && let Some(holder) = engine.only_holder(commands.clone()) {
+                if watching.is_none() && engine.may_run_exec(holder, &request) {
+                    reply.array(queue.commands.len());
+                    let count =
+                        |command, error: &[u8]| context.statistics.check_reply(command, error);
+                    engine.run_exec(&request, commands, reply.buffer(), count);
+                    note_slow_on_shards(context, Some(connection));
+                    self.sessions.queue_spares.keep(queue.commands);
+                    return Ok(Answered::Now);
                 }
-                if is_whole && engine.send_exec(holder, &request, commands, watching.as_ref()) {
+                if engine.send_exec(holder, &request, commands, watching.as_ref()) {
                     self.sessions.queue_spares.keep(queue.commands);
                     return Ok(Answered::InTurn);
                 }
@@ -75,8 +76,7 @@ impl ServerCore {
                     .run_under_all_locks(context, request, units, true, watching),
                 false => context.engine.submit_exec(request, units, watching),
             }
-            // MONITOR reports the commands in order, and only once it is certain that the transaction runs.
-            if is_whole && !self.monitoring.is_active {
+            if is_whole {
                 return Ok(Answered::InTurn);
             }
             Locks::Unneeded
@@ -88,23 +88,10 @@ impl ServerCore {
             queue: queue.commands,
             shown: 0,
             is_muted: connection.is_muted(),
-            has_run_locally: false,
             exec: OwnedArgs::copy(args),
         });
         // Session commands may change the state of the connection, so its next requests wait until they have run.
         Ok(Answered::Later)
-    }
-}
-
-/// Creates the request for a command of `connection` that is submitted now.
-pub(super) fn request_of(context: &CoreContext, connection: &mut Connection) -> Request {
-    Request {
-        client: connection.next_client(),
-        caller: connection.caller(&context.settings.memory.client_output_buffer_limit),
-        db: connection.db,
-        socket: Descriptor::NONE,
-        must_travel: connection.pipeline.must_travel(context.clock.logical),
-        now: context.now,
     }
 }
 

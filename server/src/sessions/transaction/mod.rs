@@ -4,14 +4,13 @@
 //!
 //! | The queue has | It runs |
 //! |---|---|
-//! | commands whose keys have one holder | at once (`local.rs`), or as one group on that holder |
+//! | commands whose keys have one holder | at once, or as one group on that holder |
 //! | other commands on keys, PUBLISH, scripts | as one transaction of the engine |
 //! | also private commands, such as PING and SELECT | the same; the connection's core then adds their replies |
 //! | any other command, such as INFO, HELLO or SCRIPT LOAD | in steps, under all locks (`steps.rs`) |
 
 mod assembly;
 mod exec;
-mod local;
 mod queue;
 mod replies;
 mod steps;

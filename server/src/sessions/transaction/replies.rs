@@ -87,17 +87,6 @@ impl ServerCore {
         }
     }
 
-    /// Continues a [local](super::local) EXEC, for whose reply the connection has just begun to wait.
-    pub(in crate::sessions) fn continue_local_exec(&mut self, connection: &mut Connection) {
-        if connection
-            .transaction
-            .assembly()
-            .is_some_and(|it| it.has_run_locally)
-        {
-            self.fill_in(connection);
-        }
-    }
-
     /// Replies to an EXEC that did not run because a watched key had changed.
     pub(crate) fn abort_exec(&mut self, client: Client) {
         let conn = ConnId::from_bits(client.connection);

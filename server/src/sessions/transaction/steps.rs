@@ -12,11 +12,12 @@
 //! behind its locks. It does not wait for a query or SCAN that has begun, as these may wait for other servers.
 
 use super::assembly::{Assembly, Locks, administers};
-use super::exec::{admit_for_shards, is_answered_here, is_session, plan, request_of};
+use super::exec::{admit_for_shards, is_answered_here, is_session, plan};
 use super::queue::QueuedCommand;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
+use crate::sessions::dispatch::next_request;
 use crate::sessions::turns::{begin_administration, end_administration, end_isolation, isolate};
 use engine::command::flags::Flags;
 use engine::command::head::Route;
@@ -71,7 +72,7 @@ impl ServerCore {
         let context = &mut self.context;
         let place = assembly.place;
         let request = |context: &CoreContext, connection: &mut Connection| {
-            let mut request = request_of(context, connection);
+            let mut request = next_request(context, connection);
             request.client.place = place;
             request
         };

@@ -1,9 +1,9 @@
 //! WATCH and UNWATCH.
 
-use super::exec::request_of;
 use crate::core::context::CoreContext;
 use crate::forwarding::client_state::end_remote_watch;
 use crate::sessions::Connection;
+use crate::sessions::dispatch::next_request;
 use engine::command::args::Args;
 use engine::order::core::Watching;
 use engine::shard::watch::WatcherId;
@@ -13,7 +13,7 @@ const WATCH_BYTES: usize = 96;
 
 /// Watches keys for `connection`, so that its next EXEC fails if they change.
 pub(crate) fn watch_keys(context: &mut CoreContext, connection: &mut Connection, keys: &Args<'_>) {
-    let request = request_of(context, connection);
+    let request = next_request(context, connection);
     let watcher = WatcherId {
         core: context.me().0,
         connection: connection.conn.bits(),

@@ -1,34 +1,23 @@
-//! Prefetching for lookups. A lookup reads the slot's table, a bucket and the entry, and each holds the address of the next. A
-//! caller takes each of these steps for many keys before the next step, so that their cache misses overlap.
+//! Prefetching for lookups. A lookup reads the slot's table, a bucket and the entry, and each holds the address of the next. Each
+//! of these steps is taken for many keys before the next step, so that their cache misses overlap.
 
-use super::Database;
+use super::{Database, SlotTable};
 use crate::key::slot::Slot;
-use crate::keyspace::entry::{Entry, EntryBox};
+use crate::keyspace::entry::Entry;
 use crate::table::cell::prefetch;
-use crate::table::segment::Segment;
 use arrayvec::ArrayVec;
 
-/// The part of a table in which a key would be.
+/// The table in which a key would be.
 #[derive(Clone, Copy)]
 struct Located<'a> {
-    segment: &'a Segment<EntryBox>,
+    table: &'a SlotTable,
     hash: u64,
-}
-
-impl Database {
-    /// Prefetches the table of a slot.
-    #[inline(always)]
-    pub fn prefetch_table(&self, slot: Slot) {
-        if let Some(table) = self.slot(slot.index()) {
-            prefetch(std::ptr::from_ref(table).cast());
-        }
-    }
 }
 
 /// Maximum number of keys that are prefetched together. More of them would evict each other from the processor's first cache.
 pub const MOST_PREFETCHED: usize = 32;
 
-/// Lookups whose buckets are being prefetched.
+/// Lookups whose tables are being prefetched.
 #[derive(Default)]
 pub struct Lookups<'a> {
     places: ArrayVec<Located<'a>, MOST_PREFETCHED>,
@@ -37,7 +26,7 @@ pub struct Lookups<'a> {
 }
 
 impl<'a> Lookups<'a> {
-    /// Prefetches the bucket of a key.
+    /// Prefetches the table of a key.
     #[inline(always)]
     pub fn add(&mut self, database: &'a Database, slot: Slot, hash: u64) {
         if std::mem::replace(&mut self.last_hash, hash) == hash {
@@ -49,17 +38,23 @@ impl<'a> Lookups<'a> {
         if self.places.is_full() {
             self.finish();
         }
-        let segment = table.segment(hash);
-        self.places.push(Located { segment, hash });
-        segment.prefetch_bucket(hash);
+        self.places.push(Located { table, hash });
+        prefetch(std::ptr::from_ref(table).cast());
     }
 
-    /// Prefetches the entries of the added keys, and then their values.
+    /// Prefetches the buckets of the added keys, then their entries, and then their values.
     #[inline(never)]
     pub fn finish(&mut self) {
+        // A single lookup has no other one to overlap with.
+        if self.places.len() < 2 {
+            return self.places.clear();
+        }
+        for place in &self.places {
+            place.table.segment(place.hash).prefetch_bucket(place.hash);
+        }
         let mut entries = ArrayVec::<Entry<'_>, MOST_PREFETCHED>::new();
         for place in &self.places {
-            if let Some(entry) = place.segment.prefetch_item(place.hash) {
+            if let Some(entry) = place.table.segment(place.hash).prefetch_item(place.hash) {
                 entries.push(entry);
             }
         }
