@@ -4,7 +4,7 @@ use super::isolation::Isolation;
 use super::layout::Layout;
 use super::load_meter::{Load, PERIOD};
 use super::neighbours::Neighbours;
-use super::policy::{BUSY, Demand, Limits, Measurement, Policy, Roles};
+use super::policy::{BUSY, Demand, Limits, Measurement, Policy, Roles, weight_of_holders};
 use super::{Balance, cores_for_snapshot};
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
@@ -179,7 +179,7 @@ impl Planner {
         if context.settings.threads.serving_cores > 0 {
             return;
         }
-        let load = self.measure(&context.process, current);
+        let load = self.measure(context, current);
         let processors = balance.processors();
         // An idle server does not pay for the measurement.
         if load.demand.serving + load.demand.holding > 0.5 {
@@ -216,7 +216,8 @@ impl Planner {
     }
 
     /// Sums up the loads of the cores.
-    fn measure(&self, process: &Process, current: &Layout) -> Measurement {
+    fn measure(&self, context: &CoreContext, current: &Layout) -> Measurement {
+        let process = &context.process;
         let sum = |cores: Range<u16>, time: fn(&Load) -> u64| -> f64 {
             let loads = self.loads[cores.start.into()..cores.end.into()].iter();
             // Commands and scripts are timed by the clock, so their times include waits for a processor.
@@ -232,7 +233,7 @@ impl Planner {
         let holders = 0..self.roles.holders.min(current.placement.shared());
         let of_holders = sum(holders.clone(), |load| load.working);
         let of_serving = sum(current.serving.clone(), |load| load.working);
-        let demand = match current.serving.start >= holders.end {
+        let mut demand = match current.serving.start >= holders.end {
             true => Demand {
                 serving: of_serving,
                 holding: of_holders,
@@ -243,9 +244,14 @@ impl Planner {
                 Demand { serving, holding }
             }
         };
+        let weight = match context.engine.shard_ref().log.is_read {
+            true => weight_of_holders(mean_use(&(0..1)), mean_use(&holders)),
+            false => 1.0,
+        };
+        demand.holding *= weight;
         Measurement {
             demand,
-            busy: mean_use(&holders).max(mean_use(&current.serving)),
+            busy: (weight * mean_use(&holders)).max(mean_use(&current.serving)),
             // The stream of a primary has the commands of many clients.
             clients: match process.replication.following.is_replica() {
                 true => u16::MAX,

@@ -146,6 +146,13 @@ impl Demand {
     }
 }
 
+/// The factor for the holders' demand while core 0 also merges the log, from its use and the mean use of all holders. Pipelines wait
+/// for core 0, and further holders take keys off it. That gains little once the log is most of its work.
+pub(super) fn weight_of_holders(first: f64, mean: f64) -> f64 {
+    const MOST: f64 = 3.0;
+    (first / mean.max(f64::EPSILON)).clamp(1.0, MOST)
+}
+
 /// The load of the last period.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Measurement {

@@ -11,6 +11,8 @@ struct Model {
     serial_share: f64,
     /// Factor by which commands cost more on several cores.
     spread_cost: f64,
+    /// Work of core 0 for the log, as a multiple of that of all commands.
+    log_cost: f64,
 }
 
 impl Model {
@@ -29,6 +31,7 @@ impl Model {
             now: SteadyMillis(1_000_000),
             serial_share: 0.0,
             spread_cost: 1.0,
+            log_cost: 0.0,
             clients: 1000,
         }
     }
@@ -45,10 +48,24 @@ impl Model {
                 1.0
             });
             let peak = self.limits.peak(&self.roles, offered);
-            let demand = offered.times(1.0 / peak.max(1.0));
+            let (log, holders) = (
+                self.log_cost * offered.holding,
+                f64::from(self.roles.holders),
+            );
+            let (first, mean) = (
+                offered.holding / holders + log,
+                (offered.holding + log) / holders,
+            );
+            let weight = weight_of_holders(first, mean);
+            let (busy, peak) = (peak.max(weight * mean), peak.max(first));
+            let weighted = Demand {
+                holding: weight * (offered.holding + log),
+                ..offered
+            };
+            let demand = weighted.times(1.0 / peak.max(1.0));
             let load = Measurement {
                 demand,
-                busy: peak.min(1.0),
+                busy: busy / peak.max(1.0),
                 clients: self.clients,
                 rate: 1e6 * (serving + holding) / peak.max(1.0),
                 commands: demand.holding,
@@ -86,6 +103,21 @@ fn any_steady_load_comes_to_rest() {
             }
         }
     }
+}
+
+#[test]
+fn further_holders_relieve_the_core_that_merges_the_log() {
+    let mut server = Model {
+        log_cost: 0.4,
+        ..Model::new(64)
+    };
+    server.offer(10.0, 10.0, 10_000);
+    assert!(
+        (8..=22).contains(&server.roles.holders),
+        "{:?}",
+        server.roles
+    );
+    assert_eq!(server.offer(10.0, 10.0, 10_000), 0);
 }
 
 #[test]
