@@ -29,7 +29,7 @@ const COMMANDS: [&str; 20] = [
 ];
 
 /// Commands that end a run, take locks, or have replies that are not just copied.
-const RARE: [&str; 12] = [
+const RARE: [&str; 14] = [
     "MGET # # #",
     "MSET # 3 # 4",
     "RENAME # #",
@@ -38,6 +38,8 @@ const RARE: [&str; 12] = [
     "WATCH a2;SET # 6;MULTI;INCR a2;EXEC",
     "SETRANGE # 70000 x",
     "CLIENT REPLY SKIP;GET #",
+    "MULTI;PING;SET # 7;EXEC",
+    "MULTI;RPUSH a1 x;INCR a1;EXEC",
     "SELECT 1",
     "SELECT 0",
     "PING",
