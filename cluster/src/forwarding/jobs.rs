@@ -234,15 +234,14 @@ impl Jobs {
         self.push(job);
     }
 
-    /// Takes over all jobs of `other`, with new numbers.
-    pub(super) fn append(&mut self, other: &mut Jobs) {
+    /// Puts `other` in the place of these jobs, with new numbers, and returns these.
+    pub(super) fn replace(&mut self, other: Jobs) -> Jobs {
         debug_assert!(
-            !other.has_sent(),
+            !self.has_sent(),
             "3: a link knows its jobs by their numbers"
         );
-        while let Some(job) = other.remove(other.first) {
-            self.push_waiting(job);
-        }
+        let first = self.numbers().end;
+        std::mem::replace(self, Jobs { first, ..other })
     }
 
     fn push(&mut self, job: Job) {

@@ -120,8 +120,7 @@ impl Client {
             return false;
         };
         self.jobs.remove(self.jobs.numbers().start);
-        let mut later_jobs = Jobs::default();
-        later_jobs.append(&mut self.jobs);
+        let later_jobs = self.jobs.replace(Jobs::default());
         self.begin_parts(parts, Scope::Split(assembly), since);
         if let Some(parts) = &mut self.parts {
             parts.later_jobs = later_jobs;
@@ -187,7 +186,7 @@ impl Client {
         };
         match next {
             Next::Reply(reply) => {
-                self.jobs.append(&mut parts.later_jobs);
+                self.jobs.replace(parts.later_jobs);
                 Some(reply)
             }
             Next::Parts(more) => {

@@ -136,6 +136,7 @@ impl Forwarder {
             }
             let is_separated = node == Err(NoOwner::Several);
             if is_separated
+                && !self.settings.is_overdue(since, self.now)
                 && self
                     .clients
                     .get_mut(id)

@@ -50,8 +50,8 @@ impl Division {
         } = table().row(command).run
         {
             match join {
-                // Any owner reports the error.
-                _ if validate(args).is_err() => return Some(Division::Whole(Slot::of(args.at(1)))),
+                // The owner of all its keys reports the error.
+                _ if validate(args).is_err() => {}
                 Join::Sum => return Some(Division::ByKey(width, Merge::Sum)),
                 Join::First => return Some(Division::ByKey(width, Merge::First)),
                 Join::ByKey => return Some(Division::ByKey(width, Merge::ByKey)),

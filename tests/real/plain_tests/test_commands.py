@@ -234,7 +234,7 @@ class InCluster(Anywhere, PlainTest):
         cls.owner, cls.front, _, cls.replica = cls.servers.nodes
 
     def test_what_cannot_be_atomic_is_refused(self) -> None:
-        lines = [f"MSETNX {A} 1 {B} 2", f"RENAME {A} {C}", f"BLPOP {A} {B} 0", f"WATCH {A} {C}", f"EVAL return 2 {A} {B}"]
+        lines = [f"MSETNX {A} 1 {B} 2", f"RENAME {A} {C}", f"BLPOP {A} {B} 0", f"WATCH {A} {C}", f"EVAL return 2 {A} {B}", f"MULTI;MSET {A} 1 {B};EXEC"]
         lines += [f"MULTI;SET {A} 1;RENAME {A} {B};EXEC", f"WATCH {A};MULTI;SET {B} 1;EXEC"]
         for split, more in (("no", [f"MSET {A} 1 {B} 2", f"MGET {A} {B}", f"DEL {A} {B}", f"MULTI;DEL {A};DEL {B};EXEC", "FLUSHALL"]), ("yes", [])):
             self.configure(self.front, "plain-split", split)
