@@ -58,7 +58,7 @@ impl Payoff {
     ) -> Option<Roles> {
         let mut after = Yield {
             rate: load.rate,
-            work: load.demand.serving + load.demand.holding,
+            work: load.work,
         };
         match (self.recent.take(), &self.stage) {
             (Some((former, before)), _) if former.cores() < current.cores() => {

@@ -248,9 +248,11 @@ impl Planner {
             true => weight_of_holders(mean_use(&(0..1)), mean_use(&holders)),
             false => 1.0,
         };
+        let work = demand.serving + demand.holding;
         demand.holding *= weight;
         Measurement {
             demand,
+            work,
             busy: (weight * mean_use(&holders)).max(mean_use(&current.serving)),
             // The stream of a primary has the commands of many clients.
             clients: match process.replication.following.is_replica() {

@@ -157,6 +157,8 @@ pub(super) fn weight_of_holders(first: f64, mean: f64) -> f64 {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Measurement {
     pub(super) demand: Demand,
+    /// All work in units of one processor. Unlike the demand, it is not [weighted](weight_of_holders).
+    pub(super) work: f64,
     /// Mean share of their time for which the serving cores have worked, or the holders if theirs is higher. Waits for a
     /// processor are left out of that time.
     pub(super) busy: f64,

@@ -65,6 +65,7 @@ impl Model {
             let demand = weighted.times(1.0 / peak.max(1.0));
             let load = Measurement {
                 demand,
+                work: demand.serving + demand.holding / weight,
                 busy: busy / peak.max(1.0),
                 clients: self.clients,
                 rate: 1e6 * (serving + holding) / peak.max(1.0),
