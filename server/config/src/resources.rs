@@ -65,14 +65,21 @@ impl Limits {
                 // In a container the mount point may be the group itself. Then only the last ancestor exists.
                 let ancestors = Path::new(group.trim_start_matches('/')).ancestors();
                 let paths = ancestors.map(|group| root.join(controller).join(group).join(file));
-                let limit = |path| fs::read_to_string(path).ok()?.trim().parse::<u64>().ok();
+                let limit = |path| limit_in(&fs::read_to_string(path).ok()?);
                 paths.filter_map(limit).min()
             };
             groups.lines().find_map(in_group)
         };
         // Version 2 has one hierarchy, without a name. Version 1 has one for each controller.
+        let memory = [
+            lowest("", "memory.max"),
+            // Above this one the kernel throttles the process.
+            lowest("", "memory.high"),
+            lowest("memory", "memory.limit_in_bytes"),
+            lowest("memory", "memory.stat"),
+        ];
         Limits {
-            memory: lowest("", "memory.max").or_else(|| lowest("memory", "memory.limit_in_bytes")),
+            memory: memory.into_iter().flatten().min(),
             threads: lowest("", "pids.max").or_else(|| lowest("pids", "pids.max")),
         }
     }
@@ -87,6 +94,14 @@ impl Limits {
             _ => (processors, None),
         }
     }
+}
+
+/// The limit in a file of a control group. `memory.stat` of version 1 has that of parents which a container can't see.
+fn limit_in(text: &str) -> Option<u64> {
+    let inherited = text
+        .lines()
+        .find_map(|line| line.strip_prefix("hierarchical_memory_limit"));
+    inherited.unwrap_or(text).trim().parse().ok()
 }
 
 #[cfg(test)]
@@ -118,6 +133,20 @@ mod tests {
         assert_eq!(found, (25, Some("process")));
         let found = cores("unlimited", "0::/pod/darter\n", &files[1..2]);
         assert_eq!(found, (64, None));
+    }
+
+    #[test]
+    fn a_throttling_limit_counts_and_so_does_that_of_a_hidden_parent() {
+        let files = [("memory.max", "268435456"), ("memory.high", "134217728")];
+        assert_eq!(cores("high", "0::/\n", &files), (4, Some("memory")));
+        let files = [(
+            "memory/memory.stat",
+            "cache 7\nhierarchical_memory_limit 67108864",
+        )];
+        assert_eq!(
+            cores("hidden", "4:memory:/docker/1\n", &files),
+            (2, Some("memory"))
+        );
     }
 
     #[test]
