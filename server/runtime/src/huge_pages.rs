@@ -2,7 +2,8 @@
 //! addresses, several times.
 //!
 //! Left to itself, the kernel would back the first byte of a range with 2 MiB, and would later fill the gaps that the allocator has
-//! returned. So the server asks for a huge page only where nearly all small pages are resident already (`MADV_COLLAPSE`).
+//! returned. So the server asks for a huge page only where all small pages are resident already (`MADV_COLLAPSE`). The
+//! allocator would not know that a missing one has come back, and would never return it again.
 
 use crate::clock::Instant;
 use std::fs::File;
@@ -16,8 +17,6 @@ const SETTINGS: &str = "/sys/kernel/mm/transparent_hugepage";
 /// Size of a huge page in bytes. Kernels with larger small pages have far larger ones, which would take too long to fill.
 const HUGE_PAGE: usize = 2 << 20;
 const SMALL_PAGE: usize = 4 << 10;
-/// Number of small pages in a range that may be missing. A huge page makes them resident, too.
-const MOST_MISSING: usize = 16;
 /// A request that takes less has found a huge page in place.
 const SHORTEST_COPY: Duration = Duration::from_micros(50);
 /// The pause after a copy, as a multiple of the copy's time. With shorter pauses, many requests would wait for a copy.
@@ -111,7 +110,7 @@ fn collapse(start: usize, len: usize) -> io::Result<()> {
     }
 }
 
-/// True if nearly all of the huge page at `start` is resident. `mincore` would tell that, too, but systemd's usual filter of
+/// True if all of the huge page at `start` is resident. `mincore` would tell that, too, but systemd's usual filter of
 /// system calls forbids it.
 fn is_full(page_map: &File, start: usize) -> bool {
     const PRESENT: u64 = 1 << 63;
@@ -122,9 +121,7 @@ fn is_full(page_map: &File, start: usize) -> bool {
         .is_ok()
         && entries
             .iter()
-            .filter(|entry| u64::from_ne_bytes(**entry) & PRESENT == 0)
-            .count()
-            <= MOST_MISSING
+            .all(|entry| u64::from_ne_bytes(*entry) & PRESENT != 0)
 }
 
 /// The addresses in a line of proc_pid_maps(5), if they are private memory without a file.
