@@ -210,7 +210,7 @@ fn run_commands<'a, const HAS_TRAVELLED: bool>(
         if took >= slow
             || !plain_lens.contains(&reply.len())
             || is_error(reply)
-            || start > MAX_OFFSET
+            || HAS_TRAVELLED && start > MAX_OFFSET
         {
             return Some(Unusual { args, start });
         }

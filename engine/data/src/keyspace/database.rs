@@ -28,6 +28,8 @@ use super::expiry_wheel::{Due, KeyId, Step};
 use super::field_wheel::{self, FieldWheel};
 use super::key::{HashSeed, Key};
 use super::retired::Retired;
+use super::slabs;
+use super::window::Window;
 
 use super::sizes::SizeClass;
 use super::walk::Walk;
@@ -40,16 +42,13 @@ use crate::time::UnixMillis;
 use crate::value::collection::Collection;
 use crate::value::{NewValue, Value};
 
-const CHUNKS: usize = Slot::COUNT as usize / chunk::SLOTS;
-const _: () = assert!(CHUNKS * chunk::SLOTS == Slot::COUNT as usize);
+const _: () = assert!((Slot::COUNT as usize).is_multiple_of(chunk::SLOTS));
 /// Maximum number of positions that one call of `take_due` or `take_due_fields` processes.
 const MAX_STEPS: usize = 512;
 /// Stale positions are swept when the wheel has more positions than this plus twice the number of keys with an expiry.
 const STALE_ALLOWED: usize = 4096;
 /// Number of insertions after which a chunk of 128 positions is swept.
 const SWEEP_EVERY: u32 = 32;
-/// Number of keys in a partition from which new entries go into slabs. With fewer, partly used slabs would waste more than they save.
-const SLABS_FROM: usize = if cfg!(test) { 4 } else { 4096 };
 
 /// A value of up to this size is freed when it is overwritten, and not in the background. A
 /// command that stores its result again and again then reuses memory that is still in the cache.
@@ -77,8 +76,7 @@ pub enum Discarded {
 /// Keys of one numbered database that belong to one shard.
 pub struct Database {
     seed: HashSeed,
-    /// All 256 chunks, or none until the first key is added.
-    chunks: Vec<Chunk>,
+    chunks: Window<Chunk>,
     /// Invariant: when the entries leave the database, this leaves with them or is dropped.
     shares: ByPartition<partitions::Share>,
     len: usize,
@@ -106,7 +104,7 @@ impl Database {
     pub fn partitioned(seed: HashSeed, partitioning: Partitioning) -> Database {
         Database {
             seed,
-            chunks: Vec::new(),
+            chunks: Window::default(),
             shares: ByPartition::new(partitioning),
             len: 0,
             bytes: memory::ByteCount::new(seed, partitioning),
@@ -166,7 +164,7 @@ impl Database {
     /// Calls `step` for the buckets from `cursor` on, each with its table and its position there, until it returns true beside
     /// the next position. Returns the next cursor, whose slot is [`Slot::COUNT`] at the end.
     fn step_tables(
-        chunks: &mut [Chunk],
+        chunks: &mut Window<Chunk>,
         cursor: u64,
         mut step: impl FnMut(&mut SlotTable, u64) -> (Option<u64>, bool),
     ) -> u64 {
@@ -283,11 +281,8 @@ impl Database {
             Some(_) => self.prepare_overwrite(key),
             None => None,
         };
-        if self.chunks.is_empty() {
-            self.chunks.resize_with(CHUNKS, Chunk::default);
-        }
         let (chunk, slot) = split(key.slot().index());
-        let (chunk, bytes) = (&mut self.chunks[chunk], self.bytes.settled());
+        let (chunk, bytes) = (self.chunks.at(chunk), self.bytes.settled());
         if let Some(mut entry) = chunk
             .table_mut(slot)
             .and_then(|table| table.get_mut(key.probe()))
@@ -341,8 +336,10 @@ impl Database {
             }
             None => WheelMark::Absent,
         };
-        if share.len == SLABS_FROM {
-            share.slabs.enable();
+        if share.len.is_multiple_of(slabs::ADJUSTED_EVERY) {
+            share
+                .slabs
+                .adjust(share.len, bytes.of_partition_with(key.slot()));
         }
         let (epoch, slabs) = (self.epoch, &share.slabs);
         let entry = EntryBox::new(key.bytes(), value, expiry, access, mark, epoch, slabs);
@@ -629,7 +626,7 @@ impl Database {
 
     /// Visits all keys, ordered by slot.
     pub fn for_each(&self, visit: &mut dyn FnMut(Entry<'_>)) {
-        for table in self.chunks.iter().flat_map(Chunk::tables) {
+        for table in self.chunks.values().iter().flat_map(Chunk::tables) {
             table.for_each(visit);
         }
     }
@@ -643,6 +640,7 @@ impl Database {
         let mut number = below(random(), self.len);
         let chunk = self
             .chunks
+            .values()
             .iter()
             .find(|chunk| skip(&mut number, chunk.keys()))?;
         let table = chunk
@@ -707,7 +705,7 @@ impl Database {
         self.shares.take();
         self.cold = Default::default();
         Retired::new(
-            std::mem::take(&mut self.chunks),
+            std::mem::take(&mut self.chunks).into_values(),
             self.wheel.take(),
             large_keys,
             series,
@@ -735,14 +733,14 @@ impl Database {
 }
 
 #[inline(always)]
-fn find<'a>(chunks: &'a mut [Chunk], key: Key<'_>) -> Option<EntryMut<'a>> {
+fn find<'a>(chunks: &'a mut Window<Chunk>, key: Key<'_>) -> Option<EntryMut<'a>> {
     let (chunk, slot) = split(key.slot().index());
     chunks.get_mut(chunk)?.table_mut(slot)?.get_mut(key.probe())
 }
 
 /// As [`find`], for the few lookups that most commands share.
 #[inline(always)]
-fn find_inline<'a>(chunks: &'a mut [Chunk], key: Key<'_>) -> Option<EntryMut<'a>> {
+fn find_inline<'a>(chunks: &'a mut Window<Chunk>, key: Key<'_>) -> Option<EntryMut<'a>> {
     let (chunk, slot) = split(key.slot().index());
     chunks
         .get_mut(chunk)?
@@ -794,7 +792,7 @@ fn reschedule(
 
 /// Visits the entries with an expiry that a position may belong to, except those that have no valid position.
 fn for_each_scheduled(
-    chunks: &mut [Chunk],
+    chunks: &mut Window<Chunk>,
     seed: HashSeed,
     key: KeyId,
     visit: &mut dyn FnMut(EntryMut<'_>, UnixMillis),
@@ -810,7 +808,7 @@ fn for_each_scheduled(
 
 /// Visits the entries that a position may belong to, some of them more than once.
 fn for_each_match(
-    chunks: &mut [Chunk],
+    chunks: &mut Window<Chunk>,
     seed: HashSeed,
     key: KeyId,
     visit: &mut dyn FnMut(EntryMut<'_>),

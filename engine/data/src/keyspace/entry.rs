@@ -12,7 +12,7 @@
 //! ```
 //!
 //! Invariants:
-//! - The block is from a slab and as long as the contents, or from the global allocator and as long as their size class. So
+//! - The block is from a slab or from the global allocator, and has the size to which that rounds the contents. So
 //!   its size follows from the contents, and no capacity is stored.
 //! - An entry has exactly one owner: an `EntryBox` or a [`Cell`] of a table.
 
@@ -59,7 +59,7 @@ const TABLE_SHARE: usize = 9;
 #[inline]
 fn block_size(header: Header, len: usize) -> usize {
     if header.is_in_slab() {
-        len
+        slabs::block_size(len)
     } else {
         size_class(len)
     }

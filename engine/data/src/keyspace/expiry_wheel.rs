@@ -14,6 +14,7 @@
 //! their positions are checked early.
 
 use super::key::Key;
+use super::window::Window;
 use crate::key::slot::Slot;
 use crate::table::bare_table::below;
 use crate::table::segment::tag;
@@ -184,30 +185,34 @@ impl Bucket {
 struct Level {
     /// One bit per bucket, set if the bucket is not empty.
     occupied: [u64; BUCKETS / 64],
-    buckets: [Bucket; BUCKETS],
+    buckets: Window<Bucket>,
 }
 
 impl Level {
+    fn is_empty_at(&self, bucket: usize) -> bool {
+        self.buckets.get(bucket).is_none_or(Bucket::is_empty)
+    }
+
     fn new() -> Box<Level> {
         Box::new(Level {
             occupied: [0; BUCKETS / 64],
-            buckets: std::array::from_fn(|_| Bucket::default()),
+            buckets: Window::default(),
         })
     }
 
     fn push(&mut self, bucket: usize, position: u64) {
-        self.buckets[bucket].push(position);
+        self.buckets.at(bucket).push(position);
         self.occupied[bucket / 64] |= 1 << (bucket % 64);
     }
 
     fn note_emptied(&mut self, bucket: usize) {
-        if self.buckets[bucket].is_empty() {
+        if self.is_empty_at(bucket) {
             self.occupied[bucket / 64] &= !(1 << (bucket % 64));
         }
     }
 
     fn len(&self) -> usize {
-        self.buckets.iter().map(Bucket::len).sum()
+        self.buckets.values().iter().map(Bucket::len).sum()
     }
 
     /// Returns the first non-empty bucket from `start` on.
@@ -219,10 +224,7 @@ impl Level {
             bits = *self.occupied.get(word)?;
         }
         let bucket = word * 64 + bits.trailing_zeros() as usize;
-        debug_assert!(
-            !self.buckets[bucket].is_empty(),
-            "empty buckets have no bit"
-        );
+        debug_assert!(!self.is_empty_at(bucket), "empty buckets have no bit");
         Some(bucket)
     }
 }
@@ -312,7 +314,7 @@ impl ExpiryWheel {
             let Some(mut found) = self.levels[level].take() else {
                 continue;
             };
-            for (bucket, held) in found.buckets.iter_mut().enumerate() {
+            for (bucket, held) in found.buckets.numbered_mut() {
                 let start = self.start_of(level, bucket);
                 while let Some(position) = held.pop() {
                     let due = unpack(position, level, start);
@@ -352,7 +354,7 @@ impl ExpiryWheel {
             let bucket = digit(self.time, level);
             if self.levels[level]
                 .as_ref()
-                .is_some_and(|level| !level.buckets[bucket].is_empty())
+                .is_some_and(|level| !level.is_empty_at(bucket))
             {
                 return Some((level, bucket));
             }
@@ -375,7 +377,7 @@ impl ExpiryWheel {
 
     fn pop(&mut self, level: usize, bucket: usize) -> Option<u64> {
         let found = self.levels[level].as_mut()?;
-        let position = found.buckets[bucket].pop();
+        let position = found.buckets.at(bucket).pop();
         found.note_emptied(bucket);
         self.len -= usize::from(position.is_some());
         position
@@ -391,12 +393,12 @@ impl ExpiryWheel {
                 next = bucket + 1;
                 let start = self.start_of(level, bucket);
                 let found = self.levels[level].as_mut()?;
-                let held = found.buckets[bucket].len();
+                let held = found.buckets.get(bucket).map_or(0, Bucket::len);
                 if number >= held {
                     number -= held;
                     continue;
                 }
-                let position = found.buckets[bucket].take(number)?;
+                let position = found.buckets.at(bucket).take(number)?;
                 found.note_emptied(bucket);
                 self.len -= 1;
                 return Some(unpack(position, level, start).key);
@@ -412,7 +414,7 @@ impl ExpiryWheel {
         let Some(found) = self.levels[level].as_mut() else {
             return;
         };
-        if found.buckets[bucket].forget_recent(position) {
+        if found.buckets.at(bucket).forget_recent(position) {
             found.note_emptied(bucket);
             self.len -= 1;
         }
@@ -435,7 +437,8 @@ impl ExpiryWheel {
                 };
                 continue;
             };
-            let held = &mut found.buckets[bucket];
+            let mut unused = Bucket::default();
+            let held = found.buckets.get_mut(bucket).unwrap_or(&mut unused);
             let next = match chunks_left {
                 None => {
                     let (last, full) = held.take_last();

@@ -20,6 +20,7 @@ pub mod sizes;
 pub mod slabs;
 pub mod walk;
 mod wheels;
+mod window;
 
 pub use database::Database;
 pub use db_index::DbIndex;

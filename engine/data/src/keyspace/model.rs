@@ -550,7 +550,7 @@ fn entries_of_all_layouts_can_be_overwritten() {
     let (mut db, mut model) = (Database::new(SEED), Model::default());
     let names = [0, 1, 62, 63, 64, 254, 255, 256].map(|length| vec![b'k'; length]);
     for length in [
-        0, 1, 2, 44, 45, 58, 59, 121, 122, 254, 255, 1024, 1025, 44, 0,
+        0, 1, 2, 44, 45, 58, 59, 121, 122, 254, 255, 2048, 2049, 2560, 8192, 44, 0,
     ] {
         for expiry in [None, Some(i64::MAX), Some(-1), None] {
             for name in &names {

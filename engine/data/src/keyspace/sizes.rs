@@ -1,6 +1,7 @@
 //! The numbers of a database's keys by the type and the size of their values, for INFO.
 
 use super::entry::Entry;
+use super::window::Window;
 use crate::value::Type;
 use crate::value::ValueRef;
 use crate::value::collection::Collection;
@@ -97,34 +98,31 @@ fn of_hash(has_expiries: bool) -> SizedType {
     }
 }
 
-/// Numbers of keys by class. It grows up to the largest class that has occurred.
+/// Numbers of keys by class.
 #[derive(Clone, Debug, Default)]
-pub struct SizeCounts(Vec<isize>);
+pub struct SizeCounts(Window<isize>);
 
 impl SizeCounts {
     #[inline]
     pub(super) fn change(&mut self, class: SizeClass, by: isize) {
-        let at = usize::from(class.0);
-        if at >= self.0.len() {
-            self.0.resize(at + 1, 0);
-        }
-        self.0[at] += by;
+        *self.0.at(class.0.into()) += by;
     }
 
     /// Adds `factor` times the other counts.
     pub fn add(&mut self, other: &SizeCounts, factor: isize) {
-        self.0.resize(self.0.len().max(other.0.len()), 0);
-        self.0
-            .iter_mut()
-            .zip(&other.0)
-            .for_each(|(own, other)| *own += factor * other);
+        for (class, count) in other.0.numbered() {
+            *self.0.at(class) += factor * count;
+        }
     }
 
     /// The numbers of keys of these types, by the number of bits of their sizes.
     pub fn histogram(&self, types: &[SizedType]) -> impl Iterator<Item = isize> {
-        self.0
-            .chunks(TYPES)
-            .map(|counts| types.iter().filter_map(|it| counts.get(*it as usize)).sum())
+        (0..self.0.end()).step_by(TYPES).map(|first| {
+            types
+                .iter()
+                .filter_map(|kind| self.0.get(first + *kind as usize))
+                .sum()
+        })
     }
 
     /// True if a key holds an array.
@@ -133,6 +131,6 @@ impl SizeCounts {
     }
 
     pub(super) fn is_zero(&self) -> bool {
-        self.0.iter().all(|count| *count == 0)
+        self.0.values().iter().all(|count| *count == 0)
     }
 }

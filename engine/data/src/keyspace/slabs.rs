@@ -1,6 +1,7 @@
-//! Memory for the small entries of one partition of a database, in blocks of their exact size.
+//! Memory for the entries of one partition of a database, in blocks of nearly their size.
 //!
-//! The global allocator rounds sizes up to a multiple of 8 or 16, which wastes about 7 % of a small entry. A slab is one
+//! The global allocator has four sizes for each power of two, which wastes up to a fifth of an entry. **Small** blocks have the exact
+//! size of their entry, and **medium** ones the next multiple of 16. A slab is one
 //! aligned allocation that is cut into blocks of one size, so a block finds its slab by its address.
 //!
 //! ```text
@@ -19,9 +20,20 @@ use std::ptr::NonNull;
 use std::rc::Rc;
 
 use crate::table::cell::prefetch;
+use crate::table::size_class::size_class;
 
-/// Size of the largest block in bytes. More sizes would mean more partly used slabs.
-const LARGEST: usize = 128;
+/// Size of the largest small block in bytes. More sizes would mean more partly used slabs.
+const LARGEST_SMALL: usize = 128;
+/// Bytes by which medium sizes differ.
+const MEDIUM_STEP: usize = 16;
+/// Size of the largest block in bytes: an entry with a string of 2 KiB and a long key.
+const LARGEST: usize = if cfg!(test) { 208 } else { 2304 };
+/// Number of keys in a partition from which small entries go into slabs. With fewer, partly used slabs would waste more than they save.
+const SMALL_FROM: usize = if cfg!(test) { 4 } else { 4096 };
+/// Bytes of a partition's entries for each medium size that has slabs. So their partly used slabs waste at most a sixteenth.
+const BYTES_PER_MEDIUM_SIZE: usize = if cfg!(test) { SLAB } else { 16 * SLAB };
+/// Number of new keys after which a partition calls [`Slabs::adjust`].
+pub(super) const ADJUSTED_EVERY: usize = if cfg!(test) { 4 } else { 256 };
 /// Size and alignment of a slab in bytes. Tests use small ones, so that a few entries fill several.
 const SLAB: usize = if cfg!(test) { 512 } else { 64 << 10 };
 const LAYOUT: Layout = match Layout::from_size_align(SLAB, SLAB) {
@@ -61,8 +73,43 @@ struct Class {
     wait: Cell<u16>,
 }
 
-/// One class for each size.
-type Classes = [Class; LARGEST + 1];
+/// The slabs of all sizes.
+struct Classes {
+    by_size: [Class; class_index(LARGEST) + 1],
+    serves_small: Cell<bool>,
+    /// Number of medium sizes that have slabs, and the most that may have them.
+    medium_sizes: Cell<usize>,
+    max_medium_sizes: Cell<usize>,
+}
+
+impl Classes {
+    /// True if a size without slabs may get one.
+    fn admit(&self, size: usize) -> bool {
+        match size <= LARGEST_SMALL {
+            true => self.serves_small.get(),
+            false => {
+                size < size_class(size) && self.medium_sizes.get() < self.max_medium_sizes.get()
+            }
+        }
+    }
+}
+
+/// Size of the block for `len` bytes.
+#[inline(always)]
+pub(super) fn block_size(len: usize) -> usize {
+    match len <= LARGEST_SMALL {
+        true => len,
+        false => len.next_multiple_of(MEDIUM_STEP),
+    }
+}
+
+#[inline(always)]
+const fn class_index(size: usize) -> usize {
+    match size <= LARGEST_SMALL {
+        true => size,
+        false => LARGEST_SMALL + (size - LARGEST_SMALL) / MEDIUM_STEP,
+    }
+}
 
 /// Header of a slab.
 struct Slab {
@@ -84,23 +131,35 @@ pub(super) struct Slabs(Option<Rc<Classes>>);
 unsafe impl Send for Slabs {}
 
 impl Slabs {
-    /// Begins to serve requests. Does nothing the second time.
-    pub(super) fn enable(&mut self) {
+    /// Serves the sizes that pay in a partition with this number of keys, and bytes of entries.
+    pub(super) fn adjust(&mut self, keys: usize, bytes: usize) {
+        if self.0.is_none() && keys < SMALL_FROM && (keys == 0 || bytes < BYTES_PER_MEDIUM_SIZE) {
+            return;
+        }
         let class = |_| Class {
             first: Cell::new(None),
             slabs: Cell::new(0),
             wait: Cell::new(WAIT_FOR_FIRST),
         };
-        self.0
-            .get_or_insert_with(|| Rc::new(std::array::from_fn(class)));
+        let classes = self.0.get_or_insert_with(|| {
+            Rc::new(Classes {
+                by_size: std::array::from_fn(class),
+                serves_small: Cell::new(false),
+                medium_sizes: Cell::new(0),
+                max_medium_sizes: Cell::new(0),
+            })
+        });
+        classes.serves_small.set(keys >= SMALL_FROM);
+        classes.max_medium_sizes.set(bytes / BYTES_PER_MEDIUM_SIZE);
     }
 
-    /// Returns an uninitialized block of `size` bytes without alignment, or None if the caller shall use the global allocator.
+    /// Returns an uninitialized block for `len` bytes without alignment, or None if the caller shall use the global allocator.
     #[inline]
-    pub(super) fn allocate(&self, size: usize) -> Option<NonNull<u8>> {
+    pub(super) fn allocate(&self, len: usize) -> Option<NonNull<u8>> {
+        let size = block_size(len);
         assert!(size >= size_of::<u16>(), "a free block holds an offset");
         let classes = self.0.as_ref()?;
-        let class = classes.get(size)?;
+        let class = classes.by_size.get(class_index(size))?;
         let at = class.first.get().or_else(|| add_slab(classes, size))?;
         // SAFETY: a slab in a list is alive and has room. Its free blocks hold the offset of the next one.
         unsafe {
@@ -126,9 +185,14 @@ impl Slabs {
 /// Allocates a slab for a size that has none with room, unless the size has to wait.
 #[inline(never)]
 fn add_slab(classes: &Rc<Classes>, size: usize) -> Option<NonNull<Slab>> {
-    let class = &classes[size];
+    let class = &classes.by_size[class_index(size)];
     if let Some(wait) = class.wait.get().checked_sub(1) {
         class.wait.set(wait);
+        return None;
+    }
+    let is_first = class.slabs.get() == 0;
+    if is_first && !classes.admit(size) {
+        class.wait.set(WAIT_FOR_FIRST);
         return None;
     }
     // SAFETY: the layout is not empty.
@@ -147,6 +211,9 @@ fn add_slab(classes: &Rc<Classes>, size: usize) -> Option<NonNull<Slab>> {
         class.push(at);
     }
     class.slabs.set(class.slabs.get() + 1);
+    if is_first && size > LARGEST_SMALL {
+        classes.medium_sizes.update(|sizes| sizes + 1);
+    }
     add_unused(SLAB as i64);
     Some(at)
 }
@@ -168,9 +235,10 @@ pub(super) fn prefetch_to_free(block: NonNull<u8>) {
 /// Frees a block, and its slab if that was the last one in use.
 ///
 /// # Safety
-/// `block` was returned by [`Slabs::allocate`] for this size, and is not used again.
+/// `block` was returned by [`Slabs::allocate`] for this length, and is not used again.
 #[inline]
-pub(super) unsafe fn free(block: NonNull<u8>, size: usize) {
+pub(super) unsafe fn free(block: NonNull<u8>, len: usize) {
+    let size = block_size(len);
     add_unused(size as i64);
     // SAFETY: the block keeps its slab alive. It has room for an offset, and nothing else refers to it.
     unsafe {
@@ -182,7 +250,7 @@ pub(super) unsafe fn free(block: NonNull<u8>, size: usize) {
         match slab.used.replace(slab.used.get() - 1) {
             1 => release(at, size),
             // At the front: the block is in the cache, and the fullest slabs are filled first.
-            used if used == slab.capacity => slab.classes[size].push(at),
+            used if used == slab.capacity => slab.classes.by_size[class_index(size)].push(at),
             _ => {}
         }
     }
@@ -195,12 +263,15 @@ unsafe fn release(at: NonNull<Slab>, size: usize) {
     // SAFETY: the header is moved out once, and the slab is freed as it was allocated. As it has room, it is in the list.
     let slab = unsafe {
         let slab = at.read();
-        slab.classes[size].unlink(&slab);
+        slab.classes.by_size[class_index(size)].unlink(&slab);
         alloc::dealloc(at.as_ptr().cast(), LAYOUT);
         slab
     };
-    let class = &slab.classes[size];
+    let class = &slab.classes.by_size[class_index(size)];
     class.slabs.set(class.slabs.get() - 1);
+    if class.slabs.get() == 0 && size > LARGEST_SMALL {
+        slab.classes.medium_sizes.update(|sizes| sizes - 1);
+    }
     class.wait.set(match class.slabs.get() {
         0 => WAIT_FOR_FIRST,
         _ => WAIT_AGAIN,
@@ -295,7 +366,7 @@ mod tests {
 
     fn enabled() -> Slabs {
         let mut slabs = Slabs::default();
-        slabs.enable();
+        slabs.adjust(SMALL_FROM, 2 * BYTES_PER_MEDIUM_SIZE);
         slabs
     }
 
@@ -308,16 +379,16 @@ mod tests {
         #![proptest_config(crate::cases::cases(100))]
         #[test]
         fn blocks_are_disjoint_and_the_rest_counts_as_unused(
-            steps in proptest::collection::vec((0..6_usize, any::<u8>()), 0..400),
+            steps in proptest::collection::vec((0..10_usize, any::<u8>()), 0..400),
         ) {
             let (slabs, mut blocks) = (enabled(), Vec::new());
             for (step, byte) in steps {
-                match [2, 53, 53, LARGEST].get(step) {
+                match [2, 53, 53, LARGEST_SMALL, 129, 144, LARGEST].get(step) {
                     Some(&size) => blocks.extend(Block::new(&slabs, size, byte)),
                     None if blocks.is_empty() => {}
                     None => drop(blocks.swap_remove(usize::from(byte) % blocks.len())),
                 }
-                let used: usize = blocks.iter().map(|block| block.1).sum();
+                let used: usize = blocks.iter().map(|block| block_size(block.1)).sum();
                 prop_assert_eq!(thread_unused(), (slabs_of(&blocks) * SLAB - used) as i64);
             }
             drop(slabs);
@@ -339,6 +410,17 @@ mod tests {
             assert!(Block::new(&slabs, LARGEST + 1, 0).is_none());
             assert!(Block::new(&never, 20, 0).is_none());
         }
+    }
+
+    #[test]
+    fn the_size_of_a_partition_limits_its_medium_sizes() {
+        let slabs = enabled();
+        let block = |len| (0..=WAIT_FOR_FIRST).find_map(|_| Block::new(&slabs, len, 0));
+        assert!(block(150).is_none(), "the global allocator has this size");
+        let (first, second) = (block(130), block(170));
+        assert!(first.is_some() && second.is_some() && block(200).is_none());
+        drop(first);
+        assert!(block(200).is_some());
     }
 
     #[test]

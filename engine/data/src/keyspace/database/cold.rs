@@ -7,6 +7,7 @@ use crate::keyspace::chunk::Chunk;
 use crate::keyspace::cold::{Cold, Extent};
 use crate::keyspace::entry::EntryBox;
 use crate::keyspace::walk::Walk;
+use crate::keyspace::window::Window;
 use crate::keyspace::{Entry, EntryMut, Key};
 use crate::time::UnixMillis;
 use crate::value::{NewValue, Value};
@@ -85,7 +86,7 @@ impl Offloaded {
     }
 }
 
-fn existing<'a>(chunks: &'a mut [Chunk], key: Key<'_>) -> EntryMut<'a> {
+fn existing<'a>(chunks: &'a mut Window<Chunk>, key: Key<'_>) -> EntryMut<'a> {
     find(chunks, key).expect("the caller has found the key")
 }
 

@@ -42,6 +42,11 @@ pub(super) struct Sums {
 }
 
 impl Sums {
+    /// Bytes of the entries in the partition of a slot.
+    pub(super) fn of_partition_with(&mut self, slot: Slot) -> usize {
+        *self.by_partition.at_slot(slot)
+    }
+
     /// Counts the growth of an entry in `slot` that had `before` bytes.
     #[inline(always)]
     pub(super) fn resize(&mut self, slot: Slot, entry: Entry<'_>, before: usize, growth: isize) {
@@ -219,7 +224,7 @@ impl Database {
     /// Memory in bytes of tables and expiry wheels, without the entries.
     pub fn table_bytes(&self) -> usize {
         self.bytes.sums.tables
-            + size_of_val(self.chunks.as_slice())
+            + size_of_val(self.chunks.values())
             + (self.wheel.len() + self.field_wheel.len()) * POSITION_BYTES
     }
 
@@ -249,7 +254,7 @@ impl Database {
     /// Takes the count along with all entries. Debug builds compare it with their sizes, so every test checks it.
     pub(super) fn take_count(&mut self) -> ByteCount {
         if cfg!(debug_assertions) && !std::thread::panicking() {
-            let mut measured: usize = self.chunks.iter().map(Chunk::bytes).sum();
+            let mut measured: usize = self.chunks.values().iter().map(Chunk::bytes).sum();
             measured += self
                 .bytes
                 .sums

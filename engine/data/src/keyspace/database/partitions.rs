@@ -1,9 +1,9 @@
 //! The move of a partition to the same database of another shard. Its tables, slabs and wheels
 //! change their owner, so the time does not depend on the number of keys.
 
-use super::{CHUNKS, Database, split};
+use super::{Database, split};
 use crate::key::partition::{Partition, Partitioning};
-use crate::keyspace::chunk::{self, Chunk};
+use crate::keyspace::chunk;
 use crate::keyspace::slabs::Slabs;
 use crate::time::UnixMillis;
 
@@ -77,9 +77,11 @@ impl Database {
         self.bytes
             .settled()
             .move_to(partition, other.bytes.settled());
-        other.chunks.resize_with(CHUNKS, Chunk::default);
         for run in self.partitioning().runs(partition, 0) {
             self.move_tables(run.start.into(), run.end.into(), other);
+        }
+        if self.is_empty() {
+            self.chunks = Default::default();
         }
     }
 
@@ -87,7 +89,11 @@ impl Database {
         let (own, others) = (self.bytes.settled(), other.bytes.settled());
         while slot < end {
             let (number, place) = split(slot);
-            let (from, to) = (&mut self.chunks[number], &mut other.chunks[number]);
+            let Some(from) = self.chunks.get_mut(number).filter(|chunk| chunk.keys() > 0) else {
+                slot = (number + 1) * chunk::SLOTS;
+                continue;
+            };
+            let to = other.chunks.at(number);
             if place == 0 && slot + chunk::SLOTS <= end {
                 assert_eq!(to.keys(), 0, "a slot is in one shard");
                 let bytes = from.bytes();

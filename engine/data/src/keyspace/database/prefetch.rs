@@ -35,11 +35,10 @@ impl<'a> Lookups<'a> {
         let Some(table) = database.slot(slot.index()) else {
             return;
         };
-        if self.places.is_full() {
+        prefetch(std::ptr::from_ref(table).cast());
+        while self.places.try_push(Located { table, hash }).is_err() {
             self.finish();
         }
-        self.places.push(Located { table, hash });
-        prefetch(std::ptr::from_ref(table).cast());
     }
 
     /// Prefetches the buckets of the added keys, then their entries, and then their values.

@@ -48,7 +48,7 @@ impl Database {
         let mut first = random.below(distance as u64) as usize;
         let mut run = if first < run_len { 0 } else { distance };
         let mut parts = Vec::with_capacity(2 * (self.len / distance + 1));
-        for chunk in &self.chunks {
+        for chunk in self.chunks.values() {
             let chunk_end = first + chunk.keys();
             let mut tables = chunk.tables();
             while run < chunk_end

@@ -193,7 +193,7 @@ impl Database {
         aside.shares = self.shares.take();
         aside.wheel = self.wheel.take();
         self.field_wheel = FieldWheel::new(self.partitioning());
-        debug_assert!(self.walk.is_none() && self.chunks.is_empty());
+        debug_assert!(self.walk.is_none() && self.chunks.values().is_empty());
         (self.len, self.expiring) = (0, 0);
         aside
     }

@@ -5,17 +5,20 @@ use std::ptr::NonNull;
 
 use super::header::Header;
 use super::kind::Kind;
+use crate::table::size_class::size_class;
 use crate::value::hash::Hash;
 use crate::value::list::List;
 use crate::value::set::Set;
 use crate::value::sorted_set::SortedSet;
 use crate::value::string::StringValue;
 use crate::value::string::long::LongString;
+use crate::value::string::shared::SHARED_FROM;
 use crate::value::{NewValue, Value};
 
-/// Maximum length in bytes of a string that is stored inside its entry. Longer strings get an allocation of their own,
-/// so that editing them never moves the key.
-const INLINE_MAX: usize = 1024;
+/// Length in bytes up to which a string is always stored inside its entry. Slabs have sizes for such entries.
+const INLINE_MAX: usize = 2048;
+/// Bytes that most entries have at most beside their value.
+const USUAL_HEAD: usize = 96;
 /// First byte of a length field that has four more.
 pub(super) const LONG: u8 = u8::MAX;
 const _: () = assert!(NewValue::EMBEDDED_MAX <= Header::LONGEST_EMBEDDED);
@@ -57,12 +60,12 @@ impl<'a> Body<'a> {
         match value {
             NewValue::Int(number) => Body::int(*number),
             NewValue::Embedded(bytes) => Body::embedded(bytes),
-            NewValue::Raw(bytes) if bytes.len() <= INLINE_MAX => Body::Raw(bytes),
+            NewValue::Raw(bytes) if is_inline(bytes.len()) => Body::Raw(bytes),
             NewValue::Raw(bytes) => Body::heap(bytes.to_vec()),
             NewValue::Owned(Value::String(string)) => match string {
                 StringValue::Int(number) => Body::int(*number),
                 StringValue::Embedded(bytes) => Body::embedded(bytes),
-                StringValue::Raw(bytes) if bytes.len() > INLINE_MAX => Body::heap(mem::take(bytes)),
+                StringValue::Raw(bytes) if !is_inline(bytes.len()) => Body::heap(mem::take(bytes)),
                 StringValue::Raw(bytes) => Body::Raw(bytes),
                 StringValue::Shared(bytes) => Body::heap(bytes.clone()),
             },
@@ -177,4 +180,10 @@ impl Writer {
             }
         }
     }
+}
+
+/// True if a string is stored inside its entry. A longer one is if the rounding of its own allocation would leave room for the rest.
+#[inline(always)]
+fn is_inline(len: usize) -> bool {
+    len <= INLINE_MAX || len < SHARED_FROM && len + USUAL_HEAD <= size_class(len)
 }
