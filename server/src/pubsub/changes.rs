@@ -40,10 +40,11 @@ impl CorePubsub {
             connection.update_gates();
         }
         let subscribed = connection.pubsub.subscribed.get_or_insert_default();
-        if subscribed.add(kind, name) {
+        let shared = name.into();
+        if subscribed.add(kind, &shared) {
             self.uncommitted.push(Change {
                 kind,
-                name: name.into(),
+                name: shared,
                 added: 1,
             });
             if let identity @ Some(_) = connection.forwarding.identity() {
@@ -169,7 +170,7 @@ impl CorePubsub {
             for name in connection.pubsub.list(kind) {
                 changes.push(Change {
                     kind,
-                    name: name.into(),
+                    name,
                     added: 1,
                 });
             }

@@ -57,7 +57,7 @@ impl ClientPubsub {
     }
 
     /// Channels or patterns of this kind.
-    pub(crate) fn list(&self, kind: Kind) -> Vec<Box<[u8]>> {
+    pub(crate) fn list(&self, kind: Kind) -> Vec<super::directory::Name> {
         let subscribed = self.subscribed.as_ref();
         subscribed.map_or_else(Vec::new, |own| own.list(kind))
     }

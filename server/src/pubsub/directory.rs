@@ -88,7 +88,8 @@ struct OnCore {
 struct Listeners {
     /// The state after all changes. A vector, as most names have subscribers on few cores.
     cores: Vec<OnCore>,
-    recent: VecDeque<Recent>,
+    #[expect(clippy::box_collection, reason = "few names have recent changes")]
+    recent: Option<Box<VecDeque<Recent>>>,
 }
 
 impl Listeners {
@@ -101,6 +102,7 @@ impl Listeners {
         );
         let count = before.saturating_add_signed(added);
         if count > 0 {
+            self.cores.reserve_exact(1);
             self.cores.push(OnCore { core, count });
         }
     }
@@ -117,7 +119,9 @@ impl Listeners {
             .extend(self.cores.iter().map(|entry| entry.core));
         for later in self
             .recent
-            .iter()
+            .as_deref()
+            .into_iter()
+            .flatten()
             .filter(|change| change.start.is_after(position))
         {
             count -= later.added;
@@ -152,7 +156,7 @@ impl Names {
         edit(listeners);
         if !listeners.cores.is_empty() {
             self.subscribed += 1;
-        } else if listeners.recent.is_empty() {
+        } else if listeners.recent.is_none() {
             self.listeners.remove(name);
             self.patterns.remove(name);
         }
@@ -193,7 +197,7 @@ impl Directory {
     ) {
         let enter = |listeners: &mut Listeners, core, added| {
             listeners.change(core, added);
-            listeners.recent.push_back(Recent {
+            listeners.recent.get_or_insert_default().push_back(Recent {
                 start: start.clone(),
                 core,
                 added,
@@ -220,11 +224,12 @@ impl Directory {
                         && recent.added == change.added
                         && recent.start.fixed() == Some(position)
                 };
-                by_kind[change.kind as usize].edit(change, |Listeners { recent, .. }| {
+                by_kind[change.kind as usize].edit(change, |listeners| {
+                    let recent = listeners.recent.get_or_insert_default();
                     let index = recent.iter().position(is_settled);
                     recent.remove(index.expect("a change is settled once"));
                     if recent.is_empty() {
-                        *recent = VecDeque::new();
+                        listeners.recent = None;
                     }
                 });
             }

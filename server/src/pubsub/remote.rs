@@ -24,16 +24,17 @@ impl RemoteSubscribers {
             0 => counts.remove(topic),
             _ => counts.insert(topic.clone(), count),
         };
-        match (before, count) {
-            (None, 1..) => self.feeds.add(*kind, name, feed),
-            (Some(_), 0) => self.feeds.remove(*kind, name, feed),
-            _ => {}
-        }
+
         let change = Change {
             kind: *kind,
             name: name[..].into(),
             added: count as isize - before.unwrap_or(0) as isize,
         };
+        match (before, count) {
+            (None, 1..) => self.feeds.add(*kind, &change.name, feed),
+            (Some(_), 0) => self.feeds.remove(*kind, name, feed),
+            _ => {}
+        }
         context
             .process
             .pubsub

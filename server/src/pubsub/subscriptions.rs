@@ -3,11 +3,22 @@
 //! Invariant: both agree, except for the changes that are still in the core's queue.
 
 use super::Kind;
-use super::directory::Change;
+use super::directory::{Change, Name};
 use runtime::net::ConnId;
 use std::collections::{HashMap, HashSet};
 
-type Names = HashMap<Box<[u8]>, HashSet<ConnId>, foldhash::fast::RandomState>;
+type Names = HashMap<Name, Clients, foldhash::fast::RandomState>;
+
+/// The subscribers of one name. Where there are many names, most have only one.
+#[derive(Debug)]
+enum Clients {
+    One(ConnId),
+    #[expect(
+        clippy::box_collection,
+        reason = "a name with one subscriber needs no room for a set"
+    )]
+    Several(Box<HashSet<ConnId>>),
+}
 
 /// Clients by the channels and patterns they subscribed to.
 #[derive(Debug, Default)]
@@ -24,12 +35,15 @@ impl Subscriptions {
         &mut self.by_kind[kind as usize]
     }
 
-    pub(super) fn add(&mut self, kind: Kind, name: &[u8], conn: ConnId) {
-        let names = self.names_mut(kind);
-        match names.get_mut(name) {
-            Some(clients) => clients.insert(conn),
-            None => names.entry(name.into()).or_default().insert(conn),
+    pub(super) fn add(&mut self, kind: Kind, name: &Name, conn: ConnId) {
+        let add = |clients: &mut Clients| match clients {
+            Clients::One(first) => *clients = Clients::Several(Box::new([*first, conn].into())),
+            Clients::Several(all) => _ = all.insert(conn),
         };
+        self.names_mut(kind)
+            .entry(name.clone())
+            .and_modify(add)
+            .or_insert(Clients::One(conn));
     }
 
     pub(super) fn remove(&mut self, kind: Kind, name: &[u8], conn: ConnId) {
@@ -37,9 +51,12 @@ impl Subscriptions {
         let Some(clients) = names.get_mut(name) else {
             return;
         };
-        let was_subscribed = clients.remove(&conn);
+        let (was_subscribed, was_last) = match clients {
+            Clients::One(only) => (*only == conn, *only == conn),
+            Clients::Several(all) => (all.remove(&conn), all.is_empty()),
+        };
         debug_assert!(was_subscribed, "both views of the subscriptions agree");
-        if clients.is_empty() {
+        if was_last {
             names.remove(name);
         }
     }
@@ -57,31 +74,35 @@ impl Subscriptions {
 
     /// Clients that subscribed to exactly this channel or pattern.
     pub fn subscribers(&self, kind: Kind, name: &[u8]) -> impl Iterator<Item = ConnId> + '_ {
-        self.names(kind).get(name).into_iter().flatten().copied()
+        let (one, several) = match self.names(kind).get(name) {
+            Some(Clients::One(only)) => (Some(only), Default::default()),
+            Some(Clients::Several(all)) => (None, all.iter()),
+            None => Default::default(),
+        };
+        several.chain(one).copied()
     }
 }
 
 /// Subscriptions of one client.
 #[derive(Clone, Debug, Default)]
 pub struct Subscribed {
-    by_kind: [HashSet<Box<[u8]>>; Kind::ALL.len()],
+    by_kind: [HashSet<Name>; Kind::ALL.len()],
     /// Total length of all names in bytes.
     name_bytes: usize,
 }
 
 impl Subscribed {
-    fn names_mut(&mut self, kind: Kind) -> &mut HashSet<Box<[u8]>> {
+    fn names_mut(&mut self, kind: Kind) -> &mut HashSet<Name> {
         &mut self.by_kind[kind as usize]
     }
 
-    pub(super) fn names(&self, kind: Kind) -> &HashSet<Box<[u8]>> {
+    pub(super) fn names(&self, kind: Kind) -> &HashSet<Name> {
         &self.by_kind[kind as usize]
     }
 
     /// Adds a subscription. Returns true if it is new.
-    pub(super) fn add(&mut self, kind: Kind, name: &[u8]) -> bool {
-        let names = self.names_mut(kind);
-        let is_new = !names.contains(name) && names.insert(name.into());
+    pub(super) fn add(&mut self, kind: Kind, name: &Name) -> bool {
+        let is_new = self.names_mut(kind).insert(name.clone());
         if is_new {
             self.name_bytes += name.len();
         }
@@ -116,13 +137,13 @@ impl Subscribed {
     }
 
     /// Channels or patterns of this kind.
-    pub fn list(&self, kind: Kind) -> Vec<Box<[u8]>> {
+    pub fn list(&self, kind: Kind) -> Vec<Name> {
         self.names(kind).iter().cloned().collect()
     }
 
-    /// Approximate memory in bytes.
+    /// Approximate memory in bytes, with their places in the tables of the core and of the server.
     pub fn memory(&self) -> usize {
-        const PLACE: usize = 32;
+        const PLACE: usize = 224;
         self.name_bytes + PLACE * self.by_kind.iter().map(HashSet::len).sum::<usize>()
     }
 }
@@ -135,9 +156,9 @@ mod tests {
     fn channels_are_removed_with_their_last_subscriber() {
         let mut all = Subscriptions::default();
         let (one, two) = (ConnId::from_bits(1), ConnId::from_bits(2));
-        all.add(Kind::Channel, b"news", one);
-        all.add(Kind::Channel, b"news", two);
-        all.add(Kind::Channel, b"news", two);
+        all.add(Kind::Channel, &Name::from(*b"news"), one);
+        all.add(Kind::Channel, &Name::from(*b"news"), two);
+        all.add(Kind::Channel, &Name::from(*b"news"), two);
         let listeners = |all: &Subscriptions, kind| all.subscribers(kind, b"news").count();
         assert_eq!(listeners(&all, Kind::Channel), 2);
         assert_eq!(listeners(&all, Kind::ShardChannel), 0);
@@ -149,8 +170,14 @@ mod tests {
     #[test]
     fn confirmations_count_channels_and_patterns_together() {
         let mut own = Subscribed::default();
-        assert!(own.add(Kind::Channel, b"a") && !own.add(Kind::Channel, b"a"));
-        assert!(own.add(Kind::Pattern, b"a*") && own.add(Kind::ShardChannel, b"a"));
+        assert!(
+            own.add(Kind::Channel, &Name::from(*b"a"))
+                && !own.add(Kind::Channel, &Name::from(*b"a"))
+        );
+        assert!(
+            own.add(Kind::Pattern, &Name::from(*b"a*"))
+                && own.add(Kind::ShardChannel, &Name::from(*b"a"))
+        );
         assert_eq!(
             (
                 own.confirmed_count(Kind::Pattern),
