@@ -2,13 +2,23 @@
 //! of the key removes it.
 //!
 //! Invariant: no token is given twice, not even after a restart. So a forgotten token fails a comparison, and never passes one.
+//! Keys are known by a hash of 64 bits. If two had the same, a change of either would end the token of both.
 
 use std::collections::HashMap;
 
 use crate::time::UnixMillis;
+use std::hash::BuildHasher;
 
-/// Number of keys in a generation. A token lasts until at least this many others were given after its last use.
-const GENERATION: usize = 32 << 10;
+/// A token lasts until at least this many others were given after its last use.
+const LASTING: usize = 32 << 10;
+/// Number of generations. The oldest is dropped when the youngest is full.
+const GENERATIONS: usize = 4;
+/// Number of keys in a generation.
+const GENERATION: usize = LASTING.div_ceil(GENERATIONS - 1);
+/// Bytes of a place in a generation's table.
+const PLACE: usize = size_of::<(u64, Token)>() + 1;
+/// Most bytes of one partition's tokens. Removals may double a table once.
+pub const MAX_TOKEN_BYTES: usize = GENERATIONS * 2 * GENERATION.next_power_of_two() * PLACE;
 
 /// The state of a key since its last change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,20 +31,25 @@ pub struct Token {
     pub is_won: bool,
 }
 
-type Generation = HashMap<Box<[u8]>, Token, foldhash::fast::RandomState>;
+type Generation = HashMap<u64, Token, foldhash::fast::RandomState>;
 
 /// The tokens of one partition, for keys of database 0.
 #[derive(Default)]
 pub struct Tokens {
-    young: Generation,
-    old: Generation,
+    /// The youngest comes first.
+    generations: [Generation; GENERATIONS],
+    hasher: foldhash::quality::RandomState,
     last: u64,
 }
 
 impl Tokens {
     /// The token of a key.
     pub fn get(&self, key: &[u8]) -> Option<Token> {
-        self.young.get(key).or_else(|| self.old.get(key)).copied()
+        let key = self.hasher.hash_one(key);
+        self.generations
+            .iter()
+            .find_map(|tokens| tokens.get(&key))
+            .copied()
     }
 
     /// A token that no key has had. The numbers follow the clock, and stay below 2^53 for clients that hold them as floats.
@@ -48,23 +63,27 @@ impl Tokens {
 
     /// Gives a key this token.
     pub fn set(&mut self, key: &[u8], token: Token) {
-        if let Some(known) = self.young.get_mut(key) {
-            *known = token;
-            return;
+        self.generations[0].insert(self.hasher.hash_one(key), token);
+        if self.generations[0].len() == GENERATION {
+            self.generations.rotate_right(1);
+            self.generations[0].clear();
         }
-        if self.young.len() == GENERATION {
-            self.old = std::mem::take(&mut self.young);
-        }
-        self.young.insert(key.into(), token);
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let places = |tokens: &Generation| tokens.capacity() * 8 / 7;
+        self.generations.iter().map(places).sum::<usize>() * PLACE
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) {
-        self.young.remove(key);
-        self.old.remove(key);
+        let key = self.hasher.hash_one(key);
+        for tokens in &mut self.generations {
+            tokens.remove(&key);
+        }
     }
 
     pub(super) fn clear(&mut self) {
-        (self.young, self.old) = Default::default();
+        self.generations = Default::default();
     }
 }
 
@@ -75,10 +94,11 @@ mod tests {
     #[test]
     fn only_recent_tokens_are_kept() {
         let mut tokens = Tokens::default();
-        for key in 0..=2 * GENERATION {
+        for key in 0..=GENERATIONS * GENERATION {
             let token = tokens.fresh(UnixMillis(0));
             tokens.set(&key.to_le_bytes(), token);
         }
+        assert!((LASTING * PLACE..=MAX_TOKEN_BYTES).contains(&tokens.bytes()));
         let number = |key: usize| {
             tokens
                 .get(&key.to_le_bytes())

@@ -38,6 +38,9 @@ pub enum Invalidation {
 /// Changed keys with a subscribed prefix. The value is the connection that has changed the key, if it was only one.
 pub type Broadcast = BTreeMap<Box<[u8]>, Option<Origin>>;
 
+/// Number of readers from which a key is checked for closed ones.
+const CROWDED_FROM: usize = 8;
+
 /// The tracked keys of a partition.
 #[derive(Default)]
 struct Readers {
@@ -62,6 +65,8 @@ pub struct TrackTable {
     /// True if a database was emptied; that comes before the entries of `invalid`.
     is_flushed: bool,
     invalid: Vec<Invalidation>,
+    /// The keys whose lists of readers have grown since [`TrackTable::thin_out`].
+    crowded: Vec<Box<[u8]>>,
     broadcast: Broadcast,
 }
 
@@ -128,11 +133,37 @@ impl TrackTable {
             }
         };
         if let Err(place) = readers.binary_search(&reader) {
+            if readers.len() == readers.capacity().max(CROWDED_FROM) {
+                self.crowded.push(key.into());
+            }
             readers.insert(place, reader);
             *items += 1;
             self.items += 1;
         }
         debug_assert!(readers.is_sorted());
+    }
+
+    /// True if [`TrackTable::thin_out`] has keys to check.
+    #[inline]
+    pub fn has_crowded_keys(&self) -> bool {
+        !self.crowded.is_empty()
+    }
+
+    /// Removes closed connections from the keys that have gained many readers.
+    pub fn thin_out(&mut self, is_closed: impl Fn(&Origin) -> bool) {
+        for key in std::mem::take(&mut self.crowded) {
+            let Readers { by_key, items } = self.readers.at_key(&key);
+            let Some(readers) = by_key.get_mut(&key) else {
+                continue;
+            };
+            let removed = readers.extract_if(.., |reader| is_closed(reader)).count();
+            (*items, self.items) = (*items - removed, self.items - removed);
+            readers.shrink_to(CROWDED_FROM.max(2 * readers.len()));
+            if readers.is_empty() {
+                by_key.remove(&key);
+                self.keys -= 1;
+            }
+        }
     }
 
     /// True if a change of a key may cause an invalidation.

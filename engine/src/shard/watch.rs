@@ -79,6 +79,11 @@ impl WatchTable {
         self.keys == 0 && self.tokens.values().is_empty()
     }
 
+    /// Memory of the tokens of compare-and-swap, in bytes.
+    pub fn token_bytes(&self) -> usize {
+        self.tokens.values().iter().map(Tokens::bytes).sum()
+    }
+
     /// The tokens of compare-and-swap among which that of `key` belongs.
     pub fn tokens(&mut self, key: &[u8]) -> &mut Tokens {
         self.tokens.at_key(key)

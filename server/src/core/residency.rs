@@ -1,19 +1,33 @@
 //! Measures resident memory whenever a core has allocated and freed enough to change it, and carries out the
 //! [verdict](runtime::residency). A timer would come too late: clients can write the whole slack of a small cache in milliseconds.
+//!
+//! Memory that passes the formula for any other reason than gaps is found by an [`Account`], for which all cores are asked.
 
 use super::ServerCore;
 use super::context::CoreContext;
 use super::modules::Module;
+use crate::info::collect::{core_metrics, info_report};
+use engine::order::ShardId;
 use engine::shard::eviction::Policy;
 use engine::time::SteadyMillis;
+use reports::info::account::Account;
+use reports::info::budgets::container_minimum;
 use runtime::allocator;
 use runtime::residency::{Facts, OwnHeap, Residency, Rounds};
 
 /// Least time between two warnings in milliseconds.
 const WARNING_PERIOD: i64 = 60_000;
 
-/// A pass misses the partitions that arrive behind it.
+/// Least time between two accounts in milliseconds.
+const ACCOUNT_PERIOD: i64 = 500;
+
 pub(super) const MODULE: Module = Module {
+    periodic: |core| {
+        if core.context.me() == ShardId(0) {
+            take_account(core)
+        }
+    },
+    // A pass misses the partitions that arrive behind it.
     reassigned: |core| {
         core.context
             .process
@@ -30,6 +44,8 @@ pub(super) const MODULE: Module = Module {
 pub(super) struct SharedResidency {
     residency: Residency,
     next_warning: SteadyMillis,
+    /// Bytes of `maxmemory` that a cache leaves to memory without a budget.
+    displaced: u64,
 }
 
 /// The moment of a core's next measurement. By default it is due.
@@ -39,6 +55,12 @@ pub(super) struct CoreResidency {
     turnover: u64,
     /// Bytes of turnover after which the next one follows.
     step: u64,
+    /// On core 0: the earliest time for the next account.
+    next_account: SteadyMillis,
+    /// The last account, if it has shown too much memory.
+    overrun: Option<Account>,
+    /// The earliest time for the next warning of an overrun.
+    next_warning: SteadyMillis,
 }
 
 impl ServerCore {
@@ -62,10 +84,8 @@ impl ServerCore {
             return;
         };
         let facts = facts(context);
-        self.residency = CoreResidency {
-            turnover: allocator::thread_turnover(),
-            step: facts.tolerance() / 4 / context.engine.active().len() as u64,
-        };
+        self.residency.turnover = allocator::thread_turnover();
+        self.residency.step = facts.tolerance() / 4 / context.engine.active().len() as u64;
         let verdict = shared.residency.judge(facts, &mut OwnHeap);
         if verdict.begins_round {
             process
@@ -76,9 +96,8 @@ impl ServerCore {
         process.ledger.hold_writers(verdict.holds_writers);
         let limits = &context.engine.shard_ref().limits;
         let is_cache = limits.max_memory > 0 && limits.eviction != Policy::Never;
-        process
-            .ledger
-            .withhold(if is_cache { verdict.withheld } else { 0 });
+        let withheld = (verdict.withheld + shared.displaced).min(facts.limit / 2);
+        process.ledger.withhold(if is_cache { withheld } else { 0 });
         if verdict.withheld > 0 && context.steady >= shared.next_warning {
             shared.next_warning = SteadyMillis(context.steady.0 + WARNING_PERIOD);
             let outcome = if is_cache {
@@ -106,5 +125,49 @@ fn facts(context: &CoreContext) -> Facts {
             true => Rounds::Ready,
             false => Rounds::Off,
         },
+    }
+}
+
+/// Asks all cores for their figures, if resident memory may be above the formula.
+fn take_account(core: &mut ServerCore) {
+    let (context, own) = (&mut core.context, &mut core.residency);
+    if context.steady < own.next_account {
+        return;
+    }
+    own.next_account = SteadyMillis(context.steady.0 + ACCOUNT_PERIOD);
+    let minimum = container_minimum(&context.settings, context.process.threads.cores);
+    if own.overrun.is_some() || minimum > 0 && allocator::anonymous_rss() as u64 > minimum {
+        own.next_account = SteadyMillis(i64::MAX);
+        context.ask_each(
+            |core| core_metrics(core, false),
+            |core, metrics| {
+                let account = Account::of(&info_report(core, metrics));
+                core.residency.next_account = SteadyMillis(core.context.steady.0 + ACCOUNT_PERIOD);
+                act_on_account(core, account);
+                core.measure_resident_memory();
+            },
+        );
+    }
+}
+
+/// Only an overrun in two accounts in a row counts, so that one large request or reply costs no keys.
+fn act_on_account(core: &mut ServerCore, account: Account) {
+    let context = &core.context;
+    let mut shared = context.process.residency.lock();
+    let is_above =
+        context.settings.memory.maxmemory.bytes() > 0 && account.resident > account.allowed;
+    let lasts = is_above || shared.displaced > 0 && account.displaced > 0;
+    let before =
+        std::mem::replace(&mut core.residency.overrun, lasts.then_some(account)).filter(|_| lasts);
+    shared.displaced = before.map_or(0, |before| before.displaced.min(account.displaced));
+    if is_above && before.is_some() && context.steady >= core.residency.next_warning {
+        core.residency.next_warning = SteadyMillis(context.steady.0 + WARNING_PERIOD);
+        tracing::warn!(
+            "Resident memory is {} MiB, but mem_container_minimum and the budgets in use allow {} MiB. The largest part beside the data is {}, with {} MiB",
+            account.resident >> 20,
+            account.allowed >> 20,
+            account.largest.name,
+            account.largest.bytes >> 20
+        );
     }
 }

@@ -192,6 +192,7 @@ fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
         keys_awaiting_deletion: keys_awaiting_deletion as u64,
         client_bytes: clients.bytes,
         lua_bytes: core.scripting.pool.borrow().used_memory() as u64,
+        token_bytes: shard.watch.token_bytes() as u64,
         tracked_keys: shard.tracking.keys() as u64,
         tracked_items: shard.tracking.items() as u64,
         command_time: shard.meter.times().iter().map(|time| time.total).sum(),

@@ -5,6 +5,7 @@ use crate::core::process::Process;
 use crate::pubsub::Kind;
 use crate::scripting::cache::{MAX_EVICTABLE_BYTES, loaded_budget};
 use crate::sessions::budgets::Buffer;
+use crate::tracking::limit as tracking;
 use config::Settings;
 use engine::time::SteadyMillis;
 use launch::supervised::Supervisor;
@@ -16,9 +17,6 @@ use reports::info::metrics::Gauges;
 use reports::info::server::ServerFigures;
 use reports::info::stats::ProcessCounts;
 use std::sync::Arc;
-
-/// Approximate bytes for a tracked key with one reader.
-const TRACKED_KEY: u64 = 128;
 
 /// The process at the time of a report.
 pub(super) struct Moment {
@@ -131,7 +129,8 @@ impl Moment {
             budget("loaded_scripts", process.scripting.cache.loaded_bytes(), loaded_budget(settings)),
             budget("search_cursors", process.search.cursors.bytes() as u64, engine::search::Cursors::budget(maxmemory) as u64),
             budget("lua", gauges.lua_bytes, cores * lua::MAX_MACHINE_BYTES as u64),
-            budget("tracking", gauges.tracked_keys * TRACKED_KEY, memory.tracking_table_max_keys.saturating_mul(TRACKED_KEY)),
+            budget("tracking", tracking::memory_of(gauges.tracked_keys, gauges.tracked_items), tracking::budget(memory.tracking_table_max_keys)),
+            budget("memcached", gauges.token_bytes, cores * engine::shard::cas::MAX_TOKEN_BYTES as u64),
         ]
     }
 

@@ -118,6 +118,11 @@ impl Addresses {
         })
     }
 
+    /// True if this is the present or a former origin of a client with an entry.
+    pub(super) fn has(&self, origin: Origin) -> bool {
+        self.ids.contains_key(&origin)
+    }
+
     /// Number of the former origins of a client.
     pub(super) fn former_origins(&self, id: u64) -> usize {
         self.by_id

@@ -13,10 +13,11 @@
 //! - All shards know a client's prefix before the client gets the reply to CLIENT TRACKING.
 
 pub(crate) mod addresses;
+mod closed;
 pub(crate) mod core_state;
 pub mod delivery;
 pub mod invalidation;
-pub mod limit;
+pub(crate) mod limit;
 pub mod listeners;
 pub(crate) mod moved;
 pub mod redirect;
@@ -37,6 +38,14 @@ pub(crate) const MODULE: Module = Module {
     has_work: |core| core.tracking.share.has_more(),
     client_closed: |core, client| {
         addresses::unlist(&core.context, client);
+        if client.tracked.is_some() {
+            core.context
+                .process
+                .tracking
+                .closed
+                .write()
+                .add(client.origin());
+        }
         core.tracking.end_tracking(&mut core.context, client);
     },
     park: |core, _| {

@@ -27,6 +27,7 @@ pub struct SharedTracking {
     /// Tracking clients, without the stand-ins that `cores` includes.
     pub(super) clients: AtomicUsize,
     pub(super) addresses: ReadMostly<Addresses>,
+    pub(super) closed: parking_lot::RwLock<super::closed::ClosedReaders>,
 }
 
 impl SharedTracking {
@@ -37,6 +38,7 @@ impl SharedTracking {
             keys: AtomicUsize::new(0),
             clients: AtomicUsize::new(0),
             addresses: ReadMostly::new(cores),
+            closed: Default::default(),
         }
     }
 

@@ -255,6 +255,81 @@ fn subscribers_that_read_nothing_are_closed_beyond_their_budget() {
 
 #[test]
 #[ignore = "starts the server"]
+fn small_databases_on_many_cores_stay_within_the_formula() {
+    let (server, mut client) = start(16, "--databases 600 --holding-cores 16");
+    for db in 0..600 {
+        client.queue_words(&["SELECT", &db.to_string()]);
+        for key in 0..48 {
+            client.queue_words(&["SET", &key.to_string(), "value", "EX", "9999"]);
+        }
+        settle(&mut client);
+    }
+    assert_within_formula(&server, &[]);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_subscription_takes_little_memory_and_counts_for_its_client() {
+    const CHANNELS: u64 = 20_000;
+    const BUFFERS: u64 = 2 << 20;
+    let (server, mut client) = start(2, "");
+    let before = count(&mut client, "memory", "used_memory");
+    let mut subscriber = connect(server.address());
+    for channel in 0..CHANNELS {
+        subscriber.queue_words(&["SUBSCRIBE", &format!("{channel:040}")]);
+        if channel % 200 == 199 {
+            settle(&mut subscriber);
+        }
+    }
+    let used = count(&mut client, "memory", "used_memory") - before;
+    assert!(used < 280 * CHANNELS + BUFFERS, "{used}");
+    assert!(count(&mut client, "memory", "mem_clients_normal") > used - BUFFERS);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_cache_names_memory_without_a_budget_and_makes_room_for_it() {
+    let scene = Scene::new("budgets-account");
+    let (_server, mut client) = start(
+        2,
+        &format!(
+            "--maxmemory-policy allkeys-lru --logfile {}",
+            scene.path("log")
+        ),
+    );
+    let fill = |client: &mut Client| {
+        for key in 0..600 {
+            settle(client.queue_words(&["SET", &key.to_string(), &"v".repeat(64 << 10)]));
+        }
+    };
+    fill(&mut client);
+    assert!(count(&mut client, "memory", "mem_unexplained") < 16 << 20);
+    assert!(
+        ask(
+            &mut client,
+            "CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 20000"
+        )
+        .is_ok()
+    );
+    let exists = format!("EXISTS{}", format!(" {:0128}", 0).repeat(31));
+    for _ in 0..14_000 {
+        ask(&mut client, &exists);
+    }
+    until("the cache withholds memory", || {
+        count(&mut client, "memory", "maxmemory_withheld") == 16 << 20
+    });
+    fill(&mut client);
+    assert!(count(&mut client, "memory", "used_memory_data") < 17 << 20);
+    let log = std::fs::read_to_string(scene.path("log")).expect("there is a log");
+    assert!(log.contains("beside the data is mem_unexplained"), "{log}");
+    assert!(ask(&mut client, "SLOWLOG RESET").is_ok());
+    until("all of maxmemory is in use again", || {
+        count(&mut client, "memory", "maxmemory_withheld") == 0
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn too_little_memory_for_the_formula_is_logged() {
     for (limit, warns) in [("32mb", false), ("90%", true)] {
         let scene = Scene::new("budgets-low");

@@ -214,8 +214,8 @@ pub(super) const WARNINGS: &[Warning] = &[
     Warning {
         name: "memory_withheld",
         severity: Severity::Warning,
-        problem: "Keys are evicted early, as memory is fragmented",
-        remedy: "Set memory-compaction to yes. If it is, restart the server.",
+        problem: "Keys are evicted early, as memory is fragmented or used otherwise",
+        remedy: "The log names the cause. For fragmentation, set memory-compaction to yes, or restart the server.",
         applies: |facts| facts.report.memory.withheld > 0,
     },
     Warning {

@@ -16,7 +16,7 @@ pub struct Budget {
 
 /// Bytes that a container needs for the data, the allocator's waste, and the budgets at which
 /// producers wait; 0 without `maxmemory`.
-pub(crate) fn container_minimum(settings: &Settings, cores: u16) -> u64 {
+pub fn container_minimum(settings: &Settings, cores: u16) -> u64 {
     match settings.memory.maxmemory.bytes() {
         0 => 0,
         memory => memory.saturating_add(memory / 4 + (32 << 20) + u64::from(cores) * (4 << 20)),

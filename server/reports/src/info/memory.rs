@@ -1,5 +1,6 @@
 //! `# Memory`.
 
+use super::account::Account;
 use super::budgets::{Budget, container_minimum};
 use super::families::{Family, Kind};
 use super::ratio::{human, part};
@@ -136,6 +137,8 @@ fn budgets(report: &Report, text: &mut Text) {
         text.sample(USED, &[("budget", name)], used);
         text.sample(LIMIT, &[("budget", name)], limit);
     }
+    text.line("mem_unexplained", Account::of(report).unexplained)
+        .gauge("darter_memory_unexplained_bytes");
     text.line("maxmemory_withheld", report.memory.withheld)
         .gauge("darter_memory_withheld_bytes");
     let memory = &report.settings.memory;

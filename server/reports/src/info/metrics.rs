@@ -120,6 +120,8 @@ counters! {
         tier_bytes,
         /// Memory of the Lua machines, in bytes.
         lua_bytes,
+        /// Memory of memcached's tokens, in bytes.
+        token_bytes,
         /// Keys that clients track.
         tracked_keys,
         /// Pairs of a tracked key and a client.

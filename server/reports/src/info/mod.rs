@@ -2,6 +2,7 @@
 //!
 //! The rows of the sections also name their metrics for Prometheus, so that a figure has one source: see `text.rs`.
 
+pub mod account;
 pub mod budgets;
 pub mod clients;
 mod commands;

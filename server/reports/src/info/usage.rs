@@ -26,6 +26,7 @@ struct Sample {
     used: usize,
     figures: Figures,
     rss: usize,
+    anonymous: usize,
     machine: u64,
 }
 
@@ -52,6 +53,7 @@ impl MemoryMarks {
             used,
             figures: sample.figures,
             rss: sample.rss,
+            anonymous: sample.anonymous,
             start: self.start.load(Ordering::Relaxed).max(reserve),
             peak: self.peak.load(Ordering::Relaxed),
             clients: sum.gauges.client_bytes as usize,
@@ -72,6 +74,7 @@ impl MemoryMarks {
                 used,
                 figures: allocator::figures(),
                 rss: allocator::rss(),
+                anonymous: allocator::anonymous_rss(),
                 machine: system.totalram as u64 * u64::from(system.mem_unit.max(1)),
             }
         })
@@ -89,6 +92,8 @@ pub struct Usage {
     pub(crate) used: usize,
     pub(crate) figures: Figures,
     pub(crate) rss: usize,
+    /// The part of it that no file backs.
+    pub(crate) anonymous: usize,
     /// Allocated memory at the end of the start-up.
     pub(crate) start: usize,
     pub(crate) peak: usize,

@@ -87,6 +87,7 @@ mod tests {
     fn usage(figures: Figures) -> Usage {
         let peak = figures.allocated;
         Usage {
+            anonymous: 0,
             figures,
             used: figures.allocated,
             rss: figures.resident,
