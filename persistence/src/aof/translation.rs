@@ -208,7 +208,7 @@ impl Script {
                 add_entries(&raw.key, &mut reader, self)?;
             }
         } else {
-            let mut list = parts::begin(raw.layout);
+            let mut list = parts::begin(raw.layout, &mut reader)?;
             parts::append(&mut list, &mut reader)?;
             self.value(&raw.key, &list);
         }

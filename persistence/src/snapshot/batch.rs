@@ -67,7 +67,7 @@ impl Item {
         let partition = shard.owned_slots().placement().partitioning().of_key(key);
         let tier = shard.tier.as_mut().ok_or(lost)?;
         let (mut value, progress) = match self.portion {
-            Portion::FirstNodes => (parts::begin(self.layout), Default::default()),
+            Portion::FirstNodes => (parts::begin(self.layout, reader)?, Default::default()),
             _ => tier.take_partial(partition).ok_or(lost)?,
         };
         parts::append(&mut value, reader)?;

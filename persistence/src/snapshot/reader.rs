@@ -55,7 +55,7 @@ pub enum RawUsage {
 pub enum Portion {
     /// All of it.
     Whole,
-    /// The first nodes, without their number.
+    /// The first nodes, without their number. For a time series, with all that precedes them.
     FirstNodes,
     /// Further nodes.
     Nodes,
@@ -205,7 +205,8 @@ pub struct SnapshotReader<R: Read> {
     /// Position in the buffer up to which `crc` was computed.
     summed: usize,
     drops_missing_types: bool,
-    splits: bool,
+    /// Tells the layouts whose long values are split.
+    splits: fn(ValueType) -> bool,
     split: Option<Split>,
     verifies: bool,
     version: Version,
@@ -234,7 +235,7 @@ impl<R: Read> SnapshotReader<R> {
             crc: 0,
             summed: 0,
             drops_missing_types: false,
-            splits: false,
+            splits: |_| false,
             split: None,
             verifies,
             version: Version::V10,
@@ -255,7 +256,12 @@ impl<R: Read> SnapshotReader<R> {
 
     /// Returns long lists and streams in several records each, so that they need not fit in memory.
     pub fn split_long_values(&mut self) {
-        self.splits = true;
+        self.splits = parts::has_nodes;
+    }
+
+    /// As [`SnapshotReader::split_long_values`], and for time series, too.
+    pub fn split_long_values_and_series(&mut self) {
+        self.splits = |layout| layout == ValueType::Module || parts::has_nodes(layout);
     }
 
     /// Position in the file. A compressed snapshot ends with its file.
@@ -479,7 +485,7 @@ struct RecordContext<'a> {
     /// The buffer from the start of the record on.
     bytes: &'a [u8],
     templates: &'a mut Templates,
-    splits: bool,
+    splits: fn(ValueType) -> bool,
     split: &'a mut Option<Split>,
     drops_missing_types: bool,
     db: u32,
@@ -622,7 +628,13 @@ impl RecordContext<'_> {
         reader: &mut Reader<'_>,
     ) -> Result<Option<Parsed>, Fault> {
         let before = reader.clone();
-        let (key, nodes, start) = (reader.string()?, reader.number()?, reader.offset());
+        let key = reader.string()?;
+        let after_key = reader.offset();
+        let (nodes, start) = if layout == ValueType::Module {
+            (parts::skip_to_chunks(reader)?, after_key)
+        } else {
+            (reader.number()?, reader.offset())
+        };
         let nodes_left = skip_part(layout, nodes, reader)?;
         if nodes_left == 0 {
             *reader = before;
@@ -669,8 +681,7 @@ impl RecordContext<'_> {
             *reader = start;
         }
         let layout = layout_of(code, Some(self.version)).ok_or(fault)?;
-        if self.splits
-            && parts::has_nodes(layout)
+        if (self.splits)(layout)
             && let Some(part) = self.first_part(layout, reader)?
         {
             return Ok(part);

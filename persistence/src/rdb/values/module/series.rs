@@ -388,31 +388,69 @@ fn read_settings(encoding: u64, reader: &mut Reader<'_>) -> Result<Series, Fault
 
 pub(super) fn read(encoding: u64, reader: &mut Reader<'_>) -> Result<Series, Fault> {
     let mut series = read_settings(encoding, reader)?;
-    let form = series.settings().tuning.form;
     let mut samples = Vec::new();
     for _ in 0..read_number(reader)? {
-        let fault = reader.fault(FaultKind::Module);
-        let [_, count, _] = read_numbers(reader)?;
-        let mut first = Sample::default();
-        if form == Form::Compressed {
-            let [value, time, ..] = read_numbers::<7>(reader)?;
-            first = Sample {
-                time,
-                value: f64::from_bits(value),
-            };
-        }
-        let data = read_string(reader)?;
-        if count > 0 {
-            let claimed = Head {
-                count: count.try_into().unwrap_or(u32::MAX),
-                ..Head::new(first, form)
-            };
-            let chunk = Chunk::checked(&claimed, &data, &mut samples)
-                .filter(|chunk| series.is_newest(chunk.head.first.time));
-            series.insert_chunk(chunk.ok_or(fault)?);
-        }
+        append_chunk(&mut series, &mut samples, reader)?;
     }
     Ok(series)
+}
+
+/// Reads a module's value up to its first chunk. Returns the series without samples, and its number of chunks. None for other
+/// types, and for the older encodings.
+pub(crate) fn read_before_chunks(reader: &mut Reader<'_>) -> Result<Option<(Series, u64)>, Fault> {
+    let id = reader.number()?;
+    if id != TYPE | USUAL && id != TYPE | WITH_NAN {
+        return Ok(None);
+    }
+    let series = read_settings(id & ENCODING, reader)?;
+    Ok(Some((series, read_number(reader)?)))
+}
+
+/// Reads the next chunk. `samples` is only passed for its memory.
+pub(crate) fn append_chunk(
+    series: &mut Series,
+    samples: &mut Vec<Sample>,
+    reader: &mut Reader<'_>,
+) -> Result<(), Fault> {
+    let form = series.settings().tuning.form;
+    let fault = reader.fault(FaultKind::Module);
+    let [_, count, _] = read_numbers(reader)?;
+    let mut first = Sample::default();
+    if form == Form::Compressed {
+        let [value, time, ..] = read_numbers::<7>(reader)?;
+        first = Sample {
+            time,
+            value: f64::from_bits(value),
+        };
+    }
+    let data = read_string(reader)?;
+    if count > 0 {
+        let claimed = Head {
+            count: count.try_into().unwrap_or(u32::MAX),
+            ..Head::new(first, form)
+        };
+        let chunk = Chunk::checked(&claimed, &data, samples)
+            .filter(|chunk| series.is_newest(chunk.head.first.time));
+        series.insert_chunk(chunk.ok_or(fault)?);
+    }
+    Ok(())
+}
+
+/// Skips a chunk of either form: some numbers, and its data.
+pub(crate) fn skip_chunk(reader: &mut Reader<'_>) -> Result<(), Fault> {
+    loop {
+        let fault = reader.fault(FaultKind::Module);
+        match reader.number()? {
+            NUMBER => _ = reader.number()?,
+            STRING => return reader.skip_string(),
+            _ => return Err(fault),
+        }
+    }
+}
+
+/// Checks that the value ends after its last chunk.
+pub(crate) fn skip_end(reader: &mut Reader<'_>) -> Result<(), Fault> {
+    expect_field(END, reader)
 }
 
 /// The source and the targets of the series in a payload of DUMP. None for any other payload.
