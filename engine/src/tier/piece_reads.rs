@@ -50,12 +50,12 @@ impl PieceReads {
         let request = self.requests.entry(id).or_insert_with(|| {
             self.waiting[usize::from(is_search)].push_back(id);
             Request {
-                want,
+                want: want.clone(),
                 is_data: true,
                 waiter: None,
             }
         });
-        request.want.sought.take_if(|_| !is_search);
+        request.want.widen(want);
         request
     }
 

@@ -76,6 +76,7 @@ impl CoreTier {
             let is_late = oldest.is_some() && oldest == self.oldest_read;
             self.is_occupied = is_late || context.engine.shard_ref().is_tier_occupied();
             self.oldest_read = oldest;
+            context.engine.shard().look_for_large_values();
         }
         let Some(tier) = &mut context.engine.shard().tier else {
             return;

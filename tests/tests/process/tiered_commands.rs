@@ -1,4 +1,4 @@
-//! No command loads much of a list or stream that is ten times as large as `maxmemory`.
+//! With `tier-max-load`, no command loads much of a list or stream that is ten times as large as `maxmemory`.
 
 use darter_tests::real::filling::bytes;
 use darter_tests::real::replicas::until;
@@ -28,7 +28,7 @@ const STREAM_CASES: &str = "
     XCLAIM k done me 0 5-1 FORCE; XPENDING k done; XTRIM k MAXLEN 9 ACKED; XAUTOCLAIM k done me 0 0; XACK k done 5-1
     XIDMPRECORD k producer token 20000-1; XNACK k done FAIL IDS 1 20000-1 FORCE
     XGROUP CREATE k new 0; XREADGROUP GROUP new me COUNT 99 STREAMS k >; !XREADGROUP GROUP new me STREAMS k >
-    !XRANGE k - +; !XREVRANGE k + -; !XREAD STREAMS k 0; !XINFO STREAM k FULL COUNT 0; !XDEL k MANY; !XCLAIM k done me 0 MANY FORCE JUSTID";
+    !XRANGE k - +; !XREVRANGE k + -; !XREAD STREAMS k 0; !XINFO STREAM k FULL COUNT 0; !XDEL k MANY; XCLAIM k done me 0 MANY FORCE JUSTID";
 
 const COMMON_CASES: &str = "
     MEMORY USAGE k; OBJECT REFCOUNT k; EXPIRE k 999; RENAME k renamed; MOVE renamed 1
@@ -76,7 +76,7 @@ fn run_cases(server: &Server, category: &str, cases: &str) {
 #[test]
 #[ignore = "starts the server"]
 fn each_command_of_lists_keeps_to_the_memory() {
-    let server = Server::with_options(2, &options(&[]));
+    let server = Server::with_options(2, &options(&["--tier-max-load", "25%"]));
     for_each(&mut connect(&server), 0..10 * KEYS, |job| {
         format!(
             "RPUSH queue {}{}",
@@ -93,7 +93,7 @@ fn each_command_of_lists_keeps_to_the_memory() {
 #[test]
 #[ignore = "starts the server"]
 fn each_command_of_streams_keeps_to_the_memory() {
-    let server = Server::with_options(2, &options(&[]));
+    let server = Server::with_options(2, &options(&["--tier-max-load", "25%"]));
     let client = &mut connect(&server);
     for_each(client, 0..10 * KEYS, |job| {
         format!("XADD queue {job}-1 job {}", value(job))

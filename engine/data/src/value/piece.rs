@@ -9,7 +9,7 @@
 //!
 //! Invariants:
 //! - A piece never changes. A node that is about to change takes a copy of its contents.
-//! - A loaded piece stays loaded. To free its memory, a value exchanges it for an unloaded twin.
+//! - A loaded piece stays loaded, and so does a node that was loaded alone. To free its memory, a value exchanges it for an unloaded twin.
 //! - The first and the last node of a list or stream are in memory, and the open chunk of a series.
 
 mod preview;
@@ -38,7 +38,7 @@ use crate::packed::listpack::Listpack;
 /// Number of searches that a piece remembers. A script may search for several elements.
 const MOST_SEARCHES: usize = 4;
 /// Approximate memory of a piece that is not loaded in bytes, with the records of its store.
-const OVERHEAD: usize = 480;
+const OVERHEAD: usize = 512;
 
 /// A total of the bytes of loaded pieces. They are shared, so they are not part of any value's size.
 pub type Account = Arc<AtomicUsize>;
@@ -85,8 +85,12 @@ pub struct Piece {
     size: usize,
     nodes: usize,
     contents: OnceLock<Box<[Contents]>>,
+    /// The nodes that were loaded without the rest, by their index.
+    single_nodes: OnceLock<Box<[OnceLock<Contents>]>>,
     /// The total that includes these contents.
     account: OnceLock<Account>,
+    /// Bytes that it has added to this total.
+    charged: AtomicUsize,
     /// The latest searches that have passed it without keeping it in memory.
     searches: Mutex<VecDeque<Search>>,
 }
@@ -104,7 +108,9 @@ impl Piece {
             size,
             nodes,
             contents: OnceLock::new(),
+            single_nodes: OnceLock::new(),
             account: OnceLock::new(),
+            charged: AtomicUsize::new(0),
             searches: Mutex::default(),
         })
     }
@@ -149,6 +155,31 @@ impl Piece {
         Ok(())
     }
 
+    /// Takes only the nodes with these indices from the stored bytes.
+    ///
+    /// # Errors
+    /// They can't be decoded.
+    pub fn load_nodes(&self, bytes: &[u8], indices: &[u32]) -> io::Result<()> {
+        let all = self.decode(bytes)?;
+        let places = self
+            .single_nodes
+            .get_or_init(|| (0..self.nodes).map(|_| OnceLock::new()).collect());
+        for (contents, index) in all.into_iter().zip(0..) {
+            if indices.contains(&index) {
+                places[index as usize].get_or_init(|| contents);
+            }
+        }
+        Ok(())
+    }
+
+    /// Bytes of its contents that are in memory.
+    fn loaded_bytes(&self) -> usize {
+        let places = self.single_nodes.get().into_iter().flatten();
+        let nodes = places.filter_map(OnceLock::get);
+        let single: usize = nodes.map(|node| node.as_ref().bytes().len()).sum();
+        single + self.contents.get().map_or(0, |_| self.size)
+    }
+
     /// Takes the stored bytes if they have this element and fit into `room`. Otherwise only the result of the search is kept.
     ///
     /// # Errors
@@ -169,10 +200,13 @@ impl Piece {
         Ok(())
     }
 
-    /// Adds a loaded piece to a total until it is dropped, unless it is in one already.
+    /// Adds its loaded bytes to a total until it is dropped. It stays with the first total that it was added to.
     pub fn charge(&self, account: &Account) {
-        if self.is_loaded() && self.account.set(account.clone()).is_ok() {
-            account.fetch_add(self.size, Relaxed);
+        if let bytes @ 1.. = self.loaded_bytes() {
+            let added = bytes.saturating_sub(self.charged.fetch_max(bytes, Relaxed));
+            self.account
+                .get_or_init(|| account.clone())
+                .fetch_add(added, Relaxed);
         }
     }
 
@@ -191,7 +225,7 @@ impl Piece {
 impl Drop for Piece {
     fn drop(&mut self) {
         if let Some(account) = self.account.get() {
-            account.fetch_sub(self.size, Relaxed);
+            account.fetch_sub(self.charged.load(Relaxed), Relaxed);
         }
     }
 }
@@ -219,15 +253,21 @@ impl ColdNode {
             self.is_loaded(),
             "a command names the pieces that it touches"
         );
-        let loaded = self
-            .piece
-            .load_blocking()
-            .ok()
-            .and(self.piece.contents.get());
-        loaded.expect("the piece was loaded before")[self.index as usize].as_ref()
+        let loaded = self.load_blocking().ok().and(self.loaded());
+        loaded.expect("the piece was loaded before").as_ref()
+    }
+
+    fn loaded(&self) -> Option<&Contents> {
+        match self.piece.contents.get() {
+            Some(all) => Some(&all[self.index as usize]),
+            None => self.piece.single_nodes.get()?[self.index as usize].get(),
+        }
     }
 
     pub(super) fn load_blocking(&self) -> io::Result<()> {
+        if self.is_loaded() {
+            return Ok(());
+        }
         self.piece.load_blocking()
     }
 
@@ -236,7 +276,7 @@ impl ColdNode {
     }
 
     pub(super) fn is_loaded(&self) -> bool {
-        self.piece.is_loaded()
+        self.loaded().is_some()
     }
 
     /// Tells whether the piece has this element, if a search has found that out.

@@ -10,6 +10,7 @@ mod pieces;
 mod reassignment;
 mod shedding;
 mod sweeps;
+mod warnings;
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -160,6 +161,7 @@ pub struct Tier {
     fetches: HashMap<Extent, fetch::Fetch, foldhash::fast::RandomState>,
     hand: offload::Hand,
     sweeps: sweeps::Sweeps,
+    warnings: warnings::Warnings,
     /// Number of jobs that were taken, and have not ended.
     running_jobs: usize,
 }
@@ -285,6 +287,7 @@ impl Shard {
             inherited: Vec::new(),
             hand: Default::default(),
             sweeps: Default::default(),
+            warnings: Default::default(),
             running_jobs: 0,
         }));
     }

@@ -71,6 +71,14 @@ impl Hand {
     }
 }
 
+/// The circumstances of one step of the hand.
+struct HandStep<'a> {
+    limits: &'a Limits,
+    shards: &'a Eviction,
+    db: u32,
+    now: UnixMillis,
+}
+
 /// The higher, the less a key is used: idle seconds, or the lack of frequency.
 fn coldness(bits: u32, limits: &Limits, now: UnixMillis) -> u64 {
     match limits.access {
@@ -160,6 +168,42 @@ impl Tier {
         Some(bytes)
     }
 
+    /// Judges an entry that the hand has reached, and may begin a pass over its pieces. Returns true if its whole value should leave.
+    fn meet(
+        &mut self,
+        entry: Entry<'_>,
+        step: &HandStep<'_>,
+        is_awaited: impl Fn() -> bool,
+        is_free: impl Fn() -> bool,
+    ) -> bool {
+        let HandStep {
+            limits, db, now, ..
+        } = *step;
+        if self.goes_in_pieces(entry) {
+            let is_spared = self.policy.is_always
+                && entry.allocated() >= SPARED
+                && coldness(entry.access(), limits, now) < 2;
+            if !is_spared {
+                self.begin_pass(db, entry.key());
+            }
+            return false;
+        }
+        let Some(bytes) = self.movable_bytes(entry).filter(|_| !is_awaited()) else {
+            return false;
+        };
+        self.hand.movable += bytes as u64;
+        let coldness = coldness(entry.access(), limits, now);
+        let leaves = if self.policy.is_always {
+            bytes < SPARED || coldness >= 2
+        } else {
+            // Of two equally used values the large one stays, as its return costs more.
+            let score = 2 * coldness + u64::from(bytes < LARGE);
+            is_free() && self.hand.judge(score, self.policy.memory, step.shards, now)
+        };
+        // Active expiry would fetch such a hash again.
+        leaves && !entry.has_due_fields(now)
+    }
+
     fn end_lap(&mut self, shards: &Eviction, now: UnixMillis) -> Offloading {
         self.hand.decide(shards, now);
         if self.policy.is_always
@@ -200,39 +244,19 @@ impl Shard {
             return tier.end_lap(&self.eviction, now);
         };
         let mut chosen = OwnedArgs::new();
+        let mut warnings = Vec::new();
+        let step = HandStep {
+            limits: &self.limits,
+            shards: &self.eviction,
+            db,
+            now,
+        };
         let mut visit = |entry: Entry<'_>| {
-            if tier.goes_in_pieces(entry) {
-                let is_spared = tier.policy.is_always
-                    && entry.allocated() >= SPARED
-                    && coldness(entry.access(), &self.limits, now) < 2;
-                if !is_spared {
-                    tier.begin_pass(db, entry.key());
-                }
-                return;
-            }
-            let Some(bytes) = tier
-                .movable_bytes(entry)
-                .filter(|_| !self.waiting.needs(DbIndex(db), entry.key()))
-            else {
-                return;
-            };
-            tier.hand.movable += bytes as u64;
-            let coldness = coldness(entry.access(), &self.limits, now);
-            let leaves = match tier.policy.is_always {
-                true => bytes < SPARED || coldness >= 2,
-                // Of two equally used values the large one stays, as its return costs more.
-                false => {
-                    is_free(Key::new(entry.key(), self.seed))
-                        && tier.hand.judge(
-                            2 * coldness + u64::from(bytes < LARGE),
-                            tier.policy.memory,
-                            &self.eviction,
-                            now,
-                        )
-                }
-            };
-            // Active expiry would fetch such a hash again.
-            if leaves && !entry.has_due_fields(now) {
+            warnings.extend(tier.warning_about(db, entry));
+            let is_awaited = || self.waiting.needs(DbIndex(db), entry.key());
+            if tier.meet(entry, &step, is_awaited, || {
+                is_free(Key::new(entry.key(), self.seed))
+            }) {
                 chosen.push(entry.key());
             }
         };
@@ -246,7 +270,11 @@ impl Shard {
             .iter()
             .map(|key| Key::new(key, self.seed))
             .filter(|key| is_free(*key));
-        Offloading::Moved(keys.filter_map(|key| tier.offload(database, key)).sum())
+        let moved = keys.filter_map(|key| tier.offload(database, key)).sum();
+        for line in warnings {
+            self.warn(|| line);
+        }
+        Offloading::Moved(moved)
     }
 
     /// Offloads a value that was just loaded, if memory is tight. That spares the hand its search.

@@ -35,12 +35,7 @@ impl Tier {
         let upcoming = database.upcoming_pieces();
         self.sweeps.next_piece = upcoming.first().map(PieceId::of);
         for piece in upcoming.into_iter().filter(|piece| !piece.is_loaded()) {
-            reads
-                .request(Want {
-                    piece,
-                    sought: None,
-                })
-                .is_data = false;
+            reads.request(Want::whole(piece)).is_data = false;
         }
     }
 }
@@ -69,12 +64,12 @@ impl Shard {
             .policy
             .max_load
             .is_some_and(|limit| wants.exceeds(limit));
+        if tier.policy.max_load.is_none() {
+            tier.note_load(row, entry.key(), &wants);
+        }
         if !tier.is_crowded() {
             for piece in wants.ahead {
-                tier.piece_reads.borrow_mut().request(Want {
-                    piece,
-                    sought: None,
-                });
+                tier.piece_reads.borrow_mut().request(Want::whole(piece));
             }
         }
         Lacking {
@@ -85,6 +80,7 @@ impl Shard {
 
     /// Begins to read a piece of the value of `key`, unless that is under way.
     pub(crate) fn fetch_piece(&mut self, key: &[u8], want: Want) {
+        self.log_large_load();
         let request = tier_of(&mut self.tier).piece_reads.get_mut().request(want);
         request
             .waiter
@@ -113,9 +109,10 @@ impl Shard {
         let room = tier.policy.max_load.map_or(usize::MAX, |limit| {
             (limit / 2).saturating_sub(tier.loaded_bytes())
         });
-        let result = bytes.and_then(|bytes| match want.sought {
-            Some(element) => want.piece.search(&bytes, element, room),
-            None => want.piece.load(&bytes),
+        let result = bytes.and_then(|bytes| match (want.sought, &want.only_nodes) {
+            (Some(element), _) => want.piece.search(&bytes, element, room),
+            (None, Some(indices)) => want.piece.load_nodes(&bytes, indices),
+            (None, None) => want.piece.load(&bytes),
         });
         if is_data {
             want.piece.charge(&tier.loaded);
@@ -149,6 +146,7 @@ impl Shard {
             if lacking.is_excessive {
                 return Err(Unavailable::TooLarge.error());
             }
+            self.log_large_load();
             for Want { piece, .. } in lacking.pieces {
                 tier_of(&mut self.tier).counts.blocking_reads += 1;
                 piece

@@ -14,8 +14,8 @@ topic! {
         /// Limit of the files in `tier-dir`, in bytes or as a percentage of `maxmemory`.
         max_size: TierSize = TierSize::Percent(1500), "tier-max-size", Kind::MemoryOrPercent, [DARTER];
         /// Most that one command may read into memory of a cold list, stream or time series: bytes, or a percentage of `maxmemory` but at least
-        /// 16 MiB; 0 disables the limit.
-        max_load: MemoryShare = MemoryShare::Percent(25), "tier-max-load", Kind::MemoryOrPercent, [DARTER];
+        /// 16 MiB; with 0 a large read only logs a warning.
+        max_load: MemoryShare = MemoryShare::Bytes(0), "tier-max-load", Kind::MemoryOrPercent, [DARTER];
         /// Values with fewer bytes stay in memory.
         min_value: u64 = 64, "tier-min-value", SIZE, [DARTER];
         /// Milliseconds after which a read or write in `tier-dir` counts as failed.

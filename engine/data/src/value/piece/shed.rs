@@ -109,7 +109,7 @@ impl Shedder<'_> {
                 at += self.write(&mut rest[..run], &mut written);
                 continue;
             }
-            if piece.is_loaded() {
+            if piece.loaded_bytes() > 0 {
                 self.unload(&mut rest[..run], &piece.unloaded_twin());
             }
             at += run;
@@ -121,7 +121,7 @@ impl Shedder<'_> {
     fn unload<N: Sheddable>(&mut self, nodes: &mut [&mut N], twin: &Arc<Piece>) {
         for node in nodes {
             if let Some(cold) = node.cold() {
-                self.freed += cold.contents().bytes().len();
+                self.freed += cold.loaded().map_or(0, |node| node.as_ref().bytes().len());
                 node.set_cold(cold.with_piece(twin.clone()));
             }
         }

@@ -20,6 +20,28 @@ pub struct Want {
     pub piece: Arc<Piece>,
     /// An element without which it is of no interest.
     pub sought: Option<Arc<[u8]>>,
+    /// The indices of the nodes to keep; None for all.
+    pub only_nodes: Option<Vec<u32>>,
+}
+
+impl Want {
+    /// Asks for all nodes of a piece.
+    pub fn whole(piece: Arc<Piece>) -> Want {
+        Want {
+            piece,
+            sought: None,
+            only_nodes: None,
+        }
+    }
+
+    /// Lets the read also serve another want of the same piece.
+    pub fn widen(&mut self, other: Want) {
+        self.sought.take_if(|_| other.sought.is_none());
+        match (&mut self.only_nodes, other.only_nodes) {
+            (Some(own), Some(more)) => own.extend(more),
+            _ => self.only_nodes = None,
+        }
+    }
 }
 
 /// The pieces that a command lacks. Their contents may show that it lacks further ones.
@@ -31,14 +53,17 @@ pub struct Wants {
     pub ahead: Vec<Arc<Piece>>,
     /// Addresses of the pieces that it is certain to touch, loaded or not.
     touched: HashSet<usize, foldhash::fast::RandomState>,
-    /// Their bytes.
+    /// The same for single nodes, with their indices.
+    touched_nodes: HashSet<(usize, u32), foldhash::fast::RandomState>,
+    /// Bytes of both.
     touched_bytes: usize,
 }
 
 impl Wants {
     /// True if the command lacks a piece, and would have more than `limit` bytes of them in memory.
     pub fn exceeds(&self, limit: usize) -> bool {
-        !self.needed.is_empty() && self.touched.len() > FEW_PIECES && self.touched_bytes > limit
+        let count = self.touched.len() + self.touched_nodes.len();
+        !self.needed.is_empty() && count > FEW_PIECES && self.touched_bytes > limit
     }
 
     pub(in crate::value) fn need(&mut self, node: &impl Sheddable) {
@@ -52,15 +77,35 @@ impl Wants {
         }
     }
 
+    /// As [`Wants::need`], for one of many nodes that may be far apart. Their whole pieces could be many times their size.
+    pub(in crate::value) fn need_alone(&mut self, node: &impl Sheddable) {
+        let Some(cold) = node.cold() else { return };
+        let address = Arc::as_ptr(&cold.piece).addr();
+        if !self.touched_nodes.insert((address, cold.index)) {
+            return;
+        }
+        self.touched_bytes += cold.piece.size / cold.piece.nodes;
+        if !cold.is_loaded() {
+            // A consumer that asks for a few entries at a time would otherwise read each piece many times.
+            let only_nodes = (self.needed.len() >= FEW_PIECES).then(|| vec![cold.index]);
+            self.push(Want {
+                only_nodes,
+                ..Want::whole(cold.piece.clone())
+            });
+        }
+    }
+
     pub(in crate::value) fn add(&mut self, cold: &ColdNode, sought: Option<&Arc<[u8]>>) {
+        self.push(Want {
+            sought: sought.cloned(),
+            ..Want::whole(cold.piece.clone())
+        });
+    }
+
+    fn push(&mut self, want: Want) {
         match self.needed.last_mut() {
-            Some(last) if Arc::ptr_eq(&last.piece, &cold.piece) => {
-                last.sought.take_if(|_| sought.is_none());
-            }
-            _ => self.needed.push(Want {
-                piece: cold.piece.clone(),
-                sought: sought.cloned(),
-            }),
+            Some(last) if Arc::ptr_eq(&last.piece, &want.piece) => last.widen(want),
+            _ => self.needed.push(want),
         }
     }
 

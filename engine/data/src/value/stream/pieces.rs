@@ -150,9 +150,11 @@ impl Stream {
         }
     }
 
-    /// Names the piece for [`Stream::entry`].
+    /// Names the node for [`Stream::entry`].
     pub fn want_entry(&self, id: StreamId, wants: &mut Wants) {
-        self.want_range(id, id, 1, wants);
+        if let Some(place) = self.nodes.at_or_before(id) {
+            wants.need_alone(self.nodes.at(place).1);
+        }
     }
 
     /// Names the pieces for [`Stream::delete`], after which a neighbour may be an end.
