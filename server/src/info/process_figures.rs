@@ -85,7 +85,7 @@ impl Moment {
         MemoryFigures {
             compressed_keys: compression.values,
             dictionaries: compression.dictionaries,
-            data: process.ledger.data_bytes(),
+            data: process.ledger.data_bytes() + process.storage.tier.loaded_bytes(),
             uncounted: process.not_counted_for_eviction(),
             withheld: process.ledger.withheld(),
             stream,

@@ -136,6 +136,7 @@ impl CoreTier {
             used_bytes,
             movable_bytes: movable.map_or(1 << 48, |bytes| bytes + tier.backlog()),
             leaving_bytes: tier.backlog().saturating_sub(USUAL_BACKLOG),
+            loaded_bytes: tier.loaded_bytes() as u64,
             failing: tier.is_failing().into(),
             shrinking: tier.will_shrink().into(),
             occupied: (self.is_occupied && holds_keys(context)).into(),
@@ -149,12 +150,19 @@ impl CoreTier {
         }
     }
 
+    /// Bytes of the loaded pieces of all cores, including those that this core has yet to publish.
+    fn loaded_bytes(&self, context: &CoreContext) -> u64 {
+        let tier = context.engine.shard_ref().tier.as_ref();
+        let others = context.process.storage.tier.loaded_bytes() - self.published.loaded_bytes;
+        others + tier.map_or(0, |tier| tier.loaded_bytes() as u64)
+    }
+
     /// Publishes the figures of this core, and applies those of all.
     pub(super) fn assess(&mut self, context: &mut CoreContext) {
         let (process, settings) = (&context.process, &context.settings);
         context.engine.shard().publish_growth();
         context.engine.shard().read_ledger();
-        let used = context.engine.shard_ref().used_memory();
+        let used = context.engine.shard_ref().used_memory() + self.loaded_bytes(context);
         let max_memory = settings.memory.maxmemory.bytes();
         // The buffers of a load may have filled memory. Eviction stays off until this core has forgotten that.
         let is_loading = process.storage.loading.is_under_way();

@@ -223,8 +223,13 @@ impl Shard {
         now: UnixMillis,
         is_free: impl Fn(Key<'_>) -> bool,
     ) -> Offloading {
-        if !tier_of(&mut self.tier).has_room() {
-            return Offloading::Waits;
+        let tier = tier_of(&mut self.tier);
+        if !tier.has_room() {
+            if !tier.must_unload() {
+                return Offloading::Waits;
+            }
+            // This lap writes nothing, which must not be taken for a memory full of keys.
+            tier.hand.movable = tier.hand.movable.max(tier.policy.max_memory);
         }
         if let Some(bytes) = self.shed_some(&is_free) {
             return Offloading::Moved(bytes);

@@ -71,9 +71,9 @@ impl Tier {
             }
     }
 
-    /// Bytes of data that no database counts: loaded pieces, and the values that a load has read in part.
+    /// Bytes of data that no database counts: the values that a load has read in part.
     pub fn data_bytes(&self) -> usize {
-        let mut bytes = self.loaded_bytes();
+        let mut bytes = 0;
         if !self.passes.partial.is_empty() {
             for (value, _) in self.passes.partial.values() {
                 bytes += value.as_ref().collection_bytes();
@@ -82,13 +82,15 @@ impl Tier {
         bytes
     }
 
-    pub(super) fn loaded_bytes(&self) -> usize {
+    /// Bytes of the pieces that commands have read. They make values leave and writers wait. Eviction does not count them, as
+    /// the disk has them, too: a read must not cost keys.
+    pub fn loaded_bytes(&self) -> usize {
         let inherited = self.inherited.iter().map(|account| account.load(Relaxed));
         self.loaded.load(Relaxed) + inherited.sum::<usize>()
     }
 
     /// True if loaded pieces pile up, and the next pass may come too late: their readers may keep the
-    /// keys locked all the time, or the file may take no more. They would then cause evictions.
+    /// keys locked all the time, or the file may take no more.
     pub(super) fn is_crowded(&self) -> bool {
         let is_short = match self.policy.memory {
             Fill::Ample => false,
@@ -99,6 +101,11 @@ impl Tier {
         is_short
             && self.loaded_bytes()
                 > self.passes.left_loaded + (self.policy.max_memory / 64) as usize
+    }
+
+    /// True if offloading has to go on although the file takes nothing, as loaded pieces would pile up.
+    pub(super) fn must_unload(&self) -> bool {
+        self.policy.is_stuck && self.loaded_bytes() as u64 > self.policy.max_memory / 64
     }
 
     /// Lets a value give up its pieces in the next steps of offloading.
@@ -186,8 +193,12 @@ impl Shard {
             .placement()
             .partitioning()
             .of_slot(key.slot());
-        let (freed, has_more) =
-            tier.shed(partition, &mut value, &mut progress, tier.largest_node());
+        let largest = if tier.has_room() {
+            tier.largest_node()
+        } else {
+            0
+        };
+        let (freed, has_more) = tier.shed(partition, &mut value, &mut progress, largest);
         if has_more {
             tier.passes.keys.push_front((db, name, progress));
         }

@@ -61,11 +61,13 @@ pub struct Figures<T> {
     pub shrinking: T,
     /// Number of cores whose files would not come to rest within a short pause.
     pub occupied: T,
+    /// Bytes of the cold pieces that commands have read into memory.
+    pub loaded_bytes: T,
 }
 
 impl<T> Figures<T> {
     #[inline]
-    fn each(&self) -> [&T; 7] {
+    fn each(&self) -> [&T; 8] {
         [
             &self.live_bytes,
             &self.used_bytes,
@@ -74,6 +76,7 @@ impl<T> Figures<T> {
             &self.failing,
             &self.shrinking,
             &self.occupied,
+            &self.loaded_bytes,
         ]
     }
 }
@@ -112,6 +115,12 @@ impl SharedTier {
         self.sums.occupied.load(Relaxed) > 0
     }
 
+    /// Bytes of the cold pieces that are in memory. The ledger of eviction leaves them out.
+    #[inline]
+    pub fn loaded_bytes(&self) -> u64 {
+        self.sums.loaded_bytes.load(Relaxed)
+    }
+
     /// Replaces the figures of a core.
     #[inline]
     pub fn publish(&self, before: &Figures<u64>, now: &Figures<u64>) {
@@ -129,7 +138,7 @@ impl SharedTier {
     /// The use of `max_size` bytes, and the trouble if there is one. The last fifth of the files is left to compaction.
     #[inline]
     pub fn judge(&self, max_memory: u64, max_size: u64) -> (Fill, Option<Trouble>) {
-        let [live, used, movable, _, failing, shrinking, _] =
+        let [live, used, movable, _, failing, shrinking, ..] =
             self.sums.each().map(|sum| sum.load(Relaxed));
         let files = Fill::of(used, max_size);
         let is_full =
