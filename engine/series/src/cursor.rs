@@ -1,8 +1,24 @@
 //! Finds samples by their time. It decodes a chunk only if its head can't answer, and keeps the last decoded one.
 
+use std::any::Any;
+
 use crate::aggregate::{Summary, Totals};
 use crate::chunk::Head;
-use crate::{Done, Sample, Span};
+use crate::{Done, Error, Sample, Span};
+
+/// The error of a step that has to be repeated when the chunk of [`ColdReads::missed`] has arrived. No client gets it.
+pub const NOT_READ: Error = Error("ERR TSDB: a chunk is still on the disk");
+
+/// A cursor's access to chunks on a disk.
+#[derive(Debug, Default)]
+pub struct ColdReads {
+    /// The few chunks that the cursor holds in memory, in a form that their store chooses.
+    pub copies: Option<Box<dyn Any + Send>>,
+    /// True if a chunk on the disk gives [`NOT_READ`], instead of blocking the thread.
+    pub defers: bool,
+    /// The first time of the last chunk that gave this error.
+    pub missed: u64,
+}
 
 /// A chunk of a series, whose data may be on a disk.
 pub trait StoredChunk {
@@ -12,6 +28,11 @@ pub trait StoredChunk {
     fn summary(&self) -> Option<&Summary>;
     /// Its data. Errors: the disk did not return it.
     fn data(&self) -> Done<&[u8]>;
+    /// Appends its samples. Unlike [`StoredChunk::data`], this leaves a chunk on its disk.
+    fn decode(&self, _cold: &mut ColdReads, samples: &mut Vec<Sample>) -> Done {
+        self.head().decode(self.data()?, samples);
+        Ok(())
+    }
 }
 
 impl StoredChunk for crate::chunk::Chunk {
@@ -63,6 +84,7 @@ fn count_before(samples: &[Sample], time: u64) -> usize {
 #[derive(Debug, Default)]
 pub struct Cursor {
     decoded: Vec<Sample>,
+    pub(crate) cold: ColdReads,
     /// The index after the last result that has ended within its chunk. The next bucket usually begins there.
     resume: usize,
     /// About the nanoseconds that it has worked since its owner has reset this.
@@ -80,7 +102,7 @@ impl Cursor {
         {
             self.decoded.clear();
             self.resume = 0;
-            chunk.head().decode(chunk.data()?, &mut self.decoded);
+            chunk.decode(&mut self.cold, &mut self.decoded)?;
             self.work += self.decoded.len() * SAMPLE_WORK;
         }
         if self.decoded[..self.resume]

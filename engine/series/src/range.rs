@@ -3,7 +3,7 @@
 //! A bucket is always summed from its oldest sample on, so a reversed range has the same values.
 
 use crate::aggregate::{Aggregator, Grid, Totals, interpolated};
-use crate::cursor::{Chunks, Cursor, Detail, StoredChunk};
+use crate::cursor::{Chunks, ColdReads, Cursor, Detail, StoredChunk};
 use crate::{Done, Error, MAX_TIME, Sample, Span};
 
 /// Most values for empty buckets in one reply. No data bounds their number.
@@ -291,7 +291,27 @@ impl Reader {
         }
     }
 
-    /// Takes a step, and returns about its nanoseconds. None at the end.
+    /// Its access to chunks on a disk.
+    pub fn cold_reads(&mut self) -> &mut ColdReads {
+        &mut self.cursor.cold
+    }
+
+    /// The ranges that are left to read, in their order: the rest of the current bucket, and all beyond it.
+    pub fn rest(&self, range: &Range) -> [Range; 2] {
+        let of_bucket = Range {
+            span: self.bucket.map_or(Span::EMPTY, |bucket| bucket.unread),
+            direction: Direction::Forward,
+            ..range.clone()
+        };
+        let beyond = Range {
+            span: self.unread,
+            count: range.count.saturating_sub(self.table.times.len()),
+            ..range.clone()
+        };
+        [of_bucket, beyond]
+    }
+
+    /// Takes a step, and returns about its nanoseconds. None at the end. After [`crate::cursor::NOT_READ`] it can be repeated.
     pub fn step(&mut self, range: &Range, chunks: &dyn Chunks) -> Done<Option<usize>> {
         self.unread = range.narrowed(self.unread);
         let has_more = match &range.aggregation {
@@ -405,6 +425,8 @@ impl Reader {
         {
             return Ok(known);
         }
+        // A bucket is half reported here, so this step could not be repeated.
+        let defers = std::mem::take(&mut self.cursor.cold.defers);
         let found = Neighbours {
             before: self.nearest(
                 Direction::Reverse,
@@ -423,6 +445,7 @@ impl Reader {
                 chunks,
             )?,
         };
+        self.cursor.cold.defers = defers;
         Ok(*self.neighbours.insert(found))
     }
 

@@ -13,10 +13,20 @@ use engine::series::range::{Direction, Range};
 use engine::value::piece::Wants;
 use engine::value::series::Series;
 
-fn want_range(series: &Series, range: &Range, wants: &mut Wants) {
-    range
-        .decoded_chunks(series)
-        .for_each(|chunk| series.want_chunk(chunk.head().first.time, wants));
+/// Bytes at the start of a range that are loaded before it runs, and stay for later commands. The range reads the rest through its
+/// own copies, a few at a time.
+const RANGE_BYTES: usize = 2 << 20;
+/// The same for each series of a query.
+const QUERY_BYTES: usize = 128 << 10;
+
+fn want_range(series: &Series, range: &Range, max_bytes: usize, wants: &mut Wants) {
+    wants.are_optional = true;
+    for chunk in range.decoded_chunks(series) {
+        if wants.touched_bytes() >= max_bytes {
+            break;
+        }
+        series.want_chunk(chunk.head().first.time, wants);
+    }
 }
 
 /// For a change at `time`: its chunk, and those from which the rules compute its buckets again.
@@ -75,6 +85,7 @@ pub(super) fn in_range(
     want_range(
         series,
         &options::range(&words_from(key.args, 2), direction)?,
+        RANGE_BYTES,
         wants,
     );
     Ok(())
@@ -91,7 +102,7 @@ pub(super) fn selected(
     if let Wanted::Range(range) = &request.wanted
         && request.filter.admits(&series.settings().labels)
     {
-        want_range(series, range, wants);
+        want_range(series, range, QUERY_BYTES, wants);
     }
     Ok(())
 }

@@ -11,22 +11,25 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::task::Poll;
 
 use super::nodes::{self, Asking, Coverage};
 use super::output::{Output, Row, Shape};
 use super::shard_search::{Match, ShardSearch, Unsearched};
 use engine::command::error::{CommandError, CommandResult};
-use engine::command::task::{Budget, Next, Step, Subtask, Task};
+use engine::command::task::{Budget, Next, Occasion, Step, Subtask, Task};
 use engine::key::node_slots::NodeSlots;
 use engine::key::placement::{Placement, ShardId};
 use engine::ordered::OrderedMap;
+use engine::series::cursor::NOT_READ;
 use engine::series::options::{Request, Wanted};
 use engine::series::range::{MAX_EMPTY_VALUES, Range, Reader};
 use engine::shard::context::{Caller, ShardContext};
 use engine::shard::{DbIndex, Shard};
+use engine::value::piece::Piece;
 use engine::value::series::Series;
 
-/// Most series that one round reads from the tier. Their chunks stay in memory until this core has read them.
+/// Most series that one round reads from the tier. Their first chunks stay in memory until this core has read them.
 const COLD_BATCH: usize = 16;
 /// The same without a tier.
 const HOT_BATCH: usize = 256;
@@ -44,6 +47,26 @@ pub(super) struct Selected {
 struct Reading {
     series: Series,
     reader: Reader,
+    /// The cold piece without which the reader can't go on.
+    awaited: Option<Arc<Piece>>,
+}
+
+impl Reading {
+    /// Reads the piece that the reader has missed, and the next ones if that can happen in the background.
+    #[cold]
+    fn fetch(&mut self, range: &Range, shard: &mut Shard, occasion: Occasion) -> CommandResult {
+        let pieces = self.series.pieces_ahead(range, &mut self.reader);
+        match pieces.first() {
+            Some(first) if occasion == Occasion::Locked => {
+                shard.load_piece_blocking(&self.series.settings().key, first)?
+            }
+            first => {
+                self.awaited = first.cloned();
+                shard.fetch_piece_copies(&pieces);
+            }
+        }
+        Ok(())
+    }
 }
 
 #[derive(Debug, Default)]
@@ -143,7 +166,10 @@ impl Selection {
             Stage::Collecting(collecting)
                 if collecting.reading.is_some() || !collecting.complete.is_empty() =>
             {
-                collecting.read_some(request, output, budget)?
+                if collecting.poll_disk(shard)?.is_pending() {
+                    return Ok(Some(Next::Pause));
+                }
+                collecting.read_some(request, output, shard, step.occasion, budget)?
             }
             Stage::Collecting(collecting)
                 if collecting.awaiting.is_empty() && collecting.unsearched.is_empty() =>
@@ -219,14 +245,31 @@ impl Task for Selection {
 }
 
 impl Collecting {
+    /// Tells whether the current series waits for a piece.
+    fn poll_disk(&mut self, shard: &mut Shard) -> Poll<CommandResult> {
+        if let Some(reading) = &mut self.reading
+            && let Some(piece) = &reading.awaited
+        {
+            std::task::ready!(shard.poll_piece_copy(piece))?;
+            reading.awaited = None;
+        }
+        Poll::Ready(Ok(()))
+    }
+
     fn read_some(
         &mut self,
         request: &Request,
         output: &mut Output,
+        shard: &mut Shard,
+        occasion: Occasion,
         budget: &mut Budget,
     ) -> CommandResult {
         if let (Some(reading), Wanted::Range(range)) = (&mut self.reading, &request.wanted) {
-            if let Some(work) = reading.reader.step(range, &reading.series)? {
+            let stepped = reading.reader.step(range, &reading.series);
+            if stepped == Err(NOT_READ) {
+                return reading.fetch(range, shard, occasion);
+            }
+            if let Some(work) = stepped? {
                 budget.spend(work);
             } else {
                 self.empty_values = MAX_EMPTY_VALUES - reading.reader.empty_room;
@@ -241,9 +284,12 @@ impl Collecting {
         budget.spend(ROW_WORK);
         match (self.complete.pop(), &request.wanted) {
             (Some(Match::Cloned(series)), Wanted::Range(range)) => {
+                let mut reader = Reader::new(range, &series, MAX_EMPTY_VALUES - self.empty_values);
+                reader.cold_reads().defers = true;
                 self.reading = Some(Box::new(Reading {
-                    reader: Reader::new(range, &series, MAX_EMPTY_VALUES - self.empty_values),
                     series,
+                    reader,
+                    awaited: None,
                 }));
             }
             (Some(Match::Cloned(series)), _) => {

@@ -111,40 +111,66 @@ impl Subtask for ShardSearch {
 impl ShardSearch {
     /// Returns None if the series no longer matches.
     fn read(&self, context: &mut ShardContext<'_>, found: Match) -> CommandResult<Option<Match>> {
-        if let Some(key) = found.awaited() {
-            let db = context.db();
-            let now = context.now();
-            // Outside a transaction the task has waited for the value already.
-            context.shard().fetch_blocking(db, key, now)?;
-        }
+        // Outside a transaction the task has waited for the value already.
+        let cold = match found.awaited() {
+            Some(key) => copy_if_cold(context, key)?,
+            None => None,
+        };
         Ok(match found {
             Match::Named(key) => {
                 context.remember_read(&key);
-                Some(Match::Cloned(
-                    OnShard::alone(context)
+                let series = match cold {
+                    Some(series) => series,
+                    None => OnShard::alone(context)
                         .read(&key)?
                         .ok_or(super::MISSING)?
                         .clone(),
-                ))
+                };
+                Some(Match::Cloned(series))
             }
             Match::AwaitsSource { key, source } => {
-                let latest = OnShard::alone(context)
-                    .get(&source)
-                    .unwrap_or_default()
+                let mut store = OnShard::alone(context);
+                let latest = cold
+                    .as_ref()
+                    .or_else(|| store.get(&source).unwrap_or_default())
                     .and_then(|source| source.latest_for(&key));
                 Some(Match::AwaitsValue { key, latest })
             }
             Match::AwaitsValue { key, latest } => {
                 let mut store = OnShard::alone(context);
-                let series = store
-                    .read(&key)
-                    .unwrap_or_default()
+                let series = cold
+                    .as_ref()
+                    .or_else(|| store.read(&key).unwrap_or_default())
                     .filter(|series| self.request.filter.admits(&series.settings().labels));
                 series.map(|series| Match::Cloned(series.with_latest(latest)))
             }
             Match::Listed { .. } | Match::Cloned(_) => Some(found),
         })
     }
+}
+
+/// Reads a copy of a series whose whole value is cold, while the shard waits. The key stays cold, or one query would fill memory.
+/// After None, the key can be read as usual.
+fn copy_if_cold(context: &mut ShardContext<'_>, key: &[u8]) -> CommandResult<Option<Series>> {
+    if context.database().cold_len() == 0 {
+        return Ok(None);
+    }
+    let db = context.db();
+    let entry = context.database().get(Key::new(key, context.seed()));
+    let is_cold_series = entry.is_some_and(|entry| {
+        entry.is_cold()
+            && entry.value_type() == Type::Series
+            && entry.expiry().is_none_or(|at| at > context.due_by())
+    });
+    if !is_cold_series {
+        let now = context.now();
+        return context.shard().fetch_blocking(db, key, now).map(|()| None);
+    }
+    context.touch_quietly(key);
+    let copy = context
+        .shard()
+        .inspect(db, key, |_, value| Series::of(value).cloned())?;
+    Ok(copy.flatten())
 }
 
 /// Takes what is at hand of a series from the index. None if its key has expired, or belongs to another node.

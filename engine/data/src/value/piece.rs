@@ -12,6 +12,7 @@
 //! - A loaded piece stays loaded, and so does a node that was loaded alone. To free its memory, a value exchanges it for an unloaded twin.
 //! - The first and the last node of a list or stream are in memory, and the open chunk of a series.
 
+mod copies;
 mod preview;
 mod shed;
 mod wants;
@@ -22,6 +23,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::{fmt, io};
 
+pub(super) use copies::Copies;
 pub use preview::Preview;
 pub use shed::{Middle, Progress, Shedder};
 pub(super) use shed::{Sheddable, WINDOW};

@@ -1,6 +1,9 @@
 //! Brings the [pieces](crate::value::piece) of lists and streams back, for commands and snapshots.
 
-use super::{Tier, Unavailable, tier_of};
+use std::sync::Arc;
+use std::task::Poll;
+
+use super::{Fill, Tier, UNREADABLE, Unavailable, tier_of};
 use crate::command::error::CommandError;
 use crate::command::spec::Command;
 use crate::command::value_use::KeyUse;
@@ -9,7 +12,10 @@ use crate::keyspace::{Database, DbIndex, Entry, Key};
 use crate::resp::args::Args;
 use crate::shard::Shard;
 use crate::tier::piece_reads::{PieceId, Request};
-use crate::value::piece::Want;
+use crate::value::piece::{Piece, Want};
+
+/// Above `maxmemory`, optional pieces are loaded only while loaded pieces take less than one part in this many of it.
+const OPTIONAL_SHARE: u64 = 16;
 
 /// The pieces that a command lacks of a value.
 #[derive(Default)]
@@ -60,6 +66,14 @@ impl Shard {
             is_logged: self.log.is_read,
         };
         let wants = wanted_pieces(row, &key, entry.value());
+        // The pieces of a transaction stay until it ends, and those of a query may come faster than the hand unloads them.
+        let holders = u64::from(self.owned_slots.placement().shards());
+        if wants.are_optional
+            && tier.policy.memory == Fill::Exceeded
+            && tier.loaded_bytes() as u64 > tier.policy.max_memory / OPTIONAL_SHARE / holders
+        {
+            return Lacking::default();
+        }
         let is_excessive = tier
             .policy
             .max_load
@@ -85,6 +99,37 @@ impl Shard {
         request
             .waiter
             .get_or_insert_with(|| (key.into(), self.meter.now()));
+    }
+
+    /// Begins to read a task's own copies of pieces. They may be from the file of any shard.
+    pub fn fetch_piece_copies(&mut self, copies: &[Arc<Piece>]) {
+        let reads = tier_of(&mut self.tier).piece_reads.get_mut();
+        for copy in copies.iter().filter(|copy| !copy.is_loaded()) {
+            reads.request(Want::whole(copy.clone())).is_data = false;
+        }
+    }
+
+    /// The state of one of these reads.
+    pub fn poll_piece_copy(&mut self, copy: &Arc<Piece>) -> Poll<Result<(), CommandError>> {
+        let reads = tier_of(&mut self.tier).piece_reads.get_mut();
+        if copy.is_loaded() {
+            Poll::Ready(Ok(()))
+        } else if reads.is_requested(PieceId::of(copy)) {
+            Poll::Pending
+        } else {
+            Poll::Ready(Err(UNREADABLE))
+        }
+    }
+
+    /// Loads a piece of the value of `key`, while the whole shard waits.
+    ///
+    /// # Errors
+    /// The disk did not return it.
+    pub fn load_piece_blocking(&mut self, key: &[u8], piece: &Piece) -> Result<(), CommandError> {
+        tier_of(&mut self.tier).counts.blocking_reads += 1;
+        piece
+            .load_blocking()
+            .map_err(|error| self.note_unreadable(key, &error))
     }
 
     /// Loads the next piece whose read has ended. Returns it, and true unless the read has failed.
@@ -122,9 +167,7 @@ impl Shard {
             (Err(error), Some((key, _))) => _ = self.note_unreadable(&key, error),
             (Err(error), None) => {
                 tier.counts.errors += 1;
-                self.warn(|| {
-                    format!("Can't read a piece of a list or stream from tier-dir: {error}")
-                });
+                self.warn(|| format!("Can't read a piece of a value from tier-dir: {error}"));
             }
         }
         Some((PieceId::of(&want.piece), result.is_ok()))
@@ -148,10 +191,7 @@ impl Shard {
             }
             self.log_large_load();
             for Want { piece, .. } in lacking.pieces {
-                tier_of(&mut self.tier).counts.blocking_reads += 1;
-                piece
-                    .load_blocking()
-                    .map_err(|error| self.note_unreadable(args.at(at), &error))?;
+                self.load_piece_blocking(args.at(at), &piece)?;
                 piece.charge(&tier_of(&mut self.tier).loaded);
             }
         }

@@ -51,6 +51,8 @@ pub struct Wants {
     pub needed: Vec<Want>,
     /// Those that the next commands of a consumer will touch.
     pub ahead: Vec<Arc<Piece>>,
+    /// True if the command can also read its pieces later, a few at a time.
+    pub are_optional: bool,
     /// Addresses of the pieces that it is certain to touch, loaded or not.
     touched: HashSet<usize, foldhash::fast::RandomState>,
     /// The same for single nodes, with their indices.
@@ -60,6 +62,11 @@ pub struct Wants {
 }
 
 impl Wants {
+    /// Bytes that the command is certain to touch, loaded or not.
+    pub fn touched_bytes(&self) -> usize {
+        self.touched_bytes
+    }
+
     /// True if the command lacks a piece, and would have more than `limit` bytes of them in memory.
     pub fn exceeds(&self, limit: usize) -> bool {
         let count = self.touched.len() + self.touched_nodes.len();

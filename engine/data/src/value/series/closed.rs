@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use series::aggregate::Summary;
 use series::chunk::{Chunk, Head};
-use series::cursor::{Chunks, StoredChunk};
+use series::cursor::{Chunks, ColdReads, NOT_READ, StoredChunk};
+use series::range::{Range, Reader};
 use series::{Done, Error, Sample};
 
 use super::{ARC_BYTES, Series};
@@ -13,11 +14,22 @@ use crate::defrag::Mover;
 use crate::memory::Allocated;
 use crate::table::size_class::size_class;
 use crate::value::list::NodeRef;
-use crate::value::piece::{ColdNode, Middle, Preview, Sheddable, Shedder, Wants};
+use crate::value::piece::{ColdNode, Copies, Middle, Piece, Preview, Sheddable, Shedder, Wants};
 use series::Span;
 
 /// Number of chunks that a step of a pass looks at.
 const WINDOW: usize = 128;
+/// Number of chunks among which a reader looks for pieces to read ahead.
+const CHUNKS_AHEAD: usize = 512;
+
+const UNREADABLE: Error = Error("IOERR A chunk of the time series can't be read from tier-dir");
+
+fn copies_of(cold: &mut ColdReads) -> &mut Copies {
+    let copies = cold
+        .copies
+        .get_or_insert_with(|| Box::new(Copies::default()));
+    copies.downcast_mut().expect("nothing else is put there")
+}
 
 #[derive(Debug)]
 enum Data {
@@ -66,14 +78,28 @@ impl StoredChunk for Closed {
         self.summary.is_usable().then_some(&self.summary)
     }
 
+    fn decode(&self, cold: &mut ColdReads, samples: &mut Vec<Sample>) -> Done {
+        match &self.data {
+            Data::Cold(node) if !node.is_loaded() => {
+                let copy = copies_of(cold).of(node);
+                if cold.defers && !copy.is_loaded() {
+                    cold.missed = self.head.first.time;
+                    return Err(NOT_READ);
+                }
+                copy.load_blocking().map_err(|_| UNREADABLE)?;
+                self.head.decode(copy.contents().bytes(), samples);
+            }
+            _ => _ = self.head.decode(self.data()?, samples),
+        }
+        Ok(())
+    }
+
     /// Commands name their pieces beforehand. Only a rule's target can't know them for sure, and may have to wait here.
     fn data(&self) -> Done<&[u8]> {
         match &self.data {
             Data::Hot(data) => Ok(data),
             Data::Cold(node) => {
-                node.load_blocking().map_err(|_| {
-                    Error("IOERR A chunk of the time series can't be read from tier-dir")
-                })?;
+                node.load_blocking().map_err(|_| UNREADABLE)?;
                 Ok(node.contents().bytes())
             }
         }
@@ -183,6 +209,18 @@ impl Series {
             head: chunk.head,
             node: chunk.absent()?,
         })
+    }
+
+    /// The pieces that a reader needs next, after it has got [`NOT_READ`]. They are its own copies, and it waits for the first.
+    pub fn pieces_ahead(&self, range: &Range, reader: &mut Reader) -> Vec<Arc<Piece>> {
+        let rest = reader.rest(range);
+        let cold = reader.cold_reads();
+        let later = rest.iter().flat_map(|range| range.decoded_chunks(self));
+        let times = std::iter::once(cold.missed).chain(later.map(|chunk| chunk.head().first.time));
+        let chunks = times
+            .take(CHUNKS_AHEAD)
+            .filter_map(|time| self.cold_chunk_from(time));
+        copies_of(cold).ahead(chunks.map(|chunk| chunk.node))
     }
 
     /// Shows the samples within the retention. Cold chunks are read on the calling thread, and stay cold.
