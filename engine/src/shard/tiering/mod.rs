@@ -6,6 +6,7 @@
 
 mod fetch;
 mod offload;
+mod open_series;
 mod pieces;
 mod reassignment;
 mod shedding;

@@ -2,6 +2,7 @@
 //! meets. Random samples, as for eviction, would mostly hit cold keys. Shards compare their thresholds, so that one whose values
 //! are all in use keeps them while others have idle ones.
 
+use super::open_series::OpenSeries;
 use super::{Fill, Tier, tier_of};
 use crate::keyspace::{Database, DbIndex, Entry, Key};
 use crate::limits::{AccessPolicy, Limits};
@@ -19,6 +20,8 @@ const STEP: usize = 16;
 const SAMPLE: usize = 64;
 /// With `tier-always`, values of this many bytes stay for two seconds. A test that builds one would otherwise take quadratic time.
 const SPARED: usize = 32 << 10;
+/// A series that has been idle for this many seconds is not expected to get further samples.
+const ABANDONED: u64 = 2 * 3600;
 
 /// Result of a step of offloading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +46,7 @@ pub(super) struct Hand {
     pub(super) movable: u64,
     /// True if a value has left since `tier-always` last forced a write. Compaction alone forces none, or it would never end.
     pub(super) has_moved: bool,
+    open_series: OpenSeries,
     /// Kept for its memory.
     item: Vec<u8>,
 }
@@ -75,6 +79,8 @@ impl Hand {
 struct HandStep<'a> {
     limits: &'a Limits,
     shards: &'a Eviction,
+    /// Number of shards that share `maxmemory`.
+    holders: u16,
     db: u32,
     now: UnixMillis,
 }
@@ -180,6 +186,7 @@ impl Tier {
             limits, db, now, ..
         } = *step;
         if self.goes_in_pieces(entry) {
+            self.hand.open_series.count(entry);
             let is_spared = self.policy.is_always
                 && entry.allocated() >= SPARED
                 && coldness(entry.access(), limits, now) < 2;
@@ -200,12 +207,24 @@ impl Tier {
             let score = 2 * coldness + u64::from(bytes < LARGE);
             is_free() && self.hand.judge(score, self.policy.memory, step.shards, now)
         };
+        let room = self.policy.max_memory / 2 / u64::from(step.holders);
+        if leaves
+            && coldness < ABANDONED
+            && self
+                .hand
+                .open_series
+                .admit(entry, self.largest_node(), room)
+        {
+            self.begin_pass(db, entry.key());
+            return false;
+        }
         // Active expiry would fetch such a hash again.
         leaves && !entry.has_due_fields(now)
     }
 
     fn end_lap(&mut self, shards: &Eviction, now: UnixMillis) -> Offloading {
         self.hand.decide(shards, now);
+        self.hand.open_series.end_lap();
         if self.policy.is_always
             && self.store.unwritten() == 0
             && std::mem::take(&mut self.hand.has_moved)
@@ -253,6 +272,7 @@ impl Shard {
         let step = HandStep {
             limits: &self.limits,
             shards: &self.eviction,
+            holders: self.owned_slots.placement().shards(),
             db,
             now,
         };

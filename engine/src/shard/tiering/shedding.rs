@@ -44,7 +44,7 @@ fn value_of<'a>(database: &'a mut Database, key: Key<'_>) -> Option<ValueMut<'a>
 
 impl Tier {
     /// Size of the largest node that leaves. It is in memory four times while it does.
-    fn largest_node(&self) -> usize {
+    pub(super) fn largest_node(&self) -> usize {
         match self.policy.is_always {
             true => 1 << 30,
             false => (self.policy.max_memory / 8).min(1 << 30) as usize,
