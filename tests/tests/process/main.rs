@@ -59,6 +59,8 @@ mod snapshots;
 mod starts;
 mod tiered_commands;
 mod tiered_queues;
+mod tiered_reads;
+mod tiered_series;
 mod tiering;
 mod tools;
 mod tracking;
