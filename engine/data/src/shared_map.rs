@@ -216,16 +216,45 @@ impl<V: Clone> SharedMap<V> {
         }
         Some(removed)
     }
+}
 
-    /// Removes up to `count` keys. Returns true if none is left.
+impl<P> SharedMap<Arc<P>> {
+    /// Frees about `count` pages. Returns true if none is left. Afterwards the map can only be freed further.
+    ///
+    /// Nodes that a clone still uses are not entered, so freeing a clone costs only as much as the changes since it was made.
     pub fn release_some(&mut self, count: usize) -> bool {
-        for _ in 0..count {
-            let Some(last) = self.floor(u64::MAX) else {
-                break;
-            };
-            self.remove(last.key);
+        let mut budget = count.saturating_mul(WIDTH);
+        if self
+            .root
+            .as_mut()
+            .is_none_or(|root| release(root, &mut budget))
+        {
+            *self = SharedMap::default();
         }
-        self.is_empty()
+        self.root.is_none()
+    }
+}
+
+/// Returns true once the node is cheap to drop. A page that is freed takes [`WIDTH`] units of the budget, and a shared page one.
+fn release<P>(node: &mut Arc<Node<Arc<P>>>, budget: &mut usize) -> bool {
+    match Arc::get_mut(node) {
+        None => true,
+        Some(Node::Leaf(slots)) => {
+            while *budget > 0
+                && let Some(slot) = slots.pop()
+            {
+                let is_shared = Arc::strong_count(&slot.value) > 1;
+                *budget = budget.saturating_sub(if is_shared { 1 } else { WIDTH });
+            }
+            slots.is_empty()
+        }
+        Some(Node::Inner(children)) => {
+            while children
+                .pop_if(|child| release(&mut child.value, budget))
+                .is_some()
+            {}
+            children.is_empty()
+        }
     }
 }
 

@@ -73,6 +73,23 @@ impl<T: Element> Node<T> {
         }
     }
 
+    /// Frees up to `pages` pages, and returns true if none is left. Missing nodes, and nodes that a clone still uses, cost nothing.
+    fn release(&mut self, pages: &mut usize) -> bool {
+        let Node::Inner { children, .. } = self else {
+            *pages = pages.saturating_sub(1);
+            return true;
+        };
+        for child in children {
+            if let Some(own) = child.as_mut().and_then(Arc::get_mut)
+                && (*pages == 0 || !own.release(pages))
+            {
+                return false;
+            }
+            *child = None;
+        }
+        true
+    }
+
     fn truncate(&mut self, len: usize) {
         match self {
             Node::Page(page) => set_len(page, len.min(page.len())),
@@ -137,10 +154,9 @@ impl<T: Element> Pages<T> {
         self.len = len;
     }
 
-    /// Cuts off `count` pages. Returns true if nothing is left.
+    /// Frees about `count` pages. Returns true if nothing is left. Afterwards the array can only be freed further.
     pub(crate) fn release(&mut self, count: usize) -> bool {
-        self.resize(self.page_count().saturating_sub(count.max(1)) * T::PER_PAGE);
-        self.is_empty()
+        self.root.release(&mut count.max(1))
     }
 
     /// The elements from `at` on that are adjacent in memory: at least one. Blank ones may reach beyond the array.

@@ -76,6 +76,8 @@ impl Core {
         let keys = keys.into_iter().map(|at| args.at(at));
         let locks = keys.map(|key| self.participant.lock_key(key)).collect();
         transaction.linked = self.locks_behind(locks, true);
+        // `covers` searches them for each key of each command.
+        transaction.linked.locks.sort_unstable();
         let id = transaction.id;
         // The script runs on this core's shard, whether it has keys there or not.
         let mut shards = self.shards_of(&transaction, None);
@@ -94,7 +96,7 @@ impl Core {
         };
         let row = table().row(command);
         let locks = &transaction.linked.locks;
-        let is_declared = |at: usize| locks.contains(&self.placed_lock(args.at(at)));
+        let is_declared = |at: usize| locks.binary_search(&self.placed_lock(args.at(at))).is_ok();
         !transaction.is_undoable
             || (meets_keys_alone(row, args)
                 && key_positions(row.keys, args).into_iter().all(is_declared))

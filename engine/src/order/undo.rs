@@ -158,12 +158,11 @@ impl Uncommitted {
             "only what was counted is taken back"
         );
         // Keys serve their clients in the order of their changes, in which an undone change must have no place.
+        let undone: hashbrown::HashSet<_, foldhash::fast::RandomState> =
+            self.touched.iter().collect();
         for index in (0..shard.waiting.touched_len()).rev() {
-            if shard
-                .waiting
-                .touched(index)
-                .is_some_and(|touched| self.touched.contains(&touched.name))
-            {
+            let touched = shard.waiting.touched(index);
+            if touched.is_some_and(|touched| undone.contains(&touched.name)) {
                 shard.waiting.check_off(index);
             }
         }

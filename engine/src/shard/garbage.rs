@@ -18,6 +18,8 @@ use crate::value::Value;
 pub const GARBAGE_BUDGET: u64 = 1 << 20;
 /// Number of entries or elements after which an overdrawn shard checks its balance again.
 const STEP: usize = 128;
+/// Number of elements of a clone that are freed at once: a little more than one slice, after which its end is noticed.
+const CLONE_STEP: usize = 640;
 
 /// The garbage of a shard.
 #[derive(Default)]
@@ -73,8 +75,22 @@ impl Shard {
 
     /// Queues a large value for freeing. An overdrawn shard frees up to as much at once.
     pub(super) fn retire_value(&mut self, value: Value) {
+        self.queue_value(Retired::of_value(value));
+    }
+
+    /// As [`Shard::retire_value`], for a value of an undo record. A clone that shares nearly all with its key's value is freed at once.
+    /// As garbage it would count with its whole size, for which writers may have to wait.
+    pub(super) fn retire_saved_value(&mut self, value: Value) {
+        let may_share = matches!(value, Value::Paged(_) | Value::Json(_));
+        let mut retired = Retired::of_value(value);
+        if !(may_share && retired.drop_some(CLONE_STEP)) {
+            self.queue_value(retired);
+        }
+    }
+
+    fn queue_value(&mut self, retired: Retired) {
         let before = self.garbage.bytes;
-        self.add_garbage(Retired::of_value(value));
+        self.add_garbage(retired);
         while self.garbage.bytes > before && self.is_overdrawn() {
             self.free_some(STEP);
         }

@@ -265,7 +265,7 @@ impl Shard {
             } else if let Former::Entry(Some(parcel)) = step.former
                 && parcel.value.as_ref().is_large()
             {
-                self.retire_value(parcel.value);
+                self.retire_saved_value(parcel.value);
             }
         }
         let steps = record.steps.capacity().max(record.uses.capacity());
