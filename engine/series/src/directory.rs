@@ -91,6 +91,13 @@ pub struct Registration {
     keys: [Key; 2],
 }
 
+impl Registration {
+    /// The pair.
+    pub fn keys(&self) -> &[Arc<[u8]>; 2] {
+        &self.keys
+    }
+}
+
 impl Drop for Registration {
     fn drop(&mut self) {
         for (key, other) in self.keys.iter().zip(self.keys.iter().rev()) {

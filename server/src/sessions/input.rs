@@ -115,6 +115,11 @@ impl Default for ClientInput {
 }
 
 impl ClientInput {
+    /// The received bytes that have not run, without a request that is held back.
+    pub(crate) fn buffered(&self) -> &[u8] {
+        &self.bytes
+    }
+
     /// True if no received bytes wait.
     pub(super) fn is_empty(&self) -> bool {
         self.bytes.is_empty()

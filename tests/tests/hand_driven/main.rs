@@ -18,6 +18,7 @@ mod long_commands;
 mod many_waiters;
 mod memory_limit;
 mod messages;
+mod new_rules;
 mod one_server;
 mod periodic;
 mod reassigned_waiters;
