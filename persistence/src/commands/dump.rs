@@ -14,6 +14,9 @@ use engine::value::collection::Variant;
 use engine::value::series::Series;
 use engine::value::{Contents, Value};
 
+/// Bytes from which a payload is sent from its own allocation. A copy in the reply would double the memory that DUMP needs.
+const SHARED_FROM: usize = 1 << 20;
+
 pub(super) const DUMP: Command = Command {
     head: Head::read("dump", Needs::Everything, Route::ByKey),
     arity: Arity::Exactly(2),
@@ -39,22 +42,27 @@ fn dump(
 ) -> Result<(), CommandError> {
     let limits = *context.limits();
     // As in Redis, a client gets a time series without its rules. MIGRATE and slot moves keep them.
-    let keeps_rules = context.caller().origin().is_none();
+    let is_for_client = context.caller().origin().is_some();
     match context.read(args.at(1)) {
         Some(entry) => {
             let unrelated = Series::of(entry.value())
-                .filter(|_| !keeps_rules)
+                .filter(|_| is_for_client)
                 .cloned()
                 .map(|mut series| {
                     series.forget_all();
                     Value::from(Contents::Series(series))
                 });
             let version = Version(limits.rdb_version);
-            reply.bulk(&payload::dump(
+            let payload = payload::dump(
                 unrelated.as_ref().map_or(entry.value(), Value::as_ref),
                 version,
                 limits.rdb_compression,
-            ));
+            );
+            if payload.len() >= SHARED_FROM && is_for_client && context.may_share_reply() {
+                context.shard().shared_reply = Some(payload.into());
+            } else {
+                reply.bulk(&payload);
+            }
         }
         None => reply.null(),
     }

@@ -119,7 +119,12 @@ fn match_length(bytes: &[u8], found: usize, at: usize) -> usize {
     words.len() * 8 + pairs.take_while(|(one, other)| one == other).count()
 }
 
-fn push_plain(bytes: &[u8], out: &mut Vec<u8>) {
+/// Number of bytes that [`push_plain`] appends for `len` bytes.
+pub(super) fn plain_len(len: usize) -> usize {
+    len + len.div_ceil(LONGEST_RUN)
+}
+
+pub(super) fn push_plain(bytes: &[u8], out: &mut Vec<u8>) {
     for run in bytes.chunks(LONGEST_RUN) {
         out.push(run.len() as u8 - 1);
         out.extend_from_slice(run);

@@ -17,15 +17,20 @@ pub fn dump(value: ValueRef<'_>, version: Version, compresses: bool) -> Vec<u8> 
     let version = values::version_for(value, version);
     let layout = values::layout(value, version);
     let mut payload = vec![layout.code()];
-    values::write(value, &mut Writer::new(&mut payload, version, compresses));
+    values::write(
+        value,
+        &mut Writer::new(&mut payload, version, compresses).in_memory(),
+    );
     seal(payload, version)
 }
 
 /// Encodes a value in the oldest version that is written and has its type. The expiries of a hash's fields are left out.
 pub fn dump_portably(value: ValueRef<'_>) -> Vec<u8> {
     let mut payload = vec![0];
-    let layout =
-        values::write_within_version(value, &mut Writer::new(&mut payload, Version::V10, true));
+    let layout = values::write_within_version(
+        value,
+        &mut Writer::new(&mut payload, Version::V10, true).in_memory(),
+    );
     payload[0] = layout.code();
     let version = if layout == ValueType::Array {
         layout.since()

@@ -1,5 +1,7 @@
 //! Encodes the basic elements of the RDB format: lengths, numbers and strings.
 
+use std::ops::Range;
+
 use super::format::Version;
 use super::lzf;
 use engine::packed::element::Element;
@@ -15,6 +17,8 @@ pub struct Writer<'a> {
     out: &'a mut Vec<u8>,
     version: Version,
     compresses: bool,
+    /// True if the whole output stays in memory, as a payload does.
+    is_in_memory: bool,
 }
 
 impl<'a> Writer<'a> {
@@ -24,7 +28,60 @@ impl<'a> Writer<'a> {
             out,
             version,
             compresses,
+            is_in_memory: false,
         }
+    }
+
+    /// Declares that the output is not passed on in parts, which enables [`Writer::sparse_string`].
+    pub(super) fn in_memory(mut self) -> Self {
+        self.is_in_memory = true;
+        self
+    }
+
+    /// Writes a long string in compressed form if most of its parts are zeros, for which the value itself needs no memory. Only one
+    /// part at a time is read. Returns false, and writes nothing, for any other string.
+    #[must_use]
+    pub(super) fn sparse_string(
+        &mut self,
+        len: usize,
+        read: &dyn Fn(Range<usize>) -> Vec<u8>,
+    ) -> bool {
+        const ZEROS: &[u8] = &[0; 4096];
+        // Redis expands at most 4 GiB.
+        if !self.is_in_memory || u32::try_from(len).is_err() {
+            return false;
+        }
+        let mut packed_zeros = Vec::new();
+        let is_packed = lzf::compress(ZEROS, ZEROS.len(), &mut packed_zeros);
+        assert!(is_packed, "zeros compress");
+        let parts = || {
+            (0..len)
+                .step_by(ZEROS.len())
+                .map(|at| read(at..len.min(at + ZEROS.len())))
+        };
+        let mut packed_len = 0;
+        for part in parts() {
+            packed_len += if part == ZEROS {
+                packed_zeros.len()
+            } else {
+                lzf::plain_len(part.len())
+            };
+            if packed_len > len / 2 {
+                return false;
+            }
+        }
+        self.out.push(0xc3);
+        self.number(packed_len as u64);
+        self.number(len as u64);
+        // No part refers to an earlier part, so together they are one valid string.
+        for part in parts() {
+            if part == ZEROS {
+                self.raw(&packed_zeros);
+            } else {
+                lzf::push_plain(&part, self.out);
+            }
+        }
+        true
     }
 
     /// Format version of the output.

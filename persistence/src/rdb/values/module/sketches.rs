@@ -70,7 +70,13 @@ fn write_cells(
         return string.end;
     }
     if at == string.start {
-        begin_string(string.len(), writer);
+        writer.number(STRING);
+        if writer.sparse_string(string.len(), &|part| {
+            cells.read(at + part.start..at + part.end)
+        }) {
+            return string.end;
+        }
+        writer.number(string.len() as u64);
     }
     let end = string.end.min(at + PART_BYTES);
     writer.raw(&cells.read(at..end));
