@@ -67,6 +67,9 @@ pub enum Compress {
     Never,
     /// The data of all shards exceeds this many bytes.
     Above(u64),
+    /// The same, but only if the server has compressed before. For a replica on which compression is off: its primary may still
+    /// hold several times `maxmemory`, and has no reason to evict.
+    IfBegun(u64),
     /// For tests: as soon as possible, whatever it gains.
     Always,
 }
@@ -122,6 +125,8 @@ pub struct Limits {
     pub max_memory_samples: u32,
     /// Follows from `maxmemory-compression`.
     pub compress: Compress,
+    /// Bytes that the control group or the machine gives the process.
+    pub available_memory: u64,
     /// Size limits of the compact encodings of values.
     pub values: data::limits::Limits,
     /// `rdb-version`: version of the snapshot format that DUMP writes, unless a value needs a later one.
@@ -197,6 +202,7 @@ impl Default for Limits {
             eviction: Policy::Never,
             max_memory_samples: 5,
             compress: Compress::Never,
+            available_memory: u64::MAX,
             values: data::limits::Limits::default(),
             rdb_version: 10,
             rdb_compression: true,

@@ -4,7 +4,7 @@ use crate::core::ServerCore;
 use crate::core::background::thread_result;
 use crate::core::modules::Module;
 use compression::ShardCompressor;
-use engine::limits::Compress;
+use engine::time::SteadyMillis;
 use runtime::clock::Instant;
 use std::time::Duration;
 
@@ -12,6 +12,8 @@ use std::time::Duration;
 const SLICE: Duration = Duration::from_micros(250);
 /// The same for a tick that has to make up for its writes.
 const LONGEST_SLICE: Duration = Duration::from_millis(50);
+/// Longest pause of a shard whose values may have changed, in milliseconds.
+const REVIEW_MILLIS: i64 = 1000;
 
 /// Compresses values after the commands of a tick, and before eviction.
 pub(crate) const MODULE: Module = Module {
@@ -23,12 +25,22 @@ pub(crate) const MODULE: Module = Module {
             .set_compressor(Box::new(compressor));
     },
     after_clients: |core| {
-        if core.context.engine.shard_ref().limits.compress != Compress::Never {
+        if core
+            .context
+            .engine
+            .shard_ref()
+            .compression_threshold()
+            .is_some()
+        {
             run_slice(core);
         }
     },
     has_work: |core| core.context.engine.shard_ref().is_compression_due(),
-    reassigned: |core| core.compression.data_bytes = None,
+    reassigned: |core| {
+        core.compression.data_bytes = None;
+        // Writers must not wait for a shard that has given its keys away.
+        core.context.engine.shard_ref().publish_backlog();
+    },
     ..Module::IDLE
 };
 
@@ -38,13 +50,21 @@ pub(crate) struct CoreCompression {
     data_bytes: Option<u64>,
     /// Bytes that it had compressed.
     input_bytes: u64,
+    next_review: Option<SteadyMillis>,
 }
 
 #[inline(never)]
 fn run_slice(core: &mut ServerCore) {
     let context = &mut core.context;
     let shard = context.engine.shard();
+    if core.compression.next_review <= Some(context.steady) {
+        core.compression.next_review = Some(SteadyMillis(context.steady.0 + REVIEW_MILLIS));
+        shard.review_compression();
+    }
     shard.follow_data_size();
+    for other in shard.shards_behind_with_compression() {
+        context.process.threads.wake(other);
+    }
     if shard.is_compression_due() {
         // In a cache, writers that outrun compression wait for eviction. Nothing else would hold back a primary's stream or a load.
         let writers_wait =

@@ -70,7 +70,9 @@ impl Core {
         let shard = self.shard_ref();
         let entry = shard.database(op.db).get(Key::new(key, shard.seed()));
         entry.is_none_or(|entry| match entry.hot_value() {
-            None if entry.is_compressed() => entry.allocated() <= MOST_BYTES,
+            None if entry.is_compressed() => {
+                entry.allocated().max(entry.outline().len) <= MOST_BYTES
+            }
             // The command only begins to wait.
             None => true,
             Some(ValueRef::String(_)) => entry.allocated() <= MOST_BYTES,

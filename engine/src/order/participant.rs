@@ -36,6 +36,7 @@ use crate::command::spec::{Command, Reach, Run};
 use crate::command::table::{CommandId, table};
 use crate::effect::log_position::LogPosition;
 use crate::keyspace::key::Key;
+use crate::shard::compression::Backlog;
 use crate::shard::context::ShardContext;
 use crate::shard::known_key::{KnownKey, MAX_KNOWN_KEYS};
 use crate::shard::waiting::WaiterId;
@@ -172,7 +173,7 @@ impl Participant {
     pub(super) fn take_eviction_turn(&mut self, now: UnixMillis) -> bool {
         if !self.shard.owes_turn()
             || self.shard.awaits_expiry()
-            || self.shard.is_compression_due()
+            || self.shard.awaits_compression(Backlog::Large)
             || !self.locks.is_free(&Scope::of([]))
         {
             return false;

@@ -8,8 +8,16 @@
 //! - No handler sees a compressed value. A write makes it plain. A read gets a copy, until the value has proved hot.
 //! - A value that looks compressible stays compressed even if that gains nothing, so no value is tried twice.
 
+mod backlogs;
+mod survey;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+pub(crate) use backlogs::Backlog;
+pub(super) use backlogs::Backlogs;
+use survey::{Shares, Survey};
 
 use super::eviction::Room;
 use super::eviction::sample::{Names, Scored, sort_by_score};
@@ -17,12 +25,22 @@ use super::{DbIndex, Shard};
 use crate::keyspace::entry::{Dictionary, PlainCopy};
 use crate::keyspace::{Database, Entry, Key};
 use crate::limits::Compress;
+use crate::order::ShardId;
+use crate::packed::element::Element;
 use crate::time::UnixMillis;
+use crate::value::collection::Collection;
+use crate::value::hash::Hash;
 use crate::value::string::StringRef;
 use crate::value::{Encoding, ValueRef};
 
 /// Bytes of the values that are compressed. A smaller one gains too little, and a larger one takes too long.
-const SIZES: std::ops::RangeInclusive<usize> = 200..=64 << 10;
+const SIZES: std::ops::RangeInclusive<usize> = 200..=1 << 20;
+/// Bytes above which a value is **long**: its buffers are not kept, and it is not compressed again right after a write.
+const LONG_BYTES: usize = 64 << 10;
+/// Number of long values that are remembered for that.
+const RECENT_LONG_VALUES: usize = 8;
+/// Most fields of a hash table that is compressed. Each read has to build the whole table.
+const MAX_TABLE_FIELDS: usize = 32;
 /// Bytes that a step compresses, unless it is a single value.
 pub const STEP_BYTES: u64 = 16 << 10;
 /// Number of keys that a step samples.
@@ -30,13 +48,17 @@ const SAMPLE: usize = 192;
 /// Number of neighbours that it takes together.
 const SAMPLE_RUN: usize = 48;
 /// Share of memory that compressible values keep in their plain form.
-const PLAIN_SHARE: f32 = 0.1;
-/// Weight that earlier samples keep at each step.
-const DECAY: f32 = 0.9;
+const PLAIN_SHARE: f64 = 0.1;
+/// The same if full memory means refused writes.
+const PLAIN_SHARE_WITHOUT_EVICTION: f64 = 0.02;
+/// Share of plain or new bytes from which a shard has a [`Backlog::Large`].
+const LARGE_BACKLOG_SHARE: f64 = 0.25;
+/// Number of keys that a step takes from the index of large entries.
+const LARGE_SAMPLE: usize = 16;
 /// After the plain share is reached, steps pause until this part of the data is new.
 const PAUSE_PARTS: u64 = 64;
 /// With a smaller share of plain and compressed values, the data counts as incompressible. Then victims are not examined, and the pause is longer.
-const NEGLIGIBLE_SHARE: f32 = 0.001;
+const NEGLIGIBLE_SHARE: f64 = 0.001;
 const LONG_PAUSE_PARTS: u64 = 16;
 /// Number of the latest scores of plain values, whose worse half is compressed.
 const SCORES: usize = 32;
@@ -47,6 +69,9 @@ const HOT_READS: u8 = 16;
 pub trait Compressor: Send {
     /// Returns the compressed bytes, and the dictionary that restores the value from them.
     fn compress(&mut self, value: ValueRef<'_>) -> (&[u8], Arc<Dictionary>);
+
+    /// Frees the buffers that a long value has needed.
+    fn free_buffers(&mut self);
 }
 
 /// A shard's state of compression.
@@ -55,13 +80,16 @@ pub(super) struct Compression {
     compressor: Option<Box<dyn Compressor>>,
     /// Bytes of data from which the next step is due.
     resumes_at: u64,
-    /// Bytes of the latest samples.
-    sampled_bytes: f32,
-    /// The part of them that is plain and compressible.
-    plain_bytes: f32,
+    survey: Survey,
+    /// The result of the last complete survey.
+    shares: Option<Shares>,
+    /// Bytes of data at its start.
+    surveyed_bytes: u64,
+    /// [`Shard::changes`] at its end.
+    surveyed_changes: u64,
     scores: VecDeque<u64>,
-    /// The part that is compressed.
-    compressed_bytes: f32,
+    /// Hashes of the keys of the long values that were compressed last.
+    recent_long_values: VecDeque<u64>,
     /// The compressed value that was read last.
     copy: Option<PlainCopy>,
 }
@@ -69,7 +97,12 @@ pub(super) struct Compression {
 impl Compression {
     /// True if the latest samples had next to no value that compresses.
     pub(super) fn is_futile(&self) -> bool {
-        self.plain_bytes + self.compressed_bytes < self.sampled_bytes * NEGLIGIBLE_SHARE
+        self.shares
+            .is_some_and(|shares| shares.plain + shares.compressed < NEGLIGIBLE_SHARE)
+    }
+
+    fn has_more_plain_than(&self, share: f64) -> bool {
+        self.shares.is_some_and(|shares| shares.plain > share)
     }
 
     /// Evicted keys make room for new ones, which count towards the end of the pause.
@@ -98,6 +131,24 @@ fn looks_compressible(bytes: &[u8]) -> bool {
     is_seen.iter().sum::<u8>() <= MOST_DISTINCT
 }
 
+/// True for a hash table of a few fields without expiries, at least half of whose bytes look compressible.
+fn is_compressible_table(hash: &Hash) -> bool {
+    if !hash.is_table() || hash.len() > MAX_TABLE_FIELDS || hash.next_expiry().is_some() {
+        return false;
+    }
+    let mut all_bytes = 0;
+    let mut compressible_bytes = 0;
+    hash.for_each_timed(&mut |_, value, _| {
+        if let Element::Bytes(bytes) = value {
+            all_bytes += bytes.len();
+            if looks_compressible(bytes) {
+                compressible_bytes += bytes.len();
+            }
+        }
+    });
+    compressible_bytes >= (all_bytes / 2).max(*SIZES.start())
+}
+
 /// True for a plain value that should be compressed when its turn comes.
 fn is_compressible(database: &Database, entry: Entry<'_>, when: Compress) -> bool {
     let bytes = match entry.hot_value() {
@@ -105,7 +156,9 @@ fn is_compressible(database: &Database, entry: Entry<'_>, when: Compress) -> boo
         Some(value @ ValueRef::Hash(hash)) if value.encoding() == Encoding::Listpack => {
             hash.listpack().map(|pack| pack.bytes())
         }
-        Some(ValueRef::Json(_)) => None,
+        Some(ValueRef::Hash(hash)) if is_compressible_table(hash) => None,
+        // A larger document is a tree, of which commands use only a small part.
+        Some(ValueRef::Json(_)) if entry.allocated() <= LONG_BYTES => None,
         _ => return false,
     };
     let len = bytes.map_or_else(|| entry.allocated(), <[u8]>::len);
@@ -124,13 +177,82 @@ impl Shard {
         self.compression.compressor = Some(compressor);
     }
 
+    /// The bytes of all shards above which values are compressed. None if compression is off.
+    #[inline]
+    pub fn compression_threshold(&self) -> Option<u64> {
+        match self.limits.compress {
+            Compress::Never => None,
+            Compress::Above(bytes) => Some(bytes),
+            Compress::IfBegun(bytes) => {
+                let has_begun = self.backlogs().has_compressed.load(Relaxed);
+                (has_begun && self.tier.is_none()).then_some(bytes)
+            }
+            Compress::Always => Some(0),
+        }
+    }
+
+    fn backlogs(&self) -> &Backlogs {
+        &self.eviction.ledger.compression
+    }
+
     /// True if compression is on, and memory is full enough for it.
     #[inline]
     fn wants_compression(&self) -> bool {
-        match self.limits.compress {
-            Compress::Never => false,
-            Compress::Above(bytes) => self.used_memory() > bytes,
-            Compress::Always => true,
+        self.compression_threshold()
+            .is_some_and(|bytes| self.used_memory() > bytes)
+    }
+
+    /// True if the data is about halfway from the threshold to `maxmemory`.
+    fn is_compression_urgent(&self) -> bool {
+        self.compression_threshold()
+            .is_some_and(|bytes| self.used_memory().saturating_sub(bytes) > bytes / 32)
+    }
+
+    /// True if this shard has to compress, or another shard has at least this backlog.
+    pub(crate) fn awaits_compression(&self, least: Backlog) -> bool {
+        self.is_compression_due() || self.others_with(least).next().is_some()
+    }
+
+    /// The other shards that have to compress now. An idle core would not notice that memory is full.
+    pub fn shards_behind_with_compression(&self) -> impl Iterator<Item = ShardId> {
+        self.others_with(Backlog::Small)
+    }
+
+    fn others_with(&self, least: Backlog) -> impl Iterator<Item = ShardId> {
+        let shards = self
+            .is_compression_urgent()
+            .then(|| self.backlogs().shards_with(least));
+        shards
+            .into_iter()
+            .flatten()
+            .filter(|shard| *shard != self.eviction.me)
+    }
+
+    /// Tells the other shards what this shard may still gain.
+    pub fn publish_backlog(&self) {
+        let state = &self.compression;
+        let bytes = self.data_bytes();
+        let new_bytes = bytes.saturating_sub(state.surveyed_bytes);
+        let backlog = if self.limits.compress == Compress::Always
+            || bytes <= state.resumes_at
+            || self.databases.filled().next().is_none()
+        {
+            Backlog::None
+        } else if state.has_more_plain_than(LARGE_BACKLOG_SHARE)
+            || new_bytes as f64 > bytes as f64 * LARGE_BACKLOG_SHARE
+        {
+            Backlog::Large
+        } else {
+            Backlog::Small
+        };
+        self.backlogs().set(self.eviction.me, backlog);
+    }
+
+    /// Ends the pause if its survey may be wrong by now: values can change while the data does not grow. To be called about once a second.
+    pub fn review_compression(&mut self) {
+        self.compression.recent_long_values.clear();
+        if self.changes != self.compression.surveyed_changes || self.is_compression_urgent() {
+            self.compression.resumes_at = 0;
         }
     }
 
@@ -149,51 +271,108 @@ impl Shard {
             PAUSE_PARTS
         };
         self.compression.resumes_at = self.compression.resumes_at.min(bytes + bytes / parts);
+        self.compression.copy = None;
+        self.publish_backlog();
     }
 
     /// Takes a sample, and compresses the less used of its plain values. Begins a pause if these are few enough.
     pub fn compress_some(&mut self, now: UnixMillis) {
+        let refuses_writes = self.has_memory_limit() && !self.has_evictable_keys();
+        let goal = if refuses_writes {
+            PLAIN_SHARE_WITHOUT_EVICTION
+        } else {
+            PLAIN_SHARE
+        };
+        if refuses_writes && self.is_compression_urgent() {
+            self.compression.recent_long_values.clear();
+        }
+        let databases = self.databases.numbered_mut(0);
+        let large_keys = databases.map(|(database, _)| database.large_len()).sum();
+        let chosen = self.sample_plain_values(large_keys, now);
+        let state = &mut self.compression;
+        let result = state.survey.result(large_keys);
+        if result.is_some() {
+            state.shares = result;
+            state.surveyed_bytes = std::mem::take(&mut state.survey).data_bytes;
+            state.surveyed_changes = self.changes;
+        }
+        let is_always = self.limits.compress == Compress::Always;
+        let compresses = is_always || state.has_more_plain_than(goal);
+        let goes_on = if is_always {
+            chosen.iter().next().is_some()
+        } else {
+            compresses || result.is_none()
+        };
+        state.resumes_at = if goes_on { 0 } else { u64::MAX };
+        if compresses {
+            for (db, key) in chosen.iter() {
+                self.compress(db, Key::new(key, self.seed));
+            }
+        }
+        self.follow_data_size();
+    }
+
+    /// Names about this share of the large entries. Returns with them the share that each has been drawn with.
+    fn draw_large_keys(&mut self, share: f64) -> (Names, Vec<f64>) {
+        let mut names = Names::default();
+        let mut shares = Vec::new();
+        for (database, db) in self.databases.numbered_mut(0) {
+            let len = database.large_len() as f64;
+            let count = (len * share).ceil();
+            self.compression.survey.large_keys += count as usize;
+            database.visit_large(count as usize, 0, &mut |entry| {
+                names.push(DbIndex(db), entry.key());
+                shares.push(count / len);
+            });
+        }
+        (names, shares)
+    }
+
+    /// Adds a sample to the survey. Returns the less used of its plain values, as many as a step compresses.
+    fn sample_plain_values(&mut self, large_keys: usize, now: UnixMillis) -> Names {
         let when = self.limits.compress;
         let keys: usize = self.databases.in_use().map(Database::len).sum();
+        let share = SAMPLE as f64 / keys.max(SAMPLE) as f64;
+        let data_bytes = self.data_bytes();
+        self.compression.survey.begin_sample(share, data_bytes);
+        let (large, large_shares) =
+            self.draw_large_keys(LARGE_SAMPLE as f64 / large_keys.max(LARGE_SAMPLE) as f64);
         let state = &mut self.compression;
-        state.sampled_bytes *= DECAY;
-        state.plain_bytes *= DECAY;
-        state.compressed_bytes *= DECAY;
+        let mut sampled = Vec::with_capacity(2 * SAMPLE);
+        for ((db, name), share) in large.iter().zip(large_shares) {
+            let key = Key::new(name, self.seed);
+            // Each SETBIT or APPEND to a long value would otherwise pay for expanding and compressing it.
+            if !state.recent_long_values.contains(&key.hash()) {
+                sampled.extend(
+                    self.databases[db.0 as usize]
+                        .get(key)
+                        .map(|entry| (db, entry, share)),
+                );
+            }
+        }
         let mut entries = Vec::with_capacity(2 * SAMPLE);
-        let mut plain = Vec::new();
         for (db, database) in self.databases.filled() {
-            database.sample_in_runs(
-                SAMPLE as f64 / keys as f64,
-                SAMPLE_RUN,
-                &mut self.random,
-                &mut entries,
-            );
+            database.sample_in_runs(share, SAMPLE_RUN, &mut self.random, &mut entries);
             for entry in entries.drain(..) {
-                // A rare huge value would make all plain ones seem few.
-                let bytes = entry.allocated().min(*SIZES.end()) as f32;
-                state.sampled_bytes += bytes;
-                if entry.is_compressed() {
-                    state.compressed_bytes += bytes;
-                } else if is_compressible(database, entry, when) {
-                    state.plain_bytes += bytes;
-                    let score = self.eviction.score_of_use(
-                        entry,
-                        &self.limits,
-                        now,
-                        self.random.next_u64(),
-                    );
-                    plain.push(Scored { score, db, entry });
+                state.survey.count(entry);
+                if !entry.is_listed_as_large() {
+                    sampled.push((db, entry, share));
                 }
             }
         }
-        let is_always = when == Compress::Always;
-        let goes_on = match is_always {
-            true => !plain.is_empty(),
-            false => keys > 0 && state.plain_bytes > state.sampled_bytes * PLAIN_SHARE,
-        };
-        state.resumes_at = if goes_on { 0 } else { u64::MAX };
+        let mut plain = Vec::new();
+        for (db, entry, share) in sampled {
+            if entry.is_compressed() {
+                state.survey.compressed_bytes += entry.allocated() as f64 / share;
+            } else if is_compressible(&self.databases[db.0 as usize], entry, when) {
+                state.survey.plain_bytes += entry.allocated() as f64 / share;
+                let random = self.random.next_u64();
+                let score = self.eviction.score_of_use(entry, &self.limits, now, random);
+                plain.push(Scored { score, db, entry });
+            }
+        }
         let median = state.median_score(&plain);
-        plain.retain(|key| is_always || goes_on && Some(key.score) <= median);
+        plain.retain(|key| when == Compress::Always || Some(key.score) <= median);
         sort_by_score(&mut plain);
         let mut bytes = 0;
         let fitting = plain.iter().take_while(|key| {
@@ -201,10 +380,7 @@ impl Shard {
             bytes <= STEP_BYTES
         });
         plain.truncate(fitting.count().max(1));
-        for (db, key) in Names::of(&plain).iter() {
-            self.compress(db, Key::new(key, self.seed));
-        }
-        self.follow_data_size();
+        Names::of(&plain)
     }
 
     /// Compresses the value of a key if memory is nearly full, and the value suits. Returns true if it has.
@@ -224,10 +400,20 @@ impl Shard {
             .as_mut()
             .expect("a shard that compresses has a compressor");
         let (bytes, dictionary) = compressor.compress(plain.value());
+        let is_long = plain.allocated() > LONG_BYTES;
         self.stats.compression_input += plain.allocated() as u64;
         let mut entry = database.get_to_resize(key)?;
         entry.set_compressed(bytes, dictionary);
         self.stats.compression_output += entry.entry().allocated() as u64;
+        if is_long {
+            compressor.free_buffers();
+            let recent = &mut self.compression.recent_long_values;
+            recent.truncate(RECENT_LONG_VALUES - 1);
+            recent.push_front(key.hash());
+        }
+        if !self.backlogs().has_compressed.load(Relaxed) {
+            self.backlogs().has_compressed.store(true, Relaxed);
+        }
         Some(())
     }
 
@@ -247,10 +433,9 @@ impl Shard {
     pub(super) fn read_compressed(&mut self, db: DbIndex, key: Key<'_>) -> Option<Entry<'_>> {
         self.stats.compressed_reads += 1;
         let used = self.used_memory();
-        let least_reads = match self.limits.compress {
-            Compress::Above(bytes) if used > bytes - bytes / 8 => HOT_READS,
-            Compress::Always => HOT_READS,
-            Compress::Above(_) | Compress::Never => 0,
+        let least_reads = match self.compression_threshold() {
+            Some(bytes) if used > bytes - bytes / 8 => HOT_READS,
+            _ => 0,
         };
         let has_room = self.room() == Room::Available;
         let mut entry = self.database_mut(db).get_to_resize(key)?;

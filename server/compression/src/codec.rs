@@ -160,4 +160,12 @@ impl Compressor for ShardCompressor {
         });
         (&working.compressed, handle)
     }
+
+    fn free_buffers(&mut self) {
+        if let Some(working) = &mut self.working {
+            working.context = CCtx::create();
+            working.encoded = Vec::new();
+            working.compressed = Vec::new();
+        }
+    }
 }

@@ -13,6 +13,8 @@ const DICTIONARY_PARTS: usize = 16;
 const TEST_PARTS: usize = 6;
 /// A new dictionary has to leave at most this share of what the current one leaves. Each stays in memory until its last value is gone.
 const WORTHWHILE: f32 = 0.93;
+/// Most bytes of one value among the samples. A few long values would otherwise be all of them.
+const MAX_SAMPLE_BYTES: usize = 64 << 10;
 
 /// Values, one after the other.
 pub(crate) struct Samples {
@@ -41,7 +43,7 @@ impl Samples {
     /// Adds as much of a value as fits. Returns true if there is room for more.
     pub(crate) fn add(&mut self, value: &[u8]) -> bool {
         let room = self.wanted_bytes - self.bytes();
-        if let len @ 1.. = value.len().min(room) {
+        if let len @ 1.. = value.len().min(room).min(MAX_SAMPLE_BYTES) {
             self.bytes.reserve_exact(room);
             self.bytes.extend_from_slice(&value[..len]);
             self.lengths.push(len);

@@ -8,6 +8,10 @@ use engine::series::chunk::Form;
 use engine::series::settings::{self, Tuning};
 use engine::shard::eviction::{Among, Policy};
 use engine::value::stream::producers::Retention;
+use std::sync::LazyLock;
+
+/// Read once, as each core would otherwise open files for each CONFIG SET.
+static AVAILABLE_MEMORY: LazyLock<u64> = LazyLock::new(config::resources::available_memory);
 
 /// Extracts the limits that commands use from the configuration.
 pub(crate) fn limits(settings: &Settings) -> Limits {
@@ -61,7 +65,8 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
             false => eviction(policy),
         },
         max_memory_samples: settings.memory.maxmemory_samples,
-        compress: compress(settings),
+        compress: compress(settings, is_spared),
+        available_memory: *AVAILABLE_MEMORY,
         notify: settings.events.notify_keyspace_events.mask(),
         values: data::limits::Limits {
             list_max_listpack_size: sizes.list_max_listpack_size,
@@ -91,10 +96,11 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
 
 /// Compression begins below the limit, so that no write is refused while it catches up. A replica compresses, too, or it would need
 /// several times the memory of its primary.
-fn compress(settings: &Settings) -> Compress {
+fn compress(settings: &Settings, ignores_maxmemory: bool) -> Compress {
     match settings.memory.maxmemory.bytes() {
         _ if settings.testing.compress_always => Compress::Always,
         limit @ 1.. if settings.memory.compression => Compress::Above(limit - limit / 16),
+        limit @ 1.. if ignores_maxmemory => Compress::IfBegun(limit - limit / 16),
         _ => Compress::Never,
     }
 }

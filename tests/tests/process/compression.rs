@@ -167,3 +167,123 @@ fn compressed_values_are_indexed_and_found() {
             .contains("falcon")
     );
 }
+
+/// Stores a value, which must not be refused.
+fn store(client: &mut Client, write: &str, value: &str) {
+    let reply = ask(client, &format!("{write} {value}"));
+    assert!(
+        reply.is_ok() || reply.number().is_some(),
+        "{write}: {reply}"
+    );
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn few_large_values_are_found_among_many_small_keys() {
+    let (_server, mut client) = start(1, "");
+    for batch in 0..300 {
+        let pairs: Vec<_> = (0..1000).map(|key| format!("{batch}:{key} 1")).collect();
+        store(&mut client, "MSET", &pairs.join(" "));
+    }
+    for documents in [3, 30, 400] {
+        let page = document(1).repeat(documents);
+        for key in 0..LIMIT as usize / page.len() {
+            store(&mut client, &format!("SET page:{documents}:{key}"), &page);
+        }
+        assert!(bytes(ask(&mut client, &format!("GET page:{documents}:0"))) == page.as_bytes());
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn an_idle_core_compresses_before_another_core_refuses_or_evicts() {
+    for policy in ["noeviction", "allkeys-lru"] {
+        let (_server, mut client) =
+            start(2, &format!("--holding-cores 2 --maxmemory-policy {policy}"));
+        fill(&mut client, "SET {cache}K", 0..KEYS / 4);
+        for queue in 0..100 {
+            store(
+                &mut client,
+                &format!("RPUSH {{q1}}{queue}"),
+                &"j".repeat(100_000),
+            );
+        }
+        assert_eq!(count(&mut client, "stats", "evicted_keys"), 0);
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn values_are_compressed_although_the_data_does_not_grow() {
+    let (_server, mut client) = start(1, "");
+    let noise: String = ('0'..='z').cycle().take(20_000).collect();
+    let mut keys = 0;
+    while count(&mut client, "memory", "used_memory_data") < LIMIT * 94 / 100 {
+        store(&mut client, &format!("SET {keys}"), &noise);
+        keys += 1;
+    }
+    assert_eq!(count(&mut client, "memory", "compressed_keys"), 0);
+    for key in 0..keys {
+        store(&mut client, &format!("SET {key}"), &"x".repeat(noise.len()));
+    }
+    until("values are compressed", || {
+        count(&mut client, "memory", "compressed_keys") > 0
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_replica_stays_small_after_compression_is_turned_off() {
+    let (primary, mut client) = start(2, "--maxmemory-policy allkeys-lru");
+    let (_replica, mut reader) = start(2, "");
+    follow(&mut reader, primary.address());
+    let page = document(1).repeat(100);
+    for key in 0..KEYS / 100 {
+        store(&mut client, &format!("SET {key}"), &page);
+    }
+    assert_same(&mut client, &mut reader);
+    for server in [&mut client, &mut reader] {
+        store(server, "CONFIG SET maxmemory-compression", "no");
+    }
+    for key in 0..KEYS / 100 {
+        assert!(bytes(ask(&mut reader, &format!("GET {key}"))) == page.as_bytes());
+    }
+    assert!(count(&mut reader, "memory", "used_memory_data") < LIMIT);
+    // A write of its own makes a full sync necessary.
+    store(&mut reader, "REPLICAOF NO", "ONE");
+    store(&mut reader, "DEL", "0");
+    follow(&mut reader, primary.address());
+    assert_same(&mut client, &mut reader);
+    assert!(count(&mut reader, "memory", "used_memory_data") < LIMIT);
+    assert_within_formula(&primary, &[]);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_hash_with_a_large_field_is_compressed_and_stays_the_same() {
+    const HASHES: u64 = 30;
+    let (_server, mut client) = start(2, "");
+    for key in 0..HASHES {
+        store(
+            &mut client,
+            &format!("HSET {key} gone 1 absexp -1 data"),
+            &document(key).repeat(40),
+        );
+        for field in 0..key {
+            store(&mut client, &format!("HSET {key} field{field}"), "1");
+        }
+        ask(&mut client, &format!("HPEXPIRE {key} 500 FIELDS 1 gone"));
+        ask(&mut client, &format!("HDEL {key} gone"));
+    }
+    let digest = ask(&mut client, "DEBUG DIGEST");
+    // The hashes don't fit unless nearly all are compressed.
+    store(&mut client, "CONFIG SET maxmemory", "100kb");
+    until("they are compressed", || {
+        count(&mut client, "memory", "compressed_keys") == HASHES
+    });
+    assert!(bytes(ask(&mut client, "HGET 7 data")) == document(7).repeat(40).as_bytes());
+    assert_eq!(bytes(ask(&mut client, "OBJECT ENCODING 1")), b"hashtable");
+    assert!(ask(&mut client, "DEBUG SLEEP 0.5").is_ok());
+    assert!(ask(&mut client, "DEBUG RELOAD").is_ok());
+    assert_eq!(ask(&mut client, "DEBUG DIGEST"), digest);
+}

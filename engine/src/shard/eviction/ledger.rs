@@ -11,6 +11,7 @@ use super::ranking::Ranking;
 use crate::limits::Among;
 use crate::order::ShardId;
 use crate::own_line::OwnLine;
+use crate::shard::compression::Backlogs;
 
 /// Number of bits in the fraction of a tick of the turnover clock.
 const CLOCK_FRACTION: u32 = 32;
@@ -60,6 +61,7 @@ pub struct Ledger {
     pub(super) ranking: OwnLine<Mutex<Ranking>>,
     /// For each shard, the score from which its values would move to the tier, and its memory if it has any such values.
     thresholds: Box<[[AtomicU64; 2]]>,
+    pub(in crate::shard) compression: Backlogs,
 }
 
 impl Ledger {
@@ -78,6 +80,7 @@ impl Ledger {
             turns: (0..shards).map(|_| Default::default()).collect(),
             all_turns: OwnLine::default(),
             ranking: OwnLine::default(),
+            compression: Backlogs::new(shards),
             thresholds: (0..shards).map(|_| Default::default()).collect(),
         }
     }

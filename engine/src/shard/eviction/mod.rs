@@ -28,6 +28,7 @@ use std::sync::atomic::Ordering::Relaxed;
 pub use ledger::Ledger;
 
 use super::Shard;
+use super::compression::Backlog;
 use crate::keyspace::Entry;
 use crate::keyspace::database::Database;
 use crate::keyspace::key::Key;
@@ -68,8 +69,8 @@ pub enum Room {
 
 /// A shard's part in eviction.
 pub(super) struct Eviction {
-    ledger: Arc<Ledger>,
-    me: ShardId,
+    pub(super) ledger: Arc<Ledger>,
+    pub(super) me: ShardId,
     published: Figures<u64>,
     /// This shard's part of [`Ledger::garbage`].
     garbage: u64,
@@ -279,7 +280,7 @@ impl Shard {
             // Expiry that never pauses must not keep writers from learning that memory is far too full.
             let is_near = self.used_memory() - self.limits.max_memory <= overshoot;
             match self.awaits_expiry()
-                || self.is_compression_due()
+                || self.awaits_compression(Backlog::Small)
                 || is_near && self.has_newly_expired(self.command_time)
             {
                 true => Room::Awaited,
@@ -350,6 +351,9 @@ impl Shard {
         // The data of an unfinished script may be temporary, and must not cause evictions or refusals on other shards.
         if self.eviction.is_in_long_script {
             return self.read_ledger();
+        }
+        if self.compression_threshold().is_some() {
+            self.publish_backlog();
         }
         let figures = self.figures();
         let Eviction {

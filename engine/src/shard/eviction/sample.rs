@@ -38,7 +38,7 @@ impl Names {
         names
     }
 
-    fn push(&mut self, db: DbIndex, key: &[u8]) {
+    pub(in crate::shard) fn push(&mut self, db: DbIndex, key: &[u8]) {
         self.dbs.push(db);
         self.keys.push(key);
     }

@@ -6,20 +6,42 @@
 
 use super::{Database, for_each_match};
 use crate::keyspace::entry::Entry;
+use crate::keyspace::large_keys::LARGE_ENTRY;
 use crate::random::Random;
 
 /// Number of keys in a run: about those of a bucket.
 const RUN: usize = 8;
 
+impl Entry<'_> {
+    /// True if the entry is among those of [`Database::visit_large`].
+    pub fn is_listed_as_large(&self) -> bool {
+        self.own_bytes() >= LARGE_ENTRY
+    }
+}
+
 impl Database {
+    /// Number of large entries.
+    pub fn large_len(&mut self) -> usize {
+        self.bytes.settled().large.len()
+    }
+
     /// Visits the next few large entries, if a sample of this `share` has fewer of them. Skips those after which less than
     /// `least_age` bytes were added.
     pub fn sample_large(&mut self, share: f64, least_age: usize, visit: &mut dyn FnMut(Entry<'_>)) {
-        let large = &mut self.bytes.settled().large;
-        let count = large.len().min(RUN);
-        if large.len() as f64 * share >= count as f64 {
-            return;
+        let count = self.large_len().min(RUN);
+        if (self.large_len() as f64 * share) < count as f64 {
+            self.visit_large(count, least_age, visit);
         }
+    }
+
+    /// Visits the next `count` large entries, in a circle. Skips those after which less than `least_age` bytes were added.
+    pub fn visit_large(
+        &mut self,
+        count: usize,
+        least_age: usize,
+        visit: &mut dyn FnMut(Entry<'_>),
+    ) {
+        let large = &mut self.bytes.settled().large;
         for key in (0..count)
             .filter_map(|_| large.next_in_turn())
             .filter(|key| key.age >= least_age)
