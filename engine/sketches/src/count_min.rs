@@ -65,6 +65,15 @@ impl CountMin {
 
     /// The weighted sum of sketches, which must all have this `grid`. None if a counter or the total would be negative or too large.
     pub fn merged(grid: Grid, sources: &[Weighted<'_>]) -> Option<CountMin> {
+        let mut result = CountMin::begin_merge(grid, sources)?;
+        for page in 0..result.cells.page_count() {
+            result.merge_page(page, sources)?;
+        }
+        Some(result)
+    }
+
+    /// The start of [`CountMin::merged`]: a sketch with the total, whose pages [`CountMin::merge_page`] has to fill.
+    pub fn begin_merge(grid: Grid, sources: &[Weighted<'_>]) -> Option<CountMin> {
         let mut result = CountMin::new(grid)?;
         let mut total = 0_i64;
         for Weighted { sketch, weight } in sources {
@@ -72,20 +81,32 @@ impl CountMin {
             total = total.checked_add((sketch.total as i64).checked_mul(*weight)?)?;
         }
         result.total = total.try_into().ok()?;
-        for start in (0..result.cells.len()).step_by(u8::PER_PAGE) {
-            let cells = result.cells.run_mut(start).as_chunks_mut::<CELL_BYTES>().0;
-            let mut sums = vec![0_i64; cells.len()];
-            for Weighted { sketch, weight } in sources {
-                for (sum, cell) in sums.iter_mut().zip(sketch.cells.run(start).as_chunks().0) {
-                    *sum =
-                        sum.checked_add(weight.checked_mul(u32::from_le_bytes(*cell).into())?)?;
-                }
+        Some(result)
+    }
+
+    /// Sets a blank page of counters to the weighted sum. None if a counter would be negative or too large.
+    #[must_use]
+    pub fn merge_page(&mut self, page: usize, sources: &[Weighted<'_>]) -> Option<()> {
+        let start = page * u8::PER_PAGE;
+        let mut sums = Vec::new();
+        for Weighted { sketch, weight } in sources {
+            let run = sketch.cells.run(start);
+            if u8::blank_page().starts_with(run) {
+                continue;
             }
+            sums.resize(sums.len().max(run.len() / CELL_BYTES), 0_i64);
+            for (sum, cell) in sums.iter_mut().zip(run.as_chunks().0) {
+                *sum = sum.checked_add(weight.checked_mul(u32::from_le_bytes(*cell).into())?)?;
+            }
+        }
+        // A page that is blank in all sources needs no memory.
+        if !sums.is_empty() {
+            let cells = self.cells.run_mut(start).as_chunks_mut::<CELL_BYTES>().0;
             for (cell, sum) in cells.iter_mut().zip(sums) {
                 *cell = u32::try_from(sum).ok()?.to_le_bytes();
             }
         }
-        Some(result)
+        Some(())
     }
 }
 

@@ -4,6 +4,7 @@
 //! RedisBloom also joins them for each read and each save, which changes later results. Here both join a copy, and a save
 //! also stores the centroids as they are.
 
+use std::borrow::Borrow;
 use std::f64::consts::TAU;
 use std::sync::{Arc, OnceLock};
 
@@ -252,21 +253,28 @@ impl TDigest {
 
     /// The digest with the observations of others. None if they are too many.
     pub fn merged(mut self, sources: &[&TDigest]) -> Option<TDigest> {
-        let mut has_new_centroids = false;
-        for (index, source) in sources.iter().enumerate() {
-            if !self.has_room_for(source.header.weight) {
-                return None;
-            }
-            if has_new_centroids && self.len > 1 && index < SOURCES_JOINED_SINGLY {
-                self.join();
-            }
-            for centroid in source.joined() {
-                self.add_centroid(centroid);
-            }
-            self.widen(source.header.min, source.header.max);
-            has_new_centroids = source.len > 0;
+        for index in 0..sources.len() {
+            self.merge_source(sources, index)?;
         }
         Some(self)
+    }
+
+    /// A step of [`TDigest::merged`]: adds the source at `index`, after all earlier sources. None if the observations are too many.
+    #[must_use]
+    pub fn merge_source<S: Borrow<TDigest>>(&mut self, sources: &[S], index: usize) -> Option<()> {
+        let source: &TDigest = sources[index].borrow();
+        if !self.has_room_for(source.header.weight) {
+            return None;
+        }
+        let has_new_centroids = index > 0 && sources[index - 1].borrow().len > 0;
+        if has_new_centroids && self.len > 1 && index < SOURCES_JOINED_SINGLY {
+            self.join();
+        }
+        for centroid in source.joined() {
+            self.add_centroid(centroid);
+        }
+        self.widen(source.header.min, source.header.max);
+        Some(())
     }
 
     /// The estimates. None without observations.

@@ -254,8 +254,9 @@ fn steps_in_a_row(
     context.may_repeat_keys = may_repeat_keys(command, args, keys.iter().copied());
     let mut payloads: Vec<Payload> = keys
         .iter()
-        .map(|key| gather_at_once(steps, context, args, *key))
+        .map(|key| (steps.gather)(context, args, *key))
         .collect();
+    finish_gathered_task(&mut payloads, context, args);
     if let Some(following) = following {
         loop {
             let words = (following.next)(args, &mut payloads);
@@ -280,12 +281,19 @@ fn gather_at_once(
     key: usize,
 ) -> Payload {
     let mut payload = (steps.gather)(context, args, key);
-    if let Payload::Task(task) = &mut payload
-        && let Err(error) = run_at_once(&mut **task, context, args, &mut Vec::new())
-    {
-        return Payload::Refused(error);
-    }
+    finish_gathered_task(std::slice::from_mut(&mut payload), context, args);
     payload
+}
+
+/// Runs all steps of the task that the first key has given, if there is one. An error takes its place.
+#[inline]
+fn finish_gathered_task(payloads: &mut [Payload], context: &mut ShardContext<'_>, args: &Args<'_>) {
+    if let [Payload::Task(task), others @ ..] = payloads {
+        task.take_gathered(others);
+        if let Err(error) = run_at_once(&mut **task, context, args, &mut Vec::new()) {
+            payloads[0] = Payload::Refused(error);
+        }
+    }
 }
 
 /// False if a write is known to name no key twice. Some gather steps search the earlier keys for

@@ -14,6 +14,7 @@ use std::any::Any;
 
 use super::args::{Args, OwnedArgs};
 use super::error::{CommandError, CommandResult};
+use super::payload::Payload;
 pub use crate::budget::Budget;
 use crate::key::placement::ShardId;
 use crate::shard::Shard;
@@ -38,6 +39,9 @@ pub trait Task: Any + Send {
     ) -> CommandResult {
         unreachable!("this task visits no shard")
     }
+
+    /// Offers a gathered task the payloads of its command's other keys, before its first step and maybe before later steps.
+    fn take_gathered(&mut self, _others: &mut [Payload]) {}
 
     /// Takes back one of [`Next::Subtasks`] that has run.
     fn take_back(&mut self, _subtask: Box<dyn Subtask>) {

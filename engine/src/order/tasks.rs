@@ -484,7 +484,7 @@ impl Core {
         let reply_to = |part| id.part(number, part);
         let caller = transaction.caller_of(index);
         let unit = &mut transaction.units[index];
-        let (Some(command), Plan::Steps(keys), [Payload::Task(task), ..], None) = (
+        let (Some(command), Plan::Steps(keys), [Payload::Task(task), others @ ..], None) = (
             unit.command,
             &unit.plan,
             &mut unit.payloads[..],
@@ -492,6 +492,7 @@ impl Core {
         ) else {
             return;
         };
+        task.take_gathered(others);
         let context = ShardContext::new(self.shard(), unit.db, transaction.now, caller);
         match advance_locked(&mut **task, context, &unit.args.as_args(), &mut unit.reply) {
             Ok(Next::Visit) => {

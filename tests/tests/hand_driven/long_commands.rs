@@ -191,3 +191,68 @@ fn long_moves_equal_a_model_in_every_direction_and_place() {
         }
     }
 }
+
+/// Creates 100 count-min sketches or t-digests and two empty targets. Returns a merge into `@`, and a read of `@`.
+fn prepare_merge(scene: &mut Scene, group: &str) -> [String; 2] {
+    let [create, add, read] = match group {
+        "CMS" => [
+            "CMS.INITBYDIM @ 30000 2",
+            "CMS.INCRBY @",
+            "CMS.QUERY @ 1 50 99",
+        ],
+        _ => [
+            "TDIGEST.CREATE @",
+            "TDIGEST.ADD @",
+            "TDIGEST.QUANTILE @ 0.1 0.5 0.9",
+        ],
+    };
+    let mut merge = format!("{group}.MERGE @ 100");
+    for source in 0..100 {
+        let numbers: String = (source..source + 40)
+            .map(|number| format!(" {number}"))
+            .collect();
+        scene.ask(&format!("{create}\r\n{add}{numbers}").replace('@', &source.to_string()));
+        merge += &format!(" {source}");
+    }
+    for target in ["whole", "stepped"] {
+        scene.ask(&create.replace('@', target));
+    }
+    [merge, read.to_owned()]
+}
+
+#[test]
+fn a_long_merge_lets_others_run_and_has_the_result_of_one_step() {
+    for group in ["CMS", "TDIGEST"] {
+        let mut scene = Scene::new(1, Settings::default());
+        let [merge, read] = prepare_merge(&mut scene, group);
+        let replies = scene.ask(&format!("MULTI\r\n{merge}\r\nEXEC").replace('@', "whole"));
+        assert!(replies.ends_with("*1\r\n+OK\r\n"), "{replies}");
+        let expected = scene.ask(&read.replace('@', "whole"));
+        scene.begin(&merge.replace('@', "stepped"));
+        assert_eq!(scene.ask_meanwhile("INCR c"), ":1\r\n");
+        assert_eq!(scene.ask_meanwhile(&read.replace('@', "stepped")), "");
+        assert_eq!(scene.finish(), "+OK\r\n");
+        assert_eq!(scene.server.take_text(scene.other), expected);
+
+        for settings in [Settings::default(), with_cold_values(Settings::default())] {
+            let mut scene = Scene::new(3, settings);
+            prepare_merge(&mut scene, group);
+            scene.ask(&merge.replace('@', "stepped"));
+            scene.ask(&format!("EVAL redis.call(unpack(ARGV)) 0 {merge}").replace('@', "whole"));
+            for target in ["whole", "stepped"] {
+                assert_eq!(scene.ask(&read.replace('@', target)), expected);
+            }
+        }
+    }
+}
+
+#[test]
+fn one_large_digest_is_merged_with_many_small_digests() {
+    let mut scene = Scene::new(3, Settings::default());
+    scene
+        .ask("TDIGEST.CREATE small\r\nTDIGEST.ADD small 1\r\nTDIGEST.CREATE large COMPRESSION 500");
+    scene.ask(&format!("TDIGEST.ADD large{}", " 2".repeat(2500)));
+    let merge = format!("TDIGEST.MERGE day 1440 large{}", " small".repeat(1439));
+    assert_eq!(scene.ask(&merge), "+OK\r\n");
+    assert_eq!(scene.ask("TDIGEST.RANK day 3"), "*1\r\n:3939\r\n");
+}

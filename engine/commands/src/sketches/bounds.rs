@@ -31,7 +31,10 @@ pub(super) fn room(context: &mut ShardContext<'_>) -> usize {
     let limit = context.limits().max_memory;
     let shard = context.shard();
     let free = if !shard.has_memory_limit() {
-        u64::MAX
+        shard
+            .limits
+            .available_memory
+            .saturating_sub(shard.used_memory())
     } else if shard.evicts() {
         limit
     } else {

@@ -1,6 +1,6 @@
-//! CMS.MERGE and TDIGEST.MERGE. Each shard hands over clones of its sketches, from which one core makes the new value.
+//! CMS.MERGE and TDIGEST.MERGE. Each shard hands over clones of its sketches, from which a task makes the new value in steps.
 
-use super::bounds::Allowance;
+use super::bounds::{TOO_LARGE, room};
 use super::count_min::{self, NO_SKETCH};
 use super::digest_change::{
     self, COMPRESSION, NO_DIGEST, TOO_FINE, WRONG_KEYWORD, check_compression, digest_error,
@@ -13,13 +13,14 @@ use engine::command::flags::Flags;
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::payload::Payload;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use engine::command::task::{Budget, DataAccess, Next, Pace, Step, Task};
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::shard::parcel::Parcel;
 use engine::value::collection::Variant;
 use engine::value::paged::Paged;
-use engine::value::sketches::{CountMin, TDigest, Weighted};
+use engine::value::sketches::{CountMin, Sketch, TDigest, Weighted};
 use engine::value::string::parse_int;
 use engine::value::{Contents, Value};
 
@@ -27,6 +28,11 @@ use engine::value::{Contents, Value};
 const TARGET: usize = 1;
 const COUNT: usize = 2;
 const FIRST_SOURCE: usize = 3;
+
+/// The new counters need memory beside the former ones. Up to this many bytes a merge gets it even if memory is full.
+const MAX_UNCHECKED_BYTES: usize = 144 << 20;
+/// Work for the lock of a source, in about nanoseconds. Steps gain nothing for sources that are merged faster.
+const LOCK_WORK: usize = 500;
 
 const KEYS: &[KeySpec] = &[
     KeySpec::at(TARGET, KeyFlags::RW_ACCESS_UPDATE),
@@ -36,7 +42,8 @@ const DESTINATION: Argument = Argument::new("destination", ArgumentKind::Key(0))
 const SOURCES: Argument = Argument::new("source", ArgumentKind::Key(1)).multiple();
 
 pub(super) const COUNT_MIN: Command = Command {
-    head: write("cms.merge", Some(|args, _| parse_weights(args).map(drop))),
+    head: write("cms.merge", Some(|args, _| parse_weights(args).map(drop)))
+        .paced(pace::<CountMinSum>),
     arity: Arity::AtLeast(4),
     flags: WRITES.union(Flags::MOVABLE_KEYS),
     keys: KEYS,
@@ -53,10 +60,8 @@ pub(super) const COUNT_MIN: Command = Command {
         integer("weight").token("WEIGHTS").optional().multiple(),
     ]),
     run: Run::ReadThenWrite(&Steps {
-        gather: |context, args, key| {
-            gather_count_min(context, args, key).unwrap_or_else(Payload::Refused)
-        },
-        decide: |args, payloads, reply| decide(merge_count_min(args, payloads), payloads, reply),
+        gather: gather::<CountMinSum>,
+        decide: decide::<CountMinSum>,
         apply: |context, args, key, payload| apply(context, args.at(key), payload, "cms.merge"),
     }),
     ..count_min::INCRBY
@@ -66,7 +71,8 @@ pub(super) const T_DIGEST: Command = Command {
     head: write(
         "tdigest.merge",
         Some(|args, _| DigestOptions::parse(args).map(drop)),
-    ),
+    )
+    .paced(pace::<DigestSum>),
     acl: digest_change::ADD.acl,
     docs: Docs::new(
         "tdigest",
@@ -82,10 +88,8 @@ pub(super) const T_DIGEST: Command = Command {
         Argument::word("override", "OVERRIDE").optional(),
     ]),
     run: Run::ReadThenWrite(&Steps {
-        gather: |context, args, key| {
-            gather_digest(context, args, key).unwrap_or_else(Payload::Refused)
-        },
-        decide: |args, payloads, reply| decide(merge_digests(args, payloads), payloads, reply),
+        gather: gather::<DigestSum>,
+        decide: decide::<DigestSum>,
         apply: |context, args, key, payload| apply(context, args.at(key), payload, "tdigest.merge"),
     }),
     ..COUNT_MIN
@@ -104,23 +108,120 @@ fn sketch_in<T: Variant>(payload: &Payload) -> CommandResult<Option<&T>> {
     }
 }
 
-/// The work that each source may cause. Its shard sees no other source, so all get equal shares.
-fn share_of_work(context: &ShardContext<'_>, args: &Args<'_>) -> Allowance {
-    let sources = parse_int(args.at(COUNT))
-        .unwrap_or(1)
-        .clamp(1, args.len() as i64);
-    Allowance {
-        work: Allowance::of(context, args).work / sources as usize,
+/// The unfinished result of a merge.
+trait Sum: Send + Sized + 'static {
+    type Source: Variant;
+
+    /// Work for one source, in about nanoseconds.
+    fn work(source: &Self::Source) -> usize;
+
+    /// Clones the sketch of the key at this index.
+    fn gather(
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        key: usize,
+    ) -> CommandResult<Payload>;
+
+    /// Checks the target and the sources, which are in this order.
+    fn begin(args: &Args<'_>, payloads: &[Payload]) -> CommandResult<Self>;
+
+    /// Works until the budget is spent. Returns the new value once it is complete.
+    fn add_some(&mut self, budget: &mut Budget) -> CommandResult<Option<Contents>>;
+}
+
+/// The task of a merge, which is the payload of its target.
+enum Merge<S> {
+    Gathered(Vec<Payload>),
+    Adding(S),
+    Done(Contents),
+}
+
+impl<S: Sum> Task for Merge<S> {
+    fn take_gathered(&mut self, sources: &mut [Payload]) {
+        if let Merge::Gathered(payloads) = self {
+            payloads.extend(sources.iter_mut().map(Payload::take));
+        }
+    }
+
+    fn advance(&mut self, step: &mut Step<'_>, _: &mut Budget) -> CommandResult<Next> {
+        if let Merge::Gathered(payloads) = self {
+            *self = Merge::Adding(S::begin(&step.args, payloads)?);
+            // A short merge ends here, without a further round of messages.
+            let budget = &mut Budget::new(step.context.limits().step);
+            self.visit(&mut step.context, &step.args, budget)?;
+        }
+        Ok(if matches!(self, Merge::Done(_)) {
+            Next::Done
+        } else {
+            Next::Visit
+        })
+    }
+
+    fn visit(
+        &mut self,
+        _: &mut ShardContext<'_>,
+        _: &Args<'_>,
+        budget: &mut Budget,
+    ) -> CommandResult {
+        if let Merge::Adding(sum) = self
+            && let Some(merged) = sum.add_some(budget)?
+        {
+            *self = Merge::Done(merged);
+        }
+        Ok(())
     }
 }
 
-fn decide(
-    merged: CommandResult<Contents>,
+/// A merge takes locks unless it is known to need only one step.
+fn pace<S: Sum>(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    access: DataAccess,
+) -> CommandResult<Pace> {
+    let possible_counts = 1..=(args.len() - FIRST_SOURCE) as i64;
+    let Some(count) = parse_int(args.at(COUNT)).filter(|count| possible_counts.contains(count))
+    else {
+        return Ok(Pace::AtOnce);
+    };
+    if access == DataAccess::Later {
+        return Ok(Pace::UnderLocks);
+    }
+    let db = context.db();
+    let shard = &*context.shard();
+    let keys = args.few(FIRST_SOURCE, count as usize).iter();
+    let work: usize = keys
+        .filter_map(|key| shard.hot_value_as(db, key))
+        .map(S::work)
+        .sum();
+    Ok(if work > shard.limits.step + count as usize * LOCK_WORK {
+        Pace::UnderLocks
+    } else {
+        Pace::AtOnce
+    })
+}
+
+fn gather<S: Sum>(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {
+    let payload = S::gather(context, args, key).unwrap_or_else(Payload::Refused);
+    if key == TARGET {
+        return Payload::Task(Box::new(Merge::<S>::Gathered(vec![payload])));
+    }
+    payload
+}
+
+fn decide<S: Sum>(
+    _: &Args<'_>,
     payloads: &mut [Payload],
     reply: &mut ReplyWriter<'_>,
 ) -> CommandResult {
+    let mut task = payloads[0].take();
     payloads.fill_with(Payload::default);
-    payloads[0] = payload_of(merged?);
+    if let Payload::Refused(error) = task {
+        return Err(error);
+    }
+    let Some(Merge::Done(merged)) = task.as_custom_mut::<Merge<S>>() else {
+        unreachable!("the decision follows the task's last step")
+    };
+    payloads[0] = payload_of(merged.clone());
     reply.ok();
     Ok(())
 }
@@ -162,35 +263,82 @@ fn parse_weights(args: &Args<'_>) -> CommandResult<Vec<i64>> {
     }
 }
 
-fn gather_count_min(
-    context: &mut ShardContext<'_>,
-    args: &Args<'_>,
-    key: usize,
-) -> CommandResult<Payload> {
-    let mut allowance = share_of_work(context, args);
-    let Some(sketch) = context.read_as::<CountMin>(args.at(key))? else {
-        return Ok(Payload::Nothing);
-    };
-    allowance.spend(sketch.merge_work())?;
-    Ok(payload_of(Contents::CountMin(sketch.clone())))
+const OVERFLOW: CommandError = CommandError::new("CMS: MERGE overflow");
+
+struct CountMinSum {
+    /// With their weights.
+    sources: Vec<(CountMin, i64)>,
+    sum: CountMin,
+    next_page: usize,
 }
 
-fn merge_count_min(args: &Args<'_>, payloads: &[Payload]) -> CommandResult<Contents> {
-    let weights = parse_weights(args)?;
-    let grid = sketch_in::<CountMin>(&payloads[0])?
-        .ok_or(NO_SKETCH)?
-        .grid();
-    let mut sources = Vec::with_capacity(weights.len());
-    for (payload, weight) in payloads[1..].iter().zip(weights) {
-        let sketch = sketch_in::<CountMin>(payload)?.ok_or(NO_SKETCH)?;
-        if sketch.grid() != grid {
-            return Err(CommandError::new("CMS: width/depth is not equal"));
-        }
-        sources.push(Weighted { sketch, weight });
+fn weighted(sources: &[(CountMin, i64)]) -> Vec<Weighted<'_>> {
+    sources
+        .iter()
+        .map(|(sketch, weight)| Weighted {
+            sketch,
+            weight: *weight,
+        })
+        .collect()
+}
+
+impl Sum for CountMinSum {
+    type Source = CountMin;
+
+    fn work(source: &CountMin) -> usize {
+        source.merge_work()
     }
-    CountMin::merged(grid, &sources)
-        .map(Contents::CountMin)
-        .ok_or(CommandError::new("CMS: MERGE overflow"))
+
+    fn gather(
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        key: usize,
+    ) -> CommandResult<Payload> {
+        let Some(sketch) = context.read_as::<CountMin>(args.at(key))?.cloned() else {
+            return Ok(Payload::Nothing);
+        };
+        if key == TARGET && sketch.reserved_bytes() > room(context).max(MAX_UNCHECKED_BYTES) {
+            return Err(TOO_LARGE);
+        }
+        Ok(payload_of(Contents::CountMin(sketch)))
+    }
+
+    fn begin(args: &Args<'_>, payloads: &[Payload]) -> CommandResult<Self> {
+        let weights = parse_weights(args)?;
+        let grid = sketch_in::<CountMin>(&payloads[0])?
+            .ok_or(NO_SKETCH)?
+            .grid();
+        let mut sources = Vec::with_capacity(weights.len());
+        for (payload, weight) in payloads[1..].iter().zip(weights) {
+            let sketch = sketch_in::<CountMin>(payload)?.ok_or(NO_SKETCH)?;
+            if sketch.grid() != grid {
+                return Err(CommandError::new("CMS: width/depth is not equal"));
+            }
+            sources.push((sketch.clone(), weight));
+        }
+        let sum = CountMin::begin_merge(grid, &weighted(&sources)).ok_or(OVERFLOW)?;
+        Ok(CountMinSum {
+            sources,
+            sum,
+            next_page: 0,
+        })
+    }
+
+    fn add_some(&mut self, budget: &mut Budget) -> CommandResult<Option<Contents>> {
+        let sources = weighted(&self.sources);
+        let pages = self.sum.cells().page_count();
+        while self.next_page < pages {
+            if budget.is_spent() {
+                return Ok(None);
+            }
+            self.sum
+                .merge_page(self.next_page, &sources)
+                .ok_or(OVERFLOW)?;
+            budget.spend(self.sum.merge_work() / pages * sources.len());
+            self.next_page += 1;
+        }
+        Ok(Some(Contents::CountMin(std::mem::take(&mut self.sum))))
+    }
 }
 
 #[derive(Default)]
@@ -224,40 +372,65 @@ impl DigestOptions {
     }
 }
 
-fn gather_digest(
-    context: &mut ShardContext<'_>,
-    args: &Args<'_>,
-    key: usize,
-) -> CommandResult<Payload> {
-    if key == TARGET
-        && let Some(compression) = DigestOptions::parse(args)?.compression
-    {
-        check_compression(context, compression)?;
-    }
-    let mut allowance = share_of_work(context, args);
-    let Some(digest) = context.read_as::<TDigest>(args.at(key))? else {
-        return Ok(Payload::Nothing);
-    };
-    if key != TARGET {
-        allowance.spend(digest.merge_work())?;
-    }
-    Ok(payload_of(Contents::TDigest(digest.clone())))
+struct DigestSum {
+    sources: Vec<TDigest>,
+    sum: TDigest,
+    next_source: usize,
 }
 
-fn merge_digests(args: &Args<'_>, payloads: &[Payload]) -> CommandResult<Contents> {
-    let options = DigestOptions::parse(args)?;
-    let kept = sketch_in::<TDigest>(&payloads[0])?.filter(|_| !options.overrides);
-    let mut sources = Vec::from_iter(kept);
-    let mut highest = 0;
-    for payload in &payloads[1..] {
-        let source = sketch_in::<TDigest>(payload)?.ok_or(NO_DIGEST)?;
-        highest = highest.max(source.compression());
-        sources.push(source);
+impl Sum for DigestSum {
+    type Source = TDigest;
+
+    fn work(source: &TDigest) -> usize {
+        source.merge_work()
     }
-    let compression = options.compression.or(kept.map(TDigest::compression));
-    let empty = TDigest::new(compression.unwrap_or(highest)).ok_or(TOO_FINE)?;
-    empty
-        .merged(&sources)
-        .map(Contents::TDigest)
-        .ok_or_else(|| digest_error("overflow detected"))
+
+    fn gather(
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        key: usize,
+    ) -> CommandResult<Payload> {
+        if key == TARGET
+            && let Some(compression) = DigestOptions::parse(args)?.compression
+        {
+            check_compression(context, compression)?;
+        }
+        let Some(digest) = context.read_as::<TDigest>(args.at(key))? else {
+            return Ok(Payload::Nothing);
+        };
+        Ok(payload_of(Contents::TDigest(digest.clone())))
+    }
+
+    fn begin(args: &Args<'_>, payloads: &[Payload]) -> CommandResult<Self> {
+        let options = DigestOptions::parse(args)?;
+        let kept = sketch_in::<TDigest>(&payloads[0])?.filter(|_| !options.overrides);
+        let mut sources = Vec::from_iter(kept.cloned());
+        let mut highest = 0;
+        for payload in &payloads[1..] {
+            let source = sketch_in::<TDigest>(payload)?.ok_or(NO_DIGEST)?;
+            highest = highest.max(source.compression());
+            sources.push(source.clone());
+        }
+        let compression = options.compression.or(kept.map(TDigest::compression));
+        let sum = TDigest::new(compression.unwrap_or(highest)).ok_or(TOO_FINE)?;
+        Ok(DigestSum {
+            sources,
+            sum,
+            next_source: 0,
+        })
+    }
+
+    fn add_some(&mut self, budget: &mut Budget) -> CommandResult<Option<Contents>> {
+        while let Some(source) = self.sources.get(self.next_source) {
+            if budget.is_spent() {
+                return Ok(None);
+            }
+            self.sum
+                .merge_source(&self.sources, self.next_source)
+                .ok_or_else(|| digest_error("overflow detected"))?;
+            budget.spend(source.merge_work());
+            self.next_source += 1;
+        }
+        Ok(Some(Contents::TDigest(std::mem::take(&mut self.sum))))
+    }
 }
