@@ -1,5 +1,6 @@
 //! Ten times the keys, elements or pipeline cost about ten times the memory and work, for every
-//! command of the table. The cases are in `data/growth.txt`.
+//! command of the table. The cases are in `data/growth.txt`. And the same job costs about the same with ten times the
+//! value or the functions; those cases are in `data/growth_of_state.txt`.
 //!
 //! `GROWTH_CASES` selects the cases that contain one of its texts, which commas separate.
 
@@ -10,14 +11,19 @@ use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
 use darter_tests::instructions::with_counter;
 use darter_tests::sample_calls::{repeatable_commands, sample_call};
 use engine::command::args::OwnedArgs;
+use engine::command::execute::key_positions;
+use engine::command::flags::Flags;
 use engine::command::spec::{Argument, ArgumentKind};
 use engine::command::table::{CommandId, table};
 use engine::effect::stream::encode;
+use engine::value::Type;
 
 const CASES: &str = include_str!("../../data/growth.txt");
+const STATE_CASES: &str = include_str!("../../data/growth_of_state.txt");
 
 /// Words of the cases that stand for texts with spaces or special characters.
-const TEXTS: [(&str, &str); 6] = [
+const TEXTS: [(&str, &str); 7] = [
+    ("DELETER", "redis.call('del', unpack(KEYS))"),
     ("NEW", ">"),
     ("EMPTY", ""),
     (
@@ -64,6 +70,39 @@ struct Case {
     size: usize,
     /// True if the arguments are generated, so that the command may refuse them.
     is_generated: bool,
+    setting: Setting,
+}
+
+/// The way in which a command is sent.
+#[derive(Clone, Copy, Debug)]
+enum Setting {
+    Plain,
+    Multi,
+    /// A script calls it, and declares its keys.
+    Script,
+}
+
+impl Setting {
+    fn encode(self, words: &OwnedArgs, bytes: &mut Vec<u8>) {
+        let args = words.as_args();
+        match self {
+            Setting::Plain => encode(&args, bytes),
+            Setting::Multi => {
+                bytes.extend(b"MULTI\r\n");
+                encode(&args, bytes);
+                bytes.extend(b"EXEC\r\n");
+            }
+            Setting::Script => {
+                let row = table().row(table().resolve(&args).unwrap());
+                let keys = key_positions(row.keys, &args);
+                let count = keys.len().to_string();
+                let head = ["EVAL", "return redis.call(unpack(ARGV))", &count].map(str::as_bytes);
+                let keys = keys.iter().map(|at| args.at(*at));
+                let call: OwnedArgs = head.into_iter().chain(keys).chain(args.iter()).collect();
+                encode(&call.as_args(), bytes);
+            }
+        }
+    }
 }
 
 /// Splits `text` into the parts before, within and after its first pair of brackets.
@@ -86,9 +125,36 @@ fn written_cases() -> Vec<Case> {
             measured: format!("{before}{choice}{after}"),
             size: 200,
             is_generated: false,
+            setting: Setting::Plain,
         }));
     }
     cases
+}
+
+/// The written cases of one command with many keys, in MULTI and in a script.
+fn nested_cases() -> Vec<Case> {
+    server::commands::register(&data_commands::rows());
+    let can_be_nested = |case: &Case| {
+        let [words] = &commands(&case.measured, 50)[..] else {
+            return false;
+        };
+        let args = words.as_args();
+        let row = table().row(table().resolve(&args).unwrap());
+        key_positions(row.keys, &args).len() >= 50
+            && !row.flags.intersects(Flags::NOSCRIPT | Flags::BLOCKING)
+            && !args.is(0, "migrate")
+            // Lua unpacks at most 8,000 values.
+            && args.len() < 200
+    };
+    let nested = |setting| {
+        written_cases()
+            .into_iter()
+            .map(move |case| Case { setting, ..case })
+    };
+    nested(Setting::Multi)
+        .chain(nested(Setting::Script))
+        .filter(can_be_nested)
+        .collect()
 }
 
 /// A pipeline of the command, on keys of its type.
@@ -112,6 +178,7 @@ fn pipeline_of(id: CommandId) -> Case {
         // Some commands about the server take milliseconds.
         size: if keys.is_empty() { 2 } else { 20 },
         is_generated: true,
+        setting: Setting::Plain,
     }
 }
 
@@ -142,9 +209,13 @@ fn commands(pattern: &str, size: usize) -> Vec<OwnedArgs> {
 
 /// The commands in RESP, and a PING whose reply shows that all have run.
 fn request(pattern: &str, size: usize) -> Vec<u8> {
+    request_in(Setting::Plain, pattern, size)
+}
+
+fn request_in(setting: Setting, pattern: &str, size: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     for words in commands(pattern, size) {
-        encode(&words.as_args(), &mut bytes);
+        setting.encode(&words, &mut bytes);
     }
     [&bytes[..], b"PING done\r\n"].concat()
 }
@@ -212,7 +283,7 @@ impl Case {
         let operator = server.connect();
         let reply = server.ask(operator, "CONFIG SET tier-always no maxmemory 100gb");
         assert_eq!(reply, "+OK\r\n");
-        server.send(client, &request(&self.measured, size));
+        server.send(client, &request_in(self.setting, &self.measured, size));
         let before = meter.read();
         server.settle();
         // Blocked commands reach their timeout.
@@ -239,7 +310,10 @@ fn check_all(cases: &[Case], settings: &Settings, meter: Meter<'_>) {
     for case in cases.iter().filter(is_wanted) {
         for shards in [1, 16] {
             if let Err(why) = case.check(|| HandDriven::new(shards, settings.clone()), meter) {
-                faults.push(format!("{} on {shards} shards: {why}", case.measured));
+                faults.push(format!(
+                    "{} ({:?}) on {shards} shards: {why}",
+                    case.measured, case.setting
+                ));
             }
         }
     }
@@ -306,6 +380,7 @@ fn a_command_is_not_copied_for_each_shard() {
         measured: format!("MSETNX <k# {} >", "v".repeat(4000)),
         size: 200,
         is_generated: false,
+        setting: Setting::Plain,
     };
     let [few, many] = [2, 32].map(|shards| {
         case.cost(
@@ -374,4 +449,156 @@ fn work_follows_the_cold_keys() {
         &cases,
         &with_cold_values(Settings::default()),
     );
+}
+
+#[test]
+fn memory_follows_the_keys_in_transactions_and_scripts() {
+    check_all(&nested_cases(), &Settings::default(), Meter::Bytes);
+}
+
+#[test]
+#[ignore = "needs valgrind"]
+fn work_follows_the_keys_in_transactions_and_scripts() {
+    check_instructions(
+        "work_follows_the_keys_in_transactions_and_scripts",
+        &nested_cases(),
+        &Settings::default(),
+    );
+}
+
+/// A server with one client, which has sent some commands.
+struct Prepared {
+    server: HandDriven,
+    client: ClientId,
+}
+
+impl Prepared {
+    fn new(shards: u16, setup: &[u8]) -> Prepared {
+        let mut server = HandDriven::new(shards, Settings::default());
+        let client = server.connect();
+        let mut prepared = Prepared { server, client };
+        prepared.run(setup);
+        prepared
+    }
+
+    fn run(&mut self, request: &[u8]) {
+        self.server.send(self.client, request);
+        self.server.settle();
+        let replies = self.server.take_text(self.client);
+        assert_eq!(replies.lines().find(|line| line.starts_with('-')), None);
+    }
+
+    /// The least cost of a few calls, as a single call may double a buffer or compile a script.
+    fn cost(&mut self, request: &[u8], meter: Meter<'_>) -> u64 {
+        let costs = (0..4).map(|_| {
+            let before = meter.read();
+            self.run(request);
+            meter.read() - before
+        });
+        costs.min().unwrap()
+    }
+}
+
+/// The commands that prepare a state, each with the jobs on it.
+fn state_cases() -> impl Iterator<Item = (&'static str, &'static str)> {
+    STATE_CASES
+        .lines()
+        .filter_map(|line| line.split_once(" => "))
+}
+
+fn libraries(count: usize) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for number in (0..count).rev() {
+        let source = format!(
+            "#!lua name=l{number}\nfor n = 1, 10 do redis.register_function('f{number}_' .. n, function() end) end"
+        );
+        let words: OwnedArgs = ["FUNCTION", "LOAD", &source]
+            .into_iter()
+            .map(str::as_bytes)
+            .collect();
+        encode(&words.as_args(), &mut bytes);
+    }
+    bytes
+}
+
+fn check_states(meter: Meter<'_>) {
+    let mut faults = Vec::new();
+    for shards in [1, 16] {
+        let mut compare = |servers: &mut [Prepared; 2], setting, job| {
+            let request = request_in(setting, job, 1);
+            let [small, large] = servers
+                .each_mut()
+                .map(|server| server.cost(&request, meter));
+            // A tree may have a further level, and fuller nodes.
+            if large > 2 * small + 4096 {
+                faults.push(format!(
+                    "{job} ({setting:?}) on {shards} shards: from {small} to {large}"
+                ));
+            }
+        };
+        for (setup, jobs) in state_cases() {
+            let mut servers =
+                [1000, 10_000].map(|size| Prepared::new(shards, &request(setup, size)));
+            for job in jobs.trim_matches(['(', ')']).split('|') {
+                for setting in [Setting::Plain, Setting::Multi, Setting::Script] {
+                    compare(&mut servers, setting, job);
+                }
+            }
+        }
+        let mut servers = [10, 100].map(|count| Prepared::new(shards, &libraries(count)));
+        for setting in [Setting::Plain, Setting::Multi] {
+            compare(&mut servers, setting, "FCALL f0_9 1 k");
+        }
+    }
+    assert!(faults.is_empty(), "\n{}", faults.join("\n"));
+}
+
+#[test]
+fn every_type_has_a_case_with_a_large_value() {
+    let mut lacking: BTreeSet<_> = Type::ALL
+        .iter()
+        .map(|value_type| value_type.name())
+        .collect();
+    for (setup, _) in state_cases() {
+        let Prepared { mut server, client } = Prepared::new(1, &request(setup, 2));
+        let reply = server.ask(client, "TYPE k");
+        lacking.retain(|name| *name != reply[1..].trim_end());
+    }
+    assert_eq!(lacking, BTreeSet::new());
+}
+
+#[test]
+fn memory_follows_the_job_and_not_the_state() {
+    check_states(Meter::Bytes);
+}
+
+#[test]
+#[ignore = "needs valgrind"]
+fn work_follows_the_job_and_not_the_state() {
+    with_counter("work_follows_the_job_and_not_the_state", |count| {
+        check_states(Meter::Instructions(count))
+    });
+}
+
+#[test]
+fn the_payload_of_a_nearly_empty_sketch_is_small_and_restores_it() {
+    for setup in [
+        "CF.RESERVE k 4000000;CF.INSERT k ITEMS <m# >",
+        "CMS.INITBYDIM k 500001 2;CMS.INCRBY k <m# # >",
+        "TOPK.RESERVE k 3 250001 2 0.9;TOPK.ADD k <m# >",
+    ] {
+        let Prepared { mut server, client } = Prepared::new(1, &request(setup, 5));
+        let script = "local payload = redis.call('dump', 'k') redis.call('restore', 'copy', 0, payload) \
+                      return #payload < 200000 and payload == redis.call('dump', 'copy')";
+        assert_eq!(
+            server.ask(client, &format!("EVAL \"{script}\" 0")),
+            ":1\r\n",
+            "{setup}"
+        );
+        for read in ["CF.EXISTS @ m4", "CMS.QUERY @ m4", "TOPK.COUNT @ m4"] {
+            let [original, copy] =
+                ["k", "copy"].map(|key| server.ask(client, &read.replace('@', key)));
+            assert_eq!(original, copy);
+        }
+    }
 }
