@@ -39,8 +39,8 @@ const SIZES: std::ops::RangeInclusive<usize> = 200..=1 << 20;
 const LONG_BYTES: usize = 64 << 10;
 /// Number of long values that are remembered for that.
 const RECENT_LONG_VALUES: usize = 8;
-/// Most fields of a hash table that is compressed. Each read has to build the whole table.
-const MAX_TABLE_FIELDS: usize = 32;
+/// Most fields of a hash table that is compressed. A larger one would come back with its fields in another order.
+const MAX_TABLE_FIELDS: usize = 8;
 /// Bytes that a step compresses, unless it is a single value.
 pub const STEP_BYTES: u64 = 16 << 10;
 /// Number of keys that a step samples.
@@ -131,6 +131,13 @@ fn looks_compressible(bytes: &[u8]) -> bool {
     is_seen.iter().sum::<u8>() <= MOST_DISTINCT
 }
 
+/// True if many of the bytes are such as text does not have. Commands use a bitmap in small parts, and each would expand all of it.
+fn looks_like_bitmap(bytes: &[u8]) -> bool {
+    const PROBES: usize = 256;
+    let probes = bytes.iter().step_by(bytes.len() / PROBES + 1);
+    probes.filter(|byte| matches!(byte, 0..=8 | 0xf8..)).count() > PROBES / 8
+}
+
 /// True for a hash table of a few fields without expiries, at least half of whose bytes look compressible.
 fn is_compressible_table(hash: &Hash) -> bool {
     if !hash.is_table() || hash.len() > MAX_TABLE_FIELDS || hash.next_expiry().is_some() {
@@ -164,6 +171,7 @@ fn is_compressible(database: &Database, entry: Entry<'_>, when: Compress) -> boo
     let len = bytes.map_or_else(|| entry.allocated(), <[u8]>::len);
     let gains = match when {
         Compress::Always => len <= *SIZES.end(),
+        _ if len > LONG_BYTES && bytes.is_some_and(looks_like_bitmap) => false,
         _ => SIZES.contains(&len) && bytes.is_none_or(looks_compressible),
     };
     gains
@@ -439,8 +447,12 @@ impl Shard {
         };
         let has_room = self.room() == Room::Available;
         let mut entry = self.database_mut(db).get_to_resize(key)?;
+        let (len, stored) = (entry.entry().outline().len, entry.entry().allocated());
         if entry.count_compressed_read() >= least_reads && has_room {
             entry.expand();
+        }
+        if len.max(stored) > LONG_BYTES {
+            self.heavy_work += len.max(stored);
         }
         self.readable(db, key)
     }

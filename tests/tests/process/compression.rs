@@ -269,21 +269,39 @@ fn a_hash_with_a_large_field_is_compressed_and_stays_the_same() {
             &format!("HSET {key} gone 1 absexp -1 data"),
             &document(key).repeat(40),
         );
-        for field in 0..key {
+        for field in 0..key % 6 {
             store(&mut client, &format!("HSET {key} field{field}"), "1");
         }
         ask(&mut client, &format!("HPEXPIRE {key} 500 FIELDS 1 gone"));
         ask(&mut client, &format!("HDEL {key} gone"));
     }
-    let digest = ask(&mut client, "DEBUG DIGEST");
+    let fields = |client: &mut Client| {
+        Vec::from_iter((0..HASHES).map(|key| ask(client, &format!("HKEYS {key}"))))
+    };
+    let (digest, order) = (ask(&mut client, "DEBUG DIGEST"), fields(&mut client));
     // The hashes don't fit unless nearly all are compressed.
     store(&mut client, "CONFIG SET maxmemory", "100kb");
     until("they are compressed", || {
         count(&mut client, "memory", "compressed_keys") == HASHES
     });
+    assert_eq!(fields(&mut client), order);
     assert!(bytes(ask(&mut client, "HGET 7 data")) == document(7).repeat(40).as_bytes());
     assert_eq!(bytes(ask(&mut client, "OBJECT ENCODING 1")), b"hashtable");
     assert!(ask(&mut client, "DEBUG SLEEP 0.5").is_ok());
     assert!(ask(&mut client, "DEBUG RELOAD").is_ok());
     assert_eq!(ask(&mut client, "DEBUG DIGEST"), digest);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_long_bitmap_stays_plain_beside_a_long_text() {
+    let (_server, mut client) = start(1, "");
+    store(&mut client, "SETBIT bitmap 4000000", "1");
+    store(&mut client, "SET text", &"some-words-".repeat(40_000));
+    store(&mut client, "CONFIG SET maxmemory", "100kb");
+    until("the text is compressed", || {
+        count(&mut client, "memory", "compressed_keys") > 0
+    });
+    assert!(ask(&mut client, "SET more 1").to_string().contains("OOM"));
+    assert_eq!(count(&mut client, "memory", "compressed_keys"), 1);
 }
