@@ -10,16 +10,19 @@ use crate::info::collect::{core_metrics, info_report};
 use engine::order::ShardId;
 use engine::shard::eviction::Policy;
 use engine::time::SteadyMillis;
-use reports::info::account::Account;
+use reports::info::account::{Account, PROGRAM};
 use reports::info::budgets::container_minimum;
 use runtime::allocator;
 use runtime::residency::{Facts, OwnHeap, Residency, Rounds};
+use std::collections::VecDeque;
 
 /// Least time between two warnings in milliseconds.
 const WARNING_PERIOD: i64 = 60_000;
 
 /// Least time between two accounts in milliseconds.
 const ACCOUNT_PERIOD: i64 = 500;
+/// Number of accounts in a row that must show an overrun before it costs keys. Large requests and replies pass sooner.
+const LASTING_ACCOUNTS: usize = 10;
 
 pub(super) const MODULE: Module = Module {
     periodic: |core| {
@@ -57,8 +60,8 @@ pub(super) struct CoreResidency {
     step: u64,
     /// On core 0: the earliest time for the next account.
     next_account: SteadyMillis,
-    /// The last account, if it has shown too much memory.
-    overrun: Option<Account>,
+    /// [`Account::displaced`] of the latest accounts, as long as all were near the formula or above it.
+    overruns: VecDeque<u64>,
     /// The earliest time for the next warning of an overrun.
     next_warning: SteadyMillis,
 }
@@ -128,7 +131,7 @@ fn facts(context: &CoreContext) -> Facts {
     }
 }
 
-/// Asks all cores for their figures, if resident memory may be above the formula.
+/// Asks all cores for their figures, if resident memory may be near the formula.
 fn take_account(core: &mut ServerCore) {
     let (context, own) = (&mut core.context, &mut core.residency);
     if context.steady < own.next_account {
@@ -136,7 +139,9 @@ fn take_account(core: &mut ServerCore) {
     }
     own.next_account = SteadyMillis(context.steady.0 + ACCOUNT_PERIOD);
     let minimum = container_minimum(&context.settings, context.process.threads.cores);
-    if own.overrun.is_some() || minimum > 0 && allocator::anonymous_rss() as u64 > minimum {
+    if !own.overruns.is_empty()
+        || minimum > 0 && allocator::anonymous_rss() as u64 + PROGRAM > minimum
+    {
         own.next_account = SteadyMillis(i64::MAX);
         context.ask_each(
             |core| core_metrics(core, false),
@@ -150,17 +155,31 @@ fn take_account(core: &mut ServerCore) {
     }
 }
 
-/// Only an overrun in two accounts in a row counts, so that one large request or reply costs no keys.
+/// Makes room near the formula, where the container would soon end, and warns above it.
 fn act_on_account(core: &mut ServerCore, account: Account) {
     let context = &core.context;
     let mut shared = context.process.residency.lock();
-    let is_above =
-        context.settings.memory.maxmemory.bytes() > 0 && account.resident > account.allowed;
-    let lasts = is_above || shared.displaced > 0 && account.displaced > 0;
-    let before =
-        std::mem::replace(&mut core.residency.overrun, lasts.then_some(account)).filter(|_| lasts);
-    shared.displaced = before.map_or(0, |before| before.displaced.min(account.displaced));
-    if is_above && before.is_some() && context.steady >= core.residency.next_warning {
+    let overruns = &mut core.residency.overruns;
+    let is_near = context.settings.memory.maxmemory.bytes() > 0
+        && account.resident + PROGRAM > account.allowed;
+    if is_near || shared.displaced > 0 && account.displaced > 0 {
+        overruns.push_front(account.displaced);
+        overruns.truncate(LASTING_ACCOUNTS);
+    } else {
+        overruns.clear();
+    }
+    // With a tier, one evicted key may stand for far more data than the memory that it frees.
+    let makes_room = overruns.len() == LASTING_ACCOUNTS && context.settings.tier.dir.is_none();
+    shared.displaced = overruns
+        .iter()
+        .copied()
+        .min()
+        .filter(|_| makes_room)
+        .unwrap_or(0);
+    if account.resident > account.allowed
+        && overruns.len() > 1
+        && context.steady >= core.residency.next_warning
+    {
         core.residency.next_warning = SteadyMillis(context.steady.0 + WARNING_PERIOD);
         tracing::warn!(
             "Resident memory is {} MiB, but mem_container_minimum and the budgets in use allow {} MiB. The largest part beside the data is {}, with {} MiB",

@@ -8,7 +8,7 @@ use super::budgets::container_minimum;
 const OF_CLIENTS: [&str; 4] = ["input", "replies", "transactions", "subscribers"];
 
 /// Bytes of the formula for the program's code and the allocator's records.
-const PROGRAM: u64 = 16 << 20;
+pub const PROGRAM: u64 = 16 << 20;
 
 /// A part of resident memory.
 #[derive(Clone, Copy, Debug)]
