@@ -36,6 +36,11 @@ impl ServerCore {
                 self.closed(conn);
             }
         }
+        // Only a send has an event that would wake this core.
+        let mut act = |output| {
+            self.sessions.departures.look_again();
+            act(output);
+        };
         match disk_wait {
             Some(wait) => self.log.hold_until(&self.context, wait, outputs, act),
             None => outputs.into_iter().for_each(&mut act),

@@ -70,6 +70,11 @@ impl Departures {
         self.leaving.len()
     }
 
+    /// Asks for another tick, as held output has left for which a client may have waited.
+    pub(crate) fn look_again(&mut self) {
+        self.is_imminent = !self.leaving.is_empty();
+    }
+
     /// True if the core must not sleep.
     #[inline]
     pub(super) fn is_imminent(&self) -> bool {

@@ -51,6 +51,14 @@ fn features_keep_their_promises_together() {
     pass_seeds(SEEDS, |seed| run(seed, None), describe);
 }
 
+/// In this run, the pause of a leaving client's socket waits for a sync of the AOF.
+#[test]
+fn a_client_moves_as_soon_as_its_held_output_has_left() {
+    if let Err(failure) = run(39_239, None) {
+        panic!("{failure}");
+    }
+}
+
 #[test]
 fn clients_of_the_whole_protocol_lose_nothing() {
     pass_seeds(PROTOCOL_SEEDS, protocol::run, protocol::describe);
