@@ -78,9 +78,12 @@ class Changes(PlainTest):
         other.set("plain-split", "yes")
         owner.set("min-replicas-to-write", 9)
         plain, in_multi, stays = self.connect(other), self.connect(other), tag_of(1)
+        # Without an open link, the second command would not be forwarded before the first is answered.
+        plain(f"GET {A}a")
         plain.send(f"MSET {A}a 1 {stays}a 2", f"INCR {stays}a")
-        in_multi.send("MULTI", f"MSET {A}b 3 {stays}b 4", f"INCR {A}b", "EXEC")
         await_figure(other, "total_forwarded_commands", 3)
+        in_multi.send("MULTI", f"MSET {A}b 3 {stays}b 4", f"INCR {A}b", "EXEC")
+        await_figure(other, "total_forwarded_commands", 4)
         cluster.move_by_keys(THIRDS[0], owner, other)
         owner.set("min-replicas-to-write", 0)
         self.assertEqual([plain.read(), plain.read()], ["OK", 3])
