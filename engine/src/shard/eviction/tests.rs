@@ -57,7 +57,8 @@ impl Cache {
             placement,
             now: NOW,
             db: DbIndex(0),
-            value_bytes: 900,
+            // Such an entry is no smaller in a slab, which only large shards have. So all caches hold as many keys.
+            value_bytes: 1000,
         };
         (0..KEYS).for_each(|key| cache.set(&format!("old:{key}"), ttl(key)));
         cache.shards.iter_mut().for_each(Shard::publish_memory);
