@@ -1,4 +1,5 @@
-//! What each shard may still gain by compression. The shard that needs room is often not the shard with the plain values.
+//! For each shard, an estimate of the memory that compression can still free. One shard may need room while another has the
+//! uncompressed values.
 //!
 //! All figures are hints, which guard no other memory.
 
