@@ -14,7 +14,7 @@
 //! | `text/` | words, stems and patterns |
 //! | `expression/` | values, and the expressions of APPLY, FILTER and VSIM |
 //! | `index/` | the data structures, and their updates |
-//! | `shared/` | the way from the writes of all shards into one index, and its lock |
+//! | `shared/` | the way from the writes of all shards into one index; its lock, and the read views of its queries |
 //! | `filter/` | the query language, and the search for its matches in an index |
 //! | `pipeline/` | rows, and the steps that compute, group and sort them |
 //! | `plan/` | the arguments of the commands that read |
@@ -47,6 +47,6 @@ pub use plan::{Plan, Request};
 pub use run::{Content, Cursors, Fetch, Next, Query, Readiness, Scene, ShardWork, Source, Start};
 pub use settings::Settings;
 pub use shared::{
-    Access, Counts, DefragPass, Edition, Feed, GraphExport, KeysToDelete, Patience, Registry,
-    SharedIndex, Write,
+    Access, Counts, DefragPass, Edition, Feed, GraphExport, Keepers, KeyVersion, KeysToDelete,
+    MAX_COPY_BYTES, Patience, Registry, SharedIndex, Write,
 };

@@ -175,6 +175,8 @@ pub struct Block {
     pub is_counted: bool,
     /// True if messages to subscribers wait until this block has run. The receiver clears it.
     pub holds_messages: bool,
+    /// True if later queries wait for its writes.
+    pub holds_queries: bool,
     /// True if a shard has made it, for answers that come later. It is not kept for reuse, as it has not come from the spares.
     pub(super) is_split: bool,
     /// Submission number of operations pushed from now on, see [`Op::submission`].
@@ -654,6 +656,15 @@ impl Block {
         }
         out.attach(payload);
         self.done_mut(index).answer = Answer::Deferred;
+    }
+
+    /// True if it may have a write that later commands follow without waiting for its answer. A client waits for its script.
+    pub fn may_have_unawaited_writes(&self) -> bool {
+        self.ops.iter().any(|op| match op.kind {
+            OpKind::Step(_) => false,
+            OpKind::Script(_) => op.caller.applies(),
+            _ => !self.only_reads(op),
+        })
     }
 
     /// False if all operations are commands that only read.

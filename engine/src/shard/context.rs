@@ -623,6 +623,7 @@ impl<'a> ShardContext<'a> {
         &mut self,
         key: Key<'_>,
     ) -> Result<Option<NonNull<T>>, CommandError> {
+        self.shard.keep_for_queries(self.db, key);
         let Some(handle) = self.handle_of(key) else {
             return Ok(None);
         };
@@ -731,6 +732,7 @@ impl<'a> ShardContext<'a> {
         event: Event,
     ) {
         let key = self.key(key);
+        self.shard.keep_for_queries(self.db, key);
         let (db, now, due_by) = (self.db.0 as usize, self.now, self.due_by);
         let Shard {
             databases,
@@ -815,6 +817,7 @@ impl<'a> ShardContext<'a> {
     }
 
     fn replace_expiry(&mut self, key: Key<'_>, expiry: Option<UnixMillis>, event: Event) {
+        self.shard.keep_for_queries(self.db, key);
         self.shard.keep_expiry(self.db, key);
         self.shard.database_mut(self.db).set_expiry(key, expiry);
         self.shard.commit(self.db, key, event);

@@ -170,7 +170,8 @@ impl Shard {
         expire: impl Fn(&mut Shard, Key<'_>, usize) -> usize,
     ) -> (usize, Vec<Box<[u8]>>) {
         let (mut gone, mut kept) = (0, Vec::new());
-        while gone + kept.len() < most {
+        let heavy_end = self.heavy_work + self.limits.step;
+        while gone + kept.len() < most && self.heavy_work < heavy_end {
             let Some(key) = take(self) else { break };
             let at = Key::new(&key, self.seed);
             if self.is_kept_for_walk(db, at) {
@@ -199,6 +200,7 @@ impl Shard {
     /// fields.
     fn expire_fields(&mut self, db: DbIndex, key: Key<'_>, now: UnixMillis, most: usize) -> usize {
         self.command_time = now;
+        self.keep_for_queries(db, key);
         let needs_names = self.log.is_read || self.reports_fields();
         let entry = self.database_mut(db).get_mut(key);
         let Some(ValueMut::Hash(hash)) = entry.and_then(EntryMut::into_value_mut) else {

@@ -21,6 +21,7 @@ impl Shard {
             .map(|series| series.set_key(key.bytes()))
             .is_some();
         let value = NewValue::Owned(value);
+        self.keep_for_queries(db, key);
         let was_there = self.database_mut(db).put(key, value, expiry, access);
         self.collect_discarded(db);
         self.index_key(db, key, super::indexes::Cause::Load);

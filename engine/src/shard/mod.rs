@@ -400,6 +400,7 @@ impl Shard {
 
     /// Empties a database without informing clients.
     fn clear(&mut self, db: DbIndex, lazily: bool) {
+        self.indexes.announce_replacement(Some(db));
         let database = &mut self.databases[db.0 as usize];
         if database.is_walking() {
             self.set_aside.push(database.set_aside());
@@ -442,6 +443,8 @@ impl Shard {
                 |key| presence(after, Key::new(key, seed), now),
             );
         }
+        self.indexes.announce_replacement(Some(one));
+        self.indexes.announce_replacement(Some(other));
         self.databases.swap(one.0 as usize, other.0 as usize);
         if [one, other].contains(&indexes::INDEXED) {
             self.rebuild_indexes();
@@ -453,6 +456,7 @@ impl Shard {
 
     /// Deletes a key and frees its value, at once or in slices. Returns true if the key existed.
     pub(crate) fn remove_now(&mut self, db: DbIndex, key: Key<'_>) -> bool {
+        self.keep_for_queries(db, key);
         if self.record_for(db, key).is_some() {
             return self.remove_into_record(db, key);
         }

@@ -6,6 +6,7 @@
 use super::context::CoreContext;
 use super::{ServerCore, modules};
 use crate::monitoring::latency::{end_timing, start_timing};
+use crate::search::SliceTimer;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::allocator::{self, Retention};
@@ -89,7 +90,8 @@ impl Cron {
                 .saturating_sub(self.changes),
             false => 0,
         };
-        let mut end = began + slice;
+        let timer = SliceTimer::start(context);
+        let mut end = slice;
         self.more = loop {
             let mut expired = 0;
             match context.process.storage.append_only.replay.is_under_way() {
@@ -101,18 +103,20 @@ impl Cron {
                 shard.report_dead_keys(false);
                 break false;
             }
-            owed = owed.saturating_sub(BATCH as u64);
+            owed = owed.saturating_sub(if expired > 0 { expired } else { BATCH } as u64);
             let is_making_up = owed > 0 && shard.is_expiry_behind() || shard.is_overdrawn();
-            let spent = began.elapsed();
-            if is_making_up && spent < context.recent_work().saturating_sub(spent) * MOST_MAKING_UP
+            let spent = timer.spent(context);
+            if is_making_up
+                && spent < context.recent_work().saturating_sub(began.elapsed()) * MOST_MAKING_UP
             {
-                end = began + spent + slice;
-            } else if began + spent >= end && spent >= context.share_of_tick() {
+                end = spent + slice;
+            } else if spent >= end && spent >= context.share_of_tick() {
                 context.engine.shard().report_dead_keys(expired > 0);
                 context.engine.shard().forgive_overdraft();
                 break true;
             }
         };
+        timer.finish(context);
         self.changes = context.engine.shard_ref().changed_elements();
         context.engine.serve_touched(now);
         context.statistics.counts.expiry_nanos += began.elapsed().as_nanos() as u64;

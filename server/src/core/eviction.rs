@@ -4,13 +4,13 @@
 use super::ServerCore;
 use super::context::CoreContext;
 use crate::monitoring::latency::{end_timing, start_timing};
+use crate::search::SliceTimer;
 use crate::sessions::Hold;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
 use engine::shard::compression::STEP_BYTES;
 use engine::shard::eviction::Room;
 use engine::time::SteadyMillis;
-use runtime::clock::Instant;
 use std::time::Duration;
 
 /// The command may need memory, and eviction could not free enough.
@@ -56,7 +56,8 @@ impl Evictor {
 
     /// Evicts until memory is below the limit, the time slice is over, or the rest is up to other cores.
     fn run_slice(&mut self, context: &mut CoreContext) {
-        let (began, is_tiered) = (Instant::now(), has_tier(context));
+        let timer = SliceTimer::start(context);
+        let is_tiered = has_tier(context);
         let compressed = context.engine.shard_ref().stats.compression_input;
         if self.has_waiting_writers {
             // A shard that was locked when it was woken may have gone to sleep with its turns.
@@ -81,8 +82,8 @@ impl Evictor {
                 SLICE
             };
             self.has_more = has_progressed && (shard.is_over_limit() || shard.owes_turn());
-            if !self.has_more || is_tiered || began.elapsed() >= slice {
-                return;
+            if !self.has_more || is_tiered || timer.spent(context) >= slice {
+                return timer.finish(context);
             }
         }
     }

@@ -280,14 +280,23 @@ impl ServerCore {
         let is_replica = self.replication.is_following();
         let count = self.log.journaling.begin_flush(log, is_replica, state);
         let holds_messages = crate::pubsub::progress::is_counted(context);
+        let indexes = &context.process.ledger.indexes;
+        let mut holding_queries = 0;
         context.engine.take_requests(|to, mut block| {
             count(&mut block, to);
             if holds_messages {
                 block.holds_messages = true;
                 context.process.pubsub.horizon.count_block(to);
+                if indexes.was_used() && block.may_have_unawaited_writes() {
+                    block.holds_queries = true;
+                    holding_queries += 1;
+                }
             }
             send(to, Mail::Request(Request::Block(block)));
         });
+        if holding_queries > 0 {
+            indexes.note_sent_writes(holding_queries);
+        }
         context
             .engine
             .take_returns(|to, block| send(to, Mail::Answer(Answer::Block(block))));

@@ -25,6 +25,8 @@ pub(crate) struct Progress {
     begun: u64,
     /// Their number at the last report that had finished all.
     finished: u64,
+    /// Number of unfinished blocks for which queries wait.
+    holding_queries: usize,
     /// The last reading of the horizon.
     read: Stamp,
     /// The time up to which the messages of all other cores are in the queue.
@@ -53,6 +55,7 @@ impl Progress {
     #[inline]
     pub(crate) fn note_received(&mut self, block: &mut Block) {
         self.begun += u64::from(std::mem::take(&mut block.holds_messages));
+        self.holding_queries += usize::from(std::mem::take(&mut block.holds_queries));
     }
 
     /// Tells other cores how far this one has got, and wakes those that have waited for it. To be called after each flush.
@@ -70,6 +73,12 @@ impl Progress {
         }
         if engine.is_unlocked() {
             self.finished = self.begun;
+            if self.holding_queries > 0 {
+                process
+                    .ledger
+                    .indexes
+                    .note_finished_writes(std::mem::take(&mut self.holding_queries));
+            }
         }
         let report = Report {
             needed: Stamp::default(),

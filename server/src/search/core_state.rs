@@ -39,8 +39,8 @@ pub(crate) struct CoreSearch {
     waited: Duration,
     /// True if the last step of the scans and links has used up its budget.
     is_indexing: bool,
-    /// True while clients wait for a congested index.
-    pub(super) holds_writers: bool,
+    /// While clients wait for a congested index: the number of [reliefs](engine::search::Registry::reliefs) before the first of them was held.
+    pub(super) holds_writers: Option<u64>,
     pub(super) new_rules: super::new_rules::NewRules,
     /// On core 0: true while all cores count their work for the indexes, see [`crate::pubsub::progress`].
     needs_horizon: bool,
@@ -88,8 +88,12 @@ pub(super) fn apply_updates(core: &mut ServerCore) {
                 .shard_ref()
                 .update_indexes(engine.logged_horizon(), budget)
         });
-    if search.holds_writers && !context.process.ledger.indexes.has_congestion() {
-        search.holds_writers = false;
+    // The gate holds the writers of other congested indexes again.
+    if search
+        .holds_writers
+        .take_if(|reliefs| *reliefs != context.process.ledger.indexes.reliefs())
+        .is_some()
+    {
         search.waited = Duration::ZERO;
         core.sessions.turns.release(context);
     }

@@ -15,9 +15,12 @@ use engine::shard::context::Caller;
 pub(crate) const CONGESTED_INDEX: Gate = Gate {
     when: When::Server(|process, _| process.ledger.indexes.has_congestion()),
     check: |candidate| {
-        if !candidate.has_any(crate::sessions::gates::flags::WRITES) {
+        if !candidate.has_any(crate::sessions::gates::flags::WRITES)
+            || candidate.connection.db != engine::shard::indexes::INDEXED
+        {
             return Ok(());
         }
+        let reliefs = candidate.core.context.process.ledger.indexes.reliefs();
         let edition = candidate.core.context.engine.shard_ref().edition();
         let keys = key_positions(candidate.row().keys, candidate.args);
         let mut indexes = keys
@@ -30,7 +33,7 @@ pub(crate) const CONGESTED_INDEX: Gate = Gate {
         }) {
             return Ok(());
         }
-        candidate.core.search.holds_writers = true;
+        candidate.core.search.holds_writers.get_or_insert(reliefs);
         candidate
             .core
             .context

@@ -5,6 +5,7 @@ mod changes;
 mod core_state;
 pub(crate) mod gates;
 mod new_rules;
+mod slice;
 mod temporary;
 
 use crate::core::ServerCore;
@@ -18,6 +19,8 @@ use engine::shard::indexes::Common;
 use runtime::clock;
 use runtime::mesh::{Clock, MonotonicClock};
 use std::sync::Arc;
+
+pub(crate) use slice::SliceTimer;
 
 pub(crate) const MODULE: Module = Module {
     start: connect_shard,
@@ -37,7 +40,8 @@ pub(crate) const MODULE: Module = Module {
         if core.search.temporary.has_work() {
             temporary::continue_deletion(core);
         }
-        if core.context.engine.shard_ref().indexes.has_work() || core.search.holds_writers {
+        if core.context.engine.shard_ref().indexes.has_work() || core.search.holds_writers.is_some()
+        {
             core_state::apply_updates(core);
         }
         if core.context.engine.tasks.need_core() {
@@ -72,7 +76,7 @@ fn may_have_work(core: &ServerCore) -> bool {
     let engine = &core.context.engine;
     let indexes = &engine.shard_ref().indexes;
     engine.tasks.are_resting()
-        || core.search.holds_writers
+        || core.search.holds_writers.is_some()
         || indexes.has_work()
             && (can_index(core) && !core.cron.paused || indexes.registry.has_updates())
 }

@@ -81,6 +81,7 @@ impl Task for QueryTask {
             },
             now,
             steady: (shard.host.clock)(),
+            time: shard.indexes.tick.0,
             stamp: shard.indexes.next_stamp(),
             cluster: shard.host.slots.as_ref().map(|_| &*shard.indexes.registry),
         };

@@ -54,6 +54,8 @@ pub(crate) struct Update {
     pub key: Box<[u8]>,
     /// See [`crate::Write::stamp`].
     pub stamp: u64,
+    /// Names the key's value. Its partition knows the present version, and so can tell if a query has chosen an earlier one.
+    pub version: u64,
     pub expiry: Option<UnixMillis>,
     /// The next time at which a field expires.
     pub next_change: Option<UnixMillis>,
@@ -90,6 +92,15 @@ pub(crate) struct Scratch {
 }
 
 impl Contents {
+    /// Empty contents for a few documents of one query.
+    pub(crate) fn of_query(definition: &Definition) -> Contents {
+        let mut contents = Contents::default();
+        contents.add_fields(definition);
+        // The terms that the query has found for its patterns may lack those of documents with such a late revision.
+        contents.documents.revision = u64::MAX / 2;
+        contents
+    }
+
     /// Makes room for the fields that are new in `definition`.
     pub(crate) fn add_fields(&mut self, definition: &Definition) {
         for (number, field) in definition.fields.iter().enumerate().skip(self.fields.len()) {
@@ -193,6 +204,7 @@ impl Contents {
             KeyState::SameValue => {
                 if let Some(id) = self.documents.keys.find(&update.key) {
                     self.documents.set_expiry(id, update.expiry);
+                    self.documents.renew_revision(id);
                 }
                 return scratch.work;
             }
@@ -251,10 +263,7 @@ impl Contents {
     ) -> Result {
         let id = self.documents.enter(&update.key);
         self.documents.set_expiry(id, update.expiry);
-        if !self
-            .documents
-            .note_write(id, update.stamp, extract.fingerprint)
-        {
+        if !self.documents.note_write(id, update, extract.fingerprint) {
             return Ok(());
         }
         if extract.score.is_some() {

@@ -307,3 +307,68 @@ impl Dictionary {
                 .is_some_and(|singles| singles.defrag(step, mover, |_, _| ()))
     }
 }
+
+/// The tokens of a document with the texts of their terms, which may leave the dictionary.
+#[derive(Default)]
+pub(super) struct CopiedTokens {
+    /// The length of a term's text takes the place of its id.
+    tokens: Box<[u32]>,
+    texts: Box<[u8]>,
+}
+
+impl CopiedTokens {
+    pub(super) fn bytes(&self) -> usize {
+        size_of_val(&*self.tokens) + self.texts.len()
+    }
+}
+
+impl Dictionary {
+    pub(super) fn copy_tokens(&self, id: u32) -> CopiedTokens {
+        let mut tokens = Box::<[u32]>::from(self.documents.get(id));
+        let mut texts = Vec::new();
+        for token in tokens.iter_mut().filter(|token| **token & VALUE == 0) {
+            let text = self.terms.get(*token & !STEM);
+            texts.extend_from_slice(text);
+            *token = *token & STEM | text.len() as u32;
+        }
+        CopiedTokens {
+            tokens,
+            texts: texts.into(),
+        }
+    }
+
+    /// Enters the terms of a copy, and adds them to `draft`. It ends at the first value whose label is not below `labels`: FT.ALTER has
+    /// added that field later. Returns the number of entries that this has taken.
+    pub(super) fn draft_copy(
+        &mut self,
+        copy: &CopiedTokens,
+        labels: u32,
+        used: &super::UsedParts,
+        draft: &mut Draft,
+    ) -> usize {
+        let mut texts = &copy.texts[..];
+        let mut entries = copy.tokens.len();
+        for &token in &copy.tokens {
+            if token & VALUE != 0 {
+                if token ^ VALUE >= labels {
+                    break;
+                }
+                draft.begin_value(token ^ VALUE);
+                continue;
+            }
+            let text = texts
+                .split_off(..(token & !STEM) as usize)
+                .expect("each token has its text");
+            if token & STEM != 0 {
+                draft.add_stem(self.terms.enter_stem(text));
+                continue;
+            }
+            let term = self.terms.enter(text);
+            draft.add(term);
+            if used.suffixes {
+                entries += self.terms.add_suffixes(term);
+            }
+        }
+        entries
+    }
+}

@@ -18,10 +18,12 @@ const RUN: u32 = 256;
 pub(crate) struct Facts {
     /// See [`crate::Write::stamp`].
     pub written: u64,
-    /// The [`Documents::revision`] in which its indexed values have last changed.
+    /// The [`Documents::revision`] of its last update.
     pub revision: u64,
     /// See [`super::Extract::fingerprint`].
     pub fingerprint: u64,
+    /// See [`super::Update::version`].
+    pub version: u64,
     pub slot: u16,
 }
 
@@ -35,7 +37,7 @@ pub(crate) struct Documents {
     expiries: Column<Option<NonZeroI64>>,
     /// Number of documents with an expiry.
     pub expiring: usize,
-    /// Grows with each change of an indexed value. It tells a query which documents have changed during its run.
+    /// Grows with each update of a document. It tells a query which documents have changed during its run.
     pub revision: u64,
     /// The highest revision in each run of ids.
     revisions: Column<u64>,
@@ -74,18 +76,49 @@ impl Documents {
         !matches!(self.expiries.get(id), Some(Some(expiry)) if expiry.get() <= now.0)
     }
 
+    pub(super) fn expiry(&self, id: u32) -> Option<NonZeroI64> {
+        self.expiries.get(id).copied().flatten()
+    }
+
+    /// Adds a document of other contents. Returns its id here.
+    pub(super) fn enter_copy(
+        &mut self,
+        key: &[u8],
+        facts: Facts,
+        expiry: Option<NonZeroI64>,
+    ) -> u32 {
+        let id = self.keys.add(key);
+        *self.facts.at(id) = facts;
+        self.set_expiry(id, expiry.map(|at| UnixMillis(at.get())));
+        self.renew_revision(id);
+        id
+    }
+
     /// Notes a write. Returns true if it has changed an indexed value.
-    pub(super) fn note_write(&mut self, id: u32, stamp: u64, fingerprint: u64) -> bool {
+    pub(super) fn note_write(&mut self, id: u32, update: &super::Update, fingerprint: u64) -> bool {
         let facts = self.facts.at(id);
-        facts.written = stamp.max(facts.written);
         let has_changed = facts.revision == 0 || facts.fingerprint != fingerprint;
-        if has_changed {
-            self.revision += 1;
-            facts.revision = self.revision;
-            facts.fingerprint = fingerprint;
-            *self.revisions.at(id / RUN) = self.revision;
-        }
+        facts.written = update.stamp.max(facts.written);
+        facts.version = update.version;
+        facts.fingerprint = fingerprint;
+        self.renew_revision(id);
         has_changed
+    }
+
+    pub(super) fn renew_revision(&mut self, id: u32) {
+        self.revision += 1;
+        self.facts.at(id).revision = self.revision;
+        *self.revisions.at(id / RUN) = self.revision;
+    }
+
+    /// True if the document has had no update after this revision.
+    #[inline]
+    pub(crate) fn is_unchanged_since(&self, id: u32, revision: u64) -> bool {
+        self.revision <= revision
+            || self
+                .facts
+                .get(id)
+                .is_some_and(|facts| facts.revision <= revision)
     }
 
     pub(super) fn remove(&mut self, id: u32) {

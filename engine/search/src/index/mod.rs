@@ -30,6 +30,7 @@ mod contents;
 mod dictionary;
 mod documents;
 mod extract;
+mod former;
 mod halves;
 mod names;
 mod numbers;
@@ -47,6 +48,7 @@ pub(crate) use contents::{
 };
 pub(crate) use dictionary::{Dictionary, Occurrence};
 pub(crate) use extract::Extract;
+pub(crate) use former::{FormerDocument, UsedParts};
 pub(crate) use numbers::{Interval, Numbers};
 pub(crate) use postings::{DISTINCT_LABELS, Posting, Reader};
 pub(crate) use sorted::Sorted;

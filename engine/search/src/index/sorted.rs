@@ -71,7 +71,7 @@ impl<T: Copy> Sorted<T> {
 
     /// Replaces the item at a place if it `is_same`, and otherwise adds `new` there. Returns true if it was added.
     #[inline]
-    pub(super) fn put_by(
+    pub(crate) fn put_by(
         &mut self,
         new: T,
         is_before: impl Fn(&T) -> bool,
@@ -81,9 +81,12 @@ impl<T: Copy> Sorted<T> {
             self.push(new);
             return true;
         };
-        let items = &mut self.blocks[place.block].items;
+        let Block { last, items } = &mut self.blocks[place.block];
         if is_same(&items[place.item]) {
             items[place.item] = new;
+            if place.item + 1 == items.len() {
+                *last = new;
+            }
             return false;
         }
         self.insert_at(place, new);

@@ -166,3 +166,46 @@ impl Texts {
             | self.lengths.defrag(step, mover, |_, _| ())
     }
 }
+
+/// The text of a [former document](super::FormerDocument).
+pub(super) struct CopiedText {
+    pub words: super::dictionary::CopiedTokens,
+    length: u32,
+    highest_count: f32,
+}
+
+impl Texts {
+    /// A copy without the words. Scores need these counts even if a query has no words.
+    pub(super) fn copy_counts(&self, id: u32) -> CopiedText {
+        CopiedText {
+            words: Default::default(),
+            length: self.length(id),
+            highest_count: self.highest_count(id),
+        }
+    }
+
+    pub(super) fn enter_copy(
+        &mut self,
+        id: u32,
+        copy: &CopiedText,
+        used: &super::UsedParts,
+        scratch: &mut Scratch,
+    ) {
+        if copy.length > 0 {
+            *self.lengths.at(id) = copy.length;
+            self.facts.at(id).highest_count = copy.highest_count;
+        }
+        if used.words {
+            let labels = self.weights.len() as u32;
+            scratch.work += POSTING_WORK
+                * self
+                    .words
+                    .draft_copy(&copy.words, labels, used, &mut scratch.draft);
+            let weighting = Weighting {
+                weights: &self.weights,
+                length: copy.length,
+            };
+            self.words.set(id, &mut scratch.draft, Some(weighting));
+        }
+    }
+}

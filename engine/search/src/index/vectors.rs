@@ -371,6 +371,20 @@ impl Vectors {
         work
     }
 
+    /// All vectors of a document, one after the other.
+    pub(super) fn copy_bytes(&self, id: u32) -> Option<Box<[u8]>> {
+        let point = self.points.get(id)?;
+        Some(match self.points.upper(id, point) {
+            Some(upper) => halves::join(upper, &point.bytes).into(),
+            None => point.bytes.clone(),
+        })
+    }
+
+    /// Gives a document the result of [`Vectors::copy_bytes`].
+    pub(super) fn enter_copy(&mut self, id: u32, bytes: &[u8]) {
+        self.set(id, Some(Point::new(&self.points.shape, bytes.into(), 0)));
+    }
+
     /// Queries no longer compare this document's vector unless the graph leads them there.
     pub(super) fn note_linked(&mut self, id: u32) {
         self.waiting.remove(id);

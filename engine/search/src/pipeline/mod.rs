@@ -28,7 +28,7 @@ pub(crate) struct Row {
     /// The stamp of the document's last write.
     pub written: u64,
     pub values: Vec<Value>,
-    /// While it lacks values that only its document has: the fingerprint of that document in the index.
+    /// While it lacks values that only its document has: the version of that document in the index.
     pub incomplete: Option<u64>,
 }
 
@@ -158,8 +158,6 @@ pub(crate) struct Role {
     pub is_partial: bool,
     /// True if the rows before the offset of its sort never reach it.
     pub starts_at_page: bool,
-    /// Number of further rows that its sort keeps, to replace those whose documents change.
-    pub spare: usize,
 }
 
 impl Role {
@@ -172,7 +170,7 @@ impl Role {
         }
     }
 
-    /// Most rows that a sort passes on, besides the spare ones.
+    /// Most rows that a sort passes on.
     pub(crate) fn passed(self, sort: &Sort) -> usize {
         if self.is_partial && !self.starts_at_page && sort.count > 0 {
             sort.end()
@@ -223,10 +221,7 @@ impl Pipeline {
             Step::Apply { .. } | Step::Filter(_) => Held::Nothing,
             Step::Sort(sort) => Held::Sorted {
                 rows: BTreeMap::new(),
-                room: role
-                    .passed(sort)
-                    .saturating_add(role.skipped(sort))
-                    .saturating_add(role.spare),
+                room: role.passed(sort).saturating_add(role.skipped(sort)),
                 to_skip: role.skipped(sort),
             },
             Step::Group(_) => Held::Groups(Groups::default()),

@@ -1,4 +1,6 @@
-//! Lets a query read its index once that agrees with the keys as they were at the query's start.
+//! Gives a query its [read view](crate::shared::ReadView), once the index has all earlier writes.
+
+use std::sync::Arc;
 
 use data::time::UnixMillis;
 
@@ -6,10 +8,11 @@ use super::task::{ShardWork, Work};
 use super::{DROPPED, Job, Progress, Readiness, Scene};
 use crate::error::Result;
 use crate::plan::Output;
-use crate::shared::{Delay, EarlierLocks, Reading};
+use crate::shared::{Beginning, Delay, EarlierWrites, Keeping, OpenView, ReadView, Reading};
 use crate::{Budget, Patience};
 
 const STARVED: &str = "OOM The index is incomplete, as memory is full. Raise maxmemory, delete keys, or drop an index";
+
 /// Most hashes with expired fields that one task reports again.
 const REFRESHED_KEYS: usize = 64;
 
@@ -17,21 +20,21 @@ const REFRESHED_KEYS: usize = 64;
 enum Stage {
     #[default]
     Start,
-    /// Commands that were answered already may have yet to write.
-    Settling(EarlierLocks),
-    /// The index has to apply the updates up to a position.
-    Updating {
-        position: u64,
-    },
+    /// Earlier commands may have yet to write.
+    Settling(EarlierWrites),
+    /// The inbox has them all.
+    Settled,
     /// A task has found that its shard waits for the disk.
     Resting,
-    Admitted,
 }
 
 #[derive(Default)]
 pub(super) struct Admission {
     stage: Stage,
-    /// The time of the first attempt. Fields that expire later must not keep the query waiting.
+    open: Option<OpenView>,
+    /// True if the view has to keep all originals, as an earlier attempt has lacked one.
+    keeps_all: bool,
+    /// The time of the first view. Fields that expire later must not keep the query waiting.
     began: Option<UnixMillis>,
     /// For FT.INFO: the share of the existing keys that the index had read before these updates.
     pub scanned_share: Option<f32>,
@@ -39,10 +42,32 @@ pub(super) struct Admission {
     pub is_early: bool,
 }
 
-/// The contents, or what has to happen first.
-pub(super) type Entry<'a> = std::result::Result<Reading<'a>, Progress>;
+/// The index, locked for one step.
+pub(super) struct Admitted<'a> {
+    pub reading: Reading<'a>,
+    pub view: Arc<ReadView>,
+    pub beginning: Beginning,
+}
+
+/// The index, or the work that has to come first.
+pub(super) type Entry<'a> = std::result::Result<Admitted<'a>, Progress>;
 
 impl Admission {
+    /// The admission of a query that begins again, as a document has changed before it was loaded.
+    pub(super) fn keeping_all() -> Admission {
+        Admission {
+            keeps_all: true,
+            ..Admission::default()
+        }
+    }
+
+    /// Lets the shards keep originals, as the query takes long enough to meet writes.
+    pub(super) fn expect_changes(&self) {
+        if let Some(open) = &self.open {
+            open.keep(Keeping::Cheap);
+        }
+    }
+
     /// Takes the result of one of its tasks.
     pub(super) fn note(&mut self, readiness: Readiness) -> Result {
         match readiness {
@@ -60,70 +85,97 @@ impl Admission {
         scene: &Scene<'_>,
         budget: &mut Budget,
     ) -> Result<Entry<'a>> {
-        let Job { plan, shared, .. } = job;
-        let awaited_scans = || match plan.output {
-            Output::Info => Vec::new(),
-            _ => shared.awaited_scans(&plan.searched_fields()),
-        };
+        let shared = &job.shared;
+        if self.stage == Stage::Resting {
+            self.stage = Stage::Start;
+            return Ok(Err(Progress::Pause));
+        }
+        let is_new = self.open.is_none();
+        let now = *self.began.get_or_insert(scene.now);
+        let open = self
+            .open
+            .get_or_insert_with(|| OpenView::new(shared, &job.plan, now));
+        if is_new && self.keeps_all {
+            // A write that is running now keeps nothing, so the view needs a position from a later tick.
+            open.keep(Keeping::All);
+            return Ok(Err(Progress::Pause));
+        }
+        let view = open.view.clone();
+        if self.stage == Stage::Start {
+            self.take_position(job, &view, scene);
+        }
         let wait = match scene.access.patience {
             Patience::Brief => Progress::Pause,
             Patience::None | Patience::Transaction => Progress::Yield,
         };
-        if self.stage == Stage::Start {
-            self.stage = Stage::Settling(shared.locks().so_far());
-        }
         if let Stage::Settling(earlier) = self.stage {
-            if !shared.locks().have_ended(earlier, scene.access) {
+            if !shared.hidden_writes().have_ended(earlier, scene.access) {
                 return Ok(Err(wait));
             }
-            // A scan ends after it has sent its last update, so the position is read second.
-            self.is_early = shared.is_scanning() && !awaited_scans().is_empty();
-            self.scanned_share = shared
-                .is_scanning()
-                .then(|| shared.scanned_share())
-                .flatten();
-            self.stage = Stage::Updating {
-                position: shared.last_position(),
-            };
+            self.stage = Stage::Settled;
         }
-        let position = match self.stage {
-            Stage::Updating { position } => position,
-            Stage::Start | Stage::Settling(_) | Stage::Admitted => 0,
-            Stage::Resting => {
-                self.stage = Stage::Start;
-                return Ok(Err(Progress::Pause));
-            }
-        };
-        let reading = match shared.read(position, scene.access, budget) {
+        let reading = match shared.read(&view, scene.access, budget) {
             Ok(reading) => reading,
             Err(Delay::Dropped) => return Err(DROPPED.into()),
             Err(Delay::Spent) => return Ok(Err(Progress::Made)),
             Err(Delay::Locked | Delay::Unsettled) => return Ok(Err(wait)),
         };
-        if self.stage == Stage::Admitted {
-            return Ok(Ok(reading));
+        let beginning = *view.beginning().expect("a read begins the view");
+        if self.is_early || beginning.has_expired_fields {
+            return Ok(Err(self.complete_index(job, &reading, now)));
         }
-        let now = *self.began.get_or_insert(scene.now);
-        let keys = Vec::from_iter(
-            reading
-                .contents
-                .alarms
-                .due(now)
-                .take(REFRESHED_KEYS)
-                .map(Vec::from),
-        );
+        Ok(Ok(Admitted {
+            reading,
+            view,
+            beginning,
+        }))
+    }
+
+    fn take_position(&mut self, job: &Job, view: &ReadView, scene: &Scene<'_>) {
+        let shared = &job.shared;
+        let mut earlier = shared.hidden_writes().before(scene.time);
+        if self.keeps_all {
+            earlier.position = earlier.position.max(scene.time);
+        }
+        self.is_early = shared.is_scanning() && !awaited_scans(job).is_empty();
+        self.scanned_share = shared
+            .is_scanning()
+            .then(|| shared.scanned_share())
+            .flatten();
+        // A scan or a hidden write ends after it has sent its updates, so their position is read last.
+        view.set_position(shared.last_position().max(earlier.position));
+        self.stage = Stage::Settling(earlier);
+    }
+
+    /// Gives up a view that lacks existing keys or shows expired fields, and lets the shards report those.
+    fn complete_index(&mut self, job: &Job, reading: &Reading<'_>, now: UnixMillis) -> Progress {
         self.stage = Stage::Start;
+        self.open = None;
         let work = if self.is_early {
-            match awaited_scans() {
-                partitions if partitions.is_empty() => return Ok(Err(Progress::Made)),
-                partitions => Work::Scan(partitions),
-            }
-        } else if !keys.is_empty() {
-            Work::Refresh { keys, now }
+            self.began = None;
+            Some(awaited_scans(job))
+                .filter(|partitions| !partitions.is_empty())
+                .map(Work::Scan)
         } else {
-            self.stage = Stage::Admitted;
-            return Ok(Ok(reading));
+            let keys = Vec::from_iter(
+                reading
+                    .contents
+                    .alarms
+                    .due(now)
+                    .take(REFRESHED_KEYS)
+                    .map(Vec::from),
+            );
+            (!keys.is_empty()).then_some(Work::Refresh { keys, now })
         };
-        Ok(Err(Progress::ShardWork(ShardWork::new(job, work))))
+        work.map_or(Progress::Made, |work| {
+            Progress::ShardWork(ShardWork::new(job, work))
+        })
+    }
+}
+
+fn awaited_scans(job: &Job) -> Vec<data::key::partition::Partition> {
+    match job.plan.output {
+        Output::Info => Vec::new(),
+        _ => job.shared.awaited_scans(&job.plan.searched_fields()),
     }
 }

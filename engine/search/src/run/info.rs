@@ -95,6 +95,7 @@ impl Report {
     /// The figures of this node, whose index has read this share of the existing keys, or with None all.
     pub(super) fn of(
         contents: &Contents,
+        documents: usize,
         shared: &SharedIndex,
         scanned_share: Option<f32>,
     ) -> Report {
@@ -110,7 +111,7 @@ impl Report {
             scanned_share.map_or(1000, |share| (share * 999.0) as usize),
         );
         add(Sum::Uses, shared.queries() as usize);
-        add(Sum::Documents, contents.documents.len());
+        add(Sum::Documents, documents);
         add(Sum::Ids, contents.documents.keys.end() as usize);
         add(Sum::Terms, contents.texts.words.terms.len());
         add(Sum::Records, contents.texts.words.records);

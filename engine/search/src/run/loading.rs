@@ -1,23 +1,24 @@
 //! Completes rows with the values that only their documents have.
 //!
-//! A document may have changed since the index chose it. Its shard notices that by the fingerprint of the indexed values,
-//! and then runs the query on that one document. So a row never mixes two states, and a busy key can't starve a query.
+//! A document may have changed since the query's read view began. Its shard notices that by the version, and takes the original that
+//! it has kept. Without one the query begins again. A cursor can't, so it runs the query on the new state of that one document.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use data::time::UnixMillis;
 use data::value::ValueRef;
 
 use super::task::{ShardWork, Work};
 use super::{Content, Fetch, Job, Progress, Source};
-use crate::Budget;
 use crate::document::Document;
 use crate::error::Result;
 use crate::expression::Value;
 use crate::filter::{Matcher, WidePatterns};
 use crate::index::{Contents, Extract, KeyState, Scratch, Update};
-use crate::pipeline::{Hit, Load, Nearness, Row, check_size};
-use crate::schema::Flag;
+use crate::pipeline::{Hit, Nearness, Row, check_size};
+use crate::shared::{Original, ReadView};
+use crate::{Budget, KeyVersion};
 
 /// The work of finding a key's value.
 const LOOKUP_WORK: usize = 400;
@@ -25,6 +26,9 @@ const LOOKUP_WORK: usize = 400;
 const FETCH_WORK: usize = 4000;
 /// Most rows in one hop to the shards.
 pub(super) const MAX_BATCH: usize = 1024;
+
+/// Makes a query begin again. No client sees it.
+pub(super) const NOT_KEPT: &str = "A document has changed before it was loaded";
 
 /// The columns to load.
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -34,12 +38,24 @@ pub(super) enum Columns {
     Late,
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 pub(super) struct Demand {
     pub columns: Columns,
-    /// The number of updates that the index had when the first row was chosen, if it had applied them all. While that
-    /// number stays, no document has changed.
-    pub arrivals: Option<u64>,
+    /// None before the first row.
+    pub view: Option<Arc<ReadView>>,
+    /// While this is the last version of the index, no document has changed.
+    pub current_version: Option<u64>,
+    /// True if rows show the present states of their documents, instead of those of the view.
+    pub revises: bool,
+}
+
+/// The way to read one document.
+#[derive(Clone, Copy)]
+struct DocumentState {
+    /// The time for the expiry of fields.
+    now: UnixMillis,
+    /// True if it has another version than its row.
+    has_changed: bool,
 }
 
 pub(super) enum Loaded {
@@ -55,8 +71,7 @@ pub(super) enum Loaded {
 struct Cold {
     row: Row,
     fetch: Fetch,
-    /// The time at which the read began.
-    now: UnixMillis,
+    state: DocumentState,
 }
 
 /// Rows in the stages of their loading.
@@ -96,23 +111,78 @@ impl Batch {
         source: &mut dyn Source,
         budget: &mut Budget,
     ) -> Result {
-        let now = source.now();
+        let view = self.demand.view.clone().expect("rows come from a view");
+        let now = if self.demand.revises {
+            source.now()
+        } else {
+            view.now
+        };
+        let is_current = self.demand.current_version == Some(job.shared.last_version());
         self.loaded.reserve(self.waiting.len());
         while !budget.is_spent()
             && let Some(row) = self.waiting.pop()
         {
             budget.spend(LOOKUP_WORK);
-            match source.content(&row.key) {
+            let version = row.incomplete.expect("only incomplete rows are loaded");
+            let present = (!is_current).then(|| source.version(&row.key, job.plan.index.serial));
+            let changed = present.filter(|present| present.version != version);
+            if let Some(present) = changed
+                && !self.demand.revises
+            {
+                let original = view
+                    .original(KeyVersion { version, ..present })
+                    .ok_or(NOT_KEPT)?;
+                self.load_original(job, row, &original.copy, now, budget)?;
+                continue;
+            }
+            let state = DocumentState {
+                now,
+                has_changed: changed.is_some(),
+            };
+            match source.content(&row.key, now) {
                 Content::Gone => self.loaded.push_back(Loaded::Lost),
                 Content::Hot(value) => {
                     self.loaded
-                        .push_back(load(job, self.demand, row, value, now, budget)?)
+                        .push_back(load(job, &self.demand, row, value, state, budget)?)
                 }
                 Content::Cold => {
                     budget.spend(FETCH_WORK);
                     let fetch = source.fetch(&row.key);
-                    self.cold.push_back(Cold { row, fetch, now });
+                    self.cold.push_back(Cold { row, fetch, state });
                 }
+            }
+        }
+        Ok(())
+    }
+
+    #[cold]
+    fn load_original(
+        &mut self,
+        job: &Job,
+        mut row: Row,
+        original: &Original,
+        now: UnixMillis,
+        budget: &mut Budget,
+    ) -> Result {
+        match original {
+            Original::Whole(fetch) => self.cold.push_back(Cold {
+                row,
+                fetch: fetch.clone(),
+                state: DocumentState {
+                    now,
+                    has_changed: false,
+                },
+            }),
+            Original::Columns(legs) => {
+                let values = &legs.as_ref().map_err(Clone::clone)?[job.round.leg];
+                let is_early = self.demand.columns == Columns::Early;
+                fill(
+                    &mut row,
+                    |column| job.is_early(column) == is_early,
+                    |column| Ok(values[column].clone()),
+                    budget,
+                )?;
+                self.loaded.push_back(Loaded::Same(row));
             }
         }
         Ok(())
@@ -127,10 +197,15 @@ impl Batch {
     }
 
     pub(super) fn take_loaded(&mut self, job: &Job, budget: &mut Budget) -> Result<Option<Loaded>> {
-        if let Some(value) = self.cold.front().and_then(|cold| cold.fetch.take())
-            && let Some(Cold { row, now, .. }) = self.cold.pop_front()
+        if self
+            .cold
+            .front()
+            .is_some_and(|cold| cold.fetch.has_arrived())
+            && let Some(Cold { row, fetch, state }) = self.cold.pop_front()
         {
-            return load(job, self.demand, row, value?.as_ref(), now, budget).map(Some);
+            return fetch
+                .read(|value| load(job, &self.demand, row, value, state, budget))
+                .map(Some);
         }
         Ok(self.loaded.pop_front())
     }
@@ -154,7 +229,7 @@ impl Batch {
             .split_off(self.waiting.len().saturating_sub(count));
         Progress::ShardWork(ShardWork::new(
             job,
-            Work::Load(Batch::new(self.demand, rows)),
+            Work::Load(Batch::new(self.demand.clone(), rows)),
         ))
     }
 }
@@ -181,7 +256,7 @@ pub(super) fn fill_from_index(
     for (column, load) in leg.loads.iter().enumerate() {
         let value = loader.of_index(load, hit, &mut work);
         if value.is_none() {
-            row.incomplete = Some(facts.fingerprint);
+            row.incomplete = Some(facts.version);
             has_early &= !job.is_early(column);
         }
         row.values.push(value.unwrap_or_default());
@@ -190,61 +265,62 @@ pub(super) fn fill_from_index(
     has_early
 }
 
-/// True if an early value may change without the fingerprint of its document.
-fn sorts_by_unindexed(job: &Job) -> bool {
-    let fields = &job.plan.index.definition.fields;
-    job.leg()
-        .loads
-        .iter()
-        .enumerate()
-        .any(|(column, load)| match load {
-            _ if !job.is_early(column) => false,
-            Load::Field(field, _) => fields[*field].has(Flag::NoIndex),
-            _ => load.may_need_document(),
-        })
-}
-
-fn load(
-    job: &Job,
-    demand: Demand,
-    mut row: Row,
-    value: ValueRef<'_>,
-    now: UnixMillis,
+/// Gives the missing columns that are due their values.
+fn fill(
+    row: &mut Row,
+    is_due: impl Fn(usize) -> bool,
+    value_of: impl Fn(usize) -> Result<Value>,
     budget: &mut Budget,
-) -> Result<Loaded> {
-    debug_assert!(row.incomplete.is_some());
-    let index = &job.plan.index;
-    let Some(document) = Document::for_index(&index.definition, value, now) else {
-        return Ok(Loaded::Lost);
-    };
-    let mut is_revised = false;
-    if demand.arrivals != Some(job.shared.arrivals())
-        || matches!(value, ValueRef::Hash(hash) if hash.has_due(now))
-    {
-        let Ok(Some(extract)) = Extract::of(index, &row.key, document, &job.shared.hasher) else {
-            return Ok(Loaded::Lost);
-        };
-        budget.spend(LOOKUP_WORK + extract.allocated() / 4);
-        is_revised = row.incomplete != Some(extract.fingerprint)
-            || demand.columns == Columns::Late && sorts_by_unindexed(job);
-        if is_revised && revise(job, &mut row, extract, budget).is_none() {
-            return Ok(Loaded::Lost);
-        }
-    }
-    let leg = job.leg();
+) -> Result {
     let mut bytes = 0;
-    for (column, (value, load)) in row.values.iter_mut().zip(&leg.loads).enumerate() {
-        let is_due = match demand.columns {
-            Columns::Early => job.is_early(column),
-            Columns::Late => is_revised || !job.is_early(column),
-        };
-        if is_due && matches!(value, Value::Missing) {
-            *value = job.plan.loader(leg).of_document(load, document)?;
+    for (column, value) in row.values.iter_mut().enumerate() {
+        if matches!(value, Value::Missing) && is_due(column) {
+            *value = value_of(column)?;
             bytes += value.size();
             check_size(bytes)?;
         }
     }
     budget.spend(bytes);
+    Ok(())
+}
+
+fn load(
+    job: &Job,
+    demand: &Demand,
+    mut row: Row,
+    value: ValueRef<'_>,
+    state: DocumentState,
+    budget: &mut Budget,
+) -> Result<Loaded> {
+    let index = &job.plan.index;
+    let Some(document) = Document::for_index(&index.definition, value, state.now) else {
+        return Ok(Loaded::Lost);
+    };
+    let is_revised = state.has_changed
+        || demand.revises && matches!(value, ValueRef::Hash(hash) if hash.has_due(state.now));
+    if is_revised {
+        let Ok(Some(extract)) = Extract::of(index, &row.key, document, &job.shared.hasher) else {
+            return Ok(Loaded::Lost);
+        };
+        if revise(job, &mut row, extract, budget).is_none() {
+            return Ok(Loaded::Lost);
+        }
+    }
+    let leg = job.leg();
+    let is_due = |column| match demand.columns {
+        Columns::Early => job.is_early(column),
+        Columns::Late => is_revised || !job.is_early(column),
+    };
+    fill(
+        &mut row,
+        is_due,
+        |column| {
+            job.plan
+                .loader(leg)
+                .of_document(&leg.loads[column], document)
+        },
+        budget,
+    )?;
     Ok(if is_revised {
         Loaded::Revised(row)
     } else {
@@ -257,14 +333,12 @@ fn load(
 fn revise(job: &Job, row: &mut Row, extract: Extract, budget: &mut Budget) -> Option<()> {
     let definition = &job.plan.index.definition;
     let leg = job.leg();
-    let mut contents = Contents::default();
-    contents.add_fields(definition);
-    // With the highest revision, its words are compared with the patterns themselves.
-    contents.documents.revision = u64::MAX - 1;
+    let mut contents = Contents::of_query(definition);
     // It keeps its stamp, and so its place among rows with the same values.
     let update = Update {
         key: row.key[..].into(),
         stamp: row.written,
+        version: 0,
         expiry: None,
         next_change: None,
         state: KeyState::Present(extract),

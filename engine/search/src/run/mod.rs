@@ -6,7 +6,7 @@
 //!   admission    the index has read the existing keys, and applied all earlier writes
 //!   statistics   700 of 9,000 documents have `shoes`
 //!   rows         a scan scores these 700, and keeps shoe:9 and shoe:7
-//!                a task for each of their shards loads them ── a document no longer fits ──> again, with spare rows
+//!                a task for each of their shards loads them ── one has changed, and was not kept ──> all again
 //!   reply
 //! ```
 //!
@@ -21,15 +21,15 @@
 //! | strays | the matches in slots that move key by key | no node has answered for some slots |
 //!
 //! Invariants:
-//! - A query sees all writes that were acknowledged before it.
-//! - All values of a row are those of one state of its document, which matches the query.
-//! - A pass examines a document that exists throughout exactly once.
-//! - A page is full if there are enough such documents.
+//! - The matches, the rows and their values are those of one [read view](crate::shared::ReadView), which has all earlier writes.
+//! - A cursor has a view for each read. It examines a document that exists throughout exactly once, and each of its rows shows one
+//!   state of its document, which matches the query.
 
 mod admission;
 mod cursors;
 mod info;
 mod loading;
+mod missed;
 mod page;
 mod pass;
 mod query;
@@ -69,6 +69,8 @@ pub struct Scene<'a> {
     pub access: Access<'a>,
     /// The time for expiry. In a transaction, a query keeps that of its start.
     pub now: UnixMillis,
+    /// The logical time of the core. No earlier command has a later position.
+    pub time: u64,
     /// The time of a steady clock.
     pub steady: Duration,
     /// About the [stamp](crate::Write::stamp) of a present write.
@@ -94,8 +96,11 @@ pub trait Source {
         budget: &mut Budget,
     ) -> Readiness;
 
-    /// The value of a key.
-    fn content(&self, key: &[u8]) -> Content<'_>;
+    /// The [present version](crate::Feed::version) of a key.
+    fn version(&self, key: &[u8], index: Serial) -> crate::KeyVersion;
+
+    /// The value of a key, unless that has expired at `now`.
+    fn content(&self, key: &[u8], now: UnixMillis) -> Content<'_>;
 
     /// Begins to read the present value of a key that is [`Content::Cold`].
     fn fetch(&mut self, key: &[u8]) -> Fetch;
@@ -137,6 +142,18 @@ impl Fetch {
     /// Delivers the result.
     pub fn finish(&self, result: Result<Value, Error>) {
         *self.result.lock() = Some(result);
+    }
+
+    fn has_arrived(&self) -> bool {
+        self.result.lock().is_some()
+    }
+
+    /// Reads a result that has arrived, and leaves it to other queries.
+    fn read<T>(&self, read: impl FnOnce(ValueRef<'_>) -> Result<T, Error>) -> Result<T, Error> {
+        match self.result.lock().as_ref().expect("it has arrived") {
+            Ok(value) => read(value.as_ref()),
+            Err(error) => Err(error.clone()),
+        }
     }
 
     /// Takes the result, if it has arrived.

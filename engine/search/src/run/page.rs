@@ -1,7 +1,6 @@
 //! The rows that a sort has kept, while their documents are loaded.
 //!
-//! A row whose document has changed moves to its new place. If that is behind the last row that was chosen, it leaves the page,
-//! as a row that the sort has dropped might come first.
+//! In the later reads of a cursor, a row whose document has changed moves to its new place within the page.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +16,8 @@ pub(super) struct Page {
     rows: BTreeMap<Vec<u8>, Row>,
     /// Their memory.
     pub bytes: usize,
-    /// Number of the rows that the sort has passed on.
-    pub chosen: usize,
-    /// The rank of the last one, if the sort was full.
-    pub boundary: Option<Vec<u8>>,
     /// Number of the rows whose documents no longer match.
     pub lost: usize,
-    /// Number of those whose documents have changed, and still match.
-    pub revised: usize,
 }
 
 impl Page {
@@ -49,7 +42,7 @@ impl Page {
                     .expect("the steps end with the sort");
                 let mut pipeline = Pipeline::new(earlier_steps, Role::default());
                 pipeline.push(earlier_steps, &mut row, budget)?;
-                pipeline.pop().inspect(|_| self.revised += 1)
+                pipeline.pop()
             }
         };
         let Some(row) = row else {
@@ -57,15 +50,8 @@ impl Page {
             return Ok(());
         };
         budget.spend(200);
-        let rank = sort.rank(&row);
-        if self
-            .boundary
-            .as_ref()
-            .is_none_or(|boundary| rank <= *boundary)
-        {
-            self.bytes += row.size();
-            self.rows.insert(rank, row);
-        }
+        self.bytes += row.size();
+        self.rows.insert(sort.rank(&row), row);
         check_size(self.bytes)
     }
 

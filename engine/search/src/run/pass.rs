@@ -3,25 +3,23 @@
 use std::sync::Arc;
 
 use data::ids::IdSet;
+use data::time::UnixMillis;
 
-use super::admission::Admission;
+use super::admission::{Admission, Admitted};
 use super::info::Report;
 use super::loading::{Batch, Columns, Loaded, MAX_BATCH};
+use super::missed::Missed;
 use super::page::Page;
 use super::query::SLOTS_MOVE;
 use super::scan::{Collector, Position, Scan, Visibility};
 use super::terms::TermListing;
 use super::{Aim, Job, NodeSlots, Partial, Progress, Scene};
 use crate::error::Result;
-use crate::filter::{PatternProgress, Statistics};
+use crate::filter::{END, PatternProgress, Statistics};
+use crate::index::Contents;
 use crate::pipeline::{Pipeline, Role, Row, Sort, Step};
 use crate::plan::Output;
-use crate::shared::Reading;
 use crate::{Budget, Registry};
-
-/// Number of times that a scan of one step is repeated only because a row was lost. The write that took it may have
-/// brought another one, and a page from one moment has one of the two.
-const ATOMIC_ATTEMPTS: usize = 8;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Stage {
@@ -44,11 +42,11 @@ enum Stage {
 pub(super) struct Pass {
     job: Job,
     stage: Stage,
-    role: Role,
-    /// Number of the earlier attempts, whose pages had changed too much.
-    repeats: usize,
-    /// Number of the steps in which it has read the index.
-    reads: usize,
+    /// True once it has read the index.
+    has_begun: bool,
+    /// True once it has scanned the whole index, and only `missed` is left.
+    has_passed_index: bool,
+    missed: Missed,
     position: Position,
     counting: PatternProgress,
     listing: TermListing,
@@ -58,8 +56,6 @@ pub(super) struct Pass {
     pub batch: Batch,
     /// None if no values are loaded late.
     page: Option<Page>,
-    /// Number of the rows that have left the page.
-    emitted: usize,
     /// In a cluster, the slots at its first step.
     pub slots: Option<Arc<NodeSlots>>,
     /// The rows are taken as they come, and the rest at the end.
@@ -83,20 +79,16 @@ impl Pass {
             starts_at_page: job.round.first.is_some(),
             ..Role::default()
         };
-        Box::new(Pass::attempt(job, role, 0))
-    }
-
-    fn attempt(job: Job, role: Role, repeats: usize) -> Pass {
         let page = job.late_sort().map(|_| Page::default());
         let narrowing = job
             .plan
             .narrowing()
-            .filter(|_| page.is_some() && !role.is_partial && repeats == 0);
-        Pass {
+            .filter(|_| page.is_some() && !role.is_partial);
+        Box::new(Pass {
             stage: Stage::Reading,
-            role,
-            repeats,
-            reads: 0,
+            has_begun: false,
+            has_passed_index: false,
+            missed: Missed::default(),
             position: Position::default(),
             counting: PatternProgress::default(),
             listing: TermListing::default(),
@@ -112,12 +104,11 @@ impl Pass {
             }),
             batch: Batch::default(),
             page,
-            emitted: 0,
             slots: None,
             result: Partial::default(),
             is_cut_short: false,
             job,
-        }
+        })
     }
 
     /// Memory of its rows in bytes.
@@ -128,11 +119,25 @@ impl Pass {
     /// Lets it pass on what it has found, without looking further.
     pub(super) fn cut_short(&mut self) {
         self.is_cut_short = true;
+        // There is no time to begin again.
+        self.batch.demand.revises = true;
     }
 
-    /// True if it has read the index at several moments.
-    pub(super) fn has_paused(&self) -> bool {
-        self.reads > 1
+    /// Prepares a cursor for the end of its read view. The next view has the documents that the scan has not reached.
+    pub(super) fn leave_view(&mut self) -> Result {
+        self.batch.demand.revises = true;
+        if let Some(view) = self
+            .batch
+            .demand
+            .view
+            .as_ref()
+            .filter(|_| !self.has_passed_index)
+        {
+            self.missed
+                .documents
+                .extend(view.missed(self.job.round.leg, self.position.id)?);
+        }
+        Ok(())
     }
 
     /// Does a small piece of work. A cursor has `room` for that many further rows.
@@ -144,7 +149,7 @@ impl Pass {
         budget: &mut Budget,
     ) -> Result<Progress> {
         if let Some(row) = self.pipeline.pop() {
-            self.take_output(row, room, budget)?;
+            self.take_output(row, budget)?;
             return Ok(Progress::Made);
         }
         if let Some(loaded) = self.batch.take_loaded(&self.job, budget)? {
@@ -164,11 +169,6 @@ impl Pass {
             },
             Stage::Flushing => self.flush(room, budget)?,
             Stage::LoadingLate { is_last } => match self.batch.next(&self.job) {
-                Progress::Done if room.is_none() && self.needs_repeat() => {
-                    *admission = Admission::default();
-                    self.repeat();
-                    Stage::Reading
-                }
                 Progress::Done => Stage::Emitting { is_last },
                 progress => return Ok(progress),
             },
@@ -193,43 +193,18 @@ impl Pass {
         if self.slots.is_none() {
             self.slots = scene.cluster.and_then(Registry::slots);
         }
-        let reading = match admission.read(job, scene, budget)? {
-            Ok(reading) => reading,
-            Err(progress) => return Ok(progress),
-        };
-        // Updates may have taken the whole budget, and would do so again before the next step.
-        *budget = Budget::new(budget.left());
-        let contents = &reading.contents;
-        let filter = &job.leg().filter;
-        self.reads += 1;
-        if self.reads == 1 {
-            self.batch.demand.arrivals = job.shared.arrivals_in(&reading);
+        if self.has_passed_index {
+            self.read_missed(scene, budget)?;
+        } else {
+            let admitted = match admission.read(job, scene, budget)? {
+                Ok(admitted) => admitted,
+                Err(progress) => return Ok(progress),
+            };
+            // Updates may have taken the whole budget, and would do so again before the next step.
+            *budget = Budget::new(budget.left());
+            self.has_passed_index = self.read_index(admitted, admission, scene, budget)?;
         }
-        let has_ended = match (&job.plan.output, job.round.aim) {
-            (Output::Info, _) => {
-                self.result.report =
-                    Some(Report::of(contents, &job.shared, admission.scanned_share).into());
-                true
-            }
-            (_, Aim::Statistics) => {
-                if self.reads == 1 {
-                    let since = filter
-                        .patterns
-                        .first()
-                        .map(|_| job.shared.begin_revision(&reading, scene.stamp));
-                    self.result.statistics = Statistics::new(filter, since);
-                }
-                self.result
-                    .statistics
-                    .count(filter, contents, &mut self.counting, budget)
-            }
-            (Output::Tags(_) | Output::Spelling(_), _) => {
-                self.result.total = contents.documents.len() as u64;
-                self.listing
-                    .step(job, contents, &mut self.pipeline, budget)?
-            }
-            _ => self.scan(&reading, scene, budget)?,
-        };
+        let has_ended = self.has_passed_index && self.missed.is_empty();
         let batch_len = room
             .filter(|_| job.leg().merge().is_empty())
             .unwrap_or(MAX_BATCH);
@@ -238,6 +213,88 @@ impl Pass {
             self.stage = Stage::LoadingEarly { has_ended };
         }
         Ok(Progress::Made)
+    }
+
+    /// Takes a step in the index. Returns true at its end.
+    fn read_index(
+        &mut self,
+        admitted: Admitted<'_>,
+        admission: &Admission,
+        scene: &Scene<'_>,
+        budget: &mut Budget,
+    ) -> Result<bool> {
+        let Admitted {
+            reading,
+            view,
+            beginning,
+        } = admitted;
+        let contents = &reading.contents;
+        let job = &self.job;
+        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        if let Output::Info = job.plan.output {
+            self.result.report = Some(
+                Report::of(
+                    contents,
+                    beginning.documents,
+                    &job.shared,
+                    admission.scanned_share,
+                )
+                .into(),
+            );
+            return Ok(true);
+        }
+        if job.round.aim == Aim::Statistics {
+            let filter = &job.leg().filter;
+            if is_first {
+                let since = filter
+                    .patterns
+                    .first()
+                    .map(|_| job.shared.begin_revision(&reading, scene.stamp));
+                self.result.statistics = Statistics::new(filter, since);
+            }
+            return Ok(self
+                .result
+                .statistics
+                .count(filter, contents, &mut self.counting, budget));
+        }
+        if is_first {
+            self.batch.demand.current_version =
+                beginning.is_current.then_some(beginning.last_version);
+            if !job.finds_documents() {
+                self.result.total = beginning.documents as u64;
+            }
+        }
+        let leg = job.round.leg;
+        let has_ended = self.scan(contents, beginning.revision, view.now, scene, budget)?;
+        view.note_scan(leg, if has_ended { END } else { self.position.id });
+        drop(reading);
+        if has_ended {
+            self.missed.documents.extend(view.missed(leg, END)?);
+        }
+        self.batch.demand.view = Some(view);
+        Ok(has_ended)
+    }
+
+    #[cold]
+    fn read_missed(&mut self, scene: &Scene<'_>, budget: &mut Budget) -> Result {
+        let view = self
+            .batch
+            .demand
+            .view
+            .clone()
+            .expect("it has read the index");
+        if self.missed.batch.is_none() {
+            self.position = Position::default();
+            self.listing = TermListing::default();
+        }
+        if let Some(batch) =
+            self.missed
+                .take_batch(&self.job.plan.index.definition, view.used_parts(), budget)
+            && !self.scan(&batch, u64::MAX, view.now, scene, budget)?
+        {
+            self.missed.batch = Some(batch);
+        }
+        Ok(())
     }
 
     /// Fails if keys for which it answers may have moved to another node since its start.
@@ -253,12 +310,20 @@ impl Pass {
         Err(SLOTS_MOVE.into())
     }
 
+    /// Examines some of the documents that have not changed after `revision`, nor expired at `now`. Returns true at their end.
     fn scan(
         &mut self,
-        reading: &Reading<'_>,
+        contents: &Contents,
+        revision: u64,
+        now: UnixMillis,
         scene: &Scene<'_>,
         budget: &mut Budget,
     ) -> Result<bool> {
+        if !self.job.finds_documents() {
+            return self
+                .listing
+                .step(&self.job, contents, revision, &mut self.pipeline, budget);
+        }
         self.check_slots(scene)?;
         let stray_slots;
         let slots = match &self.slots {
@@ -269,7 +334,8 @@ impl Pass {
             slots => slots.as_ref().map(|slots| &slots.stable),
         };
         let visibility = Visibility {
-            now: scene.now,
+            now,
+            revision,
             slots,
         };
         let collector = Collector {
@@ -277,13 +343,8 @@ impl Pass {
             pipeline: &mut self.pipeline,
             result: &mut self.result,
         };
-        Scan::new(
-            collector,
-            &reading.contents,
-            visibility,
-            &mut self.batch.waiting,
-        )
-        .step(&mut self.position, budget)
+        Scan::new(collector, contents, visibility, &mut self.batch.waiting)
+            .step(&mut self.position, budget)
     }
 
     fn take_loaded(&mut self, loaded: Loaded, budget: &mut Budget) -> Result {
@@ -302,15 +363,10 @@ impl Pass {
     }
 
     /// Takes a row that has passed all steps.
-    fn take_output(&mut self, mut row: Row, room: Option<usize>, budget: &mut Budget) -> Result {
-        let Some(page) = &mut self.page else {
+    fn take_output(&mut self, mut row: Row, budget: &mut Budget) -> Result {
+        if self.page.is_none() {
             self.result.rows.push_back(row);
             return Ok(());
-        };
-        let sort = last_sort(&self.job);
-        page.chosen += 1;
-        if room.is_none() && page.chosen == self.role.passed(sort).saturating_add(self.role.spare) {
-            page.boundary = Some(sort.rank(&row));
         }
         match &mut self.narrowing {
             Some(narrowing) => narrowing.push(&self.job.plan.tail[..1], &mut row, budget),
@@ -346,46 +402,15 @@ impl Pass {
         Ok(Stage::LoadingLate { is_last: true })
     }
 
-    /// True if rows that the sort has dropped, or that the scan has not seen, may now belong to the page.
-    fn needs_repeat(&self) -> bool {
-        match &self.page {
-            Some(page) if page.lost + page.revised > 0 && !self.is_cut_short => {
-                let has_gap =
-                    page.boundary.is_some() && page.len() < self.role.passed(last_sort(&self.job));
-                let could_be_atomic =
-                    page.lost > 0 && !self.has_paused() && self.repeats < ATOMIC_ATTEMPTS;
-                has_gap || self.narrowing.is_some() || could_be_atomic && page.boundary.is_none()
-            }
-            _ => false,
-        }
-    }
-
-    fn repeat(&mut self) {
-        debug_assert_eq!(self.emitted, 0, "no row is given twice");
-        let changed = self
-            .page
-            .as_ref()
-            .map_or(0, |page| page.lost + page.revised);
-        let role = Role {
-            spare: self.role.spare.saturating_add(2 * changed + 2),
-            ..self.role
-        };
-        *self = Pass::attempt(self.job.clone(), role, self.repeats + 1);
-    }
-
     /// Passes on a row of the page. Returns false if there is none.
     fn emit(&mut self) -> bool {
         let Some(page) = &mut self.page else {
             return false;
         };
         self.result.total -= std::mem::take(&mut page.lost) as u64;
-        let Some(row) = page
-            .pop()
-            .filter(|_| self.emitted < self.role.passed(last_sort(&self.job)))
-        else {
+        let Some(row) = page.pop() else {
             return false;
         };
-        self.emitted += 1;
         self.result.rows.push_back(row);
         true
     }

@@ -10,6 +10,7 @@ use data::resp::reply::{Protocol, ReplyWriter};
 use data::time::UnixMillis;
 
 use super::admission::Admission;
+use super::loading::NOT_KEPT;
 use super::pass::Pass;
 use super::reply::Reply;
 use super::strays::Strays;
@@ -21,6 +22,7 @@ use crate::filter::{Scorer, Statistics};
 use crate::pipeline::{Load, Pipeline, Role, Row, Step, check_size};
 use crate::plan::{Leg, Output, Plan};
 use crate::schema::Catalog;
+use crate::shared::TOO_MANY_CHANGES;
 use crate::{Budget, Patience, SharedIndex};
 
 /// From this offset on, the bounds of a page are found first.
@@ -29,6 +31,9 @@ const DEEP_OFFSET: usize = 64;
 const EARLIER_BYTES: usize = 32 << 20;
 /// Number of steps after which the timeout applies.
 const UNTIMED_STEPS: usize = 3;
+
+/// The second attempt of a query lacks an original only if there was no room for it.
+const MAX_ATTEMPTS: usize = 2;
 pub(super) const TIMEOUT: &str = "Timeout limit was reached";
 pub(super) const SLOTS_MOVE: &str = "TRYAGAIN Slots are moving, so the answer might be incomplete. redis-cli --cluster fix ends an interrupted move";
 
@@ -93,6 +98,8 @@ pub struct Query {
     mode: Mode,
     stage: Stage,
     admission: Admission,
+    /// Number of times that it has begun.
+    attempts: usize,
     /// The answers of nodes whose rows are not read yet.
     answers: Vec<wire::Rows>,
     /// The slots that the last pass has seen.
@@ -124,13 +131,13 @@ impl Query {
     /// A query of this server alone.
     pub fn local(plan: Plan, shared: Arc<SharedIndex>, start: Start) -> Box<Query> {
         let round = first_round(&plan, 0, Mode::Local);
-        Query::new(plan, shared, Mode::Local, round, start)
+        Query::new(plan.into(), shared, Mode::Local, round, start)
     }
 
     /// A query over all primaries of a cluster.
     pub fn of_cluster(plan: Plan, shared: Arc<SharedIndex>, start: Start) -> Box<Query> {
         let round = first_round(&plan, 0, Mode::Cluster);
-        Query::new(plan, shared, Mode::Cluster, round, start)
+        Query::new(plan.into(), shared, Mode::Cluster, round, start)
     }
 
     /// A query whose reply answers a question of [`Next::Ask`].
@@ -145,11 +152,11 @@ impl Query {
     ) -> Result<Box<Query>> {
         let round = wire::read_question(question, &plan)?;
         plan.settings.returns_partial = false;
-        Ok(Query::new(plan, shared, Mode::Part, round, start))
+        Ok(Query::new(plan.into(), shared, Mode::Part, round, start))
     }
 
     fn new(
-        plan: Plan,
+        plan: Arc<Plan>,
         shared: Arc<SharedIndex>,
         mode: Mode,
         round: Round,
@@ -160,13 +167,14 @@ impl Query {
             tail: Pipeline::new(&plan.tail, Role::default()),
             reply: Reply::new(start, paging.map(|paging| paging.count)),
             job: Job {
-                plan: Arc::new(plan),
+                plan,
                 round: Arc::new(round),
                 shared,
             },
             mode,
             stage: Stage::Asking,
             admission: Admission::default(),
+            attempts: 1,
             answers: Vec::new(),
             slots: None,
             sum: Partial::default(),
@@ -214,7 +222,33 @@ impl Query {
     /// Prepares a cursor for its next `count` rows, or for as many as the last time.
     pub(super) fn resume(&mut self, start: Start, count: Option<usize>) {
         self.reply = Reply::new(start, count.or(self.reply.room));
+    }
+
+    /// Ends the read view of a cursor, so that writes copy nothing while it is idle.
+    fn leave_view(&mut self) -> Result {
+        if let Stage::Passing(pass) = &mut self.stage {
+            pass.leave_view()?;
+        }
         self.admission = Admission::default();
+        Ok(())
+    }
+
+    /// Begins again with a view that keeps all originals.
+    fn begin_again(&mut self) {
+        debug_assert!(self.cursor.is_none(), "no row is given twice");
+        let Job {
+            plan,
+            round,
+            shared,
+        } = self.job.clone();
+        let round = match self.mode {
+            Mode::Part => Round::clone(&round),
+            mode => first_round(&plan, 0, mode),
+        };
+        let mut again = Query::new(plan, shared, self.mode, round, self.reply.start);
+        again.admission = Admission::keeping_all();
+        again.attempts += self.attempts;
+        *self = *again;
     }
 
     /// True while it waits for other nodes.
@@ -321,6 +355,13 @@ impl Query {
         if scene.access.patience == Patience::Transaction {
             scene.now = self.reply.start.now;
         }
+        if matches!(&self.stage, Stage::Failed(Error(line)) if line == NOT_KEPT) {
+            if self.attempts < MAX_ATTEMPTS {
+                self.begin_again()
+            } else {
+                self.fail(TOO_MANY_CHANGES.into())
+            }
+        }
         self.reply.steps += 1;
         // A short query that has only waited for its turn is answered, as that takes no longer than an error.
         if self.reply.steps > UNTIMED_STEPS && self.is_late(scene.steady) {
@@ -330,7 +371,14 @@ impl Query {
         loop {
             match self.advance_once(&plan, &scene, budget) {
                 Ok(None) if !budget.is_spent() => {}
-                Ok(next) => return next.unwrap_or(Next::Again),
+                Ok(Some(Next::Finish)) => return Next::Finish,
+                Ok(Some(Next::ShardWork(task))) if self.reply.tasks == 1 => {
+                    return Next::ShardWork(task);
+                }
+                Ok(next) => {
+                    self.admission.expect_changes();
+                    return next.unwrap_or(Next::Again);
+                }
                 Err(error) => self.fail(error),
             }
         }
@@ -415,7 +463,6 @@ impl Query {
                 {
                     return Err(SLOTS_MOVE.into());
                 }
-                self.reply.may_repeat_keys |= pass.has_paused();
                 self.sum.total = pass.result.total;
                 self.sum.best_score = pass.result.best_score;
                 std::mem::swap(&mut self.sum.rows, &mut pass.result.rows);
@@ -594,7 +641,9 @@ impl Query {
                 match if has_ended {
                     Ok(0)
                 } else {
-                    cursors.park(self, now + Duration::from_millis(paging.idle_ms))
+                    self.leave_view().and_then(|()| {
+                        cursors.park(self, now + Duration::from_millis(paging.idle_ms))
+                    })
                 } {
                     Ok(id) => writer.integer(id as i64),
                     Err(Error(line)) => {

@@ -1,6 +1,5 @@
 //! The replies of queries, in RESP2 and RESP3. Rows are encoded as they come, and the head last.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use data::resp::double::general_text;
@@ -23,9 +22,6 @@ pub(super) struct Reply {
     pub steps: usize,
     pub tasks: usize,
     rows: usize,
-    /// True after a scan of several steps. A key that was deleted and written again between two may have been found twice.
-    pub may_repeat_keys: bool,
-    keys: BTreeSet<Vec<u8>>,
     /// The rows of FT.SPELLCHECK, which can only be encoded together.
     suggestions: Vec<Row>,
 }
@@ -147,8 +143,6 @@ impl Reply {
             steps: 0,
             tasks: 0,
             rows: 0,
-            may_repeat_keys: false,
-            keys: BTreeSet::new(),
             suggestions: Vec::new(),
         }
     }
@@ -159,12 +153,6 @@ impl Reply {
 
     pub(super) fn add(&mut self, plan: &Plan, row: Row, budget: &mut Budget) {
         budget.spend(200 + row.size() / 2 + 100 * plan.shown.len());
-        if self.may_repeat_keys
-            && matches!(plan.output, Output::Documents(_))
-            && !self.keys.insert(row.key.clone())
-        {
-            return;
-        }
         let out = &mut ReplyWriter::new(&mut self.body, self.start.protocol);
         let is_map = self.start.protocol == Protocol::Resp3
             && matches!(plan.output, Output::Documents(_) | Output::Rows(_));

@@ -29,7 +29,8 @@ const ROW_WORK: usize = 700;
 /// The progress of a scan.
 #[derive(Default)]
 pub(super) struct Position {
-    id: u32,
+    /// The first document that it has not examined.
+    pub id: u32,
     wide: WidePatterns,
     candidates: Candidates,
 }
@@ -65,18 +66,23 @@ impl Collector<'_> {
 #[derive(Clone, Copy)]
 pub(super) struct Visibility<'a> {
     pub now: UnixMillis,
+    /// Documents that have changed after this revision are [missed](super::missed).
+    pub revision: u64,
     pub slots: Option<&'a IdSet>,
 }
 
 impl Visibility<'_> {
     #[inline]
     fn shows_all(self, contents: &Contents) -> bool {
-        contents.documents.expiring == 0 && self.slots.is_none()
+        contents.documents.expiring == 0
+            && self.slots.is_none()
+            && contents.documents.revision <= self.revision
     }
 
     #[inline]
     fn shows(self, contents: &Contents, id: u32) -> bool {
-        contents.documents.is_alive(id, self.now)
+        contents.documents.is_unchanged_since(id, self.revision)
+            && contents.documents.is_alive(id, self.now)
             && self
                 .slots
                 .is_none_or(|slots| slots.contains(contents.documents.facts[id].slot.into()))
@@ -203,27 +209,15 @@ impl<'a> Scan<'a> {
             if !self.visibility.shows_all(contents) {
                 batch.retain(|found| self.visibility.shows(contents, found.id));
             }
-            let before = self.matches();
             if let [first_left, ..] = self.take(&batch, &mut facets, budget)? {
                 *id = first_left.id;
             }
-            candidates.count(self.matches() - before);
             budget.spend(matcher.take_work());
-            // A matcher can't go back, so the next step begins with the others.
-            let starts_over = *id == END && candidates.turn_to_others(contents);
-            if starts_over {
-                *id = 0;
-            }
-            if *id == END || starts_over || budget.is_spent() {
+            if *id == END || budget.is_spent() {
                 budget.spend(preparation);
                 return Ok(*id == END);
             }
         }
-    }
-
-    /// Number of the matches so far. The total counts a match when its row is passed on, or when it has lost.
-    fn matches(&self) -> usize {
-        self.collector.result.total as usize + self.hits.len() + self.incomplete.len()
     }
 
     /// Passes on matches until the budget is spent. Returns the others.

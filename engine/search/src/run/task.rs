@@ -76,7 +76,7 @@ impl ShardWork {
             }
             Work::Load(batch) => {
                 for (holder, rows) in by_holder(batch.waiting, |row| of_key(&row.key)) {
-                    send(holder, Work::Load(Batch::new(batch.demand, rows)));
+                    send(holder, Work::Load(Batch::new(batch.demand.clone(), rows)));
                 }
             }
         }

@@ -10,7 +10,7 @@ use super::Job;
 use crate::Budget;
 use crate::error::Result;
 use crate::expression::Value;
-use crate::index::{Bookmark, Contents, DISTINCT_LABELS, Dictionary};
+use crate::index::{Bookmark, Contents, DISTINCT_LABELS, Dictionary, Posting};
 use crate::pipeline::{Pipeline, Row};
 use crate::plan::{Output, Spelling};
 use crate::schema::WordList;
@@ -31,29 +31,37 @@ pub(super) struct TermListing {
 }
 
 impl TermListing {
-    /// Returns true at the end.
+    /// Lists the terms of documents that have not changed after `revision`. Returns true at the end.
     pub(super) fn step(
         &mut self,
         job: &Job,
         contents: &Contents,
+        revision: u64,
         pipeline: &mut Pipeline,
         budget: &mut Budget,
     ) -> Result<bool> {
         let mut rows = Vec::new();
+        let is_shown = |id| contents.documents.is_unchanged_since(id, revision);
         let has_ended = match &job.plan.output {
-            Output::Spelling(spelling) => {
-                self.suggest(spelling, &contents.texts.words, &mut rows, budget)
-            }
+            Output::Spelling(spelling) => self.suggest(
+                spelling,
+                &contents.texts.words,
+                &is_shown,
+                &mut rows,
+                budget,
+            ),
             Output::Tags(field) => {
-                let tags = &contents.dictionary(Some(*field)).terms;
-                tags.search(
+                let tags = contents.dictionary(Some(*field));
+                tags.terms.search(
                     &Pattern::Prefix(Vec::new()),
                     false,
                     &mut self.bookmark,
                     budget,
                     &mut |id, budget| {
                         budget.spend(ROW_WORK);
-                        rows.push(vec![Value::Text(tags.get(id).into())]);
+                        if any_posting(tags, id, budget, |posting| is_shown(posting.id)) {
+                            rows.push(vec![Value::Text(tags.terms.get(id).into())]);
+                        }
                         ControlFlow::Continue(())
                     },
                 )
@@ -77,6 +85,7 @@ impl TermListing {
         &mut self,
         spelling: &Spelling,
         words: &Dictionary,
+        is_shown: &dyn Fn(u32) -> bool,
         rows: &mut Vec<Vec<Value>>,
         budget: &mut Budget,
     ) -> bool {
@@ -92,7 +101,9 @@ impl TermListing {
             };
             if budget.is_spent() {
                 return false;
-            } else if let Some(id) = words.terms.find(checked.typos.word()) {
+            } else if let Some(id) = words.terms.find(checked.typos.word())
+                && any_posting(words, id, budget, |posting| is_shown(posting.id))
+            {
                 add(checked.typos.word(), words.postings[id].len(), budget);
             } else if let Some(list) = spelling.included.get(self.list) {
                 if search_list(
@@ -110,13 +121,10 @@ impl TermListing {
                 let labels = checked.fields as u16
                     | u16::from(checked.fields >> DISTINCT_LABELS != 0) << DISTINCT_LABELS;
                 let mut visit = |id: u32, budget: &mut Budget| {
-                    let postings = &words.postings[id];
-                    if postings
-                        .reader()
-                        .inspect(|_| budget.spend(2))
-                        .any(|posting| posting.labels() & labels != 0)
-                    {
-                        add(words.terms.get(id), postings.len(), budget);
+                    if any_posting(words, id, budget, |posting| {
+                        posting.labels() & labels != 0 && is_shown(posting.id)
+                    }) {
+                        add(words.terms.get(id), words.postings[id].len(), budget);
                     }
                     ControlFlow::Continue(())
                 };
@@ -137,6 +145,18 @@ impl TermListing {
         }
         true
     }
+}
+
+fn any_posting(
+    dictionary: &Dictionary,
+    term: u32,
+    budget: &mut Budget,
+    is_wanted: impl Fn(Posting) -> bool,
+) -> bool {
+    dictionary.postings[term]
+        .reader()
+        .inspect(|_| budget.spend(2))
+        .any(is_wanted)
 }
 
 /// Visits the similar words of a dictionary, from the text `from` on. Returns true at their end.
@@ -207,7 +227,8 @@ pub(super) fn write_suggestions(
         {
             suggestions.push(Suggestion {
                 word,
-                score: count / documents.max(1) as f64,
+                // A document that changes meanwhile may count twice.
+                score: (count / documents.max(1) as f64).min(1.0),
             });
         }
     }

@@ -13,6 +13,7 @@ use data::time::UnixMillis;
 use data::value::ValueRef;
 
 use super::inbox::Pending;
+use super::read_view::{Keepers, KeyVersion};
 use super::registry::{Edition, Entry, Registry};
 use super::totals::Garbage;
 use crate::document::Document;
@@ -22,7 +23,7 @@ use crate::{Budget, Error};
 
 /// The work of an update besides its values.
 const UPDATE_WORK: usize = 1000;
-/// The work of removing a document, for each byte that it has in the index.
+/// The work of removing a document, for each byte that it has in the index, until the index has removed one.
 const REMOVAL_WORK: usize = 15;
 
 /// The new state of a key.
@@ -51,15 +52,23 @@ pub(super) struct Member {
     serial: u32,
     first_hash: u32,
     second_hash: u64,
+    /// The [version](Update::version) of its value. It comes last, as it must not change the order.
+    version: u64,
 }
 
 impl Member {
-    fn new(serial: Serial, write: &Write<'_>) -> Member {
+    /// The place of a key among the members.
+    fn new(serial: Serial, key: &[u8], key_hash: u64) -> Member {
         Member {
             serial: serial.0 as u32,
-            first_hash: write.key_hash as u32,
-            second_hash: hash(write.key, HashSeed(write.key_hash)),
+            first_hash: key_hash as u32,
+            second_hash: hash(key, HashSeed(key_hash)),
+            version: 0,
         }
+    }
+
+    fn is_at(self, place: Member) -> bool {
+        Member { version: 0, ..self } == place
     }
 }
 
@@ -73,13 +82,20 @@ pub struct Feed {
     dropped: Vec<Serial>,
 }
 
-/// Returns the work that the update will take.
+struct Sent {
+    /// The work that the update will take.
+    work: usize,
+    version: u64,
+}
+
+/// With the `version` 0 the update gets a new one.
 fn send(
     entry: &Entry,
     write: &Write<'_>,
     state: KeyState,
     next_change: Option<UnixMillis>,
-) -> usize {
+    version: u64,
+) -> Sent {
     let shared = &entry.lease.shared;
     let mut work = UPDATE_WORK;
     let mut bytes = 0;
@@ -91,7 +107,10 @@ fn send(
         }
         KeyState::Absent => {
             let freed = shared.document_bytes.load(Relaxed);
-            work += REMOVAL_WORK * freed;
+            work += match shared.removal_work.load(Relaxed) {
+                0 => REMOVAL_WORK * freed,
+                mean => mean,
+            };
             bytes -= freed as i64;
         }
         KeyState::Refused(_) | KeyState::SameValue => {}
@@ -99,11 +118,12 @@ fn send(
     let update = Update {
         key: write.key.into(),
         stamp: write.stamp,
+        version,
         expiry: write.expiry,
         next_change,
         state,
     };
-    shared.push(
+    let version = shared.push(
         write.position,
         Box::new(Pending {
             update,
@@ -112,7 +132,7 @@ fn send(
             bytes,
         }),
     );
-    work
+    Sent { work, version }
 }
 
 impl Feed {
@@ -215,13 +235,25 @@ impl Feed {
                 Some(Err(error)) => KeyState::Refused(error),
             };
             let next_change = document.and_then(Document::next_change);
-            let member = Member::new(index.serial, write);
+            let place = Member::new(index.serial, write.key, write.key_hash);
+            let is_before = |member: &Member| *member < place;
+            let is_same = |member: &Member| member.is_at(place);
             if !matches!(state, KeyState::Absent) || next_change.is_some() {
-                self.members.insert(member);
-            } else if !self.members.remove(member) {
-                continue;
+                // Only a key whose value has not changed is reported to a single index.
+                let version = only.map_or(0, |_| self.version_at(place));
+                let sent = send(entry, write, state, next_change, version);
+                self.members.put_by(
+                    Member {
+                        version: sent.version,
+                        ..place
+                    },
+                    is_before,
+                    is_same,
+                );
+                work += sent.work;
+            } else if self.members.remove_by(is_before, is_same) {
+                work += send(entry, write, state, None, 0).work;
             }
-            work += send(entry, write, state, next_change);
         }
         work
     }
@@ -230,11 +262,10 @@ impl Feed {
     pub fn set_expiry(&self, write: &Write<'_>) -> usize {
         let mut work = 0;
         for index in self.edition.catalog().of_key(write.key) {
-            let member = Member::new(index.serial, write);
-            if self.members.from(member).next() == Some(member)
+            if self.version_at(Member::new(index.serial, write.key, write.key_hash)) > 0
                 && let Some(entry) = self.edition.entry(index.serial)
             {
-                work += send(entry, write, KeyState::SameValue, None);
+                work += send(entry, write, KeyState::SameValue, None, 0).work;
             }
         }
         work
@@ -243,8 +274,41 @@ impl Feed {
     /// Counts a key whose value could not be read among the failures of an index.
     pub fn note_failure(&self, serial: Serial, write: &Write<'_>, error: Error) {
         if let Some(entry) = self.edition.entry(serial) {
-            send(entry, write, KeyState::Refused(error), None);
+            send(entry, write, KeyState::Refused(error), None, 0);
         }
+    }
+
+    /// 0 if there is no such member.
+    fn version_at(&self, place: Member) -> u64 {
+        let next = self.members.from(place).next();
+        next.filter(|member| member.is_at(place))
+            .map_or(0, |member| member.version)
+    }
+
+    /// The present version of a key in an index.
+    pub fn version(&self, serial: Serial, key: &[u8], key_hash: u64) -> KeyVersion {
+        KeyVersion {
+            version: self.version_at(Member::new(serial, key, key_hash)),
+            key_hash,
+        }
+    }
+
+    /// The queries that need a copy of a value of this many `bytes` before it changes, for each index.
+    pub fn keepers(&self, key: &[u8], key_hash: u64, bytes: usize) -> Vec<Keepers> {
+        let of_index = |serial| {
+            let shared = self
+                .edition
+                .shared(serial)
+                .filter(|shared| shared.views.keep_originals())?;
+            let version =
+                Some(self.version(serial, key, key_hash)).filter(|present| present.version > 0)?;
+            Keepers::of(shared, version, bytes)
+        };
+        self.edition
+            .catalog()
+            .of_key(key)
+            .filter_map(|index| of_index(index.serial))
+            .collect()
     }
 
     fn first_member(&self, serial: Serial) -> Option<Member> {

@@ -12,10 +12,11 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::inbox::{Inbox, Pending};
 use super::linker::Linker;
+use super::read_view::{ReadView, ReadViews, copy_before_update};
 use super::scans::Scans;
-use super::totals::{Chore, Counts, Garbage, Locks, Totals};
+use super::totals::{Chore, Counts, Garbage, HiddenWrites, Totals};
 use crate::Budget;
-use crate::index::{Contents, Scratch};
+use crate::index::{Contents, KeyState, Scratch};
 use crate::schema::Index;
 
 /// Longest [`Patience::Brief`] wait. It is about two steps, so it only ends if the holder has lost its processor.
@@ -80,11 +81,17 @@ pub struct SharedIndex {
     /// Copies of the inbox's figures, which spare queries its lock.
     first_position: AtomicU64,
     last_position: AtomicU64,
-    arrivals: AtomicU64,
+    last_version: AtomicU64,
     backlog: AtomicUsize,
     is_congested: AtomicBool,
-    /// A position of whose updates perhaps only some are applied, or 0.
-    torn: AtomicU64,
+    is_flooded: AtomicBool,
+    /// The latest position of which an update was applied.
+    applied: AtomicU64,
+    /// The same for updates that a transaction has applied before they were settled, or 0.
+    unsettled: AtomicU64,
+    pub(super) views: ReadViews,
+    /// The mean work of the latest removals of documents, or 0 before the first.
+    pub(super) removal_work: AtomicUsize,
     /// Later changes of documents get at least this revision.
     next_revision: AtomicU64,
     /// Bytes for a mean document.
@@ -123,10 +130,14 @@ impl SharedIndex {
             inbox: Mutex::default(),
             first_position: NO_POSITION.into(),
             last_position: 0.into(),
-            arrivals: 0.into(),
+            last_version: 0.into(),
             backlog: 0.into(),
             is_congested: false.into(),
-            torn: 0.into(),
+            is_flooded: false.into(),
+            applied: 0.into(),
+            unsettled: 0.into(),
+            views: ReadViews::default(),
+            removal_work: 0.into(),
             next_revision: 0.into(),
             document_bytes: 0.into(),
             has_unlinked: false.into(),
@@ -199,8 +210,8 @@ impl SharedIndex {
         self.last_use.load(Relaxed)
     }
 
-    pub(crate) fn locks(&self) -> &Locks {
-        &self.totals.locks
+    pub(crate) fn hidden_writes(&self) -> &HiddenWrites {
+        &self.totals.hidden_writes
     }
 
     pub(crate) fn queries(&self) -> u64 {
@@ -226,7 +237,7 @@ impl SharedIndex {
 
     /// True if the inbox is far beyond its limit, by writes that can't be held: those of a primary, a file or a script.
     pub(super) fn is_flooded(&self) -> bool {
-        self.backlog.load(Relaxed) > 8 * CONGESTED_WORK
+        self.is_flooded.load(Relaxed)
     }
 
     /// The position up to which a query that begins now needs the updates.
@@ -239,14 +250,9 @@ impl SharedIndex {
         self.first_position.load(SeqCst) > position
     }
 
-    /// Number of all updates so far.
-    pub(crate) fn arrivals(&self) -> u64 {
-        self.arrivals.load(SeqCst)
-    }
-
-    /// The same, if `reading` has them all.
-    pub(crate) fn arrivals_in(&self, _reading: &Reading<'_>) -> Option<u64> {
-        Some(self.arrivals()).filter(|_| !self.has(Chore::Updates))
+    /// Grows with each update. No [version](crate::index::Update::version) is higher.
+    pub(crate) fn last_version(&self) -> u64 {
+        self.last_version.load(SeqCst)
     }
 
     /// A revision above those of all documents in `reading`, and not above any later one. It is at least `stamp`,
@@ -257,36 +263,51 @@ impl SharedIndex {
         revision
     }
 
-    pub(super) fn push(self: &Arc<Self>, position: u64, pending: Box<Pending>) {
+    /// Adds an update to the inbox. If its version is 0, it gets a new one. Returns the version.
+    pub(super) fn push(self: &Arc<Self>, position: u64, mut pending: Box<Pending>) -> u64 {
         self.totals.sums.bytes.fetch_add(pending.bytes, Relaxed);
         self.totals.sums.pending.fetch_add(1, Relaxed);
         let mut inbox = self.inbox.lock();
-        let position = inbox.push(position.max(1), pending);
+        if pending.update.version == 0 {
+            pending.update.version = inbox.arrivals + 1;
+        }
+        let version = pending.update.version;
+        let pushed = inbox.push(position.max(1), pending);
         self.copy_figures(&inbox);
-        self.last_position.fetch_max(position, SeqCst);
-        self.arrivals.fetch_add(1, SeqCst);
+        self.last_position.fetch_max(pushed.position, SeqCst);
+        self.last_version.store(inbox.arrivals, SeqCst);
         drop(inbox);
+        if let Some(cancelled) = pushed.cancelled {
+            self.uncount(&cancelled);
+        }
         self.totals.list(self, Chore::Updates);
+        version
     }
 
     fn take_update(&self, inbox: &mut Inbox) -> Option<Box<Pending>> {
         let pending = inbox.pop()?;
         self.copy_figures(inbox);
+        self.uncount(&pending);
+        Some(pending)
+    }
+
+    fn uncount(&self, pending: &Pending) {
         self.totals.sums.bytes.fetch_sub(pending.bytes, Relaxed);
         self.totals.sums.pending.fetch_sub(1, Relaxed);
-        Some(pending)
     }
 
     fn copy_figures(&self, inbox: &Inbox) {
         self.first_position
             .store(inbox.first_position().unwrap_or(NO_POSITION), SeqCst);
         self.backlog.store(inbox.work, Relaxed);
+        self.is_flooded.store(inbox.excess > 0, Relaxed);
         if !self.is_congested() && inbox.work > CONGESTED_WORK {
             self.is_congested.store(true, Relaxed);
             self.totals.congested.fetch_add(1, Relaxed);
         } else if self.is_congested() && inbox.work < CONGESTED_WORK / 2 {
             self.is_congested.store(false, Relaxed);
             self.totals.congested.fetch_sub(1, Relaxed);
+            self.totals.reliefs.fetch_add(1, SeqCst);
         }
     }
 
@@ -344,10 +365,11 @@ impl SharedIndex {
         budget: &mut Budget,
     ) -> Result<(), Delay> {
         let is_transaction = access.patience == Patience::Transaction;
+        let settled = (access.settled)();
         let last = if is_transaction {
             last
         } else {
-            last.min((access.settled)())
+            last.min(settled)
         };
         match self.first_position.load(SeqCst) {
             NO_POSITION => return Ok(()),
@@ -362,33 +384,46 @@ impl SharedIndex {
                 let revision = &mut contents.documents.revision;
                 *revision = self.next_revision.load(Relaxed).max(*revision);
                 let mut scratch = Scratch::default();
-                // Queries can't read while a position is torn. So a step takes up to twice its budget to finish one,
-                // and ends when it has finished the one that an earlier step had left.
-                let mut first = None;
-                let mut present = 0;
-                let mut overdraft = *budget;
-                loop {
+                let views = self.views.all();
+                while !budget.is_spent() {
                     let mut inbox = self.inbox.lock();
                     let Some(next) = inbox.first_position().filter(|next| *next <= last) else {
                         break;
                     };
-                    if next == present && overdraft.is_spent() || is_transaction {
-                        self.torn.fetch_max(next, SeqCst);
+                    // A busy index is hardly ever between two positions when a query gets its lock.
+                    let complete = settled.min(next - 1);
+                    if self.applied.fetch_max(next, SeqCst) <= complete {
+                        let due = views.iter().filter(|view| view.position() <= complete);
+                        due.for_each(|view| view.begin(contents, self));
                     }
-                    let has_mended = !is_transaction && first == Some(self.torn.load(SeqCst));
-                    if overdraft.is_spent() || next != present && (budget.is_spent() || has_mended)
-                    {
-                        break;
+                    if is_transaction {
+                        self.unsettled.fetch_max(next, SeqCst);
                     }
-                    let pending = self
+                    let Pending { update, .. } = &*self
                         .take_update(&mut inbox)
                         .expect("it has a first position");
                     drop(inbox);
-                    first.get_or_insert(next);
-                    present = next;
-                    let work = contents.apply(&index.definition, &pending.update, &mut scratch);
+                    if !views.is_empty() {
+                        budget.spend(copy_before_update(
+                            &views,
+                            contents,
+                            &update.key,
+                            &self.totals,
+                        ));
+                    }
+                    let work = contents.apply(&index.definition, update, &mut scratch);
+                    if let KeyState::Absent = update.state {
+                        let mean = self.removal_work.load(Relaxed);
+                        self.removal_work.store(
+                            if mean == 0 {
+                                work
+                            } else {
+                                (7 * mean + work) / 8
+                            },
+                            Relaxed,
+                        );
+                    }
                     budget.spend(work);
-                    overdraft.spend(work / 2);
                 }
             },
         )
@@ -407,47 +442,41 @@ impl SharedIndex {
         }
     }
 
-    /// Reads contents that have all updates up to the position `needed`, and no part of a transaction.
+    /// Reads the contents for a view, which has begun then. Invariant: the inbox has all writes that the view needs.
     pub(crate) fn read(
         self: &Arc<Self>,
-        needed: u64,
+        view: &ReadView,
         access: Access<'_>,
         budget: &mut Budget,
     ) -> Result<Reading<'_>, Delay> {
-        /// Number of times that another core may come first.
-        const ATTEMPTS: usize = 3;
-        for _ in 0..ATTEMPTS {
-            let torn = self.torn.load(SeqCst);
-            if torn > 0 && access.patience != Patience::Transaction && (access.settled)() < torn {
-                return Err(Delay::Unsettled);
-            }
-            let needed = needed.max(torn);
-            if !self.has_applied(needed) {
-                match self.apply(needed, access, budget) {
-                    // The read lock waits for the core that applies them.
-                    Ok(()) | Err(Delay::Locked) => {}
-                    Err(_) if self.has_applied(needed) => {}
-                    Err(delay) => return Err(delay),
-                }
-            }
-            let reading = self.lock(access.patience)?;
-            if self.has_applied(needed) {
-                if access.patience == Patience::Transaction {
-                    return Ok(reading);
-                }
-                let now_torn = self.torn.load(SeqCst);
-                if now_torn <= torn {
-                    if now_torn > 0 {
-                        self.torn.store(0, SeqCst);
-                    }
-                    return Ok(reading);
-                }
-            }
-            if budget.is_spent() {
-                return Err(Delay::Spent);
+        if view.beginning().is_some() {
+            return self.lock(access.patience);
+        }
+        let needed = || view.position().max(self.applied.load(SeqCst));
+        let mut delay = Delay::Locked;
+        if !self.has_applied(needed()) {
+            match self.apply(needed(), access, budget) {
+                Ok(()) if budget.is_spent() => delay = Delay::Spent,
+                // The read lock waits for the core that applies them.
+                Ok(()) | Err(Delay::Locked) => {}
+                Err(other) => delay = other,
             }
         }
-        Err(Delay::Locked)
+        let reading = self.lock(access.patience)?;
+        if view.beginning().is_none() {
+            let unsettled = self.unsettled.load(SeqCst);
+            if unsettled > 0 && access.patience != Patience::Transaction {
+                if (access.settled)() < unsettled {
+                    return Err(Delay::Unsettled);
+                }
+                self.unsettled.store(0, SeqCst);
+            }
+            if !self.has_applied(needed()) {
+                return Err(delay);
+            }
+            view.begin(&reading.contents, self);
+        }
+        Ok(reading)
     }
 
     /// Up to `count` keys that go with the index, from `cursor` on, which begins at 0. They are in slots for which

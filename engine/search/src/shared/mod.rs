@@ -13,13 +13,14 @@
 //!
 //! Invariants:
 //! - The updates of one key are applied in the order of its writes.
-//! - Outside transactions, a step reads contents that have all updates of a transaction or script, or none.
+//! - Outside transactions, a [read view](read_view) has all updates of a transaction or script, or none.
 //! - A core holds the lock of at most one index, and reads no clock while it does.
 
 mod feed;
 mod inbox;
 mod index;
 mod linker;
+mod read_view;
 mod registry;
 mod scans;
 mod totals;
@@ -27,6 +28,10 @@ mod totals;
 pub use feed::{Feed, Write};
 pub use index::{Access, KeysToDelete, Patience, SharedIndex};
 pub(crate) use index::{Delay, Reading};
+pub(crate) use read_view::{
+    Beginning, Counted, Keeping, OpenView, Original, ReadView, TOO_MANY_CHANGES,
+};
+pub use read_view::{Keepers, KeyVersion, MAX_COPY_BYTES};
 pub use registry::{DefragPass, Edition, GraphExport, Registry};
 pub use totals::Counts;
-pub(crate) use totals::EarlierLocks;
+pub(crate) use totals::EarlierWrites;

@@ -4,7 +4,7 @@
 //! take the same one. An index lives until the last partition has left the last edition with it.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::{Arc, Weak};
 
 use data::defrag::Mover;
@@ -152,7 +152,33 @@ impl Registry {
 
     /// Notes that a command at this position has asked a shard for locks.
     pub fn note_locks(&self, position: u64) {
-        self.totals.locks.note(position);
+        self.totals.hidden_writes.note_locks(position);
+    }
+
+    /// Counts blocks with writes on which other commands may depend, before they are sent.
+    pub fn note_sent_writes(&self, blocks: usize) {
+        self.totals.hidden_writes.blocks.fetch_add(blocks, SeqCst);
+    }
+
+    /// Notes that all commands of this many such blocks have run.
+    pub fn note_finished_writes(&self, blocks: usize) {
+        self.totals.hidden_writes.blocks.fetch_sub(blocks, SeqCst);
+    }
+
+    /// True if [`Feed::keepers`](super::Feed::keepers) may find some.
+    #[inline]
+    pub fn has_keepers(&self) -> bool {
+        self.totals.keeping_views.load(SeqCst) > 0
+    }
+
+    /// Memory in bytes of the former documents that running queries need.
+    pub fn copy_bytes(&self) -> usize {
+        self.totals.copy_bytes.load(Relaxed)
+    }
+
+    /// Number of times that an index has ceased to be congested.
+    pub fn reliefs(&self) -> u64 {
+        self.totals.reliefs.load(SeqCst)
     }
 
     /// In a cluster, the newest slots of this node. An index may already show the moves of keys that a core's own view does not explain.

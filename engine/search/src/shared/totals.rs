@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 
 use super::feed::Member;
+use super::read_view::Copies;
 use super::{Access, Patience, SharedIndex};
 use crate::index::{Contents, Sorted};
 
@@ -37,6 +38,7 @@ pub(super) enum Chore {
 pub(super) enum Garbage {
     Contents(Box<Contents>),
     Members(Sorted<Member>),
+    Copies(Copies),
 }
 
 /// A queue whose length can be read without its lock.
@@ -72,44 +74,59 @@ impl<T> Queue<T> {
     }
 }
 
-/// Commands with locks, such as RENAME, are answered while their last writes are still on the way to the shards. So a
-/// query has to wait until their positions are settled, although no inbox shows them.
+/// Writes that no inbox shows yet, although a client may know of them. A query has to wait until their positions are settled.
+///
+/// - A command with locks, such as RENAME, is answered before its last writes.
+/// - Of a pipeline, a transaction or a primary's stream, a part may be visible while another part is still in a block.
 #[derive(Default)]
-pub(crate) struct Locks {
-    last_position: AtomicU64,
-    requests: AtomicU64,
+pub(crate) struct HiddenWrites {
+    /// Number of such blocks.
+    pub(super) blocks: AtomicUsize,
+    last_lock_position: AtomicU64,
+    lock_requests: AtomicU64,
     /// Number of the requests that are known to have ended.
-    ended: AtomicU64,
+    ended_locks: AtomicU64,
 }
 
-/// The requests for locks up to some moment.
+/// The hidden writes up to some moment.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) struct EarlierLocks {
-    requests: u64,
-    position: u64,
+pub(crate) struct EarlierWrites {
+    lock_requests: u64,
+    /// None of them has a later position. 0 if there are none.
+    pub position: u64,
 }
 
-impl Locks {
-    pub(super) fn note(&self, position: u64) {
-        self.last_position.fetch_max(position, SeqCst);
-        self.requests.fetch_add(1, SeqCst);
+impl HiddenWrites {
+    pub(super) fn note_locks(&self, position: u64) {
+        self.last_lock_position.fetch_max(position, SeqCst);
+        self.lock_requests.fetch_add(1, SeqCst);
     }
 
-    pub(crate) fn so_far(&self) -> EarlierLocks {
-        EarlierLocks {
-            requests: self.requests.load(SeqCst),
-            position: self.last_position.load(SeqCst),
+    /// Those that come before a query at the logical time `time`.
+    pub(crate) fn before(&self, time: u64) -> EarlierWrites {
+        let mut position = if self.blocks.load(SeqCst) > 0 {
+            time
+        } else {
+            0
+        };
+        let lock_requests = self.lock_requests.load(SeqCst);
+        if self.ended_locks.load(SeqCst) < lock_requests {
+            position = position.max(self.last_lock_position.load(SeqCst));
+        }
+        EarlierWrites {
+            lock_requests,
+            position,
         }
     }
 
-    pub(crate) fn have_ended(&self, earlier: EarlierLocks, access: Access<'_>) -> bool {
+    pub(crate) fn have_ended(&self, earlier: EarlierWrites, access: Access<'_>) -> bool {
         // A transaction has got all locks, so only its own are left.
-        if access.patience == Patience::Transaction || self.ended.load(SeqCst) >= earlier.requests {
+        if access.patience == Patience::Transaction || earlier.position == 0 {
             return true;
         }
         let are_settled = (access.settled)() >= earlier.position;
         if are_settled {
-            self.ended.fetch_max(earlier.requests, SeqCst);
+            self.ended_locks.fetch_max(earlier.lock_requests, SeqCst);
         }
         are_settled
     }
@@ -120,13 +137,19 @@ pub(super) struct Totals {
     pub sums: Counts<AtomicI64>,
     /// Number of indexes whose writers have to wait.
     pub congested: AtomicUsize,
+    /// Number of times that such a wait has ended.
+    pub reliefs: AtomicU64,
     /// For each [`Chore`], the indexes that may have it.
     pub busy: [Queue<Weak<SharedIndex>>; 2],
     /// Number of the nodes that graphs have got so far.
     pub linked: AtomicUsize,
     /// Number of those that have come from a saved graph.
     pub restored: AtomicUsize,
-    pub locks: Locks,
+    pub hidden_writes: HiddenWrites,
+    /// Number of the read views that keep originals.
+    pub keeping_views: AtomicUsize,
+    /// Memory of the copies of all read views.
+    pub copy_bytes: Arc<AtomicUsize>,
     pub garbage: Queue<Garbage>,
 }
 
@@ -188,6 +211,7 @@ impl Totals {
         let is_gone = match &mut garbage {
             Garbage::Contents(contents) => contents.release_some(count),
             Garbage::Members(members) => members.release_some(count),
+            Garbage::Copies(copies) => copies.release_some(count),
         };
         if !is_gone {
             self.garbage.push(garbage);

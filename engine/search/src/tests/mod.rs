@@ -5,6 +5,7 @@ mod adoption;
 mod changes;
 mod graphs;
 mod inputs;
+mod read_views;
 mod sharing;
 mod shortcuts;
 
@@ -100,7 +101,11 @@ impl Source for Data {
         unreachable!("no field expires")
     }
 
-    fn content(&self, key: &[u8]) -> Content<'_> {
+    fn version(&self, key: &[u8], index: Serial) -> KeyVersion {
+        self.feeds[usize::from(key[key.len() - 1]) % 2].version(index, key, hash(key, HashSeed(1)))
+    }
+
+    fn content(&self, key: &[u8], _: UnixMillis) -> Content<'_> {
         self.loaded.set(self.loaded.get() + 1);
         self.values
             .get(key)
@@ -187,6 +192,7 @@ impl Data {
             },
             now: UnixMillis(0),
             steady: Duration::from_millis(millis as u64),
+            time: self.stamp,
             stamp: self.stamp,
             cluster: Some(&self.registry),
         };
@@ -206,7 +212,13 @@ impl Data {
     fn set(&mut self, number: usize, text: Option<&str>) {
         let key = number.to_string().into_bytes();
         self.stamp += 1;
-        self.values.remove(&key);
+        if let Some(former) = self.values.remove(&key) {
+            // The claimed sizes lead to each way of keeping a value.
+            let bytes = [100, 10_000, 100_000][number % 3];
+            for keepers in self.feeds[number % 2].keepers(&key, hash(&key, HashSeed(1)), bytes) {
+                keepers.keep(former.as_ref());
+            }
+        }
         self.values.extend(text.map(|it| {
             (
                 key.clone(),

@@ -37,19 +37,9 @@ fn a_transaction_that_is_applied_in_several_steps_is_seen_whole() {
         patience: Patience::Brief,
     };
     data.registry.apply_some(access, &mut Budget::new(1));
-    let index = data.index();
-    let documents = |_| {
-        Some(
-            index
-                .read(0, access, &mut Budget::new(1))
-                .ok()?
-                .contents
-                .documents
-                .len(),
-        )
-    };
     assert_eq!(data.registry.counts().documents, 1);
-    assert_eq!((0..50).find_map(documents), Some(50));
+    data.open_position = None;
+    assert_eq!(data.search("token LIMIT 0 0", |_, _| ()), b"*1\r\n:50\r\n");
 }
 
 #[test]
@@ -89,8 +79,8 @@ fn a_query_ends_although_its_first_rows_go_before_each_load() {
     let reply = search_at_once(&mut data, "* SORTBY n LIMIT 0 2", |data, step| {
         (0..10 * step).for_each(|number| data.set(number, None))
     });
-    let first = 200 - data.values.len();
-    assert_eq!(keys(&reply), [first.to_string(), (first + 1).to_string()]);
+    // The second attempt begins after two of these deletions, and keeps its rows.
+    assert_eq!(keys(&reply), ["20", "21"]);
 }
 
 #[test]

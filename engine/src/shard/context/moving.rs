@@ -16,6 +16,7 @@ impl ShardContext<'_> {
         if !self.alive(key) {
             return None;
         }
+        self.shard.keep_for_queries(self.db, key);
         let detached = self.shard.database_mut(self.db).remove(key)?;
         Some(Parcel {
             value: detached.value,

@@ -56,6 +56,7 @@ impl Shard {
     /// Evicts victims until memory is down to `target` bytes. A victim that can be compressed gets another chance.
     fn evict_down_to(&mut self, target: u64, victims: &Names, may_go: &dyn Fn(Key<'_>) -> bool) {
         let most_compressed = self.stats.compression_input + STEP_BYTES;
+        let heavy_end = self.heavy_work + self.limits.step;
         // A key may be both sampled and extra.
         let mut spared = Vec::new();
         for (db, key) in victims.iter() {
@@ -73,7 +74,10 @@ impl Shard {
                 true => spared.push(key.hash()),
                 false => self.evict(db, key),
             }
-            if self.used_memory() <= target || self.stats.compression_input >= most_compressed {
+            if self.used_memory() <= target
+                || self.stats.compression_input >= most_compressed
+                || self.heavy_work >= heavy_end
+            {
                 return;
             }
         }

@@ -7,6 +7,7 @@
 //! | a script is undone, a key is loaded, a value that was moved out returns | `Shard::index_key` |
 //! | FLUSHDB, SWAPDB, a full sync | `Indexes::flush`, `Indexes::take_stage` |
 
+mod observers;
 mod source;
 
 use std::sync::Arc;
@@ -24,7 +25,9 @@ use crate::keyspace::cold::Extent;
 use crate::keyspace::key::Key;
 use crate::ordered::OrderedMap;
 use crate::time::Stamp;
-use crate::value::Value;
+use crate::value::collection::Collection;
+use crate::value::{Value, ValueRef};
+pub use observers::Observer;
 pub use source::Disk;
 
 /// Only this database has indexes, as in Redis.
@@ -91,6 +94,8 @@ pub struct Indexes {
     staged: Feeds,
     /// True once this shard has had a time series with labels or rules.
     has_series: bool,
+    /// They hear of keys only with `reports_keys`.
+    observers: Vec<std::sync::Weak<dyn Observer>>,
     /// True with such series or with an index. Other writes check only this.
     reports_keys: bool,
     /// True while the two have changed places.
@@ -102,7 +107,7 @@ pub struct Indexes {
     /// For each index whose documents are being deleted, the cursor of the next batch.
     pub deletions: OrderedMap<Serial, u32>,
     /// The logical time of the tick.
-    pub(crate) tick: Stamp,
+    pub tick: Stamp,
     /// The horizon of the last write that an index has got.
     pub(crate) last_write: Stamp,
     last_stamp: u64,
@@ -191,6 +196,7 @@ impl Indexes {
 
     /// Replaces all indexes by those of the loaded data.
     pub(super) fn take_stage(&mut self) {
+        self.announce_replacement(None);
         std::mem::swap(&mut self.served, &mut self.staged);
         // The registry has to hear of data without definitions, too.
         for partition in self.staged.by_partition.keys() {
@@ -225,6 +231,9 @@ impl Indexes {
                 own.awaited
                     .extract_if(.., |awaited| awaited.extent.partition == partition),
             );
+        }
+        for observer in &self.observers {
+            other.add_observer(observer.clone());
         }
         other.has_series |= self.has_series;
         other.last_stamp = other.last_stamp.max(self.last_stamp);
@@ -345,6 +354,51 @@ impl Shard {
         if let Some(shared) = self.edition().shared(serial) {
             self.indexes.last_stamp = self.indexes.next_stamp();
             shared.note_use(queries, self.indexes.last_stamp);
+        }
+    }
+
+    /// Lets running queries keep the value of a key. To be called before the key changes in any way.
+    #[inline(always)]
+    pub(super) fn keep_for_queries(&mut self, db: DbIndex, key: Key<'_>) {
+        if self.indexes.reports_keys {
+            self.keep_reported_key(db, key);
+        }
+    }
+
+    #[inline(never)]
+    fn keep_reported_key(&mut self, db: DbIndex, key: Key<'_>) {
+        if db == INDEXED && self.indexes.registry.has_keepers() {
+            self.keep_document(key);
+        }
+        if !self.indexes.observers.is_empty() && !self.indexes.is_on_stage {
+            self.announce_change(db, key);
+        }
+    }
+
+    fn keep_document(&mut self, key: Key<'_>) {
+        let feed = self
+            .indexes
+            .served
+            .by_partition
+            .get(&self.partition_of(key));
+        let (Some(feed), Some(entry)) = (feed, self.database(INDEXED).get(key)) else {
+            return;
+        };
+        // An empty hash is in the middle of its deletion, and no longer has the value of its version.
+        if matches!(entry.hot_value(), Some(ValueRef::Hash(hash)) if hash.is_empty()) {
+            return;
+        }
+        let bytes = self.value_bytes(entry);
+        for keepers in feed.keepers(key.bytes(), key.hash(), bytes) {
+            self.heavy_work += bytes;
+            match self
+                .database(INDEXED)
+                .get(key)
+                .and_then(|entry| entry.hot_value())
+            {
+                Some(value) => keepers.keep(value),
+                None => keepers.keep_fetched(self.fetch_copy(INDEXED, key, false)),
+            }
         }
     }
 

@@ -128,12 +128,24 @@ impl Source for Reads<'_> {
         }
     }
 
-    fn content(&self, key: &[u8]) -> Content<'_> {
+    fn version(&self, key: &[u8], serial: Serial) -> search::KeyVersion {
+        let key = Key::new(key, self.shard.seed);
+        let version_in = |feed: &search::Feed| feed.version(serial, key.bytes(), key.hash());
+        let feed = self
+            .shard
+            .indexes
+            .served
+            .by_partition
+            .get(&self.shard.partition_of(key));
+        feed.map_or_else(|| version_in(&search::Feed::default()), version_in)
+    }
+
+    fn content(&self, key: &[u8], now: UnixMillis) -> Content<'_> {
         let entry = self
             .shard
             .database(INDEXED)
             .get(Key::new(key, self.shard.seed));
-        match entry.filter(|entry| entry.expiry().is_none_or(|expiry| expiry > self.now)) {
+        match entry.filter(|entry| entry.expiry().is_none_or(|expiry| expiry > now)) {
             Some(entry) => entry.hot_value().map_or(Content::Cold, Content::Hot),
             None => Content::Gone,
         }

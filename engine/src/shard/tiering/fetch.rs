@@ -45,13 +45,16 @@ impl Shard {
         fetch.promotes |= promotes;
     }
 
-    /// Reads a copy of a cold value for an index, or with `blocks` has read it. The key stays cold.
-    pub(in crate::shard) fn fetch_copy(
-        &mut self,
-        db: DbIndex,
-        key: Key<'_>,
-        blocks: bool,
-    ) -> search::Fetch {
+    /// The size of a value, in memory or on the disk.
+    pub(in crate::shard) fn value_bytes(&self, entry: Entry<'_>) -> usize {
+        match entry.cold().zip(self.tier.as_ref()) {
+            Some((cold, tier)) => tier.store.size_of(cold.extent),
+            None => entry.allocated(),
+        }
+    }
+
+    /// Reads a copy of a cold value for an index or a query, or with `blocks` has read it. The key stays cold.
+    pub fn fetch_copy(&mut self, db: DbIndex, key: Key<'_>, blocks: bool) -> search::Fetch {
         let copy = search::Fetch::default();
         match self
             .database(db)

@@ -24,11 +24,7 @@ pub(super) enum Candidates {
     #[default]
     Undecided,
     Walking(Box<Walking>),
-    Listed {
-        ids: IdSet,
-        /// Number of the matches that the scan still has to find among them.
-        lacking: usize,
-    },
+    Listed(IdSet),
     All,
 }
 
@@ -45,34 +41,9 @@ pub(super) struct Walking {
 impl Candidates {
     pub(super) fn listed(&self) -> Option<&IdSet> {
         match self {
-            Candidates::Listed { ids, .. } => Some(ids),
+            Candidates::Listed(ids) => Some(ids),
             _ => None,
         }
-    }
-
-    /// Notes that the scan has found this many matches with a vector.
-    pub(super) fn count(&mut self, matches: usize) {
-        if let Candidates::Listed { lacking, .. } = self {
-            *lacking = lacking.saturating_sub(matches);
-        }
-    }
-
-    /// After the last candidate: if too many have changed since the walk, lists all other documents and returns true.
-    pub(super) fn turn_to_others(&mut self, contents: &Contents) -> bool {
-        let Candidates::Listed {
-            ids: examined,
-            lacking: 1..,
-        } = self
-        else {
-            return false;
-        };
-        let mut others = contents.documents.keys.ids().clone();
-        examined.iter().for_each(|id| _ = others.remove(id));
-        *self = Candidates::Listed {
-            ids: others,
-            lacking: 0,
-        };
-        true
     }
 
     /// Returns true once the candidates are known.
@@ -120,13 +91,10 @@ impl Candidates {
                 ids.unite(&walking.outside);
                 ids.unite(&vectors.outside);
                 found.iter().for_each(|near| _ = ids.insert(near.id()));
-                *self = match target.reach {
-                    _ if found.len() < walking.needed => Candidates::All,
-                    Reach::Nearest(_) => Candidates::Listed {
-                        ids,
-                        lacking: walking.needed,
-                    },
-                    Reach::Within(_) => Candidates::Listed { ids, lacking: 0 },
+                *self = if found.len() < walking.needed {
+                    Candidates::All
+                } else {
+                    Candidates::Listed(ids)
                 };
             } else if walking.walk.visited() > walking.limit {
                 *self = Candidates::All;
