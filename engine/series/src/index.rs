@@ -128,14 +128,27 @@ impl Index {
         }))
     }
 
-    /// Collects matches from the id `from` on, for about `work` nanoseconds. Returns the id at which to go on, if there may be more.
+    /// Series that are added later get at least this id.
+    pub fn next_id(&self) -> u64 {
+        self.next_id
+    }
+
+    /// The id and the settings of a series.
+    pub fn get(&self, key: &[u8]) -> Option<(u64, &Arc<Settings>)> {
+        self.members
+            .get(key)
+            .map(|member| (member.id, &member.settings))
+    }
+
+    /// Collects the matches among `ids`, for about `work` nanoseconds. Returns the id at which to go on, if there may be more.
     pub fn search(
         &self,
         filter: &Filter,
-        mut from: u64,
+        ids: std::ops::Range<u64>,
         work: &mut usize,
         found: &mut Vec<Arc<Settings>>,
     ) -> Option<u64> {
+        let mut from = ids.start;
         let mut lists = Vec::new();
         let mut setup = 0;
         for labels in &filter.wanted {
@@ -165,6 +178,9 @@ impl Index {
                 let Reverse(next) = list.peek()?;
                 from = next.id;
                 label = next.label;
+            }
+            if from >= ids.end {
+                return None;
             }
             if from == candidate {
                 let settings = self.postings.get(&Posting { label, id: from })?;

@@ -243,7 +243,7 @@ proptest! {
         let filter = Filter::parse(&words_of(&conditions)).unwrap();
         let mut found = Vec::new();
         let mut from = 0;
-        while let Some(next) = index.search(&filter, from, &mut 0, &mut found) {
+        while let Some(next) = index.search(&filter, from..u64::MAX, &mut 0, &mut found) {
             from = next;
         }
         found.sort_by(|one, other| one.key.cmp(&other.key));

@@ -7,6 +7,7 @@ mod output;
 mod pieces;
 mod query;
 mod read;
+mod read_view;
 pub(crate) mod related;
 mod selection;
 mod shard_search;

@@ -7,7 +7,7 @@
 //!
 //! In a cluster every primary runs the first half, and the asking node the second.
 //!
-//! Invariant: each series is read as it was at one moment between the start of the query and its end.
+//! Invariant: all series of a node are read as they were at [one position](super::read_view).
 
 use std::any::Any;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use std::task::Poll;
 
 use super::nodes::{self, Asking, Coverage};
 use super::output::{Output, Row, Shape};
+use super::read_view::ReadView;
 use super::shard_search::{Match, ShardSearch, Unsearched};
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::task::{Budget, Next, Occasion, Step, Subtask, Task};
@@ -35,6 +36,13 @@ const COLD_BATCH: usize = 16;
 const HOT_BATCH: usize = 256;
 /// About the nanoseconds that a series takes without its samples.
 pub(super) const ROW_WORK: usize = 500;
+
+/// A query begins at most this many times.
+const MAX_ATTEMPTS: usize = 4;
+
+const REPLACED: CommandError = CommandError::new(
+    "TRYAGAIN The database was flushed or swapped again and again during the query",
+);
 
 /// A parsed query.
 pub(super) struct Selected {
@@ -71,6 +79,10 @@ impl Reading {
 
 #[derive(Debug, Default)]
 struct Collecting {
+    /// None before the first subtasks.
+    view: Option<Arc<ReadView>>,
+    /// See [`ShardSearch::waits_for_disk`].
+    waits_for_disk: bool,
     unsearched: Vec<Unsearched>,
     /// Matches that need a shard again.
     awaiting: Vec<Match>,
@@ -99,25 +111,20 @@ pub(super) struct Selection {
     output: Output,
     /// Number of times that it has given tasks to the shards.
     rounds: usize,
+    /// Number of times that it has begun.
+    attempts: usize,
 }
 
 impl Selection {
     pub(super) fn new(selected: Selected, context: &mut ShardContext<'_>) -> Box<Selection> {
         let shard = context.shard();
-        let slots = shard.host.slots.clone();
+        let slots = &shard.host.slots;
         let stage = if !selected.is_for_node
             && slots.as_ref().is_some_and(|slots| !slots.are_all_stable())
         {
             Stage::Asking(Asking::new(shard))
         } else {
-            let partitions = shard.owned_slots().placement().partitioning().all();
-            Stage::Collecting(Collecting {
-                unsearched: partitions
-                    .map(|partition| Unsearched { partition, from: 0 })
-                    .collect(),
-                slots,
-                ..Collecting::default()
-            })
+            Stage::Collecting(Collecting::of_all_partitions(shard))
         };
         let shape = if selected.is_for_node {
             Shape::ForNode
@@ -129,6 +136,7 @@ impl Selection {
             stage,
             output: Output::new(shape, context.db(), context.caller()),
             rounds: 0,
+            attempts: 1,
         })
     }
 
@@ -142,11 +150,35 @@ impl Selection {
             }),
             output: Output::new(Shape::Samples, db, caller),
             rounds: 0,
+            attempts: 1,
         })
+    }
+
+    /// Takes the matches that were examined early, or begins again if the view is lost.
+    fn follow_view(&mut self, context: &mut ShardContext<'_>) -> CommandResult {
+        let Stage::Collecting(collecting) = &mut self.stage else {
+            return Ok(());
+        };
+        let Some(view) = collecting.view.clone() else {
+            return Ok(());
+        };
+        let state = &mut *view.state();
+        if !state.is_lost {
+            collecting.add(std::mem::take(&mut state.matches));
+        } else if self.attempts < MAX_ATTEMPTS {
+            self.attempts += 1;
+            *collecting = Collecting::of_all_partitions(context.shard());
+            self.output = Output::new(self.output.shape, context.db(), context.caller());
+        } else {
+            return Err(REPLACED);
+        }
+        Ok(())
     }
 
     /// Does a small piece of work. Returns None if more can follow at once.
     fn work(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> CommandResult<Option<Next>> {
+        let db = step.context.db();
+        let due_by = step.context.due_by();
         let shard = step.context.shard();
         let args = &step.args;
         let Selection {
@@ -154,6 +186,7 @@ impl Selection {
             stage,
             output,
             rounds,
+            ..
         } = self;
         match stage {
             Stage::Failed(error) => return Err(error.clone()),
@@ -184,6 +217,13 @@ impl Selection {
                 *stage = Stage::Replying;
             }
             Stage::Collecting(collecting) => {
+                if std::mem::take(&mut collecting.waits_for_disk) {
+                    return Ok(Some(Next::Pause));
+                }
+                let view = collecting
+                    .view
+                    .get_or_insert_with(|| ReadView::new(request.clone(), db, due_by))
+                    .clone();
                 *rounds += 1;
                 let batch = if shard.tier.is_some() {
                     COLD_BATCH
@@ -191,7 +231,7 @@ impl Selection {
                     HOT_BATCH
                 };
                 return Ok(Some(Next::Subtasks(collecting.subtasks(
-                    request,
+                    &view,
                     shard.owned_slots().placement(),
                     batch,
                 ))));
@@ -203,6 +243,7 @@ impl Selection {
 
 impl Task for Selection {
     fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> CommandResult<Next> {
+        self.follow_view(&mut step.context)?;
         while !budget.is_spent() {
             if let Some(next) = self.work(step, budget)? {
                 return Ok(next);
@@ -219,12 +260,8 @@ impl Task for Selection {
         }
         if let Stage::Collecting(collecting) = &mut self.stage {
             collecting.unsearched.extend(search.unsearched);
-            for found in search.matches {
-                match found.awaited() {
-                    Some(_) => collecting.awaiting.push(found),
-                    None => collecting.complete.push(found),
-                }
-            }
+            collecting.waits_for_disk |= search.waits_for_disk;
+            collecting.add(search.matches);
         }
     }
 
@@ -245,6 +282,30 @@ impl Task for Selection {
 }
 
 impl Collecting {
+    fn of_all_partitions(shard: &Shard) -> Collecting {
+        let partitions = shard.owned_slots().placement().partitioning().all();
+        Collecting {
+            unsearched: partitions
+                .map(|partition| Unsearched {
+                    partition,
+                    from: 0,
+                    end: None,
+                })
+                .collect(),
+            slots: shard.host.slots.clone(),
+            ..Collecting::default()
+        }
+    }
+
+    fn add(&mut self, matches: Vec<Match>) {
+        for found in matches {
+            match found.awaited() {
+                Some(_) => self.awaiting.push(found),
+                None => self.complete.push(found),
+            }
+        }
+    }
+
     /// Tells whether the current series waits for a piece.
     fn poll_disk(&mut self, shard: &mut Shard) -> Poll<CommandResult> {
         if let Some(reading) = &mut self.reading
@@ -306,14 +367,15 @@ impl Collecting {
     /// Matches are read before further ones are searched, so that few wait at a time.
     fn subtasks(
         &mut self,
-        request: &Arc<Request>,
+        view: &Arc<ReadView>,
         placement: &Placement,
         batch: usize,
     ) -> Vec<Box<dyn Subtask>> {
         let mut tasks = OrderedMap::<ShardId, ShardSearch>::new();
         let new = |shard| ShardSearch {
             shard,
-            request: request.clone(),
+            view: view.clone(),
+            waits_for_disk: false,
             unsearched: Vec::new(),
             matches: Vec::new(),
             outcome: Ok(()),

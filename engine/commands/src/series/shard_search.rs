@@ -1,17 +1,20 @@
 //! A shard's part in a [selection](super::selection): it finds series by their labels, and hands out clones.
 
 use std::sync::Arc;
+use std::task::Poll;
 
 use super::Store;
+use super::read_view::{Original, ReadView};
 use super::related::OnShard;
 use engine::command::error::CommandResult;
 use engine::command::task::{Budget, Occasion, Subtask};
 use engine::key::partition::Partition;
 use engine::key::placement::ShardId;
 use engine::keyspace::key::Key;
-use engine::series::options::{Request, Wanted};
+use engine::series::options::Wanted;
 use engine::series::settings::Settings;
 use engine::series::{Name, Sample};
+use engine::shard::Shard;
 use engine::shard::context::ShardContext;
 use engine::value::Type;
 use engine::value::collection::Variant;
@@ -25,6 +28,8 @@ const INDEX_SHARE: usize = 2;
 pub(super) struct Unsearched {
     pub partition: Partition,
     pub from: u64,
+    /// Series from this id on are newer than the query. None before its first step.
+    pub end: Option<u64>,
 }
 
 /// A series that a query has found.
@@ -66,10 +71,12 @@ impl Match {
 #[derive(Debug)]
 pub(super) struct ShardSearch {
     pub(super) shard: ShardId,
-    pub(super) request: Arc<Request>,
+    pub(super) view: Arc<ReadView>,
     pub(super) unsearched: Vec<Unsearched>,
     pub(super) matches: Vec<Match>,
     pub(super) outcome: CommandResult,
+    /// True if the original of a match is still being read.
+    pub(super) waits_for_disk: bool,
 }
 
 impl Subtask for ShardSearch {
@@ -81,45 +88,125 @@ impl Subtask for ShardSearch {
         self.matches.iter().filter_map(Match::awaited).collect()
     }
 
-    fn run(&mut self, context: &mut ShardContext<'_>, _: Occasion, budget: &mut Budget) {
+    fn run(&mut self, context: &mut ShardContext<'_>, occasion: Occasion, budget: &mut Budget) {
         for found in std::mem::take(&mut self.matches) {
             match self.read(context, found) {
                 Ok(next) => self.matches.extend(next),
                 Err(error) => self.outcome = Err(error),
             }
         }
-        let mut work = budget.left() / INDEX_SHARE + 1;
-        let mut found = Vec::new();
-        while work > 0
-            && let Some(Unsearched { partition, from }) = self.unsearched.pop()
-        {
-            if let Some(index) = context.database().series_index(partition)
-                && let Some(from) = index.search(&self.request.filter, from, &mut work, &mut found)
-            {
-                self.unsearched.push(Unsearched { partition, from });
-            }
+        let Some(is_first) = self
+            .unsearched
+            .first()
+            .map(|unsearched| unsearched.end.is_none())
+        else {
+            return;
+        };
+        self.search(context, budget);
+        let has_more = !self.unsearched.is_empty()
+            || self.view.request.is_latest
+            || self.matches.iter().any(|found| found.awaited().is_some());
+        if is_first && has_more && occasion != Occasion::Locked {
+            context
+                .shard()
+                .indexes
+                .add_observer(Arc::<ReadView>::downgrade(&self.view));
         }
-        self.matches.extend(
-            found
-                .into_iter()
-                .filter_map(|settings| examine(context, &self.request, settings)),
-        );
-        budget.spend(budget.left().saturating_sub(work * INDEX_SHARE));
     }
 }
 
 impl ShardSearch {
+    fn search(&mut self, context: &mut ShardContext<'_>, budget: &mut Budget) {
+        let view = &*self.view;
+        let mut work = budget.left() / INDEX_SHARE + 1;
+        let mut found = Vec::new();
+        self.unsearched.retain_mut(|unsearched| {
+            let is_known = unsearched.end.is_some();
+            if work == 0 && is_known {
+                return true;
+            }
+            let rest = context
+                .database()
+                .series_index(unsearched.partition)
+                .and_then(|index| {
+                    let end = *unsearched.end.get_or_insert(index.next_id());
+                    if work > 0 {
+                        unsearched.from = index.search(
+                            &view.request.filter,
+                            unsearched.from..end,
+                            &mut work,
+                            &mut found,
+                        )?;
+                    }
+                    Some(unsearched.from..end)
+                });
+            let has_rest = rest.is_some();
+            if has_rest || is_known {
+                view.state()
+                    .unsearched
+                    .insert(unsearched.partition, rest.unwrap_or_default());
+            }
+            has_rest
+        });
+        if !found.is_empty() {
+            let state = view.state();
+            found.retain(|settings| !state.examined.contains(&settings.key));
+        }
+        for settings in found {
+            let found = examine(context.shard(), view, settings);
+            match (&found, &view.request.wanted) {
+                (Some(Match::Listed { settings, .. }), Wanted::Newest) => {
+                    context.touch_quietly(&settings.key)
+                }
+                (Some(Match::Cloned(series)), _) => context.touch_quietly(&series.settings().key),
+                _ => {}
+            }
+            self.matches.extend(found);
+        }
+        budget.spend(budget.left().saturating_sub(work * INDEX_SHARE));
+    }
+
+    /// The value of a key in the view, if the key has changed since.
+    fn original(&self, key: &[u8]) -> Poll<CommandResult<Option<Series>>> {
+        let state = &mut *self.view.state();
+        let Some(original) = state.originals.get_mut(key) else {
+            return Poll::Ready(Ok(None));
+        };
+        if let Original::Cold(fetch) = original
+            && let Some(value) = fetch.take()
+        {
+            *original = Original::Hot(Series::of(value?.as_ref()).ok_or(super::MISSING)?.clone());
+        }
+        match original {
+            Original::Hot(series) => Poll::Ready(Ok(Some(series.clone()))),
+            Original::Cold(_) => Poll::Pending,
+        }
+    }
+
     /// Returns None if the series no longer matches.
-    fn read(&self, context: &mut ShardContext<'_>, found: Match) -> CommandResult<Option<Match>> {
-        // Outside a transaction the task has waited for the value already.
-        let cold = match found.awaited() {
-            Some(key) => copy_if_cold(context, key)?,
-            None => None,
+    fn read(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        found: Match,
+    ) -> CommandResult<Option<Match>> {
+        let Some(key) = found.awaited() else {
+            return Ok(Some(found));
+        };
+        // If the key has just expired, this gives the view its original.
+        context.exists(key);
+        let copy = match self.original(key)? {
+            Poll::Pending => {
+                self.waits_for_disk = true;
+                return Ok(Some(found));
+            }
+            // Outside a transaction the task has waited for a cold value already.
+            Poll::Ready(None) => copy_if_cold(context, key)?,
+            Poll::Ready(original) => original,
         };
         Ok(match found {
             Match::Named(key) => {
                 context.remember_read(&key);
-                let series = match cold {
+                let series = match copy {
                     Some(series) => series,
                     None => OnShard::alone(context)
                         .read(&key)?
@@ -130,7 +217,7 @@ impl ShardSearch {
             }
             Match::AwaitsSource { key, source } => {
                 let mut store = OnShard::alone(context);
-                let latest = cold
+                let latest = copy
                     .as_ref()
                     .or_else(|| store.get(&source).unwrap_or_default())
                     .and_then(|source| source.latest_for(&key));
@@ -138,10 +225,10 @@ impl ShardSearch {
             }
             Match::AwaitsValue { key, latest } => {
                 let mut store = OnShard::alone(context);
-                let series = cold
+                let series = copy
                     .as_ref()
                     .or_else(|| store.read(&key).unwrap_or_default())
-                    .filter(|series| self.request.filter.admits(&series.settings().labels));
+                    .filter(|series| self.view.request.filter.admits(&series.settings().labels));
                 series.map(|series| Match::Cloned(series.with_latest(latest)))
             }
             Match::Listed { .. } | Match::Cloned(_) => Some(found),
@@ -174,19 +261,15 @@ fn copy_if_cold(context: &mut ShardContext<'_>, key: &[u8]) -> CommandResult<Opt
 }
 
 /// Takes what is at hand of a series from the index. None if its key has expired, or belongs to another node.
-fn examine(
-    context: &mut ShardContext<'_>,
-    request: &Request,
-    settings: Arc<Settings>,
-) -> Option<Match> {
-    let key = Key::new(&settings.key, context.seed());
-    let slots = context.shard().host.slots.as_ref();
+pub(super) fn examine(shard: &Shard, view: &ReadView, settings: Arc<Settings>) -> Option<Match> {
+    let request = &view.request;
+    let key = Key::new(&settings.key, shard.seed());
+    let slots = shard.host.slots.as_ref();
     if slots.is_some_and(|slots| !slots.with_keys.contains(key.slot().index() as u32)) {
         return None;
     }
-    let entry = context.database().get(key)?;
-    if entry.value_type() != Type::Series || entry.expiry().is_some_and(|at| at <= context.due_by())
-    {
+    let entry = shard.database(view.db).get(key)?;
+    if entry.value_type() != Type::Series || entry.expiry().is_some_and(|at| at <= view.due_by) {
         return None;
     }
     Some(
@@ -203,16 +286,11 @@ fn examine(
                 key: settings.key.clone(),
                 source: source.into(),
             },
-            (Wanted::Newest, _, Some(series)) => {
-                let newest = series.newest();
-                context.touch_quietly(&settings.key);
-                Match::Listed { settings, newest }
-            }
-            (_, _, Some(series)) if !series.may_have_pieces() => {
-                let clone = series.clone();
-                context.touch_quietly(&settings.key);
-                Match::Cloned(clone)
-            }
+            (Wanted::Newest, _, Some(series)) => Match::Listed {
+                settings,
+                newest: series.newest(),
+            },
+            (_, _, Some(series)) if !series.may_have_pieces() => Match::Cloned(series.clone()),
             _ => Match::AwaitsValue {
                 key: settings.key.clone(),
                 latest: None,
