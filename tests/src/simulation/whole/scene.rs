@@ -265,6 +265,10 @@ impl Scene {
             (self.plan.has_jobs, bystanders::add_jobs),
             (self.plan.has_large_value, bystanders::add_large_value),
             (self.plan.search.is_some(), search::add_documents),
+            (
+                self.plan.search.is_some() && self.plan.eviction.is_none(),
+                search::add_generations,
+            ),
             (self.plan.has_operator, Scene::add_operator),
             (self.plan.has_snapshot, Scene::add_snapshot),
             (self.plan.has_monitor, bystanders::add_monitor),
