@@ -19,6 +19,12 @@ pub(super) struct Pending {
     pub bytes: i64,
 }
 
+impl Pending {
+    fn is_write(&self) -> bool {
+        self.update.stamp > 0
+    }
+}
+
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Turn {
     position: u64,
@@ -48,6 +54,8 @@ pub(super) struct Inbox {
     pub arrivals: u64,
     /// Sum of the updates' work.
     pub work: usize,
+    /// The part of it that no write has caused.
+    pub scan_work: usize,
     /// The position of the latest arrivals, and their work.
     latest_position: u64,
     latest_work: usize,
@@ -68,7 +76,7 @@ impl Inbox {
         self.arrivals += 1;
         let turns = self.turns.entry(pending.key_hash).or_default();
         let position = position.max(turns.written_at);
-        if pending.update.stamp > 0 {
+        if pending.is_write() {
             turns.written_at = position;
         }
         let turn = Turn {
@@ -93,10 +101,10 @@ impl Inbox {
         {
             let deletion = earlier.remove();
             previous = deletion.previous;
-            self.remove_work(deletion.pending.work);
+            self.remove_work(&deletion.pending);
             cancelled = Some(deletion.pending);
         }
-        self.add_work(position, pending.work);
+        self.add_work(position, &pending);
         self.updates.insert(turn, Queued { pending, previous });
         Pushed {
             position,
@@ -117,7 +125,11 @@ impl Inbox {
         }
     }
 
-    fn add_work(&mut self, position: u64, work: usize) {
+    fn add_work(&mut self, position: u64, pending: &Pending) {
+        let work = pending.work;
+        if !pending.is_write() {
+            self.scan_work += work;
+        }
         if std::mem::replace(&mut self.latest_position, position) != position {
             self.latest_work = 0;
         }
@@ -128,7 +140,11 @@ impl Inbox {
         self.work += work;
     }
 
-    fn remove_work(&mut self, work: usize) {
+    fn remove_work(&mut self, pending: &Pending) {
+        let work = pending.work;
+        if !pending.is_write() {
+            self.scan_work -= work;
+        }
         self.work -= work;
         self.excess = self.excess.saturating_sub(work);
     }
@@ -141,7 +157,7 @@ impl Inbox {
 
     pub(super) fn pop(&mut self) -> Option<Box<Pending>> {
         let (turn, Queued { pending, .. }) = self.updates.pop_first()?;
-        self.remove_work(pending.work);
+        self.remove_work(&pending);
         if self
             .turns
             .get(&pending.key_hash)

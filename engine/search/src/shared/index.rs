@@ -82,7 +82,7 @@ pub struct SharedIndex {
     first_position: AtomicU64,
     last_position: AtomicU64,
     last_version: AtomicU64,
-    backlog: AtomicUsize,
+    scan_backlog: AtomicUsize,
     is_congested: AtomicBool,
     is_flooded: AtomicBool,
     /// The latest position of which an update was applied.
@@ -131,7 +131,7 @@ impl SharedIndex {
             first_position: NO_POSITION.into(),
             last_position: 0.into(),
             last_version: 0.into(),
-            backlog: 0.into(),
+            scan_backlog: 0.into(),
             is_congested: false.into(),
             is_flooded: false.into(),
             applied: 0.into(),
@@ -230,9 +230,9 @@ impl SharedIndex {
         self.is_congested.load(Relaxed)
     }
 
-    /// True if scans should wait. They do so before clients have to.
+    /// True if scans should wait. Only their own updates count, or a scan would never end beside busy writers.
     pub fn holds_scans(&self) -> bool {
-        self.backlog.load(Relaxed) > CONGESTED_WORK / 8
+        self.scan_backlog.load(Relaxed) > CONGESTED_WORK / 8
     }
 
     /// True if the inbox is far beyond its limit, by writes that can't be held: those of a primary, a file or a script.
@@ -299,7 +299,7 @@ impl SharedIndex {
     fn copy_figures(&self, inbox: &Inbox) {
         self.first_position
             .store(inbox.first_position().unwrap_or(NO_POSITION), SeqCst);
-        self.backlog.store(inbox.work, Relaxed);
+        self.scan_backlog.store(inbox.scan_work, Relaxed);
         self.is_flooded.store(inbox.excess > 0, Relaxed);
         if !self.is_congested() && inbox.work > CONGESTED_WORK {
             self.is_congested.store(true, Relaxed);

@@ -193,3 +193,32 @@ fn a_key_that_moves_between_any_two_answers_is_found_once() {
         assert_eq!(keys(&reply), ["0", "1", "2"]);
     }
 }
+
+#[test]
+fn busy_writers_wait_for_their_index_but_its_scan_goes_on() {
+    let mut data = Data::with(0);
+    (0..2000).for_each(|number| data.write(number, "some words"));
+    assert!(data.index().is_congested() && !data.index().holds_scans());
+    data.apply();
+    assert_eq!(data.registry.reliefs(), 1);
+}
+
+#[test]
+fn one_large_transaction_is_applied_in_steps_but_a_flood_is_made_up_for() {
+    let mut data = Data::with(0);
+    let text = "long".repeat(1000);
+    let step = |data: &Data| {
+        let access = Access {
+            settled: &|| u64::MAX,
+            patience: Patience::Brief,
+        };
+        data.registry.apply_some(access, &mut Budget::new(1));
+        data.registry.counts().documents
+    };
+    data.open_position = Some(1);
+    (0..200).for_each(|number| data.write(number, &text));
+    assert_eq!(step(&data), 1);
+    data.open_position = None;
+    (200..210).for_each(|number| data.write(number, &text));
+    assert_eq!(step(&data), 12);
+}
