@@ -80,15 +80,21 @@ fn send_together(link: &Link, lines: &[String], as_script: bool) -> usize {
 /// Queries run beside transactions and scripts. Each answer shows one whole generation, and none before the one that a key has announced.
 pub(super) fn add_generations(scene: &mut Scene) {
     const CREATE: &str = "FT.CREATE parts PREFIX 1 part: SCHEMA indexed NUMERIC";
+    // If a script that has deleted a cold document is undone, the index reads that while its core waits.
+    let has_scripts = scene.plan.tier.is_none();
     scene.add_client(
         "writer of generations",
         &[CREATE, "SET generation 0"],
-        |link, dice| {
+        move |link, dice| {
             for generation in 1..=GENERATIONS {
                 if dice.below(8) == 0 {
                     link.ask(&format!("FT.ALTER parts SCHEMA ADD extra{generation} TAG"));
                 }
-                let replies = send_together(link, &next_generation(generation), dice.below(4) == 0);
+                let replies = send_together(
+                    link,
+                    &next_generation(generation),
+                    has_scripts && dice.below(4) == 0,
+                );
                 link.send(&format!("SET generation {generation}"));
                 for reply in (0..=replies).map(|_| link.reply()) {
                     assert!(!reply.lines().any(|line| line.starts_with('-')), "{reply}");
