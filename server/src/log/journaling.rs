@@ -128,10 +128,6 @@ impl Journaling {
     pub(crate) fn learn(&mut self, needed: Stamp, context: &CoreContext) {
         if is_on(&context.engine.shard_ref().log) {
             self.needed = self.needed.max(needed);
-            // A query finds the writes of all shards in shared memory, without a message of theirs.
-            if context.process.ledger.indexes.was_used() {
-                self.learn_from_all(context);
-            }
         }
     }
 
@@ -159,6 +155,10 @@ impl Journaling {
         self.record(&engine.shard_ref().log, state);
         if std::mem::take(&mut engine.shard().log.has_writes_under_way) {
             self.needed = self.needed.max(engine.logged_own().stamp());
+        }
+        // A query finds the writes of all shards in shared memory, without a message of theirs.
+        if std::mem::take(&mut engine.shard().indexes.were_read) {
+            self.needed = self.needed.max(state.horizon.needed());
         }
         let finished = engine.is_unlocked().then_some(self.blocks.0);
         self.blocks.1 = finished.unwrap_or(self.blocks.1);

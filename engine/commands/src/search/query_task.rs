@@ -62,6 +62,7 @@ impl Task for QueryTask {
             return Ok(Next::Visit);
         };
         let now = step.context.now();
+        step.context.shard().indexes.were_read = true;
         let shard = &*step.context.shard();
         let is_locked = step.occasion == Occasion::Locked;
         let scene = Scene {

@@ -106,6 +106,8 @@ pub struct Indexes {
     has_work: bool,
     /// For each index whose documents are being deleted, the cursor of the next batch.
     pub deletions: OrderedMap<Serial, u32>,
+    /// True if a query has taken a step on this core since the journal last looked.
+    pub were_read: bool,
     /// The logical time of the tick.
     pub tick: Stamp,
     /// The horizon of the last write that an index has got.
