@@ -10,7 +10,7 @@ use engine::key::partition::Partition;
 use engine::keyspace::key::Key;
 use engine::search::Fetch;
 use engine::series::Name;
-use engine::series::options::{Request, Wanted};
+use engine::series::options::Request;
 use engine::shard::indexes::Observer;
 use engine::shard::{DbIndex, Shard};
 use engine::time::UnixMillis;
@@ -19,6 +19,9 @@ use engine::value::collection::Variant;
 use engine::value::series::Series;
 
 use super::shard_search::{Match, examine};
+
+/// Most bytes of deleted cold series that a query reads into memory. Other originals share nearly all memory with their keys.
+const MAX_COLD_BYTES: usize = 16 << 20;
 
 /// The value that a key had at the view's position.
 #[derive(Clone)]
@@ -35,9 +38,13 @@ pub(super) struct ViewState {
     pub examined: BTreeSet<Name>,
     /// The matches among them that the query has not taken yet.
     pub matches: Vec<Match>,
+    /// The keys of the matches whose values are still to be read.
+    pub unread: BTreeSet<Name>,
+    /// Bytes of the cold values that it has fetched.
+    cold_bytes: usize,
     /// Changed series that a match may still [await](Match::awaited).
     pub originals: BTreeMap<Name, Original>,
-    /// True if the whole database was replaced, so that the query has to begin again.
+    /// True if the whole database was replaced, or too much has changed, so that the query has to begin again.
     pub is_lost: bool,
 }
 
@@ -92,18 +99,26 @@ impl Observer for ReadView {
             .is_some_and(|ids| ids.contains(&id))
             && state.examined.insert(settings.key.clone())
             && request.filter.admits(&settings.labels)
+            && let Some(found) = examine(shard, self, settings.clone())
         {
-            state.matches.extend(examine(shard, self, settings.clone()));
+            if found.awaited().is_some() {
+                state.unread.insert(settings.key.clone());
+            }
+            state.matches.push(found);
         }
         let may_be_awaited = request.is_latest && settings.related().next().is_some()
-            || shard.tier.is_some()
-                && !matches!(request.wanted, Wanted::Key)
-                && request.filter.admits(&settings.labels);
-        if may_be_awaited && !state.originals.contains_key(&settings.key) {
+            || state.unread.contains(&settings.key);
+        if may_be_awaited && !state.is_lost && !state.originals.contains_key(&settings.key) {
             let name = settings.key.clone();
             let original = match entry.hot_value().and_then(Series::of) {
                 Some(series) => Original::Hot(series.clone()),
-                None => Original::Cold(shard.fetch_copy(db, key, false)),
+                None => {
+                    state.cold_bytes += entry
+                        .cold()
+                        .map_or(0, |cold| shard.bytes_on_disk(cold.extent));
+                    state.is_lost = state.cold_bytes > MAX_COLD_BYTES;
+                    Original::Cold(shard.fetch_copy(db, key, false))
+                }
             };
             state.originals.insert(name, original);
         }

@@ -40,9 +40,8 @@ pub(super) const ROW_WORK: usize = 500;
 /// A query begins at most this many times.
 const MAX_ATTEMPTS: usize = 4;
 
-const REPLACED: CommandError = CommandError::new(
-    "TRYAGAIN The database was flushed or swapped again and again during the query",
-);
+const REPLACED: CommandError =
+    CommandError::new("TRYAGAIN Too many series were deleted or replaced during the query");
 
 /// A parsed query.
 pub(super) struct Selected {

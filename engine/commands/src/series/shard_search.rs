@@ -159,6 +159,9 @@ impl ShardSearch {
                     context.touch_quietly(&settings.key)
                 }
                 (Some(Match::Cloned(series)), _) => context.touch_quietly(&series.settings().key),
+                (Some(Match::AwaitsSource { key, .. } | Match::AwaitsValue { key, .. }), _) => {
+                    _ = view.state().unread.insert(key.clone())
+                }
                 _ => {}
             }
             self.matches.extend(found);
@@ -224,6 +227,7 @@ impl ShardSearch {
                 Some(Match::AwaitsValue { key, latest })
             }
             Match::AwaitsValue { key, latest } => {
+                self.view.state().unread.remove(&key);
                 let mut store = OnShard::alone(context);
                 let series = copy
                     .as_ref()

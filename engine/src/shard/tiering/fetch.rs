@@ -45,12 +45,9 @@ impl Shard {
         fetch.promotes |= promotes;
     }
 
-    /// The size of a value, in memory or on the disk.
-    pub(in crate::shard) fn value_bytes(&self, entry: Entry<'_>) -> usize {
-        match entry.cold().zip(self.tier.as_ref()) {
-            Some((cold, tier)) => tier.store.size_of(cold.extent),
-            None => entry.allocated(),
-        }
+    /// The size of a cold value.
+    pub fn bytes_on_disk(&mut self, extent: Extent) -> usize {
+        tier_of(&mut self.tier).store.size_of(extent)
     }
 
     /// Reads a copy of a cold value for an index or a query, or with `blocks` has read it. The key stays cold.
