@@ -1,7 +1,9 @@
 //! Active expiry.
 
 use crate::driver::{LATER, run, run_later, shard};
+use engine::budget::Budget;
 use engine::shard::eviction::Room;
+use engine::time::Stamp;
 
 #[test]
 fn the_positions_of_renewed_keys_do_not_end_a_pass() {
@@ -30,4 +32,18 @@ fn writers_wait_for_expiry_before_they_are_refused() {
     assert_eq!(shard.room(), Room::Awaited);
     shard.expire_some(LATER, 32);
     assert_eq!(shard.room(), Room::Exhausted);
+}
+
+#[test]
+fn a_batch_ends_when_it_has_given_an_index_a_step_of_work() {
+    let mut shard = shard();
+    run(&mut shard, "FT.CREATE texts SCHEMA text TEXT");
+    let text = String::from_iter((0..500).map(|word| format!("w{word},")));
+    for key in 0..10 {
+        run(&mut shard, &format!("HSET {key} text {text}"));
+        run(&mut shard, &format!("PEXPIRE {key} 10"));
+    }
+    shard.update_indexes(Stamp(u64::MAX), &mut Budget::new(usize::MAX));
+    assert_eq!(shard.expire_some(LATER, 32), 1);
+    assert!(shard.is_expiry_behind());
 }

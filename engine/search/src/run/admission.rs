@@ -1,5 +1,6 @@
 //! Gives a query its [read view](crate::shared::ReadView), once the index has all earlier writes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use data::time::UnixMillis;
@@ -34,6 +35,8 @@ pub(super) struct Admission {
     open: Option<OpenView>,
     /// True if the view has to keep all originals, as an earlier attempt has lacked one.
     keeps_all: bool,
+    /// The keys of the rows that those attempts were loading.
+    pub likely_keys: BTreeSet<Vec<u8>>,
     /// The time of the first view. Fields that expire later must not keep the query waiting.
     began: Option<UnixMillis>,
     /// For FT.INFO: the share of the existing keys that the index had read before these updates.
@@ -54,8 +57,9 @@ pub(super) type Entry<'a> = std::result::Result<Admitted<'a>, Progress>;
 
 impl Admission {
     /// The admission of a query that begins again, as a document has changed before it was loaded.
-    pub(super) fn keeping_all() -> Admission {
+    pub(super) fn keeping_all(likely_keys: BTreeSet<Vec<u8>>) -> Admission {
         Admission {
+            likely_keys,
             keeps_all: true,
             ..Admission::default()
         }
@@ -97,6 +101,7 @@ impl Admission {
             .get_or_insert_with(|| OpenView::new(shared, &job.plan, now));
         if is_new && self.keeps_all {
             // A write that is running now keeps nothing, so the view needs a position from a later tick.
+            open.prefer(self.likely_keys.clone());
             open.keep(Keeping::All);
             return Ok(Err(Progress::Pause));
         }

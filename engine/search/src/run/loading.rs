@@ -16,7 +16,7 @@ use crate::error::Result;
 use crate::expression::Value;
 use crate::filter::{Matcher, WidePatterns};
 use crate::index::{Contents, Extract, KeyState, Scratch, Update};
-use crate::pipeline::{Hit, Nearness, Row, check_size};
+use crate::pipeline::{Hit, Load, Nearness, Row, check_size};
 use crate::shared::{Original, ReadView};
 use crate::{Budget, KeyVersion};
 
@@ -95,13 +95,20 @@ impl Batch {
         }
     }
 
-    /// Memory of its rows in bytes.
-    pub(super) fn bytes(&self) -> usize {
+    pub(super) fn rows(&self) -> impl Iterator<Item = &Row> {
         let loaded = self.loaded.iter().filter_map(|loaded| match loaded {
             Loaded::Same(row) | Loaded::Revised(row) => Some(row),
             Loaded::Lost => None,
         });
-        self.waiting.iter().chain(loaded).map(Row::size).sum()
+        self.waiting
+            .iter()
+            .chain(self.cold.iter().map(|cold| &cold.row))
+            .chain(loaded)
+    }
+
+    /// Memory of its rows in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        self.rows().map(Row::size).sum()
     }
 
     /// On a shard: loads rows until the budget is spent.
@@ -129,9 +136,12 @@ impl Batch {
             if let Some(present) = changed
                 && !self.demand.revises
             {
-                let original = view
-                    .original(KeyVersion { version, ..present })
-                    .ok_or(NOT_KEPT)?;
+                let original = view.original(KeyVersion { version, ..present });
+                let Some(original) = original.filter(|original| self.suffices(job, &original.copy))
+                else {
+                    self.waiting.push(row);
+                    return Err(NOT_KEPT.into());
+                };
                 self.load_original(job, row, &original.copy, now, budget)?;
                 continue;
             }
@@ -153,6 +163,13 @@ impl Batch {
             }
         }
         Ok(())
+    }
+
+    fn suffices(&self, job: &Job, original: &Original) -> bool {
+        let is_early = self.demand.columns == Columns::Early;
+        let mut loads = job.leg().loads.iter().enumerate();
+        matches!(original, Original::Whole(_))
+            || !loads.any(|(column, load)| *load == Load::All && job.is_early(column) == is_early)
     }
 
     #[cold]

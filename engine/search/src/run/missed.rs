@@ -5,20 +5,33 @@ use std::sync::Arc;
 use crate::Budget;
 use crate::index::{Contents, FormerDocument, Scratch, UsedParts};
 use crate::schema::Definition;
-use crate::shared::Counted;
 
 /// The work of entering one batch of documents. A batch is freed at once, and the query is prepared anew for each.
 const BATCH_WORK: usize = 2_000_000;
 
 #[derive(Default)]
 pub(super) struct Missed {
-    pub documents: Vec<Arc<Counted<FormerDocument>>>,
+    documents: Vec<Arc<FormerDocument>>,
+    /// Their memory.
+    bytes: usize,
     /// The batch that is being filled or searched.
     pub batch: Option<Box<Contents>>,
     batch_work: usize,
 }
 
 impl Missed {
+    pub(super) fn add(&mut self, documents: Vec<Arc<FormerDocument>>) {
+        self.bytes += documents
+            .iter()
+            .map(|document| document.bytes())
+            .sum::<usize>();
+        self.documents.extend(documents);
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes + self.batch.as_ref().map_or(0, |batch| batch.bytes())
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.documents.is_empty() && self.batch.is_none()
     }
@@ -38,7 +51,8 @@ impl Missed {
         while self.batch_work < BATCH_WORK
             && let Some(document) = self.documents.pop()
         {
-            let work = batch.enter_copy(&document.copy, used, &mut scratch);
+            self.bytes -= document.bytes();
+            let work = batch.enter_copy(&document, used, &mut scratch);
             self.batch_work += work;
             budget.spend(work);
             if budget.is_spent() {

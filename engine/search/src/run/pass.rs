@@ -47,6 +47,8 @@ pub(super) struct Pass {
     /// True once it has scanned the whole index, and only `missed` is left.
     has_passed_index: bool,
     missed: Missed,
+    /// Earlier reads of its cursor have examined the ids below this one.
+    first_of_view: u32,
     position: Position,
     counting: PatternProgress,
     listing: TermListing,
@@ -89,6 +91,7 @@ impl Pass {
             has_begun: false,
             has_passed_index: false,
             missed: Missed::default(),
+            first_of_view: 0,
             position: Position::default(),
             counting: PatternProgress::default(),
             listing: TermListing::default(),
@@ -113,7 +116,10 @@ impl Pass {
 
     /// Memory of its rows in bytes.
     pub(super) fn bytes(&self) -> usize {
-        self.pipeline.bytes + self.batch.bytes() + self.page.as_ref().map_or(0, |page| page.bytes)
+        self.pipeline.bytes
+            + self.missed.bytes()
+            + self.batch.bytes()
+            + self.page.as_ref().map_or(0, |page| page.bytes)
     }
 
     /// Lets it pass on what it has found, without looking further.
@@ -133,9 +139,9 @@ impl Pass {
             .as_ref()
             .filter(|_| !self.has_passed_index)
         {
-            self.missed
-                .documents
-                .extend(view.missed(self.job.round.leg, self.position.id)?);
+            let passed =
+                std::mem::replace(&mut self.first_of_view, self.position.id)..self.position.id;
+            self.missed.add(view.missed(self.job.round.leg, passed)?);
         }
         Ok(())
     }
@@ -269,7 +275,7 @@ impl Pass {
         view.note_scan(leg, if has_ended { END } else { self.position.id });
         drop(reading);
         if has_ended {
-            self.missed.documents.extend(view.missed(leg, END)?);
+            self.missed.add(view.missed(leg, self.first_of_view..END)?);
         }
         self.batch.demand.view = Some(view);
         Ok(has_ended)

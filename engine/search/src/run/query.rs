@@ -10,7 +10,7 @@ use data::resp::reply::{Protocol, ReplyWriter};
 use data::time::UnixMillis;
 
 use super::admission::Admission;
-use super::loading::NOT_KEPT;
+use super::loading::{Columns, NOT_KEPT};
 use super::pass::Pass;
 use super::reply::Reply;
 use super::strays::Strays;
@@ -32,8 +32,8 @@ const EARLIER_BYTES: usize = 32 << 20;
 /// Number of steps after which the timeout applies.
 const UNTIMED_STEPS: usize = 3;
 
-/// The second attempt of a query lacks an original only if there was no room for it.
-const MAX_ATTEMPTS: usize = 2;
+/// After its first attempt a query lacks an original only if there was no room for it. Each attempt learns more keys to prefer.
+const MAX_ATTEMPTS: usize = 6;
 pub(super) const TIMEOUT: &str = "Timeout limit was reached";
 pub(super) const SLOTS_MOVE: &str = "TRYAGAIN Slots are moving, so the answer might be incomplete. redis-cli --cluster fix ends an interrupted move";
 
@@ -246,7 +246,7 @@ impl Query {
             mode => first_round(&plan, 0, mode),
         };
         let mut again = Query::new(plan, shared, self.mode, round, self.reply.start);
-        again.admission = Admission::keeping_all();
+        again.admission = Admission::keeping_all(std::mem::take(&mut self.admission.likely_keys));
         again.attempts += self.attempts;
         *self = *again;
     }
@@ -284,8 +284,13 @@ impl Query {
         {
             self.fail(error);
         }
-        if let (Work::Load(batch), Stage::Passing(pass)) = (task.work, &mut self.stage) {
-            pass.batch.add(batch);
+        match (task.work, &mut self.stage) {
+            (Work::Load(batch), Stage::Passing(pass)) => pass.batch.add(batch),
+            (Work::Load(batch), _) if batch.demand.columns == Columns::Late => self
+                .admission
+                .likely_keys
+                .extend(batch.rows().map(|row| row.key.clone())),
+            _ => {}
         }
     }
 

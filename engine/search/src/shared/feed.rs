@@ -293,8 +293,8 @@ impl Feed {
         }
     }
 
-    /// The queries that need a copy of a value of this many `bytes` before it changes, for each index.
-    pub fn keepers(&self, key: &[u8], key_hash: u64, bytes: usize) -> Vec<Keepers> {
+    /// The queries that need a copy of a key's value before it changes, for each index.
+    pub fn keepers<'a>(&self, key: &'a [u8], key_hash: u64) -> Vec<Keepers<'a>> {
         let of_index = |serial| {
             let shared = self
                 .edition
@@ -302,7 +302,7 @@ impl Feed {
                 .filter(|shared| shared.views.keep_originals())?;
             let version =
                 Some(self.version(serial, key, key_hash)).filter(|present| present.version > 0)?;
-            Keepers::of(shared, version, bytes)
+            Keepers::of(shared, key, version)
         };
         self.edition
             .catalog()

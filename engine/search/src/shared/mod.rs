@@ -28,9 +28,7 @@ mod totals;
 pub use feed::{Feed, Write};
 pub use index::{Access, KeysToDelete, Patience, SharedIndex};
 pub(crate) use index::{Delay, Reading};
-pub(crate) use read_view::{
-    Beginning, Counted, Keeping, OpenView, Original, ReadView, TOO_MANY_CHANGES,
-};
+pub(crate) use read_view::{Beginning, Keeping, OpenView, Original, ReadView, TOO_MANY_CHANGES};
 pub use read_view::{Keepers, KeyVersion, MAX_COPY_BYTES};
 pub use registry::{DefragPass, Edition, GraphExport, Registry};
 pub use totals::Counts;

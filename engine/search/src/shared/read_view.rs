@@ -9,7 +9,8 @@
 //! - A view begins between two positions, under the lock of its index.
 //! - A scan examines each document of its view once: in the index, or as a copy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
@@ -30,8 +31,11 @@ use crate::{Fetch, Plan};
 
 /// Most memory of the copies of all views of a server, in bytes.
 pub const MAX_COPY_BYTES: usize = 256 << 20;
-/// With [`Keeping::Cheap`], the limit of all copies and of one, in bytes.
+/// Bytes of copies that a view gets in any case, so that a long query can't make short ones fail.
+const OWN_BYTES: usize = 1 << 20;
+/// [`Keeping::Cheap`] copies only while all copies take less than this many bytes.
 const MAX_CHEAP_BYTES: usize = 32 << 20;
+/// The largest value that [`Keeping::Cheap`] copies whole, in bytes.
 const MAX_CHEAP_VALUE_BYTES: usize = 64 << 10;
 /// Up to this many bytes, one copy of a value for all views is cheaper than their columns.
 const SMALL_VALUE_BYTES: usize = 2048;
@@ -80,7 +84,7 @@ impl<T> Drop for Counted<T> {
 /// The former value of a key.
 pub(crate) enum Original {
     Whole(Fetch),
-    /// Only the values of a query's rows, for each of its legs.
+    /// Only the single values of a query's rows, for each of its legs. [`Load::All`] is missing.
     Columns(Result<Vec<Vec<Value>>>),
 }
 
@@ -99,7 +103,7 @@ struct ScanPlace {
 }
 
 struct Changed {
-    document: Arc<Counted<FormerDocument>>,
+    document: Arc<Counted<Arc<FormerDocument>>>,
     /// The place of the scan at the time of the change.
     scan: ScanPlace,
 }
@@ -108,11 +112,25 @@ struct Changed {
 pub(super) struct Copies {
     scan: ScanPlace,
     changed: Vec<Changed>,
+    /// Memory of its copies, some of which other views share.
+    bytes: usize,
     keeping: Keeping,
+    /// The keys of the rows that earlier attempts of the query were loading.
+    likely_keys: BTreeSet<Vec<u8>>,
     originals: BTreeMap<KeyVersion, Arc<Counted<Original>>>,
 }
 
 impl Copies {
+    /// True if it may get a further copy of this many `bytes`, while all copies of the server should stay within `limit`.
+    fn has_room(&self, bytes: usize, limit: usize, totals: &Totals) -> bool {
+        self.bytes + bytes <= OWN_BYTES || totals.copy_bytes.load(Relaxed) + bytes <= limit
+    }
+
+    fn add_original(&mut self, version: KeyVersion, original: Arc<Counted<Original>>) {
+        self.bytes += original.bytes;
+        self.originals.insert(version, original);
+    }
+
     /// Frees about `count` of them. Returns true if none is left.
     pub(super) fn release_some(&mut self, count: usize) -> bool {
         (0..count).any(|_| self.changed.pop().is_none() && self.originals.pop_last().is_none())
@@ -203,21 +221,21 @@ impl ReadView {
         self.copies.lock().scan = ScanPlace { leg, id };
     }
 
-    /// The documents below the id `end` that have changed before the scan of a leg reached them.
-    pub(crate) fn missed(&self, leg: usize, end: u32) -> Result<Vec<Arc<Counted<FormerDocument>>>> {
+    /// The documents among `ids` that have changed before the scan of a leg reached them.
+    pub(crate) fn missed(&self, leg: usize, ids: Range<u32>) -> Result<Vec<Arc<FormerDocument>>> {
         if self.has_overflowed.load(Relaxed) {
             return Err(TOO_MANY_CHANGES.into());
         }
         let is_missed = |changed: &&Changed| {
             let id = changed.document.copy.id;
-            id < end && ScanPlace { leg, id } >= changed.scan
+            ids.contains(&id) && ScanPlace { leg, id } >= changed.scan
         };
         let copies = self.copies.lock();
         Ok(copies
             .changed
             .iter()
             .filter(is_missed)
-            .map(|changed| changed.document.clone())
+            .map(|changed| changed.document.copy.clone())
             .collect())
     }
 
@@ -241,7 +259,10 @@ impl ReadView {
         let of_leg = |leg: &crate::plan::Leg| {
             leg.loads
                 .iter()
-                .map(|load| plan.loader(leg).of_document(load, document))
+                .map(|load| match load {
+                    Load::All => Ok(Value::Missing),
+                    _ => plan.loader(leg).of_document(load, document),
+                })
                 .collect()
         };
         plan.legs.iter().map(of_leg).collect()
@@ -264,10 +285,7 @@ pub(super) fn copy_before_update(
             .iter()
             .filter(|view| view.has_yet_to_examine(contents, id)),
     );
-    if views.is_empty() || totals.copy_bytes.load(Relaxed) > MAX_COPY_BYTES {
-        views
-            .iter()
-            .for_each(|view| view.has_overflowed.store(true, Relaxed));
+    if views.is_empty() {
         return work;
     }
     let document = contents.copy_document(
@@ -275,13 +293,18 @@ pub(super) fn copy_before_update(
         &Vec::from_iter(views.iter().map(|view| view.used_parts())),
     );
     let bytes = document.bytes() + REFERENCE_BYTES * views.len();
-    let document = Counted::new(document, bytes, totals);
+    let document = Counted::new(Arc::new(document), bytes, totals);
     for view in views {
-        let Copies { scan, changed, .. } = &mut *view.copies.lock();
-        changed.push(Changed {
-            document: document.clone(),
-            scan: *scan,
-        });
+        let copies = &mut *view.copies.lock();
+        if copies.has_room(0, MAX_COPY_BYTES, totals) {
+            copies.bytes += bytes;
+            copies.changed.push(Changed {
+                document: document.clone(),
+                scan: copies.scan,
+            });
+        } else {
+            view.has_overflowed.store(true, Relaxed);
+        }
     }
     work + 2 * bytes
 }
@@ -329,6 +352,11 @@ impl OpenView {
         }
     }
 
+    /// Lets them keep the whole values of these keys, even if they are large.
+    pub(crate) fn prefer(&self, keys: BTreeSet<Vec<u8>>) {
+        self.view.copies.lock().likely_keys = keys;
+    }
+
     /// Lets the shards keep at least these originals from now on.
     pub(crate) fn keep(&self, wanted: Keeping) {
         let keeping = &mut self.view.copies.lock().keeping;
@@ -361,27 +389,21 @@ impl Drop for OpenView {
     }
 }
 
-/// The views of one index that need the present value of a key, which is about to change.
-pub struct Keepers {
+/// The views of one index that need the present value of a key, which is about to change. A view that gets no copy notices that if
+/// it loads the document.
+pub struct Keepers<'a> {
     views: Vec<Arc<ReadView>>,
+    key: &'a [u8],
     version: KeyVersion,
-    /// The size of the value.
-    bytes: usize,
     totals: Arc<Totals>,
 }
 
-impl Keepers {
-    /// None if there are none. A view that gets no copy notices that if it loads the document.
-    pub(super) fn of(index: &SharedIndex, version: KeyVersion, bytes: usize) -> Option<Keepers> {
-        let total = index.totals.copy_bytes.load(Relaxed);
+impl<'a> Keepers<'a> {
+    /// None if there are none.
+    pub(super) fn of(index: &SharedIndex, key: &'a [u8], version: KeyVersion) -> Option<Self> {
         let needs_copy = |view: &&Arc<ReadView>| {
             let copies = view.copies.lock();
-            let has_room = match copies.keeping {
-                Keeping::Nothing => false,
-                Keeping::Cheap => total < MAX_CHEAP_BYTES && bytes <= MAX_CHEAP_VALUE_BYTES,
-                Keeping::All => total < MAX_COPY_BYTES,
-            };
-            has_room
+            copies.keeping != Keeping::Nothing
                 && view
                     .beginning()
                     .is_none_or(|beginning| version.version <= beginning.last_version)
@@ -390,43 +412,64 @@ impl Keepers {
         let views = Vec::from_iter(index.views.open.lock().iter().filter(needs_copy).cloned());
         (!views.is_empty()).then(|| Keepers {
             views,
+            key,
             version,
-            bytes,
             totals: index.totals.clone(),
         })
     }
 
-    /// Gives them a value that is in memory.
-    pub fn keep(mut self, value: ValueRef<'_>) {
-        let needs_part = |view: &mut Arc<ReadView>| {
-            self.bytes > SMALL_VALUE_BYTES && view.loads().all(|load| *load != Load::All)
+    /// True if a view gets a copy of this many `bytes`. One that `is_spare` is of use only if the document is in the reply.
+    fn admits(&self, view: &ReadView, bytes: usize, is_spare: bool) -> bool {
+        let copies = view.copies.lock();
+        let limit = match copies.keeping {
+            Keeping::All if !is_spare || copies.likely_keys.contains(self.key) => MAX_COPY_BYTES,
+            Keeping::All => MAX_COPY_BYTES / 2,
+            Keeping::Cheap if bytes <= MAX_CHEAP_VALUE_BYTES => MAX_CHEAP_BYTES,
+            Keeping::Cheap | Keeping::Nothing => return false,
         };
-        for view in self.views.extract_if(.., needs_part) {
-            let columns = view.columns_of(value);
-            let bytes: usize = columns.iter().flatten().flatten().map(Value::size).sum();
-            let original = Counted::new(
-                Original::Columns(columns),
-                bytes + 2 * REFERENCE_BYTES,
-                &self.totals,
-            );
-            view.copies.lock().originals.insert(self.version, original);
-        }
-        if !self.views.is_empty() {
-            let copy = Fetch::default();
-            copy.finish(Ok(value.to_owned()));
-            self.keep_fetched(copy);
-        }
+        copies.has_room(bytes, limit, &self.totals)
     }
 
-    /// Gives them a value that may still be on its way from a disk.
-    pub fn keep_fetched(self, copy: Fetch) {
-        let bytes = self.bytes + REFERENCE_BYTES * (2 + self.views.len());
-        let original = Counted::new(Original::Whole(copy), bytes, &self.totals);
-        for view in self.views {
-            view.copies
-                .lock()
-                .originals
-                .insert(self.version, original.clone());
+    /// Gives them a value of this many `bytes` that is in memory.
+    pub fn keep(mut self, value: ValueRef<'_>, bytes: usize) {
+        for view in std::mem::take(&mut self.views) {
+            let wants_whole =
+                bytes <= SMALL_VALUE_BYTES || view.loads().any(|load| *load == Load::All);
+            if wants_whole && self.admits(&view, bytes, true) {
+                self.views.push(view);
+            } else if self.admits(&view, 0, false) {
+                let columns = view.columns_of(value);
+                let bytes: usize = columns.iter().flatten().flatten().map(Value::size).sum();
+                let original = Counted::new(
+                    Original::Columns(columns),
+                    bytes + 2 * REFERENCE_BYTES,
+                    &self.totals,
+                );
+                view.copies.lock().add_original(self.version, original);
+            }
+        }
+        self.keep_fetched(bytes, || {
+            let copy = Fetch::default();
+            copy.finish(Ok(value.to_owned()));
+            copy
+        });
+    }
+
+    /// Gives them a whole value of this many `bytes`, which may come from a disk.
+    pub fn keep_fetched(self, bytes: usize, fetch: impl FnOnce() -> Fetch) {
+        let views = Vec::from_iter(
+            self.views
+                .iter()
+                .filter(|view| self.admits(view, bytes, false)),
+        );
+        if !views.is_empty() {
+            let bytes = bytes + REFERENCE_BYTES * (2 + views.len());
+            let original = Counted::new(Original::Whole(fetch()), bytes, &self.totals);
+            for view in views {
+                view.copies
+                    .lock()
+                    .add_original(self.version, original.clone());
+            }
         }
     }
 }

@@ -86,6 +86,8 @@ struct Data {
     /// Number of the documents that queries have read.
     loaded: std::cell::Cell<usize>,
     cursors: Cursors,
+    /// The size that all values claim to have when they are kept.
+    claimed_bytes: Option<usize>,
 }
 
 impl Source for Data {
@@ -215,8 +217,8 @@ impl Data {
         if let Some(former) = self.values.remove(&key) {
             // The claimed sizes lead to each way of keeping a value.
             let bytes = [100, 10_000, 100_000][number % 3];
-            for keepers in self.feeds[number % 2].keepers(&key, hash(&key, HashSeed(1)), bytes) {
-                keepers.keep(former.as_ref());
+            for keepers in self.feeds[number % 2].keepers(&key, hash(&key, HashSeed(1))) {
+                keepers.keep(former.as_ref(), self.claimed_bytes.unwrap_or(bytes));
             }
         }
         self.values.extend(text.map(|it| {

@@ -144,6 +144,8 @@ fn a_cursor_finds_documents_that_transactions_replace_once() {
         let mut found = Vec::<usize>::new();
         let random = &mut Random::new(2);
         while let Some(query) = next {
+            // The view then has to wait, and another core begins it.
+            (0..3).for_each(|number| data.write(number, "running"));
             let reply = data.run(query, 1, |data, _| {
                 let numbers = [(); 2].map(|()| random.below(KEYS as u64) as usize);
                 data.open_position = Some(data.stamp + 1);
@@ -171,4 +173,21 @@ fn a_cursor_finds_documents_that_transactions_replace_once() {
         found.sort_unstable();
         assert_eq!(found, Vec::from_iter(0..KEYS), "{order}");
     }
+}
+
+#[test]
+fn a_short_page_is_answered_although_more_changes_than_can_be_kept() {
+    let mut data = Data::with(KEYS);
+    data.claimed_bytes = Some(MAX_COPY_BYTES / 10);
+    let reply = data.run(
+        begin(&data, Request::Search, "* SORTBY t LIMIT 0 2"),
+        1 << 30,
+        |data, _| {
+            (0..KEYS)
+                .rev()
+                .for_each(|number| data.write(number, &format!("word{number}")));
+            assert!(data.registry.copy_bytes() <= MAX_COPY_BYTES);
+        },
+    );
+    assert_eq!(keys(&reply), ["0", "1"]);
 }

@@ -390,18 +390,28 @@ impl Shard {
         if matches!(entry.hot_value(), Some(ValueRef::Hash(hash)) if hash.is_empty()) {
             return;
         }
-        let bytes = self.value_bytes(entry);
-        for keepers in feed.keepers(key.bytes(), key.hash(), bytes) {
-            self.heavy_work += bytes;
-            match self
-                .database(INDEXED)
-                .get(key)
-                .and_then(|entry| entry.hot_value())
-            {
-                Some(value) => keepers.keep(value),
-                None => keepers.keep_fetched(self.fetch_copy(INDEXED, key, false)),
-            }
+        let all_keepers = feed.keepers(key.bytes(), key.hash());
+        if all_keepers.is_empty() {
+            return;
         }
+        if let Some(cold) = entry.cold() {
+            let bytes = self.bytes_on_disk(cold.extent);
+            for keepers in all_keepers {
+                keepers.keep_fetched(bytes, || self.fetch_copy(INDEXED, key, false));
+            }
+            return;
+        }
+        let expanded = entry.is_compressed().then(|| entry.copy_value());
+        let value = expanded
+            .as_ref()
+            .map_or_else(|| entry.value(), Value::as_ref);
+        let bytes = expanded
+            .as_ref()
+            .map_or_else(|| entry.allocated(), |_| value.collection_bytes());
+        all_keepers
+            .into_iter()
+            .for_each(|keepers| keepers.keep(value, bytes));
+        self.heavy_work += bytes;
     }
 
     /// Reports the state of a key.
