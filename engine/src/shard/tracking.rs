@@ -40,6 +40,8 @@ pub type Broadcast = BTreeMap<Box<[u8]>, Option<Origin>>;
 
 /// Number of readers from which a key is checked for closed ones.
 const CROWDED_FROM: usize = 8;
+/// Most keys that wait for this check. Further ones are checked when their lists grow again.
+const MAX_CROWDED_KEYS: usize = 16_384;
 
 /// The tracked keys of a partition.
 #[derive(Default)]
@@ -133,7 +135,9 @@ impl TrackTable {
             }
         };
         if let Err(place) = readers.binary_search(&reader) {
-            if readers.len() == readers.capacity().max(CROWDED_FROM) {
+            if readers.len() == readers.capacity().max(CROWDED_FROM)
+                && self.crowded.len() < MAX_CROWDED_KEYS
+            {
                 self.crowded.push(key.into());
             }
             readers.insert(place, reader);
@@ -149,13 +153,19 @@ impl TrackTable {
         !self.crowded.is_empty()
     }
 
-    /// Removes closed connections from the keys that have gained many readers.
-    pub fn thin_out(&mut self, is_closed: impl Fn(&Origin) -> bool) {
-        for key in std::mem::take(&mut self.crowded) {
+    /// Removes closed connections from the keys that have gained many readers. Begins no further key after `budget` keys
+    /// and readers.
+    pub fn thin_out(&mut self, budget: usize, is_closed: impl Fn(&Origin) -> bool) {
+        let mut checked = 0;
+        while checked < budget
+            && let Some(key) = self.crowded.pop()
+        {
+            checked += 1;
             let Readers { by_key, items } = self.readers.at_key(&key);
             let Some(readers) = by_key.get_mut(&key) else {
                 continue;
             };
+            checked += readers.len();
             let removed = readers.extract_if(.., |reader| is_closed(reader)).count();
             (*items, self.items) = (*items - removed, self.items - removed);
             readers.shrink_to(CROWDED_FROM.max(2 * readers.len()));
@@ -164,6 +174,7 @@ impl TrackTable {
                 self.keys -= 1;
             }
         }
+        self.crowded.shrink_to(2 * self.crowded.len());
     }
 
     /// True if a change of a key may cause an invalidation.

@@ -8,6 +8,9 @@ use std::collections::HashSet;
 /// At least this many closed readers are remembered.
 const REMEMBERED: usize = 28_000;
 
+/// Number of keys and readers after which a tick checks no further key.
+const CHECKED_PER_TICK: usize = 10_000;
+
 /// The tracking clients that have closed last.
 #[derive(Debug, Default)]
 pub(super) struct ClosedReaders {
@@ -24,7 +27,7 @@ impl ClosedReaders {
     }
 }
 
-/// Checks the keys whose lists have grown.
+/// Checks some of the keys whose lists have grown.
 #[cold]
 pub(super) fn drop_closed_readers(context: &mut CoreContext) {
     let shared = &context.process.tracking;
@@ -37,6 +40,8 @@ pub(super) fn drop_closed_readers(context: &mut CoreContext) {
             .engine
             .shard()
             .tracking
-            .thin_out(|reader| is_closed(reader) && !addresses.has(*reader));
+            .thin_out(CHECKED_PER_TICK, |reader| {
+                is_closed(reader) && !addresses.has(*reader)
+            });
     });
 }

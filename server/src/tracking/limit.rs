@@ -55,14 +55,14 @@ fn limit_readers(context: &mut CoreContext) -> bool {
 pub(crate) struct Share {
     /// Number of this shard's keys that are included in the total.
     published: usize,
-    /// True if the limit is still exceeded after this tick.
-    is_over: bool,
+    /// True if the limit is still exceeded after this tick, or keys are left to be checked for closed readers.
+    has_more: bool,
 }
 
 impl Share {
-    /// True if the next tick has to drop more keys.
+    /// True if the next tick has to drop or check more keys.
     pub(crate) fn has_more(&self) -> bool {
-        self.is_over
+        self.has_more
     }
 
     /// Brings this shard's part of the total up to date.
@@ -81,13 +81,14 @@ impl CoreTracking {
     /// an invalidation.
     #[inline]
     pub(super) fn limit_tracking(&mut self, context: &mut CoreContext) {
-        self.share.is_over = false;
+        self.share.has_more = false;
         if context.engine.shard_ref().tracking.has_crowded_keys() {
             super::closed::drop_closed_readers(context);
+            self.share.has_more = context.engine.shard_ref().tracking.has_crowded_keys();
         }
         if context.engine.shard_ref().tracking.keys() > 0 || self.share.published > 0 {
             self.limit_keys(context);
-            self.share.is_over |= limit_readers(context);
+            self.share.has_more |= limit_readers(context);
         }
     }
 
@@ -112,7 +113,7 @@ impl CoreTracking {
         let excess = shared.claim_excess(limit, keys.min(most));
         if excess > 0 {
             share.published -= excess;
-            share.is_over = excess == most;
+            share.has_more |= excess == most;
             context.engine.shard().tracking.forget_some(excess);
         }
     }
@@ -143,6 +144,25 @@ mod tests {
             table.remember(b"key", reader);
         }
         assert_eq!(table.items(), readers, "the open ones have stayed");
+    }
+
+    #[test]
+    fn closed_readers_of_many_keys_leave_over_several_ticks() {
+        let (mut tracking, context) = (CoreTracking::default(), &mut context());
+        let mut reader = client(context, 0).origin();
+        for _ in 0..9 {
+            reader.connection += 1;
+            context.process.tracking.closed.write().add(reader);
+            let table = &mut context.engine.shard().tracking;
+            for key in 0..5000_u32 {
+                table.remember(&key.to_le_bytes(), reader);
+            }
+        }
+        for left in [4000, 3000, 2000, 1000, 0] {
+            tracking.limit_tracking(context);
+            assert_eq!(context.engine.shard_ref().tracking.keys(), left);
+            assert_eq!(tracking.share.has_more(), left > 0);
+        }
     }
 
     #[test]
