@@ -260,17 +260,26 @@ pub fn rss() -> usize {
 /// The part of [`rss`] that no file backs, so that the kernel can't drop it. It is 0 on a simulated machine.
 pub fn anonymous_rss() -> usize {
     simulated!(|_| 0);
-    let resident = resident();
-    resident.all.saturating_sub(resident.of_files)
+    resident().anonymous()
 }
 
 /// Bytes of resident memory.
-struct Resident {
-    all: usize,
+pub struct Resident {
+    /// As [`rss`].
+    pub all: usize,
     of_files: usize,
 }
 
-fn resident() -> Resident {
+impl Resident {
+    /// As [`anonymous_rss`].
+    pub fn anonymous(&self) -> usize {
+        simulated!(|_| 0);
+        self.all.saturating_sub(self.of_files)
+    }
+}
+
+/// Reads the resident memory of the process.
+pub fn resident() -> Resident {
     // The file stays open, as clients may take all descriptors.
     static STATM: LazyLock<Option<File>> = LazyLock::new(|| File::open("/proc/self/statm").ok());
     let mut text = [0; 128];

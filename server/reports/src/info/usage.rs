@@ -69,12 +69,13 @@ impl MemoryMarks {
         last.take_if(|it| time.0 - it.time.0 >= SAMPLE_LIFE || it.used.abs_diff(used) > used / 100);
         *last.get_or_insert_with(|| {
             let system = rustix::system::sysinfo();
+            let resident = allocator::resident();
             Sample {
                 time,
                 used,
                 figures: allocator::figures(),
-                rss: allocator::rss(),
-                anonymous: allocator::anonymous_rss(),
+                rss: resident.all,
+                anonymous: resident.anonymous(),
                 machine: system.totalram as u64 * u64::from(system.mem_unit.max(1)),
             }
         })
