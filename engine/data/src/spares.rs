@@ -50,6 +50,11 @@ impl<T: Reusable> Spares<T> {
         }
     }
 
+    /// Bytes of the kept containers.
+    pub fn bytes(&self) -> usize {
+        self.held
+    }
+
     /// Returns an empty container: a kept one if there is one, else a new one.
     #[inline]
     pub fn take(&mut self) -> T {

@@ -416,6 +416,11 @@ impl Core {
         }
     }
 
+    /// Bytes of the empty buffers that are kept for messages.
+    pub fn spare_bytes(&self) -> usize {
+        self.requests.spare.bytes() + self.scattered.spare_bytes()
+    }
+
     /// Frees reserve memory that was not needed since the last call.
     pub fn release_unused(&mut self) {
         self.participant.release_unused();

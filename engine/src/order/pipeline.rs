@@ -81,6 +81,26 @@ impl Pipeline {
         self.held
     }
 
+    /// Bytes of the buffers while they are empty.
+    #[inline]
+    pub fn spare_bytes(&self) -> usize {
+        if !self.is_idle() {
+            return 0;
+        }
+        self.early.capacity()
+            + self.places.capacity() * size_of::<ReplyPlace>()
+            + self.asides.capacity() * size_of::<(u32, Aside)>()
+    }
+
+    /// Frees these buffers.
+    pub fn free_spares(&mut self) {
+        if self.is_idle() {
+            self.early.shrink_to_fit();
+            self.places.shrink_to_fit();
+            self.asides.shrink_to_fit();
+        }
+    }
+
     /// True if a command read in the tick of logical time `now` must go through the mesh even if its keys are on this
     /// core.
     #[inline]

@@ -108,6 +108,10 @@ impl ScatteredTable {
         self.spare.keep(memory);
     }
 
+    pub(super) fn spare_bytes(&self) -> usize {
+        self.spare.bytes()
+    }
+
     pub(super) fn release_unused(&mut self) {
         self.spare.release_unused();
         self.reply = Vec::new();

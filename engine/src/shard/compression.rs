@@ -72,6 +72,9 @@ pub trait Compressor: Send {
 
     /// Frees the buffers that a long value has needed.
     fn free_buffers(&mut self);
+
+    /// Bytes of its buffers.
+    fn buffer_bytes(&self) -> usize;
 }
 
 /// A shard's state of compression.
@@ -197,6 +200,12 @@ impl Shard {
             }
             Compress::Always => Some(0),
         }
+    }
+
+    /// See [`Compressor::buffer_bytes`].
+    pub fn compressor_bytes(&self) -> usize {
+        let compressor = self.compression.compressor.as_ref();
+        compressor.map_or(0, |compressor| compressor.buffer_bytes())
     }
 
     fn backlogs(&self) -> &Backlogs {

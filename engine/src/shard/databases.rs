@@ -88,11 +88,17 @@ impl Databases {
         self.all.iter_mut()
     }
 
-    /// Stops visiting the databases that have become vacant.
+    /// Stops visiting the databases that have become vacant, and frees their lists.
     pub(super) fn forget_vacant(&mut self, now: UnixMillis) {
         self.time = now;
-        self.in_use
-            .retain(|db| db.0 as usize == self.changed || !self.all[db.0 as usize].is_vacant());
+        self.in_use.retain(|db| {
+            let database = &mut self.all[db.0 as usize];
+            let stays = db.0 as usize == self.changed || !database.is_vacant();
+            if !stays {
+                database.free_overhead();
+            }
+            stays
+        });
     }
 
     pub(super) fn swap(&mut self, one: usize, other: usize) {

@@ -235,6 +235,11 @@ impl Shard {
         self.databases.filled()
     }
 
+    /// The sum of [`Database::overhead`].
+    pub fn database_overhead(&self) -> usize {
+        self.databases.in_use().map(Database::overhead).sum()
+    }
+
     /// See [`Database::has_expiring_fields`]; true if it holds for any database.
     pub fn has_expiring_fields(&mut self) -> bool {
         self.databases

@@ -161,6 +161,12 @@ impl Compressor for ShardCompressor {
         (&working.compressed, handle)
     }
 
+    fn buffer_bytes(&self) -> usize {
+        self.working.as_ref().map_or(0, |working| {
+            working.context.sizeof() + working.encoded.capacity() + working.compressed.capacity()
+        })
+    }
+
     fn free_buffers(&mut self) {
         if let Some(working) = &mut self.working {
             working.context = CCtx::create();

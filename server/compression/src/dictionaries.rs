@@ -40,8 +40,8 @@ impl Sizes {
 enum Phase {
     /// Values become samples until these are full.
     Sampling(Samples),
-    /// A thread has the samples.
-    Training,
+    /// A thread has the samples, of these bytes.
+    Training(usize),
     /// The current dictionary is good enough.
     Watching {
         window: Sizes,
@@ -65,7 +65,8 @@ impl State {
     fn bytes(&self) -> usize {
         let samples = match &self.phase {
             Phase::Sampling(samples) => samples.bytes(),
-            _ => 0,
+            Phase::Training(bytes) => *bytes,
+            Phase::Watching { .. } => 0,
         };
         let decoders: usize = self
             .decoders
@@ -144,7 +145,7 @@ impl Dictionaries {
         let state = &mut *self.state.lock();
         match &mut state.phase {
             Phase::Sampling(samples) => return samples.add(next),
-            Phase::Training => {}
+            Phase::Training(_) => {}
             Phase::Watching { window, .. } if window.plain < WINDOW => window.add(sizes),
             Phase::Watching {
                 window,
@@ -166,8 +167,9 @@ impl Dictionaries {
     /// Takes the samples if they are complete. The caller runs the training on another thread.
     pub fn take_training(self: &Arc<Self>) -> Option<Training> {
         let phase = &mut self.state.lock().phase;
-        match std::mem::replace(phase, Phase::Training) {
+        match std::mem::replace(phase, Phase::Training(0)) {
             Phase::Sampling(samples) if samples.is_full() => {
+                *phase = Phase::Training(samples.bytes());
                 Some(Training::new(self.clone(), samples))
             }
             other => {

@@ -237,6 +237,8 @@ pub struct Figures {
     pub active: usize,
     /// In pages of the allocator that occupy physical memory.
     pub resident: usize,
+    /// In freed blocks that threads keep for reuse. They count as allocated.
+    pub cached: usize,
 }
 
 /// Consistent statistics of one moment. Takes the allocator's locks: for reports, not for frequent calls.
@@ -249,6 +251,8 @@ pub fn figures() -> Figures {
         allocated: stats::allocated::read().unwrap_or(0).saturating_sub(unused),
         active: stats::active::read().unwrap_or(0),
         resident: stats::resident::read().unwrap_or(0),
+        // SAFETY: the figure is a `size_t`. 4096 means all arenas.
+        cached: unsafe { raw::read(b"stats.arenas.4096.tcache_bytes\0") }.unwrap_or(0),
     }
 }
 

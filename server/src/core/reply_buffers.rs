@@ -50,6 +50,11 @@ impl ReplyBuffers {
         self.spares.keep(buffer);
     }
 
+    /// Size of the kept buffers.
+    pub(crate) fn bytes(&self) -> usize {
+        self.spares.bytes()
+    }
+
     /// Frees the buffers that were not needed since the last call.
     pub(super) fn release_unused(&mut self) {
         self.spares.release_unused();

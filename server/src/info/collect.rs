@@ -191,12 +191,20 @@ fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
         waited_keys: waited_keys as u64,
         keys_awaiting_deletion: keys_awaiting_deletion as u64,
         client_bytes: clients.bytes,
+        spare_bytes: clients.spare_bytes + spare_bytes(&core.context) as u64,
+        database_bytes: shard.database_overhead() as u64,
         lua_bytes: core.scripting.pool.borrow().used_memory() as u64,
         token_bytes: shard.watch.token_bytes() as u64,
         tracked_keys: shard.tracking.keys() as u64,
         tracked_items: shard.tracking.items() as u64,
         command_time: shard.meter.times().iter().map(|time| time.total).sum(),
     }
+}
+
+fn spare_bytes(context: &CoreContext) -> usize {
+    context.engine.spare_bytes()
+        + context.outgoing.buffers.bytes()
+        + context.engine.shard_ref().compressor_bytes()
 }
 
 /// A subcommand that is hidden from command lists is counted for its container command.

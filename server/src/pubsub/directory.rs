@@ -104,6 +104,9 @@ impl Listeners {
         if count > 0 {
             self.cores.reserve_exact(1);
             self.cores.push(OnCore { core, count });
+        } else {
+            // A subscriber that moves has been on two cores.
+            self.cores.shrink_to_fit();
         }
     }
 

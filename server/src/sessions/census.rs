@@ -21,6 +21,8 @@ engine::counters! {
         trackers,
         /// Memory in bytes.
         bytes,
+        /// Further bytes, of empty buffers that must not decide which client is evicted.
+        spare_bytes,
         /// Size of [`Buffer::Input`].
         input_bytes,
         /// Size of [`Buffer::Replies`].
@@ -41,6 +43,7 @@ impl ClientCounts {
             watchers: (client.transaction.watched_keys() > 0).into(),
             trackers: client.tracked.is_some().into(),
             bytes: client.memory() as u64,
+            spare_bytes: client.pipeline.spare_bytes() as u64,
             input_bytes: buffers.bytes(Buffer::Input),
             reply_bytes: buffers.bytes(Buffer::Replies),
             transaction_bytes: buffers.bytes(Buffer::Transactions),

@@ -24,6 +24,12 @@ type Class = u8;
 /// Clients that use less memory than this, in bytes, are all in the lowest class.
 const LIGHT: usize = 32 << 10;
 
+/// With `maxmemory`, the clients of a core keep these bytes of empty buffers together, in equal parts. A large pool of
+/// connections would otherwise keep the room for a pipeline in each.
+const SPARE_BYTES_OF_CORE: usize = 1 << 20;
+/// Bytes of empty buffers that a client may keep in any case, so that single commands need no new ones.
+const SPARE_BYTES_OF_CLIENT: usize = 512;
+
 /// Memory use of a client when it was last measured.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ClientSize {
@@ -120,6 +126,25 @@ fn class(connection: &Connection, bytes: usize) -> Class {
     match connection.options.no_evict() || connection.is_replica() {
         true => 0,
         false => bytes.max(LIGHT).ilog2() as Class,
+    }
+}
+
+impl Connection {
+    /// Frees the empty buffers if they exceed the client's part.
+    #[inline]
+    pub(super) fn limit_spares(&mut self, context: &CoreContext) {
+        let spare = self.input.spare_bytes() + self.pipeline.spare_bytes();
+        if spare > SPARE_BYTES_OF_CLIENT && spare * context.connections.len() > SPARE_BYTES_OF_CORE
+        {
+            self.free_spares();
+        }
+    }
+
+    /// Frees the buffers that are empty.
+    #[cold]
+    pub(super) fn free_spares(&mut self) {
+        self.input.free_spares();
+        self.pipeline.free_spares();
     }
 }
 

@@ -276,6 +276,23 @@ impl ClientInput {
         }
     }
 
+    /// Bytes of the buffers while they are empty.
+    #[inline]
+    pub(super) fn spare_bytes(&self) -> usize {
+        if !self.is_empty() {
+            return 0;
+        }
+        self.bytes.capacity() + self.partial.capacity() * size_of::<Span>()
+    }
+
+    /// Frees these buffers.
+    pub(super) fn free_spares(&mut self) {
+        if self.is_empty() && self.parser.consumed() == 0 {
+            self.bytes = InputBuffer::default();
+            self.partial = Vec::new();
+        }
+    }
+
     /// Capacity in bytes for input that is not parsed yet.
     pub(crate) fn capacity(&self) -> usize {
         self.bytes.capacity() + self.unparsed_of_large() + self.of_large(LargeArguments::reserved)

@@ -18,7 +18,7 @@ use std::time::Duration;
 /// send closes its sending side at once.
 const GIVEN_UP_AFTER: Duration = Duration::from_millis(100);
 
-/// Time without input after which a client's unused input buffer is freed.
+/// Time without input after which a client's unused buffers are freed.
 const INPUT_KEPT: Duration = Duration::from_secs(2);
 
 /// A client that reads nothing for this long while its socket is paused may be waiting to send the
@@ -79,6 +79,9 @@ impl CoreSessions {
             self.peaks
                 .note(context.steady, connection.input.capacity(), output);
             connection.input.shrink(idle > INPUT_KEPT);
+            if idle > INPUT_KEPT {
+                connection.free_spares();
+            }
             connection.check_reading();
             if idle >= READS_LAST_AFTER
                 && output > 0
@@ -288,6 +291,9 @@ impl ServerCore {
         connection.mobility.note_transfer();
         connection.input.reads_last = false;
         connection.socket.last_active = context.steady;
+        if context.settings.memory.maxmemory.bytes() > 0 {
+            connection.limit_spares(context);
+        }
         self.sessions.measure_memory(context, &mut connection);
         replica_has_room(context, &connection);
         let goes_on = connection.hold == Hold::Output

@@ -252,6 +252,17 @@ struct Sweep {
 }
 
 impl ExpiryWheel {
+    /// Bytes of the levels and buckets, without their positions.
+    pub(super) fn overhead(&self) -> usize {
+        let of_levels = self.levels.iter().flatten().map(|level| {
+            let filled: u32 = level.occupied.iter().map(|bits| bits.count_ones()).sum();
+            size_of::<Level>()
+                + size_of_val(level.buckets.values())
+                + filled as usize * size_of::<Positions>()
+        });
+        of_levels.sum()
+    }
+
     /// Number of positions, including stale ones.
     pub(super) fn len(&self) -> usize {
         self.len

@@ -33,6 +33,11 @@ impl FieldWheel {
         }
     }
 
+    /// Bytes without the positions.
+    pub(super) fn overhead(&self) -> usize {
+        self.wheel.overhead()
+    }
+
     pub(super) fn move_to(&mut self, partition: Partition, other: &mut FieldWheel) {
         self.wheel.move_to(partition, &mut other.wheel);
     }

@@ -33,6 +33,11 @@ pub(super) struct LargeKey {
 }
 
 impl LargeKeys {
+    /// Bytes without the records of keys.
+    pub(super) fn overhead(&self) -> usize {
+        size_of_val(self.records.values())
+    }
+
     pub(super) fn new(seed: HashSeed, partitioning: Partitioning) -> Self {
         LargeKeys {
             seed,

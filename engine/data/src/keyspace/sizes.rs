@@ -103,6 +103,11 @@ fn of_hash(has_expiries: bool) -> SizedType {
 pub struct SizeCounts(Window<isize>);
 
 impl SizeCounts {
+    /// Bytes of the counts.
+    pub(super) fn overhead(&self) -> usize {
+        size_of_val(self.0.values())
+    }
+
     #[inline]
     pub(super) fn change(&mut self, class: SizeClass, by: isize) {
         *self.0.at(class.0.into()) += by;

@@ -131,6 +131,11 @@ pub(super) struct Slabs(Option<Rc<Classes>>);
 unsafe impl Send for Slabs {}
 
 impl Slabs {
+    /// Bytes without the slabs themselves.
+    pub(super) fn overhead(&self) -> usize {
+        self.0.as_deref().map_or(0, size_of_val)
+    }
+
     /// Serves the sizes that pay in a partition with this number of keys, and bytes of entries.
     pub(super) fn adjust(&mut self, keys: usize, bytes: usize) {
         if self.0.is_none() && keys < SMALL_FROM && (keys == 0 || bytes < BYTES_PER_MEDIUM_SIZE) {

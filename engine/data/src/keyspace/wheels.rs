@@ -22,6 +22,12 @@ pub(super) struct Wheels {
 }
 
 impl Wheels {
+    /// Bytes without the positions.
+    pub(super) fn overhead(&self) -> usize {
+        let wheels = self.wheels.values();
+        size_of_val(wheels) + wheels.iter().map(ExpiryWheel::overhead).sum::<usize>()
+    }
+
     pub(super) fn new(partitioning: Partitioning) -> Self {
         Wheels {
             wheels: ByPartition::new(partitioning),

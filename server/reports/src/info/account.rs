@@ -28,6 +28,8 @@ pub struct Account {
     pub allowed: u64,
     /// The largest part other than data.
     pub largest: Part,
+    /// The largest part of the memory without a budget.
+    pub without_budget: Part,
     /// The part of `maxmemory` that data must leave unused, so that memory without a budget fits into the formula. Evictions
     /// don't change it.
     pub displaced: u64,
@@ -50,9 +52,17 @@ impl Account {
         let figures = usage.figures;
         let gaps = figures.active.saturating_sub(figures.allocated) as u64;
         let unused = figures.resident.saturating_sub(figures.active) as u64;
-        let unexplained = resident.saturating_sub(memory.data + clients + budgeted + gaps + unused);
 
         let part = |name, bytes| Part { name, bytes };
+        let of_cores = [
+            part("used_memory_startup", usage.start as u64),
+            part("mem_core_buffers", usage.core_buffers as u64),
+            part("mem_databases", report.sum.gauges.database_bytes),
+            part("mem_allocator_caches", figures.cached as u64),
+        ];
+        let rest = resident.saturating_sub(memory.data + clients + budgeted + gaps + unused);
+        let unexplained = rest.saturating_sub(of_cores.iter().map(|part| part.bytes).sum());
+        let client_state = part("mem_clients_normal", clients.saturating_sub(2 * buffers));
         let others = [
             part("mem_clients_normal", clients),
             part("allocator_frag_bytes", gaps),
@@ -63,6 +73,10 @@ impl Account {
             .iter()
             .map(|budget| part(budget.name, budget.used));
         let larger = |one: Part, other: Part| if other.bytes > one.bytes { other } else { one };
+        let without_budget = of_cores
+            .into_iter()
+            .chain([client_state])
+            .fold(part("mem_unexplained", unexplained), larger);
 
         let limit = report.settings.memory.maxmemory.bytes();
         let slack = container_minimum(&report.settings, report.threads.cores) - limit;
@@ -73,10 +87,9 @@ impl Account {
             allowed: limit
                 .max(memory.data)
                 .saturating_add(slack + budgeted + 2 * buffers),
-            largest: budgets
-                .chain(others)
-                .fold(part("mem_unexplained", unexplained), larger),
-            displaced: (unexplained + clients.saturating_sub(2 * buffers))
+            largest: budgets.chain(others).fold(without_budget, larger),
+            without_budget,
+            displaced: (rest + client_state.bytes)
                 .saturating_sub(room)
                 .min(limit / 2),
             unexplained,

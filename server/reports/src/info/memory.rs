@@ -137,6 +137,9 @@ fn budgets(report: &Report, text: &mut Text) {
         text.sample(USED, &[("budget", name)], used);
         text.sample(LIMIT, &[("budget", name)], limit);
     }
+    text.line("mem_core_buffers", report.usage.core_buffers);
+    text.line("mem_databases", report.sum.gauges.database_bytes);
+    text.line("mem_allocator_caches", report.usage.figures.cached);
     text.line("mem_unexplained", Account::of(report).unexplained)
         .gauge("darter_memory_unexplained_bytes");
     text.line("maxmemory_withheld", report.memory.withheld)

@@ -102,6 +102,10 @@ counters! {
         keys_awaiting_deletion,
         /// Memory of clients and their buffers, in bytes.
         client_bytes,
+        /// Bytes of the buffers that are kept for messages, replies and compression.
+        spare_bytes,
+        /// Bytes that the databases in use need beside their data.
+        database_bytes,
         /// Bytes of requests that have not run.
         input_bytes,
         /// Bytes of unread and expected replies.

@@ -27,6 +27,7 @@ struct Sample {
     figures: Figures,
     rss: usize,
     anonymous: usize,
+    receive_buffers: usize,
     machine: u64,
 }
 
@@ -54,6 +55,7 @@ impl MemoryMarks {
             figures: sample.figures,
             rss: sample.rss,
             anonymous: sample.anonymous,
+            core_buffers: sample.receive_buffers + sum.gauges.spare_bytes as usize,
             start: self.start.load(Ordering::Relaxed).max(reserve),
             peak: self.peak.load(Ordering::Relaxed),
             clients: sum.gauges.client_bytes as usize,
@@ -76,6 +78,7 @@ impl MemoryMarks {
                 figures: allocator::figures(),
                 rss: resident.all,
                 anonymous: resident.anonymous(),
+                receive_buffers: runtime::net::resident_receive_buffers(),
                 machine: system.totalram as u64 * u64::from(system.mem_unit.max(1)),
             }
         })
@@ -100,6 +103,8 @@ pub struct Usage {
     pub(crate) peak: usize,
     /// Buffers and state of clients.
     pub(crate) clients: usize,
+    /// Buffers that the cores keep for receiving, messages, replies and compression.
+    pub(crate) core_buffers: usize,
     /// Messages that wait on the links of the cluster bus.
     pub(crate) bus: usize,
     /// Hash tables of keys, without their entries.

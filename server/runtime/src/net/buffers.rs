@@ -16,7 +16,9 @@
 use super::kernel::Kernel;
 use super::uring::Ring;
 use io_uring::types::BufRingEntry;
+use parking_lot::Mutex;
 use rustix::mm::{Advice, MapFlags, ProtFlags};
+use std::collections::BTreeMap;
 use std::ffi::c_void;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -26,6 +28,33 @@ pub(super) const GROUP: u16 = 0;
 
 /// Number of buffers up to which a ring grows however few its connections are.
 const ENOUGH_FOR_FEW: usize = 64;
+
+/// For each ring of the process, the address of its buffers and the bytes of the buffers that it has added.
+static ADDED: Mutex<BTreeMap<usize, usize>> = Mutex::new(BTreeMap::new());
+
+/// Resident bytes of the receive buffers of all threads. Only the kernel knows which pages it has filled.
+pub fn resident_receive_buffers() -> usize {
+    simulated!(|_| 0);
+    let rings = ADDED.lock().clone();
+    rings
+        .into_iter()
+        .map(|(start, len)| resident_bytes(start, len))
+        .sum()
+}
+
+fn resident_bytes(start: usize, len: usize) -> usize {
+    let page = rustix::param::page_size();
+    let mut states = vec![0u8; len.div_ceil(page)];
+    // SAFETY: `states` has a byte for each page, and the pages are not accessed. If their ring has just ended, they stay 0.
+    unsafe {
+        libc::mincore(
+            std::ptr::without_provenance_mut(start),
+            len,
+            states.as_mut_ptr(),
+        )
+    };
+    states.iter().filter(|state| *state & 1 == 1).count() * page
+}
 
 pub(super) struct Buffers {
     /// Ring shared with the kernel; None for epoll, which takes buffers from `free`.
@@ -187,6 +216,12 @@ impl Buffers {
             self.known += 1;
             self.place(id);
         }
+        // The shared map would make the allocations of a simulation depend on other tests.
+        simulated!(|_| ());
+        ADDED.lock().insert(
+            self.memory.start.addr().get(),
+            usize::from(self.known) * self.size,
+        );
     }
 
     fn place(&mut self, id: u16) {
@@ -212,6 +247,12 @@ impl Buffers {
             entries.len = 0;
         }
         self.memory.len = 0;
+    }
+}
+
+impl Drop for Buffers {
+    fn drop(&mut self) {
+        ADDED.lock().remove(&self.memory.start.addr().get());
     }
 }
 

@@ -40,6 +40,7 @@ mod turn;
 mod uring;
 
 pub use address::PeerAddr;
+pub use buffers::resident_receive_buffers;
 pub use event::{CloseReason, NetEvent};
 pub use eventfd::EventFd;
 pub use file_reads::ReadEnd;

@@ -228,6 +228,45 @@ impl Database {
             + (self.wheel.len() + self.field_wheel.len()) * POSITION_BYTES
     }
 
+    /// Bytes of the lists that a database needs however few its keys are. They don't count as [`Allocated`].
+    pub fn overhead(&self) -> usize {
+        let sums = &self.bytes.sums;
+        let shares = self.shares.values();
+        let sizes = sums.sizes_by_partition.values();
+        size_of_val(self.chunks.values())
+            + size_of_val(shares)
+            + shares
+                .iter()
+                .map(|share| share.slabs.overhead())
+                .sum::<usize>()
+            + size_of_val(sizes)
+            + sizes.iter().map(SizeCounts::overhead).sum::<usize>()
+            + size_of_val(sums.by_partition.values())
+            + size_of_val(sums.series.values())
+            + sums.sizes.overhead()
+            + sums.large.overhead()
+            + self.wheel.overhead()
+            + self.field_wheel.overhead()
+    }
+
+    /// Frees the [overhead](Database::overhead) of a vacant database, unless the shard has yet to clean up after its last keys.
+    pub fn free_overhead(&mut self) {
+        debug_assert!(self.is_vacant());
+        let has_series = self
+            .bytes
+            .sums
+            .series
+            .values()
+            .iter()
+            .any(|index| index.bytes() > 0);
+        if !self.shares.values().is_empty() && self.discarded.is_empty() && !has_series {
+            // The tier still knows the database by its serials.
+            let cold = std::mem::take(&mut self.cold);
+            drop(self.take_all());
+            self.cold = cold;
+        }
+    }
+
     /// The index of the time series in a partition. The shard keeps it up to date.
     pub fn series_index(&self, partition: Partition) -> Option<&Index> {
         self.bytes

@@ -82,12 +82,14 @@ mod tests {
         allocated: 100 << 20,
         active: 101 << 20,
         resident: 105 << 20,
+        cached: 0,
     };
 
     fn usage(figures: Figures) -> Usage {
         let peak = figures.allocated;
         Usage {
             anonymous: 0,
+            core_buffers: 0,
             figures,
             used: figures.allocated,
             rss: figures.resident,
