@@ -107,6 +107,9 @@ pub trait Outlet: Send {
     /// Called after each encoded entry.
     fn note_key(&mut self);
 
+    /// Sets the capacity of an unsent buffer that is not from [`Outlet::buffer`].
+    fn note_own_buffer(&mut self, _capacity: usize) {}
+
     /// Called after the last chunk. If the outlet is dropped without this call, the snapshot was aborted.
     fn end(&mut self);
 
@@ -132,6 +135,9 @@ pub struct ChunkMaker<O: Outlet> {
     open: Option<Open>,
     /// True after a cold node could not be read. No further chunk is sent.
     has_failed: bool,
+    /// True until a chunk of whole entries was sent. The first buffer grows with its entries: each database of each shard has one,
+    /// and most may get only a few.
+    is_first: bool,
     outlet: O,
 }
 
@@ -146,6 +152,7 @@ impl<O: Outlet> ChunkMaker<O> {
             keys: 0,
             open: None,
             has_failed: false,
+            is_first: true,
             outlet,
         }
     }
@@ -159,11 +166,26 @@ impl<O: Outlet> ChunkMaker<O> {
 
     /// Returns a buffer that begins with the selection of the database.
     fn begin(&mut self) -> Vec<u8> {
-        let mut bytes = self.room();
+        let bytes = self.room();
+        self.select_in(bytes)
+    }
+
+    fn select_in(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         let mut writer = Writer::new(&mut bytes, self.encoding.version, false);
         writer.raw(&[opcode::SELECT_DB]);
         writer.number(self.db.into());
         bytes
+    }
+
+    fn begin_entry(&mut self) {
+        if self.keys == 0 {
+            let bytes = if self.is_first {
+                Vec::new()
+            } else {
+                self.room()
+            };
+            self.bytes = self.select_in(bytes);
+        }
     }
 
     fn end_entry(&mut self) {
@@ -171,10 +193,17 @@ impl<O: Outlet> ChunkMaker<O> {
         self.outlet.note_key();
         if self.bytes.len() >= FULL {
             self.flush();
+        } else if self.is_first {
+            self.outlet.note_own_buffer(self.bytes.capacity());
         }
     }
 
     fn flush(&mut self) {
+        if std::mem::take(&mut self.is_first) {
+            // From now on it takes the place of one of the outlet's buffers.
+            self.outlet.note_own_buffer(0);
+            drop(self.outlet.buffer());
+        }
         let (bytes, keys) = (
             std::mem::take(&mut self.bytes),
             std::mem::take(&mut self.keys),
@@ -279,9 +308,7 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
         if !self.outlet.wants(entry.key()) {
             return self.outlet.note_key();
         }
-        if self.keys == 0 {
-            self.bytes = self.begin();
-        }
+        self.begin_entry();
         if entry.entry().may_have_pieces() {
             entry.begin_past_read();
         }
@@ -321,9 +348,7 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
             self.outlet.note_key();
             return true;
         }
-        if self.keys == 0 {
-            self.bytes = self.begin();
-        }
+        self.begin_entry();
         self.encoding
             .write_cold(head, &stored, &mut self.bytes)
             .map(|()| self.end_entry())

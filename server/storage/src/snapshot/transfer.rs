@@ -167,6 +167,7 @@ impl Transfer {
                 core: me.index(),
                 chunks: chunks.clone(),
                 has_ended: false,
+                own_buffer: 0,
             };
             let source = Source {
                 shard: me.0,
@@ -236,7 +237,9 @@ impl Transfer {
         }
         let capacity = chunk.bytes.capacity();
         let mut spare = self.spare[usize::from(chunk.source.shard)].lock();
-        if spare.len() < MOST_SPARE && capacity <= LARGEST_SPARE {
+        // More would count against `snapshot-memory-limit`.
+        let fits = spare.iter().map(Vec::capacity).sum::<usize>() + capacity <= MOST_SPARE * ROOM;
+        if fits && spare.len() < MOST_SPARE && capacity <= LARGEST_SPARE {
             return spare.push(chunk.bytes);
         }
         drop(spare);
@@ -335,6 +338,8 @@ struct Pipe {
     core: usize,
     chunks: Sender<Chunk>,
     has_ended: bool,
+    /// See [`Outlet::note_own_buffer`].
+    own_buffer: usize,
 }
 
 impl Outlet for Pipe {
@@ -354,6 +359,13 @@ impl Outlet for Pipe {
         // A buffer counts as `ROOM` bytes until its chunk is sent.
         self.transfer.add_buffers(ROOM as i64);
         self.transfer.take_spare(self.core).unwrap_or_default()
+    }
+
+    fn note_own_buffer(&mut self, capacity: usize) {
+        let before = std::mem::replace(&mut self.own_buffer, capacity);
+        if capacity != before {
+            self.transfer.add_buffers(capacity as i64 - before as i64);
+        }
     }
 
     fn take(&mut self, mut chunk: Chunk) {
