@@ -26,6 +26,8 @@ pub struct Waits {
     pub ready: fn(&Args<'_>, usize, Option<ValueRef<'_>>, UnixMillis) -> bool,
     /// True if the passing of time alone can make a key ready. Such keys are checked periodically.
     pub is_timed: fn(&Args<'_>) -> bool,
+    /// The name of a group of commands for which `ready` always gives the same answer. So a key asks only one of them in vain.
+    pub group: fn(&Args<'_>) -> Option<Box<[u8]>>,
     /// Reply of the command in MULTI, and of one that must not block, if there is no data.
     pub nothing: fn(&mut ReplyWriter<'_>),
     /// Arguments with which the command is blocked. Called after `decide` with the gathered payloads.

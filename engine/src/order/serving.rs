@@ -180,6 +180,7 @@ impl Participant {
             kind: waits.kind,
             ready: waits.ready,
             is_timed: (waits.is_timed)(&args),
+            group: (waits.group)(&args),
             db: asker.db,
             caller: asker.caller,
             args: words,
@@ -288,14 +289,15 @@ impl Participant {
         now: UnixMillis,
     ) -> Option<Seat> {
         let value = self.value_at(name, now);
-        let mut line = self.shard.waiting.line_at(name, *from, value.is_none())?;
-        let seat = line.find(|seat| {
-            let args = seat.waiter.args.as_args();
-            let mut keys = seat.waiter.sources.iter();
+        let is_ready = |waiter: &Waiter| {
+            let args = waiter.args.as_args();
+            let mut keys = waiter.sources.iter();
             let key = keys.find(|key| args.at(key.at) == &*name.key);
-            key.is_some_and(|key| (seat.waiter.ready)(&args, key.at, value, now))
-                && !self.would_lose_elements(&seat.waiter)
-        })?;
+            key.is_some_and(|key| (waiter.ready)(&args, key.at, value, now))
+        };
+        let waiting = &self.shard.waiting;
+        let mut line = waiting.line_at(name, *from, value.is_none(), is_ready)?;
+        let seat = line.find(|seat| !self.would_lose_elements(&seat.waiter))?;
         *from = seat.arrival + 1;
         Some(seat.clone())
     }

@@ -101,6 +101,8 @@ pub struct Waiter {
     pub ready: fn(&Args<'_>, usize, Option<ValueRef<'_>>, UnixMillis) -> bool,
     /// True if the passing of time alone can make a key ready.
     pub is_timed: bool,
+    /// See [`Waits::group`](crate::command::waits::Waits::group).
+    pub group: Option<Box<[u8]>>,
     /// Its database.
     pub db: DbIndex,
     /// Properties of the client.
@@ -188,6 +190,8 @@ struct Queue {
     is_touched: bool,
     /// Number of waiters that have to be served even if the key is missing, because they report an error.
     woken_by_deletion: usize,
+    /// Number of waiters of each [group](Waiter::group).
+    groups: Map<Box<[u8]>, usize>,
 }
 
 /// The clients that are blocked on keys of one partition.
@@ -340,6 +344,9 @@ impl WaitTable {
             let twice = queue.waiters.insert(arrival, waiter.id);
             debug_assert!(twice.is_none(), "keys are listed without duplicates");
             queue.woken_by_deletion += usize::from(waiter.kind.wakes_on_deletion());
+            if let Some(group) = &waiter.group {
+                *queue.groups.entry(group.clone()).or_default() += 1;
+            }
         }
         if let Some(target) = waiter.target.filter(is_here) {
             self.take_seat(&waiter, target.partition);
@@ -384,6 +391,11 @@ impl WaitTable {
             let was_there = queue.waiters.remove(&seat.arrival).is_some();
             debug_assert!(was_there, "a blocked client is in the queues of its keys");
             queue.woken_by_deletion -= usize::from(waiter.kind.wakes_on_deletion());
+            if let Some(group) = &waiter.group
+                && let Some((group, count @ 2..)) = queue.groups.remove_entry(group)
+            {
+                queue.groups.insert(group, count - 1);
+            }
             if queue.waiters.is_empty() {
                 debug_assert_eq!(queue.woken_by_deletion, 0, "the queue is empty");
                 room.queues.remove(&name);
@@ -408,20 +420,38 @@ impl WaitTable {
         }
     }
 
-    /// The waiters at a key that arrived at `from` or later. With `if_missing`, the queue counts only if it has a
+    /// The waiters at a key that arrived at `from` or later, and that are ready. With `if_missing`, the queue counts only if it has a
     /// waiter that must be served when the key is missing.
     pub fn line_at(
         &self,
         name: &KeyName,
         from: u64,
         if_missing: bool,
+        is_ready: impl Fn(&Waiter) -> bool,
     ) -> Option<impl Iterator<Item = &Seat>> {
         let room = self.room_of(&name.key)?;
         let queue = room.queues.get(name)?;
         if if_missing && queue.woken_by_deletion == 0 {
             return None;
         }
-        Some(queue.waiters.range(from..).map(|(_, id)| &room.seats[id]))
+        let mut seats = queue.waiters.range(from..).map(|(_, id)| &room.seats[id]);
+        let mut unready_groups = BTreeSet::new();
+        let mut candidates = queue.waiters.len();
+        Some(std::iter::from_fn(move || {
+            while candidates > 0 {
+                let seat = seats.next()?;
+                match &seat.waiter.group {
+                    Some(group) if unready_groups.contains(group) => {}
+                    _ if is_ready(&seat.waiter) => return Some(seat),
+                    Some(group) => {
+                        unready_groups.insert(group);
+                        candidates -= queue.groups[group];
+                    }
+                    None => candidates -= 1,
+                }
+            }
+            None
+        }))
     }
 
     /// Keeps the reply to a client without a home.
@@ -464,6 +494,7 @@ mod tests {
             kind,
             ready: |_, _, _, _| true,
             is_timed: false,
+            group: None,
             db: DbIndex(0),
             caller: Caller::default(),
             args: keys.iter().map(|key| key.as_bytes()).collect(),
@@ -487,7 +518,10 @@ mod tests {
 
     fn line(table: &WaitTable, key: &str, if_missing: bool) -> Vec<u64> {
         let name = name(key);
-        let seats = table.line_at(&name, 0, if_missing).into_iter().flatten();
+        let seats = table
+            .line_at(&name, 0, if_missing, |_| true)
+            .into_iter()
+            .flatten();
         seats.map(|seat| seat.waiter.id.0).collect()
     }
 

@@ -66,19 +66,30 @@ struct CopyWait {
     below: Option<LogPosition>,
 }
 
-/// Clients of one core that wait in WAITAOF, by the number of their connection.
+/// Clients of one core that wait in WAITAOF.
 #[derive(Debug, Default)]
-pub struct CopyWaits(OrderedMap<u64, CopyWait>);
+pub struct CopyWaits {
+    /// By the number of their connection.
+    all: OrderedMap<u64, CopyWait>,
+    /// The state of the file for which they were last checked.
+    checked: Option<FileState>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct FileState {
+    phase: Phase,
+    safe: LogPosition,
+}
 
 impl CopyWaits {
     /// Number of waiting clients.
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.all.len()
     }
 
     /// True if no client waits.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.all.is_empty()
     }
 }
 
@@ -137,7 +148,11 @@ pub(crate) fn wait_for_copies(
         wanted,
         below,
     };
-    core.log.copy_waits.0.insert(connection.conn.bits(), wait);
+    core.log.copy_waits.all.insert(connection.conn.bits(), wait);
+    if core.log.copy_waits.len() == 1 {
+        // The file is not followed while nobody waits.
+        core.log.copy_waits.checked = None;
+    }
     let waiting = &context.process.storage.append_only.waiting;
     waiting.fetch_add(1, Ordering::AcqRel);
     notify_replica_waits(core);
@@ -169,27 +184,46 @@ fn ask_for_position(
         core.log.announce_log_end(&mut core.context)
     };
     context.ask_one(ShardId(0), place, move |core, below| {
-        let wait = core.log.copy_waits.0.get_mut(&client.connection);
+        let wait = core.log.copy_waits.all.get_mut(&client.connection);
         if let Some(wait) = wait.filter(|wait| wait.client == client) {
             wait.below = wait.below.or(Some(below));
+            check_copy_wait(core, client.connection);
         }
     });
 }
 
-/// Replies to clients whose writes have the wanted copies, and to those that can get none because the file is off.
-pub(super) fn end_copy_waits(core: &mut ServerCore) {
+/// Checks all waits if the append-only file has advanced, or was turned on or off.
+pub(super) fn follow_file(core: &mut ServerCore) {
     if core.log.copy_waits.is_empty() {
         return;
     }
-    let is_off = core.context.process.storage.append_only.phase() == Phase::Off;
-    let waits: Vec<CopyWait> = core.log.copy_waits.0.values().copied().collect();
-    for wait in waits {
-        let found = found_for(&core.context, wait);
-        if is_off && wait.wanted.local {
-            end_copy_wait(core, wait, Err(NO_FILE));
-        } else if found.satisfies(wait.wanted) {
-            end_copy_wait(core, wait, Ok(found));
-        }
+    let file = &core.context.process.storage.append_only;
+    let state = FileState {
+        phase: file.phase(),
+        safe: file.progress.reach().safe,
+    };
+    if core.log.copy_waits.checked.replace(state) != Some(state) {
+        end_copy_waits(core);
+    }
+}
+
+/// Checks all waits.
+pub(crate) fn end_copy_waits(core: &mut ServerCore) {
+    for connection in Vec::from_iter(core.log.copy_waits.all.keys().copied()) {
+        check_copy_wait(core, connection);
+    }
+}
+
+/// Replies to a waiting client if its writes have the wanted copies, or can get none because the file is off.
+pub(crate) fn check_copy_wait(core: &mut ServerCore, connection: u64) {
+    let Some(wait) = core.log.copy_waits.all.get(&connection).copied() else {
+        return;
+    };
+    let found = found_for(&core.context, wait);
+    if wait.wanted.local && core.context.process.storage.append_only.phase() == Phase::Off {
+        end_copy_wait(core, wait, Err(NO_FILE));
+    } else if found.satisfies(wait.wanted) {
+        end_copy_wait(core, wait, Ok(found));
     }
 }
 
@@ -215,7 +249,7 @@ fn end_copy_wait(core: &mut ServerCore, wait: CopyWait, answer: Result<Found, Co
 }
 
 fn forget_copy_wait(core: &mut ServerCore, connection: u64) -> Option<CopyWait> {
-    let wait = core.log.copy_waits.0.remove(&connection)?;
+    let wait = core.log.copy_waits.all.remove(&connection)?;
     let waiting = &core.context.process.storage.append_only.waiting;
     waiting.fetch_sub(1, Ordering::AcqRel);
     notify_replica_waits(core);
@@ -224,7 +258,7 @@ fn forget_copy_wait(core: &mut ServerCore, connection: u64) -> Option<CopyWait> 
 
 /// Ends the wait of `conn` for the reason `why`. Returns false if it did not wait.
 pub(crate) fn cancel_copy_wait(core: &mut ServerCore, conn: ConnId, why: UnblockReason) -> bool {
-    let Some(wait) = core.log.copy_waits.0.get(&conn.bits()).copied() else {
+    let Some(wait) = core.log.copy_waits.all.get(&conn.bits()).copied() else {
         return false;
     };
     match why {

@@ -20,7 +20,7 @@ use crate::core::modules::Module;
 pub(crate) const MODULE: Module = Module {
     before_clients: |core| {
         core.log.end_disk_waits(&mut core.context);
-        copy_waits::end_copy_waits(core);
+        copy_waits::follow_file(core);
     },
     after_clients: replay::replay_some,
     deadline: |core| core.log.next_shipment(&core.context),

@@ -9,6 +9,7 @@ mod dealing;
 mod fuzz;
 mod fuzz_links;
 mod growth;
+mod growth_of_waiters;
 mod half_closed;
 mod handover;
 mod hanging_core;

@@ -51,6 +51,7 @@ const FIRST: Waits = Waits {
     timeout: |args| seconds(args.at(args.len() - 1)),
     ready,
     is_timed: |_| false,
+    group: |_| None,
     nothing: |reply| reply.null_array(),
     words: same_words,
 };

@@ -26,6 +26,7 @@ const WAITS: Waits = Waits {
     },
     ready,
     is_timed: |_| false,
+    group: |_| None,
     nothing: |reply| reply.null(),
     words: same_words,
 };

@@ -121,6 +121,7 @@ pub(super) const BLMOVEM: Command = Command {
             })
         },
         is_timed: |_| false,
+        group: |_| None,
         nothing: |reply| reply.null_array(),
         words: same_words,
     }),

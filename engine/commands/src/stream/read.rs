@@ -49,6 +49,7 @@ const WAITS: Waits = Waits {
     timeout,
     ready,
     is_timed: |_| false,
+    group: |_| None,
     nothing: |reply| reply.null_array(),
     words,
 };

@@ -86,6 +86,11 @@ const WAITS: Waits = Waits {
     is_timed: |args| {
         ReadOptions::parse(args, Reader::Member).is_ok_and(|options| options.claim.is_some())
     },
+    group: |args| {
+        let options = ReadOptions::parse(args, Reader::Member).ok()?;
+        // With CLAIM, readiness also depends on the command's own idle time.
+        options.claim.is_none().then(|| options.group.into())
+    },
     nothing: |reply| reply.null_array(),
     words: same_words,
 };

@@ -57,6 +57,7 @@ pub(crate) fn supply_replicas(core: &mut ServerCore) {
     let replication = &core.context.process.replication;
     if replication.take_news(core.context.me()) {
         end_replica_waits(core);
+        crate::log::copy_waits::end_copy_waits(core);
         for conn in core.replication.supplied.clone() {
             supply(core, conn);
         }

@@ -10,6 +10,7 @@
 
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::log::copy_waits::check_copy_wait;
 use crate::replication::core_state::CoreReplication;
 use crate::sessions::Connection;
 use crate::sessions::unblock::UNBLOCKED;
@@ -155,8 +156,15 @@ fn learn_offset(core: &mut ServerCore, client: Client, offset: ReplicationOffset
     connection.replication.written = Some(offset);
     if let Some(wait) = core.replication.waits.0.get_mut(&client.connection) {
         wait.target = Some(offset);
+        let count = count_acknowledged(&core.context, offset);
+        if count >= wait.wanted {
+            core.replication.waits.0.remove(&client.connection);
+            notify_replica_waits(core);
+            answer_wait(core, client, count);
+        }
+    } else {
+        check_copy_wait(core, client.connection);
     }
-    end_replica_waits(core);
 }
 
 /// Unblocks the clients whose writes enough replicas have acknowledged.
