@@ -21,9 +21,9 @@ FIRST_PORT = 12000
 T = TypeVar("T")
 
 
-def until(what: str, probe: Callable[[], T]) -> T:
+def until(what: str, probe: Callable[[], T], seconds: float = PATIENCE) -> T:
     """Waits until `probe` returns a true value, and returns that. A node that is down or loads its data counts as false."""
-    end, error = time.monotonic() + PATIENCE, None
+    end, error = time.monotonic() + seconds, None
     while time.monotonic() < end:
         try:
             if value := probe():
