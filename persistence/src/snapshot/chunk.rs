@@ -110,6 +110,11 @@ pub trait Outlet: Send {
     /// Sets the capacity of an unsent buffer that is not from [`Outlet::buffer`].
     fn note_own_buffer(&mut self, _capacity: usize) {}
 
+    /// Bytes from which such a buffer is sent although it is not full.
+    fn max_unsent(&self) -> usize {
+        FULL
+    }
+
     /// Called after the last chunk. If the outlet is dropped without this call, the snapshot was aborted.
     fn end(&mut self);
 
@@ -135,9 +140,9 @@ pub struct ChunkMaker<O: Outlet> {
     open: Option<Open>,
     /// True after a cold node could not be read. No further chunk is sent.
     has_failed: bool,
-    /// True until a chunk of whole entries was sent. The first buffer grows with its entries: each database of each shard has one,
+    /// True until a chunk has been [`FULL`]. So long, the buffer grows with its entries: each database of each shard has one,
     /// and most may get only a few.
-    is_first: bool,
+    has_own_buffer: bool,
     outlet: O,
 }
 
@@ -152,7 +157,7 @@ impl<O: Outlet> ChunkMaker<O> {
             keys: 0,
             open: None,
             has_failed: false,
-            is_first: true,
+            has_own_buffer: true,
             outlet,
         }
     }
@@ -179,7 +184,7 @@ impl<O: Outlet> ChunkMaker<O> {
 
     fn begin_entry(&mut self) {
         if self.keys == 0 {
-            let bytes = if self.is_first {
+            let bytes = if self.has_own_buffer {
                 Vec::new()
             } else {
                 self.room()
@@ -191,15 +196,18 @@ impl<O: Outlet> ChunkMaker<O> {
     fn end_entry(&mut self) {
         self.keys += 1;
         self.outlet.note_key();
-        if self.bytes.len() >= FULL {
+        if self.bytes.len() >= FULL
+            || self.has_own_buffer && self.bytes.len() >= self.outlet.max_unsent()
+        {
             self.flush();
-        } else if self.is_first {
+        } else if self.has_own_buffer {
             self.outlet.note_own_buffer(self.bytes.capacity());
         }
     }
 
     fn flush(&mut self) {
-        if std::mem::take(&mut self.is_first) {
+        if self.has_own_buffer {
+            self.has_own_buffer = self.bytes.len() < FULL;
             // From now on it takes the place of one of the outlet's buffers.
             self.outlet.note_own_buffer(0);
             drop(self.outlet.buffer());

@@ -24,6 +24,8 @@ const MOST_IN_FLIGHT: usize = 2 << 20;
 /// The same limit for the long entry that a core is sending in parts, counted by core. Other chunks in flight don't stop these
 /// parts: the writer may hold those chunks back until the long entry is complete.
 const MOST_OF_ENTRY: usize = 1 << 20;
+/// Bytes of unfinished chunks that the databases of a core share. With a tier, all of them stay open until its file was read.
+const MAX_UNSENT: usize = 1 << 20;
 /// Maximum number of written buffers that are kept for reuse, by core. Deliberately not freed: the writer would need a lock of
 /// the allocator that belongs to the core, and would block that core if the system suspended the writer meanwhile.
 const MOST_SPARE: usize = 24;
@@ -110,6 +112,8 @@ pub struct Transfer {
     in_flight: AtomicUsize,
     /// Bytes in flight that belong to long entries, by core.
     of_entries: Box<[Count]>,
+    /// Number of databases that each core has yet to finish.
+    open_pipes: Box<[Count]>,
     /// Buffers of written chunks for reuse, by core.
     spare: Box<[Mutex<Vec<Vec<u8>>>]>,
     /// Number of chunk makers created so far, which numbers them.
@@ -137,6 +141,7 @@ impl Transfer {
             is_too_large: AtomicBool::new(false),
             in_flight: AtomicUsize::new(0),
             of_entries: (0..cores).map(|_| Count::default()).collect(),
+            open_pipes: (0..cores).map(|_| Count::default()).collect(),
             spare: (0..cores).map(|_| Mutex::default()).collect(),
             makers: AtomicU32::new(0),
             is_given_up: AtomicBool::new(false),
@@ -169,6 +174,7 @@ impl Transfer {
                 has_ended: false,
                 own_buffer: 0,
             };
+            pipe.open_pipes().fetch_add(1, Ordering::Relaxed);
             let source = Source {
                 shard: me.0,
                 number: self.makers.fetch_add(1, Ordering::Relaxed),
@@ -342,6 +348,12 @@ struct Pipe {
     own_buffer: usize,
 }
 
+impl Pipe {
+    fn open_pipes(&self) -> &AtomicU64 {
+        &self.transfer.open_pipes[self.core].0
+    }
+}
+
 impl Outlet for Pipe {
     #[inline]
     fn wants(&self, key: &[u8]) -> bool {
@@ -359,6 +371,10 @@ impl Outlet for Pipe {
         // A buffer counts as `ROOM` bytes until its chunk is sent.
         self.transfer.add_buffers(ROOM as i64);
         self.transfer.take_spare(self.core).unwrap_or_default()
+    }
+
+    fn max_unsent(&self) -> usize {
+        MAX_UNSENT / self.open_pipes().load(Ordering::Relaxed).max(1) as usize
     }
 
     fn note_own_buffer(&mut self, capacity: usize) {
@@ -396,6 +412,7 @@ impl Outlet for Pipe {
 
 impl Drop for Pipe {
     fn drop(&mut self) {
+        self.open_pipes().fetch_sub(1, Ordering::Relaxed);
         if !self.has_ended {
             self.transfer.give_up();
         }
