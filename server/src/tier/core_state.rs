@@ -175,6 +175,9 @@ impl CoreTier {
         let Some(tier) = &mut shard.tier else { return };
         let max_size = settings.tier.max_size.bytes(max_memory);
         let (files, trouble) = process.storage.tier.judge(max_memory, max_size);
+        // At the start, the cores with keys may have yet to publish their figures.
+        let trouble =
+            trouble.filter(|trouble| *trouble != Trouble::KeysFillMemory || used > max_memory / 2);
         let is_failing = trouble == Some(Trouble::Failing);
         tier.policy = Policy {
             max_memory,
