@@ -252,13 +252,14 @@ impl Database {
     /// Frees the [overhead](Database::overhead) of a vacant database, unless the shard has yet to clean up after its last keys.
     pub fn free_overhead(&mut self) {
         debug_assert!(self.is_vacant());
+        // A running query tells newer series by their ids, so these must not begin anew.
         let has_series = self
             .bytes
             .sums
             .series
             .values()
             .iter()
-            .any(|index| index.bytes() > 0);
+            .any(|index| index.next_id() > 0);
         if !self.shares.values().is_empty() && self.discarded.is_empty() && !has_series {
             // The tier still knows the database by its serials.
             let cold = std::mem::take(&mut self.cold);
