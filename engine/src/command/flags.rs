@@ -189,8 +189,10 @@ impl Acl {
         follow(flags.contains(Flags::ADMIN), Acl::ADMIN | Acl::DANGEROUS);
         follow(flags.contains(Flags::PUBSUB), Acl::PUBSUB);
         follow(flags.contains(Flags::BLOCKING), Acl::BLOCKING);
-        follow(flags.contains(Flags::FAST), Acl::FAST);
-        follow(!flags.contains(Flags::FAST), Acl::SLOW);
+        if !own.intersects(Acl::FAST | Acl::SLOW) {
+            follow(flags.contains(Flags::FAST), Acl::FAST);
+            follow(!flags.contains(Flags::FAST), Acl::SLOW);
+        }
         all
     }
 

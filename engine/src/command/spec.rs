@@ -443,6 +443,13 @@ impl Command {
     pub fn acl(&self) -> Acl {
         Acl::of(self.acl, self.flags)
     }
+
+    /// Adds an ACL category that the manual of Redis gives the command, although its flags don't imply it.
+    #[must_use]
+    pub const fn in_category(mut self, category: Acl) -> Command {
+        self.acl = self.acl.union(category);
+        self
+    }
 }
 
 /// Accepts any arguments. For commands that need no check before their arguments are split.

@@ -41,6 +41,8 @@ bitflags::bitflags! {
         const EXPIRES_IN_SECONDS = 1 << 15 | Self::EXPIRES.bits();
         /// That argument is a Unix time, not a duration.
         const EXPIRES_AT = 1 << 16 | Self::EXPIRES.bits();
+        /// Only the nodes of a cluster send it. It acts for any of their clients, so its user needs FORWARD and all keys.
+        const FROM_NODES = 1 << 17;
     }
 }
 

@@ -5,7 +5,7 @@ use std::cell::OnceCell;
 use crate::key_pattern::Permission;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::flags::Flags;
+use engine::command::flags::{Acl, Flags};
 use engine::command::keys::KeyFlags;
 use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
@@ -153,11 +153,7 @@ pub fn admit(
             denied: Some(denial.noted(user, command, args, occasion.context())),
         },
         Ok(())
-            if (is_script(command)
-                || table()
-                    .row(command)
-                    .acl
-                    .contains(engine::command::flags::Acl::SEARCH))
+            if is_checked_on_shards(command)
                 && user.ticket().is_none()
                 && !user.is_unrestricted() =>
         {
@@ -179,6 +175,14 @@ pub fn admit(
         },
     };
     Err(Box::new(refusal))
+}
+
+/// True if a command finds keys while it runs. A shard can check those only for a user with a ticket.
+fn is_checked_on_shards(command: CommandId) -> bool {
+    let row = table().row(command);
+    is_script(command)
+        || row.acl.contains(Acl::SEARCH)
+        || row.acl.contains(Acl::TIMESERIES) && row.keys.is_empty()
 }
 
 /// True if `user` may read, or with `writes` also change, every key of database 0 that begins with

@@ -62,6 +62,12 @@ impl CommandRules {
         self.is_everything || self.has(command) || self.allow_first_argument(command, args)
     }
 
+    /// True if FORWARD is allowed, by which a server proves that it belongs to the cluster.
+    pub(super) fn allow_forwarding(&self) -> bool {
+        let forward = table().by_original_name(b"forward");
+        forward.is_some_and(|forward| self.has(forward))
+    }
+
     fn allow_first_argument(&self, command: CommandId, args: &Args<'_>) -> bool {
         let words = self.first_arguments.get(&command);
         words.zip(args.get(1)).is_some_and(|(words, given)| {

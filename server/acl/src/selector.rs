@@ -8,6 +8,7 @@ use super::databases::Databases;
 use super::denial::Denial;
 use super::key_pattern::{KeyPattern, Permission};
 use super::rule::RuleError;
+use engine::command::traits::Traits;
 use engine::ordered::OrderedMap;
 
 /// Allowed keys.
@@ -149,6 +150,9 @@ impl Selector {
         if !request.needs_no_login() && !self.commands.allow(request.command, &request.args) {
             return Err(Denial::Command);
         }
+        if request.row.has(Traits::FROM_NODES) && !self.is_for_nodes() {
+            return Err(Denial::Command);
+        }
         if matches!(self.databases, Databases::Of(_)) {
             self.databases.check(request)?;
         }
@@ -169,6 +173,12 @@ impl Selector {
             }
         }
         Ok(())
+    }
+
+    /// True if it has the rules of a `masteruser`. A category such as `@search` does not tell, as applications have it, too.
+    #[cold]
+    fn is_for_nodes(&self) -> bool {
+        self.commands.allow_forwarding() && self.permits_prefix(b"", true)
     }
 
     /// True if a command may read keys that are not among its arguments.

@@ -29,6 +29,7 @@ mod refused_writes;
 mod runs;
 mod search;
 mod served_under_locks;
+mod tenants;
 mod tiered_queues;
 mod tiering;
 mod transaction_steps;

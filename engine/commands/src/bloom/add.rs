@@ -4,7 +4,7 @@ use super::options::Options;
 use super::row::{ITEM, KEY, WRITES, docs, row};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
-use engine::command::flags::Flags;
+use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
 use engine::effect::event::Event;
@@ -44,7 +44,8 @@ pub(super) const ADD: Command = row(
         "Adds an item to a Bloom filter",
         &[KEY, ITEM],
     ),
-);
+)
+.in_category(Acl::SLOW);
 
 pub(super) const MADD: Command = row(
     Head::write("bf.madd", Needs::Value, Route::ByKey)
@@ -57,7 +58,8 @@ pub(super) const MADD: Command = row(
         "Adds items to a Bloom filter",
         &[KEY, ITEM.multiple()],
     ),
-);
+)
+.in_category(Acl::SLOW);
 
 pub(super) const INSERT: Command = row(
     Head::write("bf.insert", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(
@@ -79,7 +81,8 @@ pub(super) const INSERT: Command = row(
             ITEM.token("ITEMS").multiple(),
         ],
     ),
-);
+)
+.in_category(Acl::SLOW);
 
 fn reserve(
     context: &mut ShardContext<'_>,

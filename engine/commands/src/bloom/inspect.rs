@@ -3,6 +3,7 @@
 use super::row::{ITEM, KEY, NOT_FOUND, READS, docs, row};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
+use engine::command::flags::Acl;
 use engine::command::head::{Head, Needs, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
 use engine::resp::double::general_text;
@@ -20,7 +21,8 @@ pub(super) const EXISTS: Command = row(
         "Tests whether an item may be in a Bloom filter",
         &[KEY, ITEM],
     ),
-);
+)
+.in_category(Acl::SLOW);
 
 pub(super) const MEXISTS: Command = row(
     Head::read("bf.mexists", Needs::Value, Route::ByKey),
@@ -32,7 +34,8 @@ pub(super) const MEXISTS: Command = row(
         "Tests whether items may be in a Bloom filter",
         &[KEY, ITEM.multiple()],
     ),
-);
+)
+.in_category(Acl::SLOW);
 
 pub(super) const CARD: Command = row(
     Head::read("bf.card", Needs::Value, Route::ByKey),

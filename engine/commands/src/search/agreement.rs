@@ -4,7 +4,7 @@
 use search::schema::{Change, Origin, Version};
 
 use super::define::{check, define, everywhere, head, verb_of};
-use super::{INTERNAL_WRITE, OPTIONS, docs, row, speaks_for_all, text};
+use super::{INTERNAL_WRITE, OPTIONS, docs, node_row, row, speaks_for_all, text};
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route};
@@ -33,7 +33,7 @@ pub(super) const DEFINITIONS: Command = row(
 /// `_FT.CHECK version|* command ..`: an array with the version. If that is the expected one, the
 /// version after the change follows, and the scope of the documents that it deletes, if any.
 /// For a dictionary, the third element is the integer that the client is to get.
-pub(super) const CHECK: Command = row(
+pub(super) const CHECK: Command = node_row(
     Head::read("_ft.check", Needs::Nothing, Route::ByKey),
     Arity::AtLeast(4),
     INTERNAL_READ,
@@ -47,7 +47,7 @@ pub(super) const CHECK: Command = row(
 );
 
 /// `_FT.CHANGE version command ..`: an array with the version that it has found.
-pub(super) const CHANGE: Command = row(
+pub(super) const CHANGE: Command = node_row(
     head("_ft.change", |args, _| {
         version(args.at(1))?;
         Ok(Change::parse(verb_of(args.at(2))?.1, &args.skip(2)).map(drop)?)
@@ -65,7 +65,7 @@ pub(super) const CHANGE: Command = row(
 
 /// `_FT.ADOPT version dump..` replaces the definitions if they have this version, and then replies 1.
 /// `_FT.ADOPT version` gives them the version that the log has recorded.
-pub(super) const ADOPT: Command = row(
+pub(super) const ADOPT: Command = node_row(
     head("_ft.adopt", |args, _| version(args.at(1)).map(drop)),
     Arity::AtLeast(2),
     INTERNAL_WRITE,
@@ -100,6 +100,7 @@ fn definitions(
             reply_with(&[catalog.version().to_string(), owners.to_string()], reply);
         }
         2 if args.is(1, "dump") => {
+            check_access_to_all_keys(context, args)?;
             let dump = catalog.dump();
             reply.array(dump.as_args().len());
             dump.as_args().iter().for_each(|word| reply.bulk(word));
@@ -107,6 +108,22 @@ fn definitions(
         _ => return Err(CommandError::SYNTAX),
     }
     Ok(())
+}
+
+/// A dump has the indexes of all users. `darter import` reads it, too, so the caller need not be a node.
+fn check_access_to_all_keys(context: &mut ShardContext<'_>, args: &Args<'_>) -> CommandResult {
+    let caller = context.caller();
+    let host = &mut context.shard().host;
+    if caller
+        .user
+        .is_none_or(|user| (host.permits_prefix)(user, args, b"", false))
+    {
+        return Ok(());
+    }
+    host.note_denial(caller, b"*".to_vec());
+    Err(CommandError::new(
+        "NOPERM The definitions of all indexes need the permission to read all keys",
+    ))
 }
 
 fn try_change(

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use search::schema::{Catalog, Change, Definition, Index, Origin, Verb};
 
 use super::deletion::{delete_all, drop_with_documents};
-use super::{INDEX, OPTIONS, Use, check_access, docs, row, speaks_for_all, text};
+use super::{INDEX, OPTIONS, Use, check_access, docs, node_row, row, speaks_for_all, text};
 use engine::command::error::{CommandError, CommandResult};
-use engine::command::flags::Flags;
+use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::spec::{Argument, Arity, Command, Handler, Join, Run, anything};
 use engine::command::syntax::Check;
@@ -96,7 +96,8 @@ pub(super) const DROPINDEX: Command = defining!(
         "Drops a search index, and with DD its documents",
         &[INDEX, Argument::word("dd", "DD").optional()]
     )
-);
+)
+.in_category(Acl::DANGEROUS);
 
 pub(super) const DROP: Command = defining!(
     "ft.drop",
@@ -108,7 +109,8 @@ pub(super) const DROP: Command = defining!(
         "Drops a search index, and without KEEPDOCS its documents",
         &[INDEX, Argument::word("keepdocs", "KEEPDOCS").optional()]
     )
-);
+)
+.in_category(Acl::DANGEROUS);
 
 pub(super) const ALIASADD: Command = defining!(
     "ft.aliasadd",
@@ -182,7 +184,7 @@ pub(super) const DICTDEL: Command = defining!(
     )
 );
 
-pub(super) const APPLY: Command = row(
+pub(super) const APPLY: Command = node_row(
     head("_ft.apply", |args, _| {
         Ok(Change::parse(verb_of(args.at(1))?.1, &args.skip(1)).map(drop)?)
     }),

@@ -4,7 +4,9 @@ use engine::budget::Budget;
 use search::schema::{Index, Serial};
 
 use super::define::{everywhere, head};
-use super::{INDEX, INTERNAL_WRITE, OPTIONS, Use, check_access, docs, row, speaks_for_all, text};
+use super::{
+    INDEX, INTERNAL_WRITE, OPTIONS, Use, check_access, docs, node_row, speaks_for_all, text,
+};
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::number::integer;
 use engine::command::spec::{Arity, Command, Join};
@@ -20,7 +22,7 @@ const TEMPORARY_BATCH: usize = 16;
 const FIRST_TEMPORARY_BATCH: usize = 1024;
 
 /// `_FT.PURGE count command index [option] [SCOPE scope]`
-pub(super) const PURGE: Command = row(
+pub(super) const PURGE: Command = node_row(
     head("_ft.purge", |args, _| integer(args.at(1)).map(drop)),
     Arity::AtLeast(4),
     INTERNAL_WRITE,
@@ -34,7 +36,7 @@ pub(super) const PURGE: Command = row(
 );
 
 /// `_FT.EXPIRE serial BEGIN last-use | DELETE | DROP | CANCEL`
-pub(super) const EXPIRE: Command = row(
+pub(super) const EXPIRE: Command = node_row(
     head("_ft.expire", |args, _| Step::parse(args).map(drop)),
     Arity::AtLeast(3),
     INTERNAL_WRITE,

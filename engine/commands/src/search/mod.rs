@@ -14,6 +14,7 @@ use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::Head;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::command::traits::Traits;
 use engine::key::partition::Partition;
 use engine::resp::args::Args;
 use engine::shard::context::ShardContext;
@@ -86,6 +87,11 @@ const fn row(head: Head, arity: Arity, flags: Flags, run: Run, docs: Docs) -> Co
         run,
         subcommands: &[],
     }
+}
+
+/// A [`row`] with [`Traits::FROM_NODES`].
+const fn node_row(head: Head, arity: Arity, flags: Flags, run: Run, docs: Docs) -> Command {
+    row(head.with(Traits::FROM_NODES), arity, flags, run, docs)
 }
 
 /// Flags of the writes that only servers send.

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use search::{Edition, Plan, Query, Request, SharedIndex, Start};
 
-use super::{INDEX, OPTIONS, Use, check_access, denied_prefix, docs, row, text};
+use super::{INDEX, OPTIONS, Use, check_access, denied_prefix, docs, node_row, row, text};
 use engine::command::common_arguments::COUNT;
 use engine::command::error::CommandResult;
 use engine::command::error::{CommandError, printed};
-use engine::command::flags::Flags;
+use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -53,7 +53,8 @@ pub(super) const AGGREGATE: Command = reading(
         "Computes, groups and sorts the documents that a query finds",
         QUERY,
     ),
-);
+)
+.in_category(Acl::FAST);
 
 pub(super) const HYBRID: Command = reading(
     "ft.hybrid",
@@ -108,7 +109,8 @@ pub(super) const TAGVALS: Command = reading(
         "Lists the tags of a field",
         &[INDEX, text("field")],
     ),
-);
+)
+.in_category(Acl::DANGEROUS);
 
 pub(super) const SPELLCHECK: Command = reading(
     "ft.spellcheck",
@@ -162,7 +164,7 @@ const DEL: Command = reading(
     ),
 );
 
-pub(super) const PART: Command = row(
+pub(super) const PART: Command = node_row(
     Head::read("_ft.part", Needs::Nothing, Route::ByKey),
     Arity::AtLeast(4),
     Flags::READONLY.union(Flags::ADMIN).union(Flags::NOSCRIPT),

@@ -24,7 +24,8 @@ pub(super) const CREATE: Command = row(
         "Creates a time series",
         &[KEY, OPTIONS],
     ),
-);
+)
+.in_category(Acl::FAST);
 
 pub(super) const ALTER: Command = row(
     Head::write("ts.alter", Needs::Value, Route::ByKey)

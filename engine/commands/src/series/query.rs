@@ -3,6 +3,7 @@
 use super::selection::{Selected, Selection};
 use super::*;
 use engine::command::head::{Needs, Route};
+use engine::command::traits::Traits;
 use engine::series::filter::Filter;
 use engine::series::options::{Request, Wanted};
 use engine::series::range::Direction;
@@ -97,9 +98,8 @@ pub(super) const QUERYINDEX: Command = query!(
     ),
 );
 
-pub(super) const PART: Command = Command {
-    flags: Flags::READONLY.union(Flags::ADMIN).union(Flags::NOSCRIPT),
-    ..query!(
+pub(super) const PART: Command = {
+    let row = query!(
         "_ts.part",
         Route::ByKey,
         3,
@@ -115,7 +115,12 @@ pub(super) const PART: Command = Command {
             &[text("query"), OPTIONS],
         )
         .internal()
-    )
+    );
+    Command {
+        head: row.head.with(Traits::FROM_NODES),
+        flags: row.flags.union(Flags::ADMIN).union(Flags::NOSCRIPT),
+        ..row
+    }
 };
 
 /// The first argument of `_TS.PART` for a query, which does not depend on `rename-command`.

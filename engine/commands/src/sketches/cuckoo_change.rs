@@ -5,7 +5,7 @@ use super::cuckoo_create::{BAD_CAPACITY, NOT_FOUND, check_capacity, log_creation
 use super::row::{CF, ITEM, KEY, WRITES, docs, integer, write, wrong_arity};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
-use engine::command::flags::Flags;
+use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Argument, Arity, Command};
 use engine::effect::event::Event;
 use engine::resp::reply::{Protocol, ReplyWriter};
@@ -71,17 +71,19 @@ pub(super) const INSERTNX: Command = CF.row(
     ),
 );
 
-pub(super) const DEL: Command = CF.row(
-    write("cf.del", None),
-    Arity::Exactly(3),
-    Flags::WRITE.union(Flags::FAST),
-    delete,
-    docs(
-        "O(T) on average for T tables",
-        "Removes an item from a cuckoo filter once",
-        &[KEY, ITEM],
-    ),
-);
+pub(super) const DEL: Command = CF
+    .row(
+        write("cf.del", None),
+        Arity::Exactly(3),
+        Flags::WRITE.union(Flags::FAST),
+        delete,
+        docs(
+            "O(T) on average for T tables",
+            "Removes an item from a cuckoo filter once",
+            &[KEY, ITEM],
+        ),
+    )
+    .in_category(Acl::SLOW);
 
 pub(super) const COMPACT: Command = CF.row(
     write("cf.compact", None),

@@ -5,46 +5,53 @@ use super::cuckoo_create::NOT_FOUND;
 use super::row::{CF, ITEM, KEY, READS_FAST, docs, field, read};
 use engine::command::args::Args;
 use engine::command::error::CommandResult;
+use engine::command::flags::Acl;
 use engine::command::spec::{Arity, Command};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::sketches::{Cuckoo, Sketch};
 
-pub(super) const EXISTS: Command = CF.row(
-    read("cf.exists"),
-    Arity::Exactly(3),
-    READS_FAST,
-    exists,
-    docs(
-        "O(T) for T tables",
-        "Tests whether an item may be in a cuckoo filter",
-        &[KEY, ITEM],
-    ),
-);
+pub(super) const EXISTS: Command = CF
+    .row(
+        read("cf.exists"),
+        Arity::Exactly(3),
+        READS_FAST,
+        exists,
+        docs(
+            "O(T) for T tables",
+            "Tests whether an item may be in a cuckoo filter",
+            &[KEY, ITEM],
+        ),
+    )
+    .in_category(Acl::SLOW);
 
-pub(super) const MEXISTS: Command = CF.row(
-    read("cf.mexists"),
-    Arity::AtLeast(3),
-    READS_FAST,
-    exist_many,
-    docs(
-        "O(N T) for N items and T tables",
-        "Tests whether items may be in a cuckoo filter",
-        &[KEY, ITEM.multiple()],
-    ),
-);
+pub(super) const MEXISTS: Command = CF
+    .row(
+        read("cf.mexists"),
+        Arity::AtLeast(3),
+        READS_FAST,
+        exist_many,
+        docs(
+            "O(N T) for N items and T tables",
+            "Tests whether items may be in a cuckoo filter",
+            &[KEY, ITEM.multiple()],
+        ),
+    )
+    .in_category(Acl::SLOW);
 
-pub(super) const COUNT: Command = CF.row(
-    read("cf.count"),
-    Arity::Exactly(3),
-    READS_FAST,
-    count,
-    docs(
-        "O(T) for T tables",
-        "Estimates how often an item is in a cuckoo filter",
-        &[KEY, ITEM],
-    ),
-);
+pub(super) const COUNT: Command = CF
+    .row(
+        read("cf.count"),
+        Arity::Exactly(3),
+        READS_FAST,
+        count,
+        docs(
+            "O(T) for T tables",
+            "Estimates how often an item is in a cuckoo filter",
+            &[KEY, ITEM],
+        ),
+    )
+    .in_category(Acl::SLOW);
 
 pub(super) const INFO: Command = CF.row(
     read("cf.info"),

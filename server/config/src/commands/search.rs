@@ -22,7 +22,7 @@ pub const fn docs(summary: &'static str) -> Docs {
 
 /// FT.CONFIG GET name
 pub const GET: Command = Command {
-    acl: Acl::SEARCH,
+    acl: Acl::SEARCH.union(Acl::ADMIN),
     ..row(
         Head::server("get", Route::Local),
         &OnSettings(get),

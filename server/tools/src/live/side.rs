@@ -213,7 +213,10 @@ impl Side {
             may_expire_fields: may_expire_fields(&info),
             has_memory_usage: self.offers(&[b"MEMORY", b"USAGE", b"darter"])?,
             has_samples: self.offers(&[b"MEMORY", b"USAGE", b"darter", b"SAMPLES", b"1"])?,
-            shows_catalog: matches!(self.ask_node(0, &[b"_FT.DEFINITIONS"])?, Value::Array(_)),
+            shows_catalog: matches!(
+                self.ask_node(0, &[b"_FT.DEFINITIONS", b"DUMP"])?,
+                Value::Array(_)
+            ),
         };
         self.look_at_memory()?;
         Ok(self)
