@@ -1,6 +1,7 @@
 //! A query of an index as a task: the client's core reads the index, and the shards load the rows.
 
 use std::any::Any;
+use std::time::Duration;
 
 use search::{Access, Patience, Query, Scene};
 
@@ -26,6 +27,8 @@ struct QueryTask {
     /// None until it is parsed.
     query: Option<Box<Query>>,
     restarts: usize,
+    /// The start of a query that is planned again. Its timeout limits the number of plans.
+    began: Option<Duration>,
 }
 
 struct ShardRead {
@@ -53,6 +56,7 @@ pub(super) fn begin(
         parse,
         query,
         restarts: 0,
+        began: None,
     }))
 }
 
@@ -107,6 +111,14 @@ impl Task for QueryTask {
             search::Next::ShardWork(work) => {
                 Next::Subtasks(divide(work, shard.owned_slots().placement()))
             }
+            search::Next::Ask { .. }
+                if !is_locked
+                    && !query.is_late(scene.steady)
+                    && query.needs_new_plan(&shard.catalog(), step.args.at(1)) =>
+            {
+                self.began = Some(*query.began_mut());
+                return Ok(Next::Visit);
+            }
             search::Next::Ask { question, asks_all } => {
                 let head = [b"_FT.PART", &question[..]];
                 let words = head.into_iter().chain(step.args.iter()).collect();
@@ -123,7 +135,10 @@ impl Task for QueryTask {
         args: &Args<'_>,
         _: &mut Budget,
     ) -> CommandResult {
-        self.query = Some((self.parse)(context, args)?);
+        let query = self.query.insert((self.parse)(context, args)?);
+        if let Some(began) = self.began {
+            *query.began_mut() = began;
+        }
         Ok(())
     }
 
@@ -143,9 +158,7 @@ impl Task for QueryTask {
 
     fn may_ask_again(&self, shard: &Shard) -> bool {
         let query = self.query.as_ref();
-        query.is_some_and(|query| {
-            query.fits(&shard.catalog()) && !query.is_late((shard.host.clock)())
-        })
+        query.is_some_and(|query| !query.is_late((shard.host.clock)()))
     }
 
     fn is_overdue(&self, shard: &Shard) -> bool {

@@ -291,7 +291,16 @@ fn part(context: &mut ShardContext<'_>, args: &Args<'_>) -> CommandResult<Box<Qu
         )));
     }
     let edition = context.shard().edition();
-    let plan = plan_in(&edition, request, context, &args.skip(2))?;
+    // The asking node has accepted the command, so it has a field or an alias that this node has yet to get, or the reverse.
+    let plan = plan_in(&edition, request, context, &args.skip(2)).map_err(|error| {
+        if error.code() == "NOPERM" {
+            return error;
+        }
+        CommandError::with(format!(
+            "TRYAGAIN The nodes differ in the index, or in their search-* parameters: {}",
+            error.line()
+        ))
+    })?;
     let shared = contents(&edition, &plan);
     Ok(Query::part(plan, shared, args.at(1), start(context))?)
 }

@@ -338,13 +338,19 @@ impl Query {
         self.stage = Stage::Failed(error);
     }
 
-    /// True if its index still has the same fields in this catalog.
-    pub fn fits(&self, catalog: &Catalog) -> bool {
+    /// True if it is about to ask other nodes, but `name` has another definition by now. They would refuse its plan.
+    pub fn needs_new_plan(&self, catalog: &Catalog, name: &[u8]) -> bool {
         let planned = &self.job.plan.index;
-        catalog.get(planned.serial).is_some_and(|index| {
-            index.continues(planned)
-                && index.definition.fields.len() == planned.definition.fields.len()
-        })
+        self.cursor.is_none()
+            && self.is_asking()
+            && catalog.find(name).is_none_or(|index| {
+                !Arc::ptr_eq(index, planned) && index.definition != planned.definition
+            })
+    }
+
+    /// The time from which its timeout counts.
+    pub fn began_mut(&mut self) -> &mut Duration {
+        &mut self.reply.start.steady
     }
 
     /// True if its time is over.
