@@ -110,6 +110,8 @@ pub(crate) struct Shape {
     pub degree: usize,
     pub ef_construction: usize,
     pub ef_runtime: usize,
+    /// The EPSILON of a query that names none.
+    pub epsilon: f64,
 }
 
 impl Shape {
@@ -122,6 +124,14 @@ impl Shape {
             degree: 16,
             ef_construction: 200,
             ef_runtime: DEFAULT_EF_RUNTIME,
+            epsilon: DEFAULT_EPSILON,
+        }
+    }
+
+    /// As in Redis, 0 stands for the default.
+    pub(super) fn set_epsilon(&mut self, epsilon: f64) {
+        if epsilon > 0.0 {
+            self.epsilon = epsilon;
         }
     }
 

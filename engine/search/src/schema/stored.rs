@@ -60,10 +60,10 @@ pub struct Encoded {
 /// Encodes definitions.
 pub fn write(definitions: &[Definition]) -> Encoded {
     let mut fields = definitions.iter().flat_map(|it| &it.fields);
-    let has_vamana = fields
-        .any(|it| matches!(it.kind, Kind::Vector(shape) if shape.algorithm == Algorithm::Vamana));
+    let needs_redis_8 = fields
+        .any(|field| matches!(field.kind, Kind::Vector(shape) if shape.algorithm == Algorithm::Vamana || shape.epsilon != DEFAULT_EPSILON));
     let mut writer = Writer {
-        encoding: if has_vamana { 25 } else { 23 },
+        encoding: if needs_redis_8 { 25 } else { 23 },
         items: Vec::new(),
     };
     writer.numbers([definitions.len()]);
@@ -292,7 +292,7 @@ impl Writer {
         let blocks = vec![BLOCK; if self.encoding < 25 { blocks } else { 0 }];
         self.numbers([&[shape.size()], head, &form, &blocks, tail].concat());
         if self.encoding >= 25 && shape.algorithm != Algorithm::Flat {
-            self.items.push(Item::Double(0.01));
+            self.items.push(Item::Double(shape.epsilon));
         }
     }
 }
@@ -472,7 +472,7 @@ impl Reader<'_> {
             }
         }
         if self.encoding >= 25 && shape.algorithm != Algorithm::Flat {
-            self.double()?;
+            shape.set_epsilon(self.double()?);
         }
         // Redis stores 0 for a default.
         let usual = Shape::new(shape.algorithm);

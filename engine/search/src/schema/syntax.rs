@@ -163,9 +163,11 @@ fn shape(words: &mut Arguments<'_>) -> Result<Shape> {
             (b"EF_RUNTIME", Algorithm::Hnsw) | (b"SEARCH_WINDOW_SIZE", Algorithm::Vamana) => {
                 shape.ef_runtime = words.number_in(1..)?
             }
+            (b"EPSILON", Algorithm::Hnsw | Algorithm::Vamana) => {
+                shape.set_epsilon(words.number_in(0.0..)?)
+            }
             (b"COMPRESSION", Algorithm::Vamana) => _ = words.word()?,
             (b"INITIAL_CAP" | b"BLOCK_SIZE", _)
-            | (b"EPSILON", Algorithm::Hnsw | Algorithm::Vamana)
             | (b"TRAINING_THRESHOLD" | b"REDUCE", Algorithm::Vamana) => {
                 _ = words.number_in(0.0..)?
             }
@@ -261,6 +263,37 @@ impl Definition {
     }
 }
 
+fn write_shape(shape: Shape, out: &mut OwnedArgs) {
+    let Shape {
+        degree,
+        ef_construction,
+        ef_runtime,
+        ..
+    } = shape;
+    let mut options = match shape.algorithm {
+        Algorithm::Flat => String::new(),
+        Algorithm::Hnsw => {
+            format!("M {degree} EF_CONSTRUCTION {ef_construction} EF_RUNTIME {ef_runtime} ")
+        }
+        Algorithm::Vamana => format!(
+            "GRAPH_MAX_DEGREE {} CONSTRUCTION_WINDOW_SIZE {ef_construction} SEARCH_WINDOW_SIZE {ef_runtime} ",
+            2 * degree
+        ),
+    };
+    if shape.epsilon != DEFAULT_EPSILON {
+        options += &format!("EPSILON {} ", shape.epsilon);
+    }
+    options += &format!(
+        "TYPE {} DIM {} DISTANCE_METRIC {}",
+        name_of(&SCALARS, shape.scalar),
+        shape.dimensions,
+        name_of(&METRICS, shape.metric)
+    );
+    let algorithm = name_of(&ALGORITHMS, shape.algorithm);
+    let count = options.split(' ').count();
+    push_all(out, &format!("{algorithm} {count} {options}"));
+}
+
 fn write_field(field: &Field, out: &mut OwnedArgs) {
     for word in [
         &field.path[..],
@@ -284,37 +317,7 @@ fn write_field(field: &Field, out: &mut OwnedArgs) {
                 out.push(b"CASESENSITIVE");
             }
         }
-        Kind::Vector(Shape {
-            algorithm,
-            scalar,
-            dimensions,
-            metric,
-            degree,
-            ef_construction,
-            ef_runtime,
-        }) => {
-            push_all(
-                out,
-                &match algorithm {
-                    Algorithm::Flat => "FLAT 6".to_owned(),
-                    Algorithm::Hnsw => format!(
-                        "HNSW 12 M {degree} EF_CONSTRUCTION {ef_construction} EF_RUNTIME {ef_runtime}"
-                    ),
-                    Algorithm::Vamana => format!(
-                        "SVS-VAMANA 12 GRAPH_MAX_DEGREE {} CONSTRUCTION_WINDOW_SIZE {ef_construction} SEARCH_WINDOW_SIZE {ef_runtime}",
-                        2 * degree
-                    ),
-                },
-            );
-            push_all(
-                out,
-                &format!(
-                    "TYPE {} DIM {dimensions} DISTANCE_METRIC {}",
-                    name_of(&SCALARS, scalar),
-                    name_of(&METRICS, metric)
-                ),
-            );
-        }
+        Kind::Vector(shape) => write_shape(shape, out),
         Kind::GeoShape { is_flat } => push_all(out, if is_flat { "FLAT" } else { "SPHERICAL" }),
         Kind::Numeric | Kind::Geo => {}
     }

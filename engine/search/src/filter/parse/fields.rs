@@ -8,7 +8,7 @@ use crate::error::{Result, error, shown, unsupported};
 use crate::expression::ordered_bits;
 use crate::filter::{Clause, Reach, Target};
 use crate::index::{Interval, Probe};
-use crate::schema::{DEFAULT_EF_RUNTIME, DEFAULT_EPSILON, Flag, Kind};
+use crate::schema::{DEFAULT_EF_RUNTIME, Flag, Kind};
 use crate::text::unescape;
 
 /// A field's name in a query.
@@ -258,7 +258,7 @@ impl Reading<'_> {
             reach,
             name: None,
             width: Some(shape.ef_runtime).filter(|width| *width != DEFAULT_EF_RUNTIME),
-            epsilon: DEFAULT_EPSILON,
+            epsilon: shape.epsilon,
             is_exact: false,
         })
     }
