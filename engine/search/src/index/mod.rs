@@ -34,6 +34,7 @@ mod former;
 mod halves;
 mod names;
 mod numbers;
+mod owners;
 mod postings;
 pub(crate) mod saved_graph;
 mod sketch;

@@ -3,7 +3,11 @@
 //! A write only copies its vector. Until a later step has linked it, each query compares it exactly.
 //! So a vector is found at once, and after a restart the answers are right, only slower.
 //!
-//! Invariant: with a graph, each document with a vector is in the graph, or counts as `outside` it.
+//! With a graph, each vector is a [node of its own](super::owners). Without one, a document has one node with all its vectors.
+//!
+//! Invariant: with a graph, each node is in the graph or `waiting`, and a document with a waiting node counts as `outside`.
+
+use std::collections::BTreeMap;
 
 use data::defrag::Mover;
 use data::ids::{Column, IdSet};
@@ -13,11 +17,17 @@ use data::table::size_class::size_class;
 
 use super::extract::{Encoding, Extract, Piece, wrong_type};
 use super::halves::{self, Uppers};
+use super::owners::Owners;
 use super::sketch::Sketch;
 use crate::Budget;
 use crate::arguments::parsed;
 use crate::error::{Result, error};
 use crate::schema::{Algorithm, Field, Metric, Shape};
+
+/// A write takes at most this many nodes of a document out of the graph. Later steps remove the others.
+const MAX_UNLINKED_AT_ONCE: usize = 4;
+/// The work of finding or adding the node for one of several vectors.
+const NODE_WORK: usize = 300;
 
 /// The vector of a query.
 pub(crate) struct Probe {
@@ -49,7 +59,7 @@ fn is_split(shape: &Shape, bytes: &[u8]) -> bool {
         && bytes.len() >= 256
 }
 
-/// The vector of a query, or all vectors of a document one after the other.
+/// The vector of a query, or all vectors of a node one after the other.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[repr(C)]
 pub(crate) struct Point {
@@ -83,6 +93,8 @@ impl Point {
 
 pub(crate) struct Points {
     pub shape: Shape,
+    pub owners: Owners,
+    /// By node.
     column: Column<Point>,
     uppers: Uppers,
 }
@@ -130,8 +142,9 @@ impl Points {
     #[inline]
     pub(crate) fn fetch(&self, ids: [u32; SIDE_BY_SIDE]) {
         let bytes = |id| {
-            self.get(id)
-                .map(|it| self.upper(id, it).unwrap_or(&it.bytes))
+            let node = *self.owners.nodes_of(&id).first()?;
+            self.get(node)
+                .map(|point| self.upper(node, point).unwrap_or(&point.bytes))
         };
         let is_run = ids[SIDE_BY_SIDE - 1] - ids[0] < SIDE_BY_SIDE as u32;
         if let Some(first) = bytes(ids[0]).filter(|it| !is_run || it.len() >= self.shape.size()) {
@@ -143,6 +156,22 @@ impl Points {
     /// between the two. Adds its cost to `work`.
     #[inline]
     pub(crate) fn distance_to(
+        &self,
+        probe: &Probe,
+        id: u32,
+        limit: f64,
+        work: &mut usize,
+    ) -> Option<f64> {
+        let mut nearest = None;
+        for node in self.owners.nodes_of(&id) {
+            let distance = self.distance_to_node(probe, *node, limit, work)?;
+            nearest = Some(nearest.map_or(distance, |nearest| distance.min(nearest)));
+        }
+        nearest
+    }
+
+    #[inline]
+    fn distance_to_node(
         &self,
         probe: &Probe,
         id: u32,
@@ -241,9 +270,9 @@ pub(crate) struct Vectors {
     pub points: Points,
     /// None for FLAT.
     pub graph: Option<Graph>,
-    /// Documents that are `waiting`, or that have several vectors.
+    /// Documents with a node that is `waiting`.
     pub outside: IdSet,
-    /// Documents that will be linked.
+    /// Nodes that will be linked, and orphans that will be removed.
     pub waiting: IdSet,
     /// Number of documents.
     pub len: usize,
@@ -269,12 +298,42 @@ fn push_json_array(text: &[u8], scalar: Scalar, vector: &mut Vec<u8>) -> Option<
     Some(())
 }
 
+/// The vectors in these `pieces` of an extract, one after the other.
+fn decode(
+    shape: &Shape,
+    field: &Field,
+    extract: &Extract,
+    pieces: &[Piece],
+    work: &mut usize,
+) -> Result<Box<[u8]>> {
+    let mut bytes = Vec::with_capacity(shape.size());
+    for piece in pieces {
+        let source = extract.bytes_of(piece);
+        let start = bytes.len();
+        match piece.encoding {
+            Encoding::JsonArray => push_json_array(source, shape.scalar, &mut bytes)
+                .ok_or_else(|| wrong_type(field))?,
+            _ => bytes.extend_from_slice(source),
+        }
+        let size = bytes.len() - start;
+        if size != shape.size() {
+            return Err(error!(
+                "Could not add vector with blob size {size} (expected size {})",
+                shape.size()
+            ));
+        }
+        *work += 2 * source.len();
+    }
+    Ok(bytes.into())
+}
+
 impl Vectors {
     pub(super) fn new(shape: Shape) -> Vectors {
         let graph = (shape.algorithm != Algorithm::Flat).then(|| Graph::new(shape.degree));
         Vectors {
             points: Points {
                 shape,
+                owners: Owners::default(),
                 column: Column::default(),
                 uppers: Uppers::default(),
             },
@@ -301,94 +360,176 @@ impl Vectors {
         extract: &Extract,
         pieces: &[Piece],
     ) -> Result<usize> {
-        let sources = pieces.iter().map(|piece| extract.bytes_of(piece));
-        let fingerprint = sources.fold(hash(key, HashSeed(0)), |sum, source| {
-            hash(source, HashSeed(sum))
-        });
-        if self.has_fingerprint(id, fingerprint) {
-            return Ok(0);
-        }
+        let key_hash = hash(key, HashSeed(0));
+        let fingerprint_of = |pieces: &[Piece]| {
+            let sources = pieces.iter().map(|piece| extract.bytes_of(piece));
+            sources.fold(key_hash, |sum, source| hash(source, HashSeed(sum)))
+        };
         let shape = self.points.shape;
-        let mut bytes = Vec::with_capacity(shape.size());
         let mut work = 0;
-        for piece in pieces {
-            let source = extract.bytes_of(piece);
-            let start = bytes.len();
-            match piece.encoding {
-                Encoding::JsonArray => push_json_array(source, shape.scalar, &mut bytes)
-                    .ok_or_else(|| wrong_type(field))?,
-                _ => bytes.extend_from_slice(source),
-            }
-            let size = bytes.len() - start;
-            if size != shape.size() {
-                return Err(error!(
-                    "Could not add vector with blob size {size} (expected size {})",
-                    shape.size()
-                ));
-            }
-            work += 2 * source.len();
+        if pieces.is_empty() {
+            return Ok(self.set(id, None));
         }
-        let point = (!bytes.is_empty()).then(|| Point::new(&shape, bytes.into(), fingerprint));
-        Ok(work + self.set(id, point))
+        if pieces.len() == 1 || self.graph.is_none() {
+            let fingerprint = fingerprint_of(pieces);
+            if matches!(self.points.owners.nodes_of(&id), [node] if self.has_fingerprint(*node, fingerprint))
+            {
+                return Ok(0);
+            }
+            let bytes = decode(&shape, field, extract, pieces, &mut work)?;
+            return Ok(work + self.set(id, Some(Point::new(&shape, bytes, fingerprint))));
+        }
+        // A vector that the document has twice gets one node, and a vector that it had before keeps its links.
+        let mut wanted =
+            BTreeMap::from_iter(pieces.chunks(1).map(|piece| (fingerprint_of(piece), piece)));
+        let (kept, gone): (Vec<u32>, Vec<u32>) = self.nodes_of(&id).partition(|node| {
+            wanted
+                .remove(&self.points.point(*node).fingerprint)
+                .is_some()
+        });
+        let mut added = Vec::with_capacity(wanted.len());
+        for (fingerprint, piece) in wanted {
+            let bytes = decode(&shape, field, extract, piece, &mut work)?;
+            added.push(Point::new(&shape, bytes, fingerprint));
+        }
+        Ok(work + pieces.len() * NODE_WORK + self.replace(id, kept, &gone, added))
     }
 
-    /// Returns the work, most of which is to link the neighbours of the former vector.
+    fn nodes_of<'a>(&'a self, id: &'a u32) -> impl Iterator<Item = u32> {
+        let nodes = self.points.owners.nodes_of(id).iter().copied();
+        nodes.filter(|node| self.points.get(*node).is_some())
+    }
+
+    /// Gives a document one node, or none. Returns the work.
     pub(super) fn set(&mut self, id: u32, point: Option<Point>) -> usize {
-        let neighbours = self
-            .graph
-            .as_ref()
-            .map_or(0, |graph| graph.links(id).layer(0).len());
-        let work = neighbours * (neighbours + 8) * self.points.cost() / 4;
-        let half = self.points.shape.size() / 2;
-        let old = self.points.column.remove(id);
-        if !old.bytes.is_empty() {
-            if old.bytes.len() == half {
-                self.points.uppers.set(id, half, &[]);
-            }
-            self.point_bytes -= old.allocated();
+        let gone = Vec::from_iter(self.nodes_of(&id));
+        self.replace(id, Vec::new(), &gone, point)
+    }
+
+    /// Changes a document whose nodes are those `kept` and those `gone`. Returns the work.
+    fn replace(
+        &mut self,
+        id: u32,
+        kept: Vec<u32>,
+        gone: &[u32],
+        added: impl IntoIterator<Item = Point>,
+    ) -> usize {
+        let mut nodes = kept;
+        let mut work = 0;
+        if nodes.len() + gone.len() > 0 {
             self.len -= 1;
-            self.note_linked(id);
-            if let Some(graph) = &mut self.graph {
-                graph.remove(id, &self.points.sketches());
+        }
+        for (number, &node) in gone.iter().enumerate() {
+            if number >= MAX_UNLINKED_AT_ONCE && self.graph().nodes().contains(node) {
+                self.points.owners.make_orphan(node);
+                self.waiting.insert(node);
+            } else {
+                work += self.removal_work(node);
+                self.remove_node(node);
             }
         }
-        let Some(mut point) = point else { return work };
+        // With the very next ids, one such document would displace the nodes of all later documents.
+        let mut spare = 2 * id;
+        for point in added {
+            let mut node = id;
+            if self.points.get(id).is_some() {
+                node = self.unused_node(spare);
+                work += (node - spare) as usize / 64;
+                spare = node;
+            }
+            self.add_node(node, point);
+            nodes.push(node);
+        }
+        if !nodes.is_empty() {
+            self.len += 1;
+        }
+        self.points.owners.assign(id, &nodes);
+        self.update_outside(id);
+        work
+    }
+
+    /// The lowest unused id that is not below `from`.
+    fn unused_node(&self, from: u32) -> u32 {
+        let word = |ids: &IdSet, at: u32| ids.words().get(at as usize).copied().unwrap_or(0);
+        let unused_in = |at| !(word(self.graph().nodes(), at) | word(&self.waiting, at));
+        let mut at = from / 64;
+        let mut unused = unused_in(at) & u64::MAX << (from % 64);
+        while unused == 0 {
+            at += 1;
+            unused = unused_in(at);
+        }
+        at * 64 + unused.trailing_zeros()
+    }
+
+    fn add_node(&mut self, node: u32, mut point: Point) {
+        debug_assert!(self.points.get(node).is_none());
         if is_split(&self.points.shape, &point.bytes) {
-            self.points
-                .uppers
-                .set(id, half, &halves::upper(&point.bytes));
+            let upper = halves::upper(&point.bytes);
+            self.points.uppers.set(node, upper.len(), &upper);
             point.bytes = halves::lower(&point.bytes);
         }
         if self.graph.is_some() {
-            self.outside.insert(id);
-            if point.bytes.len() == self.points.shape.size() {
-                self.waiting.insert(id);
-            }
+            self.waiting.insert(node);
         }
         self.point_bytes += point.allocated();
-        self.len += 1;
-        *self.points.column.at(id) = point;
-        work
+        *self.points.column.at(node) = point;
+    }
+
+    /// The work of linking the neighbours of a node with each other.
+    fn removal_work(&self, node: u32) -> usize {
+        let neighbours = self
+            .graph
+            .as_ref()
+            .map_or(0, |graph| graph.links(node).layer(0).len());
+        neighbours * (neighbours + 8) * self.points.cost() / 4
+    }
+
+    fn remove_node(&mut self, node: u32) {
+        let old = self.points.column.remove(node);
+        if old.bytes.len() < self.points.shape.size() {
+            self.points.uppers.set(node, old.bytes.len(), &[]);
+        }
+        self.point_bytes -= old.allocated();
+        self.points.owners.release(node);
+        self.waiting.remove(node);
+        if let Some(graph) = &mut self.graph {
+            graph.remove(node, &self.points.sketches());
+        }
     }
 
     /// All vectors of a document, one after the other.
     pub(super) fn copy_bytes(&self, id: u32) -> Option<Box<[u8]>> {
-        let point = self.points.get(id)?;
-        Some(match self.points.upper(id, point) {
-            Some(upper) => halves::join(upper, &point.bytes).into(),
-            None => point.bytes.clone(),
-        })
+        let mut bytes = Vec::new();
+        for node in self.nodes_of(&id) {
+            let point = self.points.point(node);
+            match self.points.upper(node, point) {
+                Some(upper) => bytes.extend_from_slice(&halves::join(upper, &point.bytes)),
+                None => bytes.extend_from_slice(&point.bytes),
+            }
+        }
+        (!bytes.is_empty()).then(|| bytes.into())
     }
 
-    /// Gives a document the result of [`Vectors::copy_bytes`].
+    /// Gives a document the result of [`Vectors::copy_bytes`]. A copy is never linked, so one node holds all its vectors.
     pub(super) fn enter_copy(&mut self, id: u32, bytes: &[u8]) {
         self.set(id, Some(Point::new(&self.points.shape, bytes.into(), 0)));
     }
 
-    /// Queries no longer compare this document's vector unless the graph leads them there.
-    pub(super) fn note_linked(&mut self, id: u32) {
-        self.waiting.remove(id);
-        self.outside.remove(id);
+    /// Once all its nodes are linked, queries compare a document only if the graph leads them there.
+    pub(super) fn note_linked(&mut self, node: u32) {
+        if let Some(id) = self.points.owners.document_of(node) {
+            self.waiting.remove(node);
+            self.update_outside(id);
+        }
+    }
+
+    fn update_outside(&mut self, id: u32) {
+        let nodes = self.points.owners.nodes_of(&id);
+        if nodes.iter().any(|node| self.waiting.contains(*node)) {
+            self.outside.insert(id);
+        } else {
+            self.outside.remove(id);
+        }
     }
 
     /// Invariant: the field has a graph.
@@ -420,6 +561,11 @@ impl Vectors {
     pub(crate) fn continue_linking(&self, linking: &mut Linking, budget: &mut Budget) -> bool {
         /// Distances between two looks at the budget.
         const BATCH: usize = 128;
+        let node = linking.insertion.id();
+        if self.points.owners.is_orphan(node) {
+            budget.spend(self.removal_work(node));
+            return true;
+        }
         while self.awaits(linking) {
             budget.spend(BATCH * self.points.cost());
             if self.graph().choose_neighbours(
@@ -437,10 +583,12 @@ impl Vectors {
         true
     }
 
-    /// Adds the links that were found. If they no longer fit, the vector goes on waiting.
+    /// Removes an orphan, or adds the links that were found. If they no longer fit, the vector goes on waiting.
     pub(crate) fn finish_linking(&mut self, mut linking: Linking) {
         let id = linking.insertion.id();
-        if self.awaits(&linking)
+        if self.points.owners.is_orphan(id) {
+            self.remove_node(id);
+        } else if self.awaits(&linking)
             && linking.insertion.has_neighbours()
             && let Some(graph) = &mut self.graph
         {
@@ -456,6 +604,7 @@ impl Vectors {
         self.point_bytes
             + self.points.column.bytes()
             + self.points.uppers.bytes()
+            + self.points.owners.bytes()
             + self.outside.bytes()
             + self.waiting.bytes()
             + self
@@ -470,6 +619,7 @@ impl Vectors {
             mover.slice(&mut point.bytes);
             mover.slice(&mut point.sketch.bytes);
         }) | self.points.uppers.defrag(step, mover)
+            | self.points.owners.defrag(step, mover)
             | self
                 .graph
                 .as_mut()
@@ -479,6 +629,7 @@ impl Vectors {
     pub(super) fn release_some(&mut self, count: usize) -> bool {
         self.points.column.release_some(count)
             && self.points.uppers.release_some(count)
+            && self.points.owners.release_some(count)
             && self.graph.as_mut().is_none_or(|it| it.release_some(count))
     }
 }

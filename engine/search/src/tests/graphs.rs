@@ -117,3 +117,113 @@ fn the_epsilon_of_a_schema_is_kept_and_used_but_not_sent_to_other_nodes() {
         });
     assert_eq!(questions[0], questions[2]);
 }
+
+/// A document has up to eight vectors. Those of every third document are close together, and the others far apart.
+fn chunks_of(seed: usize) -> Vec<[u8; 6]> {
+    let chunk = |number: usize| {
+        if !seed.is_multiple_of(3) {
+            return vector(8 * seed + number);
+        }
+        let mut near = vector(8 * seed);
+        near[number % 6] += 1;
+        near
+    };
+    (0..seed % 11).take(8).map(chunk).collect()
+}
+
+fn with_chunks() -> Data {
+    let mut data = Data::default();
+    let create = "FT.CREATE i ON JSON SCHEMA $[*] AS v VECTOR HNSW 8 TYPE INT8 DIM 6 DISTANCE_METRIC L2 EF_CONSTRUCTION 30";
+    data.define(Verb::Create, create).unwrap();
+    set_chunks(&mut data, |number| number);
+    data
+}
+
+fn set_chunks(data: &mut Data, seed_of: fn(usize) -> usize) {
+    for number in 0..VECTORS {
+        data.set(number, Some(&format!("{:?}", chunks_of(seed_of(number)))));
+    }
+}
+
+/// Checks queries for the ten nearest documents against all distances. Returns the most steps that one has taken.
+fn check_recall(data: &mut Data, seed_of: fn(usize) -> usize) -> usize {
+    let mut right = 0;
+    let mut steps = 0;
+    for target in (100_000..100_030).map(vector) {
+        let distance = |chunk: &[u8; 6]| -> u32 {
+            (0..6)
+                .map(|at| u32::from(chunk[at].abs_diff(target[at])).pow(2))
+                .sum()
+        };
+        let nearest = |number| chunks_of(seed_of(number)).iter().map(distance).min();
+        let mut all = Vec::from_iter((0..VECTORS).filter_map(nearest));
+        all.sort_unstable();
+        let query = format!(
+            "`*=>[KNN 10 @v $q]` NOCONTENT PARAMS 2 q {}",
+            target.escape_ascii()
+        );
+        let found = std::collections::BTreeSet::from_iter(keys(
+            &data.search(&query, |_, step| steps = steps.max(step)),
+        ));
+        assert_eq!(found.len(), 10);
+        right += found
+            .iter()
+            .filter(|key| nearest(key.parse().unwrap()).unwrap() <= all[9])
+            .count();
+    }
+    assert!(right >= 294, "{right} of 300");
+    steps
+}
+
+#[test]
+fn a_walk_finds_a_document_by_any_of_its_vectors() {
+    let mut data = with_chunks();
+    let full = data.bytes();
+    assert!(check_recall(&mut data, |number| number) < VECTORS / 4);
+
+    // The former vectors are still in the graph at first, and the new ones are not.
+    let changed = |number: usize| {
+        if number.is_multiple_of(4) {
+            number + VECTORS
+        } else {
+            number
+        }
+    };
+    set_chunks(&mut data, changed);
+    check_recall(&mut data, changed);
+    data.work(usize::MAX);
+    assert!(check_recall(&mut data, changed) < VECTORS / 4);
+
+    (0..VECTORS).for_each(|number| data.set(number, None));
+    assert!(data.bytes() < full / 50, "{} of {full}", data.bytes());
+}
+
+#[test]
+fn the_unchanged_vectors_of_a_document_keep_their_links() {
+    let first = with_chunks();
+    first.work(usize::MAX);
+    let mut data = with_chunks();
+    let mut export = GraphExport::default();
+    while let Some(chunk) = first.registry.export_graphs(&mut export) {
+        assert!(data.registry.offer_graph(chunk));
+    }
+    data.registry.restore_graphs(|| false);
+    while data.registry.has_work() {
+        data.work(10_000);
+    }
+    let more = [chunks_of(7), vec![*b"abcdef"]].concat();
+    data.set(7, Some(&format!("{more:?}")));
+    data.work(usize::MAX);
+    assert_eq!(data.registry.linked() - data.registry.restored(), 1);
+
+    // The query's view has a copy of all vectors of the document.
+    let reply = data.search(
+        "`*=>[KNN 1 @v $q]` NOCONTENT PARAMS 2 q abcdef",
+        |data, step| {
+            if step == 3 {
+                data.set(7, None)
+            }
+        },
+    );
+    assert_eq!(keys(&reply), ["7"]);
+}

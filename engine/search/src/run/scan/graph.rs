@@ -30,8 +30,11 @@ pub(super) enum Candidates {
 
 pub(super) struct Walking {
     walk: Walk,
-    /// The documents that were outside the graph at the start. They may be linked behind the walk.
-    outside: IdSet,
+    /// Candidates besides those that the walk keeps: the documents that it has met twice, and those that were outside the
+    /// graph at the start, which may be linked behind the walk.
+    further: IdSet,
+    /// The documents with several vectors of which the walk has taken one.
+    met: IdSet,
     /// A walk that finds fewer documents has failed.
     needed: usize,
     /// After this many nodes a scan would have been cheaper.
@@ -67,8 +70,21 @@ impl Candidates {
             *self = decide(target, is_filtered.then_some(&mut *matcher), scan);
         }
         while let Candidates::Walking(walking) = self {
-            let accepts = |id| {
-                (!is_filtered || matcher.accepts(id)) && scan.visibility.shows(scan.contents, id)
+            let owners = &vectors.points.owners;
+            let accepts = |node| {
+                let Some(id) = owners.document_of(node) else {
+                    return false;
+                };
+                if is_filtered && !matcher.accepts(id) || !scan.visibility.shows(scan.contents, id)
+                {
+                    return false;
+                }
+                // The vectors of one document must not fill the walk's width. The scan finds the nearest of them.
+                let is_first = owners.nodes_of(&id).len() == 1 || walking.met.insert(id);
+                if !is_first {
+                    walking.further.insert(id);
+                }
+                is_first
             };
             let point = &target.probe.point;
             let has_ended = match target.reach {
@@ -85,13 +101,18 @@ impl Candidates {
                 }
             };
             if has_ended {
-                let mut found = walking.walk.take_found();
-                found.retain(|near| vectors.points.get(near.id()).is_some());
                 let mut ids = IdSet::with_room(graph.end());
-                ids.unite(&walking.outside);
+                for near in walking.walk.take_found() {
+                    if let Some(id) = owners.document_of(near.id())
+                        && vectors.points.get(near.id()).is_some()
+                    {
+                        ids.insert(id);
+                    }
+                }
+                let has_failed = ids.len() < walking.needed;
+                ids.unite(&walking.further);
                 ids.unite(&vectors.outside);
-                found.iter().for_each(|near| _ = ids.insert(near.id()));
-                *self = if found.len() < walking.needed {
+                *self = if has_failed {
                     Candidates::All
                 } else {
                     Candidates::Listed(ids)
@@ -120,10 +141,13 @@ fn decide(target: &Target, filter: Option<&mut Matcher<'_>>, scan: &Scan<'_>) ->
     };
     let width = target
         .width
-        .unwrap_or_else(|| usual_width(vectors.len, needed))
+        .unwrap_or_else(|| usual_width(vectors.len.max(vectors.graph().nodes().len()), needed))
         .max(needed);
+    let vectors_per_document = (vectors.graph().nodes().len() / vectors.len.max(1)).max(1);
     let pays = |passing: usize| {
-        passing.pow(2) > width.saturating_mul(WALK_FACTOR * vectors.len)
+        passing > width
+            && passing.pow(2) * vectors_per_document
+                > width.saturating_mul(WALK_FACTOR * vectors.len)
             && vectors.outside.len() < vectors.len / 2
     };
     let mut passing = vectors.len;
@@ -139,8 +163,9 @@ fn decide(target: &Target, filter: Option<&mut Matcher<'_>>, scan: &Scan<'_>) ->
     let walking = Walking {
         walk: Walk::new(width, radius),
         needed,
-        outside: vectors.outside.clone(),
-        limit: passing,
+        further: vectors.outside.clone(),
+        met: IdSet::default(),
+        limit: passing * vectors_per_document,
     };
     Candidates::Walking(walking.into())
 }
