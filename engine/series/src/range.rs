@@ -2,8 +2,11 @@
 //!
 //! A bucket is always summed from its oldest sample on, so a reversed range has the same values.
 
+use std::task::Poll;
+
 use crate::aggregate::{Aggregator, Grid, Totals, interpolated};
 use crate::cursor::{Chunks, ColdReads, Cursor, Detail, StoredChunk};
+use crate::neighbour::NeighbourSearch;
 use crate::{Done, Error, MAX_TIME, Sample, Span};
 
 /// Most values for empty buckets in one reply. No data bounds their number.
@@ -33,7 +36,7 @@ impl Direction {
     }
 
     /// The part of `span` that comes after `passed` in this order.
-    fn beyond(self, span: Span, passed: Span) -> Span {
+    pub(crate) fn beyond(self, span: Span, passed: Span) -> Span {
         if self == Direction::Forward {
             span.after(passed.to)
         } else {
@@ -42,7 +45,7 @@ impl Direction {
     }
 
     /// The part of `span` that comes before `next` in this order.
-    fn short_of(self, span: Span, next: Span) -> Span {
+    pub(crate) fn short_of(self, span: Span, next: Span) -> Span {
         if self == Direction::Forward {
             span.before(next.from)
         } else {
@@ -50,14 +53,14 @@ impl Direction {
         }
     }
 
-    fn take<T>(self, ascending: &mut impl DoubleEndedIterator<Item = T>) -> Option<T> {
+    pub(crate) fn take<T>(self, ascending: &mut impl DoubleEndedIterator<Item = T>) -> Option<T> {
         match self {
             Direction::Forward => ascending.next(),
             Direction::Reverse => ascending.next_back(),
         }
     }
 
-    fn first_in(
+    pub(crate) fn first_in(
         self,
         cursor: &mut Cursor,
         chunks: &dyn Chunks,
@@ -69,7 +72,7 @@ impl Direction {
         }
     }
 
-    fn next_chunk(self, chunks: &dyn Chunks, span: Span) -> Option<&dyn StoredChunk> {
+    pub(crate) fn next_chunk(self, chunks: &dyn Chunks, span: Span) -> Option<&dyn StoredChunk> {
         let chunk = if self == Direction::Forward {
             chunks.chunk_from(span.from)
         } else {
@@ -90,6 +93,27 @@ pub struct Aggregation {
     pub reported_offset: u64,
     /// True with EMPTY.
     pub reports_empty: bool,
+}
+
+/// The sides of a bucket on whose nearest numbers its values depend.
+#[derive(Clone, Copy, PartialEq)]
+enum Sides {
+    None,
+    Before,
+    Both,
+}
+
+impl Aggregation {
+    fn needed_sides(&self, totals: &Totals) -> Sides {
+        let is_filled = self.reports_empty && totals.count == 0;
+        if (is_filled || totals.count > 0) && self.aggregators.contains(&Aggregator::Twa) {
+            Sides::Both
+        } else if is_filled && self.aggregators.contains(&Aggregator::Last) {
+            Sides::Before
+        } else {
+            Sides::None
+        }
+    }
 }
 
 /// What TS.RANGE asks of a series.
@@ -121,7 +145,7 @@ impl Range {
         self.values.is_some() || !self.times.is_empty()
     }
 
-    fn admits(&self, sample: &Sample) -> bool {
+    pub(crate) fn admits(&self, sample: &Sample) -> bool {
         self.values
             .as_ref()
             .is_none_or(|values| values.contains(&sample.value))
@@ -141,7 +165,7 @@ impl Range {
     }
 
     /// With FILTER_BY_TS, the part of a span from its first listed time to its last. So chunks between such times are skipped.
-    fn narrowed(&self, span: Span) -> Span {
+    pub(crate) fn narrowed(&self, span: Span) -> Span {
         if self.times.is_empty() {
             return span;
         }
@@ -181,7 +205,16 @@ impl Range {
         let mut passed = with_empty.map_or(0, |aggregation| {
             (span.to.saturating_sub(span.from) / aggregation.grid.duration) as usize
         });
+        // The search for the next number outside the range may have to pass many NaNs.
+        let borders_on_nan = || {
+            let before = chunks.chunk_until(span.from.saturating_sub(1));
+            let after = chunks.chunk_from(span.to + 1);
+            before.is_some_and(|chunk| chunk.head().first.value.is_nan())
+                || after.is_some_and(|chunk| chunk.head().last.value.is_nan())
+        };
         passed > limit
+            || (with_empty.is_some() || self.aggregators().contains(&Aggregator::Twa))
+                && borders_on_nan()
             || self.passed_chunks(chunks).any(|chunk| {
                 passed += chunk.head().count as usize;
                 passed > limit
@@ -249,8 +282,8 @@ struct Bucket {
     totals: Totals,
 }
 
-/// Two samples that pass the filters, without such a sample between them.
-#[derive(Clone, Copy, Debug)]
+/// The nearest numbers around some buckets that pass the filters.
+#[derive(Clone, Copy, Debug, Default)]
 struct Neighbours {
     before: Option<Sample>,
     after: Option<Sample>,
@@ -265,10 +298,8 @@ pub struct Reader {
     /// The times beyond the last reported bucket.
     unreported: Span,
     bucket: Option<Bucket>,
-    /// The newest sample of the last reported bucket that had any.
-    carried: Option<Sample>,
-    /// The last result of [`Reader::around`].
-    neighbours: Option<Neighbours>,
+    before: NeighbourSearch,
+    after: NeighbourSearch,
     /// Number of values for empty buckets that it may still report.
     pub empty_room: usize,
     /// The result so far.
@@ -284,8 +315,8 @@ impl Reader {
             unread: span,
             unreported: span,
             bucket: None,
-            carried: None,
-            neighbours: None,
+            before: NeighbourSearch::new(Direction::Reverse),
+            after: NeighbourSearch::new(Direction::Forward),
             empty_room,
             table: Table::default(),
         }
@@ -347,6 +378,8 @@ impl Reader {
                 totals: Totals::default(),
             });
             self.unread = direction.beyond(self.unread, span);
+        } else {
+            self.unread = Span::EMPTY;
         }
         Ok(())
     }
@@ -362,15 +395,15 @@ impl Reader {
             reports_empty,
             ..
         } = aggregation;
-        // Only `twa` has values before the first bucket with samples, and after the last.
-        let interpolates = aggregators.contains(&Aggregator::Twa);
         if self.bucket.is_none() {
             self.begin_bucket(range.direction, aggregation.grid, chunks)?;
         }
         let Some(bucket) = &mut self.bucket else {
-            return Ok(*reports_empty
-                && interpolates
-                && self.report_gap(self.unreported, range, aggregation, chunks)?);
+            let has_gap = *reports_empty && !self.unreported.is_empty();
+            if has_gap {
+                self.report_gap(self.unreported, range, aggregation, chunks)?;
+            }
+            return Ok(has_gap);
         };
         bucket.unread = range.narrowed(bucket.unread);
         if !bucket.unread.is_empty() {
@@ -392,111 +425,126 @@ impl Reader {
         if aggregators.iter().any(is_counted) || *reports_empty && is_counted(&Aggregator::CountAll)
         {
             let gap = range.direction.short_of(self.unreported, span);
-            if *reports_empty
-                && (interpolates || !self.table.times.is_empty())
-                && self.report_gap(gap, range, aggregation, chunks)?
-            {
+            let read = span.within(range.span);
+            let is_forward = range.direction == Direction::Forward;
+            if *reports_empty && !gap.is_empty() {
+                if totals.count > 0 && is_forward {
+                    self.after.note(read, Some(totals.first));
+                } else if totals.count > 0 {
+                    self.before.note(read, Some(totals.last));
+                }
+                self.report_gap(gap, range, aggregation, chunks)?;
                 return Ok(true);
             }
-            self.report_time(span, range.direction, aggregation);
-            self.carried = Some(totals.last).filter(|_| totals.count > 0);
-            for aggregator in aggregators {
-                let mut totals = totals;
-                if *aggregator == Aggregator::Twa {
-                    let read = span.within(range.span);
-                    totals.extend_back(self.around(read.from, range, chunks)?.before, read.from);
-                    totals.extend_forward(
-                        self.around(read.to + 1, range, chunks)?.after,
-                        (span.to + 1).min(range.span.to),
-                    );
-                }
-                self.table.values.push(totals.value(*aggregator));
+            let Poll::Ready(neighbours) =
+                self.around(read, aggregation.needed_sides(&totals), range, chunks)?
+            else {
+                return Ok(true);
+            };
+            self.report(span, &totals, neighbours, range, aggregation);
+            if totals.count > 0 && is_forward {
+                self.before.note(read, Some(totals.last));
+            } else if totals.count > 0 {
+                self.after.note(read, Some(totals.first));
             }
         }
         self.bucket = None;
         Ok(true)
     }
 
-    /// The last sample before `time`, and the first one from it on.
-    fn around(&mut self, time: u64, range: &Range, chunks: &dyn Chunks) -> Done<Neighbours> {
-        if let Some(known) = self.neighbours
-            && known.before.is_none_or(|sample| sample.time < time)
-            && known.after.is_none_or(|sample| sample.time >= time)
-        {
-            return Ok(known);
-        }
-        // A bucket is half reported here, so this step could not be repeated.
-        let defers = std::mem::take(&mut self.cursor.cold.defers);
-        let found = Neighbours {
-            before: self.nearest(
-                Direction::Reverse,
-                chunks.retained().before(time),
-                range,
-                chunks,
-            )?,
-            after: self.nearest(
-                Direction::Forward,
-                Span {
-                    from: time,
-                    ..Span::ALL
-                }
-                .within(chunks.retained()),
-                range,
-                chunks,
-            )?,
-        };
-        self.cursor.cold.defers = defers;
-        Ok(*self.neighbours.insert(found))
-    }
-
-    /// The first sample of a span in this order that passes the filters. Outside the range only the nearest one counts, and none with FILTER_BY_TS.
-    fn nearest(
+    #[inline]
+    fn around(
         &mut self,
-        direction: Direction,
-        mut span: Span,
+        span: Span,
+        sides: Sides,
         range: &Range,
         chunks: &dyn Chunks,
-    ) -> Done<Option<Sample>> {
-        while range.has_filter()
-            && let inside = range.narrowed(span.within(range.span))
-            && let Some(chunk) = direction.next_chunk(chunks, inside)
-        {
-            let mut admitted = self
-                .cursor
-                .samples(chunk, inside)?
-                .iter()
-                .filter(|sample| range.admits(sample));
-            if let Some(sample) = direction.take(&mut admitted) {
-                return Ok(Some(*sample));
-            }
-            span = direction.beyond(span, chunk.head().span().within(inside));
+    ) -> Done<Poll<Neighbours>> {
+        let mut found = Neighbours::default();
+        if sides != Sides::None {
+            let Poll::Ready(before) = self.before.find(span, range, chunks, &mut self.cursor)?
+            else {
+                return Ok(Poll::Pending);
+            };
+            found.before = before;
         }
-        if !range.times.is_empty() {
-            return Ok(None);
+        if sides == Sides::Both {
+            let after = self.after.find(span, range, chunks, &mut self.cursor)?;
+            return Ok(after.map(|after| Neighbours { after, ..found }));
         }
-        Ok(direction
-            .first_in(&mut self.cursor, chunks, span)?
-            .filter(|sample| range.admits(sample)))
+        Ok(Poll::Ready(found))
     }
 
-    fn report_time(&mut self, bucket: Span, direction: Direction, aggregation: &Aggregation) {
+    #[inline]
+    fn report(
+        &mut self,
+        bucket: Span,
+        totals: &Totals,
+        neighbours: Neighbours,
+        range: &Range,
+        aggregation: &Aggregation,
+    ) {
         self.table
             .times
             .push((bucket.from + aggregation.reported_offset).min(MAX_TIME));
-        self.unreported = direction.beyond(self.unreported, bucket);
+        self.unreported = range.direction.beyond(self.unreported, bucket);
         self.cursor.work += 30 * aggregation.aggregators.len();
+        let start = bucket.from.max(range.span.from);
+        let end = (bucket.to + 1).min(range.span.to);
+        for aggregator in &aggregation.aggregators {
+            self.table
+                .values
+                .push(match (aggregator, neighbours.before, neighbours.after) {
+                    (Aggregator::Twa, before, after) if totals.count > 0 => {
+                        let mut totals = *totals;
+                        totals.extend_back(before, start);
+                        totals.extend_forward(after, end);
+                        totals.value(Aggregator::Twa)
+                    }
+                    (Aggregator::Twa, Some(before), Some(after)) => {
+                        let at = |time| interpolated(before, after, time).value;
+                        (at(start) + at(end)) / 2.0
+                    }
+                    (Aggregator::Last, Some(before), _) if totals.count == 0 => before.value,
+                    _ => totals.value(*aggregator),
+                });
+        }
     }
 
-    /// Reports the first buckets of a span without samples. Returns false if it has none.
+    /// True if the buckets of a gap are reported. Except with `twa`, that needs samples on both sides, which may be outside the range.
+    fn is_reported(&mut self, gap: Span, range: &Range, chunks: &dyn Chunks) -> Done<Poll<bool>> {
+        let is_inner = self.bucket.is_some() && !self.table.times.is_empty();
+        // No gap is beyond the newest sample, but the retention may begin before the oldest.
+        let follows_sample = || {
+            let earlier = chunks.retained().before(gap.from);
+            let chunk = Direction::Reverse.next_chunk(chunks, earlier);
+            chunk.is_some_and(|chunk| chunk.head().first.time >= earlier.from)
+        };
+        if is_inner
+            || range.aggregators().contains(&Aggregator::Twa)
+            || !range.has_filter() && follows_sample()
+        {
+            return Ok(Poll::Ready(true));
+        }
+        let neighbours = self.around(gap, Sides::Both, range, chunks)?;
+        Ok(neighbours.map(|found| found.before.is_some() && found.after.is_some()))
+    }
+
+    /// Takes a step in reporting the buckets of a span without samples.
     fn report_gap(
         &mut self,
-        mut gap: Span,
+        gap: Span,
         range: &Range,
         aggregation: &Aggregation,
         chunks: &dyn Chunks,
-    ) -> Done<bool> {
-        if gap.is_empty() {
-            return Ok(false);
+    ) -> Done {
+        match self.is_reported(gap, range, chunks)? {
+            Poll::Pending => return Ok(()),
+            Poll::Ready(false) => {
+                self.unreported = range.direction.beyond(self.unreported, gap);
+                return Ok(());
+            }
+            Poll::Ready(true) => {}
         }
         let Aggregation {
             grid, aggregators, ..
@@ -507,42 +555,16 @@ impl Reader {
         if buckets > self.empty_room / aggregators.len() {
             return Err(TOO_MANY_EMPTY);
         }
-        let carried = match range.direction {
-            Direction::Forward => self.carried,
-            Direction::Reverse => self
-                .bucket
-                .filter(|older| older.totals.count > 0)
-                .map(|older| older.totals.last),
-        };
-        for _ in 0..buckets.min(GAP_STEP) {
-            let start = range.direction.start_of(gap);
-            let bucket = grid.bucket(start);
-            gap = range.direction.beyond(gap, bucket);
-            self.report_time(bucket, range.direction, aggregation);
-            self.empty_room -= aggregators.len();
-            for aggregator in aggregators {
-                let value = match (aggregator, carried) {
-                    (Aggregator::Last, Some(sample)) => Some(sample.value),
-                    (Aggregator::Last, None) => self
-                        .around(start, range, chunks)?
-                        .before
-                        .map(|sample| sample.value),
-                    (Aggregator::Twa, _) => {
-                        let Neighbours { before, after } = self.around(start, range, chunks)?;
-                        before.zip(after).map(|(before, after)| {
-                            let at = |time| interpolated(before, after, time).value;
-                            (at(bucket.from.max(range.span.from))
-                                + at((bucket.to + 1).min(range.span.to)))
-                                / 2.0
-                        })
-                    }
-                    _ => None,
-                };
-                self.table
-                    .values
-                    .push(value.unwrap_or_else(|| Totals::default().value(*aggregator)));
+        let totals = Totals::default();
+        if let Poll::Ready(neighbours) =
+            self.around(gap, aggregation.needed_sides(&totals), range, chunks)?
+        {
+            for _ in 0..buckets.min(GAP_STEP) {
+                let bucket = grid.bucket(range.direction.start_of(self.unreported));
+                self.report(bucket, &totals, neighbours, range, aggregation);
+                self.empty_room -= aggregators.len();
             }
         }
-        Ok(true)
+        Ok(())
     }
 }

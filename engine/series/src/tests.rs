@@ -104,6 +104,51 @@ fn a_pair_leaves_the_directory_with_its_last_registration() {
     assert!(directory.is_empty() && index.bytes() == 0);
 }
 
+/// The buckets of a range in ascending order, as text, since NaN does not equal itself. No step may pass many chunks.
+fn buckets_of(samples: &[Sample], line: &str, direction: Direction) -> Vec<String> {
+    let chunks = packed(samples, Form::Plain);
+    let range = options::range(&words_of(line), direction).unwrap();
+    let mut reader = Reader::new(&range, &chunks, 3000);
+    while let Some(work) = reader.step(&range, &chunks).unwrap() {
+        assert!(work < 20_000, "{work}");
+    }
+    let values = reader.table.values.chunks(range.aggregators().len());
+    let mut rows = Vec::from_iter(
+        reader
+            .table
+            .times
+            .iter()
+            .zip(values)
+            .map(|(time, values)| format!("{time} {values:?}")),
+    );
+    if direction == Direction::Reverse {
+        rows.reverse();
+    }
+    rows
+}
+
+#[test]
+fn a_long_run_of_nan_is_passed_in_steps() {
+    let value = |time| {
+        if time % 3000 == 0 {
+            time as f64
+        } else {
+            f64::NAN
+        }
+    };
+    let samples = Vec::from_iter((0..=3000).map(|time| Sample {
+        time,
+        value: value(time),
+    }));
+    let line = "1500 1504 aggregation last,twa,countnan 10 empty";
+    assert_eq!(
+        buckets_of(&samples, line, Direction::Forward),
+        ["1500 [0.0, 1502.0, 5.0]"]
+    );
+    let range = options::range(&words_of(line), Direction::Forward).unwrap();
+    assert!(range.may_exceed(&packed(&samples, Form::Plain), 100));
+}
+
 const PHRASES: &[&str] = &[
     "-",
     "+",
@@ -212,6 +257,25 @@ proptest! {
             Some(rows.map(|row| format!("{row:?}")).collect::<Vec<_>>())
         });
         prop_assert_eq!(forward, reverse.map(|rows| rows.into_iter().rev().collect()));
+    }
+
+    #[test]
+    fn empty_buckets_and_those_of_nan_are_filled_up_to_the_ends_of_a_range(
+        values in proptest::collection::btree_map(21..180_u64, select(&[1.0, 2.0, 5.0, f64::NAN, f64::NAN, f64::NAN]), 0..30),
+        first in 0..40_u64,
+        count in 1..20_u64,
+        direction in select(&[Direction::Forward, Direction::Reverse]),
+    ) {
+        let all = Vec::from_iter([(20, 3.0)].into_iter().chain(values).chain([(180, 4.0)]).map(|(time, value)| Sample { time, value }));
+        let numbers = Vec::from_iter(all.iter().copied().filter(|sample| !sample.value.is_nan()));
+        let expected = (first.max(4)..(first + count).min(37)).map(|bucket| {
+            let last = numbers.iter().rfind(|sample| sample.time / 5 <= bucket).unwrap().value;
+            let count = numbers.iter().filter(|sample| sample.time / 5 == bucket).count();
+            format!("{} {:?}", 5 * bucket, [last, count as f64])
+        });
+        let line = |aggregators| format!("{} {} aggregation {aggregators} 5 empty", 5 * first, 5 * (first + count) - 1);
+        prop_assert_eq!(buckets_of(&all, &line("last,count"), direction), Vec::from_iter(expected));
+        prop_assert_eq!(buckets_of(&all, &line("twa"), direction), buckets_of(&numbers, &line("twa"), Direction::Forward));
     }
 
     #[test]
