@@ -10,11 +10,14 @@ use std::sync::Arc;
 use crate::Name;
 use crate::directory::{Directory, Registration};
 use crate::filter::{Filter, hash};
+use crate::label_bloom::LabelBloom;
 use crate::settings::Settings;
 
 /// About the nanoseconds of a lookup.
 const SEEK_WORK: usize = 200;
-/// Bytes of a posting, a member and a registration, with their shares of tree nodes.
+/// The Bloom filter alone is asked for conditions with at most this many values, before a search begins.
+const FEW_VALUES: usize = 8;
+/// Bytes of a posting, a member and a registration, with their shares of tree nodes and of the Bloom filter.
 const POSTING_BYTES: usize = 48;
 const MEMBER_BYTES: usize = 112;
 const REGISTRATION_BYTES: usize = 160;
@@ -27,7 +30,7 @@ struct Posting {
 }
 
 /// The next series with a label.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Next {
     id: u64,
     label: u64,
@@ -56,11 +59,24 @@ impl Member {
     }
 }
 
+/// The state of a search between its steps. It may miss a series that gets other labels meanwhile.
+#[derive(Debug)]
+pub struct Search {
+    /// The ids that it has yet to pass. Series that were added after its start have higher ones.
+    pub ids: std::ops::Range<u64>,
+    /// For each wanted condition, the next series with each of its labels.
+    lists: Vec<BinaryHeap<Reverse<Next>>>,
+    /// The list that is being filled, and the number of the labels that were looked up for it.
+    new_list: BinaryHeap<Reverse<Next>>,
+    looked_up: usize,
+}
+
 /// The index.
 #[derive(Debug, Default)]
 pub struct Index {
     members: BTreeMap<Name, Member>,
     postings: BTreeMap<Posting, Arc<Settings>>,
+    bloom: LabelBloom,
     next_id: u64,
     bytes: usize,
 }
@@ -92,6 +108,8 @@ impl Index {
             };
             for posting in member.postings() {
                 self.postings.insert(posting, settings.clone());
+                self.bloom.insert(posting.label);
+                self.refresh_bloom();
             }
             self.bytes += member.bytes();
             self.members.insert(settings.key.clone(), member);
@@ -109,9 +127,28 @@ impl Index {
             && let Some(member) = self.members.remove(key)
         {
             self.bytes -= member.bytes();
-            member
-                .postings()
-                .for_each(|posting| drop(self.postings.remove(&posting)));
+            for posting in member.postings() {
+                self.postings.remove(&posting);
+                self.refresh_bloom();
+            }
+        }
+    }
+
+    fn refresh_bloom(&mut self) {
+        let Some(labels) = self.bloom.note_change(self.postings.len()) else {
+            return;
+        };
+        let from = |label, id| self.postings.range(Posting { label, id }..);
+        let mut postings = from(*labels.start(), 0);
+        let mut previous = None;
+        while let Some((&Posting { label, .. }, _)) = postings.next()
+            && labels.contains(&label)
+        {
+            self.bloom.insert(label);
+            // All series may have this label.
+            if previous.replace(label) == Some(label) {
+                postings = from(label, u64::MAX);
+            }
         }
     }
 
@@ -140,57 +177,93 @@ impl Index {
             .map(|member| (member.id, &member.settings))
     }
 
-    /// Collects the matches among `ids`, for about `work` nanoseconds. Returns the id at which to go on, if there may be more.
+    /// Begins a search, unless it is plain that no series matches.
+    #[inline]
+    pub fn begin_search(&self, filter: &Filter) -> Option<Box<Search>> {
+        let may_hold = |labels: &Vec<u64>| {
+            labels.len() > FEW_VALUES || labels.iter().any(|label| self.bloom.may_have(*label))
+        };
+        filter.wanted.iter().all(may_hold).then(|| {
+            Box::new(Search {
+                ids: 0..self.next_id,
+                lists: Vec::new(),
+                new_list: BinaryHeap::new(),
+                looked_up: 0,
+            })
+        })
+    }
+
+    /// Collects matches for about `work` nanoseconds. At its end, the search has no ids left.
     pub fn search(
         &self,
         filter: &Filter,
-        ids: std::ops::Range<u64>,
+        search: &mut Search,
         work: &mut usize,
         found: &mut Vec<Arc<Settings>>,
-    ) -> Option<u64> {
-        let mut from = ids.start;
-        let mut lists = Vec::new();
-        let mut setup = 0;
-        for labels in &filter.wanted {
-            setup += labels.len() * SEEK_WORK;
-            let list =
-                BinaryHeap::from_iter(labels.iter().filter_map(|label| self.seek(*label, from)));
-            if list.is_empty() {
-                *work = work.saturating_sub(setup);
-                return None;
-            }
-            lists.push(list);
-        }
-        // A step that did less than its setup would make a long list of values cost its square.
-        *work = (*work).max(setup + 1);
-        while *work > 0 {
-            let candidate = from;
-            let mut label = 0;
-            for list in &mut lists {
-                while let Reverse(next) = list.peek()?
-                    && next.id < from
-                {
-                    let later = self.seek(next.label, from);
-                    list.pop();
-                    list.extend(later);
-                    *work = work.saturating_sub(SEEK_WORK);
-                }
-                let Reverse(next) = list.peek()?;
-                from = next.id;
-                label = next.label;
-            }
-            if from >= ids.end {
-                return None;
-            }
-            if from == candidate {
-                let settings = self.postings.get(&Posting { label, id: from })?;
-                if filter.admits(&settings.labels) {
-                    found.push(settings.clone());
-                }
-                *work = work.saturating_sub(SEEK_WORK * (1 + filter.conditions.len()));
-                from += 1;
+    ) {
+        while *work > 0 && !search.ids.is_empty() {
+            let spent = match filter.wanted.get(search.lists.len()) {
+                Some(labels) => self.fill_list(labels, search),
+                None => self.advance(filter, search, found),
+            };
+            match spent {
+                Some(spent) => *work = work.saturating_sub(spent),
+                None => search.ids = 0..0,
             }
         }
-        Some(from)
+    }
+
+    /// Looks up one label of a condition. Returns the work, or None if no series meets the condition.
+    fn fill_list(&self, labels: &[u64], search: &mut Search) -> Option<usize> {
+        let label = *labels.get(search.looked_up)?;
+        let mut work = SEEK_WORK / 10;
+        if self.bloom.may_have(label) {
+            search.new_list.extend(self.seek(label, 0));
+            work = SEEK_WORK;
+        }
+        search.looked_up += 1;
+        if search.looked_up == labels.len() && !search.new_list.is_empty() {
+            search.lists.push(std::mem::take(&mut search.new_list));
+            search.looked_up = 0;
+        }
+        Some(work)
+    }
+
+    /// Moves one list on, or checks the series that all lists have next. Returns the work, or None if a list has ended.
+    fn advance(
+        &self,
+        filter: &Filter,
+        search: &mut Search,
+        found: &mut Vec<Arc<Settings>>,
+    ) -> Option<usize> {
+        let mut candidate = Posting {
+            label: 0,
+            id: search.ids.start,
+        };
+        for list in &search.lists {
+            let Reverse(Next { id, label }) = *list.peek()?;
+            candidate = Posting {
+                label,
+                id: id.max(candidate.id),
+            };
+        }
+        search.ids.start = Some(candidate.id).filter(|id| *id < search.ids.end)?;
+        for list in &mut search.lists {
+            let Reverse(Next { id, label }) = *list.peek()?;
+            if id < candidate.id {
+                list.pop();
+                list.extend(self.seek(label, candidate.id));
+                return Some(SEEK_WORK);
+            }
+        }
+        search.ids.start += 1;
+        // The series may have gone during a pause.
+        let Some(settings) = self.postings.get(&candidate) else {
+            return Some(SEEK_WORK);
+        };
+        if filter.admits(&settings.labels) {
+            found.push(settings.clone());
+        }
+        Some(2 * SEEK_WORK + filter.work(&settings.labels) + settings.key.len())
     }
 }

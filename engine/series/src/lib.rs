@@ -19,6 +19,7 @@ pub mod directory;
 pub mod filter;
 pub mod group;
 pub mod index;
+mod label_bloom;
 mod neighbour;
 pub mod options;
 pub mod range;

@@ -149,6 +149,37 @@ fn a_long_run_of_nan_is_passed_in_steps() {
     assert!(range.may_exceed(&packed(&samples, Form::Plain), 100));
 }
 
+#[test]
+fn a_search_begins_for_each_label_of_an_index_and_for_few_others() {
+    let mut index = Index::default();
+    let directory = Arc::default();
+    for present in [0..3000, 2900..3000, 2000..5000, 7..8, 0..0] {
+        for number in 0..5000 {
+            let key = number.to_string().into_bytes();
+            if present.contains(&number) {
+                let labels = Labels::new(&[b"all", b"1", b"id", &key]);
+                index.set(
+                    &Arc::new(Settings {
+                        key: key.into(),
+                        labels,
+                        ..Settings::default()
+                    }),
+                    &directory,
+                );
+            } else {
+                index.remove(&key);
+            }
+        }
+        let begins = |number: &usize| {
+            let filter = Filter::parse(&words_of(&format!("all=1 id={number}"))).unwrap();
+            index.begin_search(&filter).is_some()
+        };
+        assert!(present.clone().all(|number| begins(&number)));
+        let in_vain = (0..5000).filter(begins).count() - present.len();
+        assert!(in_vain < 250, "{in_vain} for {present:?}");
+    }
+}
+
 const PHRASES: &[&str] = &[
     "-",
     "+",
@@ -293,6 +324,13 @@ proptest! {
     }
 
     #[test]
+    fn many_conditions_mean_the_same_as_few(labels in "a x ([abc] [xyz] ){0,4}", conditions in r"a=(x|\(x,y\)) ([abc]!?=(|y|\(\)|\(y,z\)) ){0,2}") {
+        let labels = Labels::new(&words_of(&labels));
+        let [few, many] = [1, 1000].map(|times| Filter::parse(&words_of(&conditions.repeat(times))).unwrap().admits(&labels));
+        prop_assert_eq!(few, many);
+    }
+
+    #[test]
     fn a_search_in_steps_finds_what_the_filter_admits(
         labels in vec("([ab] [xyz] ){0,3}", 1..60),
         conditions in r"a=(x|\(x,y\))( [ab]!?=(|y|\(y,z\))){0,2}",
@@ -306,9 +344,10 @@ proptest! {
         }
         let filter = Filter::parse(&words_of(&conditions)).unwrap();
         let mut found = Vec::new();
-        let mut from = 0;
-        while let Some(next) = index.search(&filter, from..u64::MAX, &mut 0, &mut found) {
-            from = next;
+        if let Some(mut search) = index.begin_search(&filter) {
+            while !search.ids.is_empty() {
+                index.search(&filter, &mut search, &mut 1, &mut found);
+            }
         }
         found.sort_by(|one, other| one.key.cmp(&other.key));
         model.retain(|_, settings| filter.admits(&settings.labels));

@@ -287,8 +287,7 @@ impl Collecting {
             unsearched: partitions
                 .map(|partition| Unsearched {
                     partition,
-                    from: 0,
-                    end: None,
+                    search: None,
                 })
                 .collect(),
             slots: shard.host.slots.clone(),
@@ -380,13 +379,24 @@ impl Collecting {
             outcome: Ok(()),
         };
         if self.awaiting.is_empty() {
-            for unsearched in self.unsearched.drain(..) {
-                let shard = placement.holder(unsearched.partition);
-                tasks
-                    .entry(shard)
-                    .or_insert_with(|| new(shard))
-                    .unsearched
-                    .push(unsearched);
+            let holder = |unsearched: &Unsearched| placement.holder(unsearched.partition);
+            let mut rest = std::mem::take(&mut self.unsearched);
+            if placement.shards() == 1 {
+                return vec![Box::new(ShardSearch {
+                    unsearched: rest,
+                    ..new(ShardId(0))
+                })];
+            }
+            rest.sort_by_key(holder);
+            while let Some(shard) = rest.last().map(holder) {
+                let first = rest.partition_point(|unsearched| holder(unsearched) < shard);
+                tasks.insert(
+                    shard,
+                    ShardSearch {
+                        unsearched: rest.split_off(first),
+                        ..new(shard)
+                    },
+                );
             }
         }
         for found in self

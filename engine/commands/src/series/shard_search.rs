@@ -11,6 +11,7 @@ use engine::command::task::{Budget, Occasion, Subtask};
 use engine::key::partition::Partition;
 use engine::key::placement::ShardId;
 use engine::keyspace::key::Key;
+use engine::series::index::Search;
 use engine::series::options::Wanted;
 use engine::series::settings::Settings;
 use engine::series::{Name, Sample};
@@ -23,13 +24,12 @@ use engine::value::series::Series;
 /// The share of a step that the index gets. Cloning and reading its matches takes the rest.
 const INDEX_SHARE: usize = 2;
 
-/// The place from which a partition's index has not been searched.
-#[derive(Clone, Copy, Debug)]
+/// A partition whose index may have further matches.
+#[derive(Debug)]
 pub(super) struct Unsearched {
     pub partition: Partition,
-    pub from: u64,
-    /// Series from this id on are newer than the query. None before its first step.
-    pub end: Option<u64>,
+    /// None before its first step.
+    pub search: Option<Box<Search>>,
 }
 
 /// A series that a query has found.
@@ -90,7 +90,11 @@ impl Subtask for ShardSearch {
 
     fn run(&mut self, context: &mut ShardContext<'_>, occasion: Occasion, budget: &mut Budget) {
         for found in std::mem::take(&mut self.matches) {
-            match self.read(context, found) {
+            if budget.is_spent() {
+                self.matches.push(found);
+                continue;
+            }
+            match self.read(context, found, budget) {
                 Ok(next) => self.matches.extend(next),
                 Err(error) => self.outcome = Err(error),
             }
@@ -98,7 +102,7 @@ impl Subtask for ShardSearch {
         let Some(is_first) = self
             .unsearched
             .first()
-            .map(|unsearched| unsearched.end.is_none())
+            .map(|unsearched| unsearched.search.is_none())
         else {
             return;
         };
@@ -120,34 +124,30 @@ impl ShardSearch {
         let view = &*self.view;
         let mut work = budget.left() / INDEX_SHARE + 1;
         let mut found = Vec::new();
-        self.unsearched.retain_mut(|unsearched| {
-            let is_known = unsearched.end.is_some();
-            if work == 0 && is_known {
-                return true;
-            }
-            let rest = context
-                .database()
-                .series_index(unsearched.partition)
-                .and_then(|index| {
-                    let end = *unsearched.end.get_or_insert(index.next_id());
-                    if work > 0 {
-                        unsearched.from = index.search(
-                            &view.request.filter,
-                            unsearched.from..end,
-                            &mut work,
-                            &mut found,
-                        )?;
+        let database = context.database();
+        let filter = &view.request.filter;
+        self.unsearched
+            .retain_mut(|Unsearched { partition, search }| {
+                let has_paused = search.is_some();
+                if work == 0 && has_paused {
+                    return true;
+                }
+                let mut rest = 0..0;
+                if let Some(index) = database.series_index(*partition) {
+                    if !has_paused {
+                        *search = index.begin_search(filter);
                     }
-                    Some(unsearched.from..end)
-                });
-            let has_rest = rest.is_some();
-            if has_rest || is_known {
-                view.state()
-                    .unsearched
-                    .insert(unsearched.partition, rest.unwrap_or_default());
-            }
-            has_rest
-        });
+                    if let Some(search) = search {
+                        index.search(filter, search, &mut work, &mut found);
+                        rest = search.ids.clone();
+                    }
+                }
+                let has_rest = !rest.is_empty();
+                if has_rest || has_paused {
+                    view.state().unsearched.insert(*partition, rest);
+                }
+                has_rest
+            });
         if !found.is_empty() {
             let state = view.state();
             found.retain(|settings| !state.examined.contains(&settings.key));
@@ -191,6 +191,7 @@ impl ShardSearch {
         &mut self,
         context: &mut ShardContext<'_>,
         found: Match,
+        budget: &mut Budget,
     ) -> CommandResult<Option<Match>> {
         let Some(key) = found.awaited() else {
             return Ok(Some(found));
@@ -229,10 +230,15 @@ impl ShardSearch {
             Match::AwaitsValue { key, latest } => {
                 self.view.state().unread.remove(&key);
                 let mut store = OnShard::alone(context);
+                let filter = &self.view.request.filter;
                 let series = copy
                     .as_ref()
                     .or_else(|| store.read(&key).unwrap_or_default())
-                    .filter(|series| self.view.request.filter.admits(&series.settings().labels));
+                    .filter(|series| {
+                        let labels = &series.settings().labels;
+                        budget.spend(filter.work(labels));
+                        filter.admits(labels)
+                    });
                 series.map(|series| Match::Cloned(series.with_latest(latest)))
             }
             Match::Listed { .. } | Match::Cloned(_) => Some(found),
