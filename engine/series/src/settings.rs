@@ -121,6 +121,13 @@ pub struct Label<'a> {
     pub value: &'a [u8],
 }
 
+impl Label<'_> {
+    /// Number of its bytes in [`Labels`].
+    pub fn packed_len(self) -> usize {
+        8 + self.name.len() + self.value.len()
+    }
+}
+
 /// Labels in one allocation: each name and value follows its length of four bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Labels {
@@ -143,7 +150,12 @@ impl Labels {
 
     /// The labels in their given order.
     pub fn iter(&self) -> impl Iterator<Item = Label<'_>> {
-        let mut rest = &self.packed[..];
+        self.iter_from(0)
+    }
+
+    /// The labels after those whose [packed lengths](Label::packed_len) add up to `offset`.
+    pub fn iter_from(&self, offset: usize) -> impl Iterator<Item = Label<'_>> {
+        let mut rest = &self.packed[offset..];
         let mut word = move || {
             let len = u32::from_le_bytes(rest.split_off(..4)?.try_into().ok()?);
             rest.split_off(..len as usize)

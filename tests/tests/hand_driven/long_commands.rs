@@ -256,3 +256,38 @@ fn one_large_digest_is_merged_with_many_small_digests() {
     assert_eq!(scene.ask(&merge), "+OK\r\n");
     assert_eq!(scene.ask("TDIGEST.RANK day 3"), "*1\r\n:3939\r\n");
 }
+
+#[test]
+fn many_labels_and_listed_values_take_many_steps() {
+    let values = Vec::from_iter((0..ELEMENTS).map(|number| number.to_string()));
+    for line in [
+        "TS.MGET WITHLABELS FILTER id=7".to_owned(),
+        format!(
+            "TS.MRANGE - + SELECTED_LABELS {} FILTER id=7",
+            values[..50].join(" ")
+        ),
+        format!("TS.QUERYINDEX id=({})", values.join(",")),
+    ] {
+        let mut scene = Scene::new(1, Settings::default());
+        scene.ask(&format!("TS.ADD s 1 1 LABELS id 7 {}", values.join(" ")));
+        let at_once = scene.ask(&format!("MULTI\r\n{line}\r\nEXEC"));
+        scene.begin(&line);
+        assert_eq!(scene.ask_meanwhile("TS.ALTER s LABELS a b"), "+OK\r\n");
+        assert!(at_once == format!("+OK\r\n+QUEUED\r\n*1\r\n{}", scene.finish()));
+    }
+}
+
+#[test]
+fn a_query_that_would_repeat_a_long_label_beyond_the_limit_fails() {
+    let mut server = HandDriven::new(1, Settings::default());
+    let client = server.connect();
+    server.ask(
+        client,
+        "EVAL \"for key = 1, 5000 do redis.call('ts.create', key, 'labels', 'a', 'b') end\" 0",
+    );
+    let reply = server.ask(
+        client,
+        &format!("TS.MGET SELECTED_LABELS {} FILTER a=b", "x".repeat(60_000)),
+    );
+    assert!(reply.starts_with("-ERR TSDB: the samples or the reply"));
+}

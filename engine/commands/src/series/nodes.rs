@@ -73,8 +73,8 @@ fn write_numbers(numbers: impl ExactSizeIterator<Item = u64>, out: &mut Vec<u8>)
     out.extend(numbers.flat_map(u64::to_le_bytes));
 }
 
-pub(super) fn write_row(row: &Row, out: &mut Vec<u8>) {
-    for bytes in [&row.settings.key, &row.settings.labels.packed] {
+pub(super) fn write_row(row: &Row, labels: &Labels, out: &mut Vec<u8>) {
+    for bytes in [&row.settings.key, &labels.packed] {
         out.extend((bytes.len() as u64).to_le_bytes());
         out.extend_from_slice(bytes);
     }
@@ -182,9 +182,11 @@ impl Asking {
                 Wanted::Key | Wanted::Newest => 1,
             };
             let row = read_row(&mut rest, width).ok_or(MALFORMED)?;
-            budget.spend(ROW_WORK + 4 * row.table.values.len());
+            budget.spend(ROW_WORK);
+            budget.spend_on_memory(self.rows.len() - self.read - rest.len());
             self.read = self.rows.len() - rest.len();
             output.add(row);
+            output.check_room(&Table::default())?;
             return Ok(None);
         }
         let words = [b"_TS.PART", query::kind_of(request)]
@@ -208,11 +210,11 @@ mod tests {
         fn a_damaged_row_is_refused_or_read_as_it_stands(key: Vec<u8>, times: Vec<u64>, at: prop::sample::Index, flipped in prop_oneof![Just(0), any::<u8>()]) {
             let settings = Arc::new(Settings { labels: Labels::new(&[b"name", &key]), key: key.into(), ..Settings::default() });
             let mut bytes = Vec::new();
-            write_row(&Row { settings, table: Table { values: vec![1.5; times.len()], times } }, &mut bytes);
+            write_row(&Row { settings: settings.clone(), table: Table { values: vec![1.5; times.len()], times } }, &settings.labels, &mut bytes);
             *at.get_mut(&mut bytes) ^= flipped;
             let mut written = Vec::new();
             match read_row(&mut &bytes[..], 1) {
-                Some(row) => write_row(&row, &mut written),
+                Some(row) => write_row(&row, &row.settings.labels, &mut written),
                 None => prop_assert_ne!(flipped, 0),
             }
             prop_assert!(bytes.starts_with(&written));

@@ -11,7 +11,6 @@ use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::resp::double::DoubleText;
 use engine::resp::reply::{Protocol, ReplyWriter};
-use engine::series::aggregate::Aggregator;
 use engine::series::group::Group;
 use engine::series::options::{Grouping, Request, Shown, Wanted};
 use engine::series::range::Table;
@@ -24,6 +23,15 @@ use engine::shard::{DbIndex, Shard};
 const SAMPLE_WORK: usize = 80;
 /// Number of samples that are written at once.
 const BATCH: usize = 256;
+/// Most bytes in the reply of a query by labels, and in the samples that it holds. Both can be many times the stored data.
+const MAX_BYTES: usize = 256 << 20;
+/// A reply gets its room at once if it may have this many bytes, as a step in which it grows would have to copy it.
+const LONG_REPLY: usize = 1 << 20;
+/// Most bytes of a timestamp or a value in a reply, or of the headers around a key or a label.
+const MAX_ITEM_BYTES: usize = 28;
+const TOO_LARGE: CommandError = CommandError::new(
+    "ERR TSDB: the samples or the reply of a query may take 256 MiB: choose fewer series or labels, a shorter range, or AGGREGATION",
+);
 const DENIED: CommandError = CommandError::new(
     "NOPERM TSDB: current user doesn't have read permission to one or more keys that match the specified filter",
 );
@@ -96,29 +104,27 @@ fn write_label(name: &[u8], value: Option<&[u8]>, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-pub(super) fn write_labels(labels: &Labels, shown: &Shown, reply: &mut ReplyWriter<'_>) {
-    match shown {
-        Shown::All => {
-            begin_entries(labels.iter().count(), reply);
-            labels
-                .iter()
-                .for_each(|label| write_label(label.name, Some(label.value), reply));
-        }
-        Shown::Selected(names) => {
-            begin_entries(names.len(), reply);
-            for name in names {
-                let in_any_case = || {
-                    Some(
-                        labels
-                            .iter()
-                            .find(|label| label.name.eq_ignore_ascii_case(name))?
-                            .value,
-                    )
-                };
-                write_label(name, labels.get(name).or_else(in_any_case), reply);
-            }
-        }
+pub(super) fn write_labels(labels: &Labels, reply: &mut ReplyWriter<'_>) {
+    begin_entries(labels.iter().count(), reply);
+    for label in labels.iter() {
+        write_label(label.name, Some(label.value), reply);
     }
+}
+
+fn check_size(bytes: usize) -> CommandResult {
+    if bytes > MAX_BYTES {
+        Err(TOO_LARGE)
+    } else {
+        Ok(())
+    }
+}
+
+fn numbers_in(table: &Table) -> usize {
+    table.times.len() + table.values.len()
+}
+
+fn shows_labels(request: &Request) -> bool {
+    !matches!(&request.shown, Shown::Selected(names) if names.is_empty())
 }
 
 /// Writes one of the maps with which RESP3 describes a range.
@@ -144,48 +150,111 @@ impl Row {
         });
         Row { settings, table }
     }
+}
 
-    fn write_head(&self, shown: &Shown, aggregators: &[Aggregator], reply: &mut ReplyWriter<'_>) {
-        let has_notes = reply.protocol() != Protocol::Resp2;
-        begin_entry(&self.settings.key, if has_notes { 3 } else { 2 }, reply);
-        write_labels(&self.settings.labels, shown, reply);
-        if has_notes {
-            write_note(
-                "aggregators",
-                &Vec::from_iter(
-                    aggregators
-                        .iter()
-                        .map(|aggregator| aggregator.name().as_bytes()),
-                ),
-                reply,
-            );
+/// A series or a group whose labels are being written.
+#[derive(Debug)]
+struct Entry {
+    row: Row,
+    /// The number of the selected labels that were written, or with WITHLABELS their packed length.
+    written: usize,
+    /// The encoded notes of a group in RESP3.
+    notes: Vec<u8>,
+}
+
+impl Entry {
+    fn begin(row: Row, notes: Vec<u8>, request: &Request, reply: &mut ReplyWriter<'_>) -> Entry {
+        let parts = match request.wanted {
+            Wanted::Range(_) if !notes.is_empty() => 4,
+            Wanted::Range(_) if reply.protocol() != Protocol::Resp2 => 3,
+            _ => 2,
+        };
+        begin_entry(&row.settings.key, parts, reply);
+        let labels = match &request.shown {
+            Shown::All => row.settings.labels.iter().count(),
+            Shown::Selected(names) => names.len(),
+        };
+        begin_entries(labels, reply);
+        Entry {
+            row,
+            written: 0,
+            notes,
         }
+    }
+
+    /// Returns false if no label was left.
+    fn write_next_label(
+        &mut self,
+        shown: &Shown,
+        reply: &mut ReplyWriter<'_>,
+        budget: &mut Budget,
+    ) -> CommandResult<bool> {
+        let labels = &self.row.settings.labels;
+        let (name, value) = match shown {
+            Shown::All => {
+                let Some(label) = labels.iter_from(self.written).next() else {
+                    return Ok(false);
+                };
+                self.written += label.packed_len();
+                (label.name, Some(label.value))
+            }
+            Shown::Selected(names) => {
+                let Some(name) = names.get(self.written) else {
+                    return Ok(false);
+                };
+                self.written += 1;
+                budget.spend(labels.packed.len());
+                let in_any_case = || {
+                    labels
+                        .iter()
+                        .find(|label| label.name.eq_ignore_ascii_case(name))
+                        .map(|label| label.value)
+                };
+                (&name[..], labels.get(name).or_else(in_any_case))
+            }
+        };
+        let bytes = MAX_ITEM_BYTES + name.len() + value.map_or(0, <[u8]>::len);
+        check_size(reply.position() + bytes)?;
+        budget.spend_on_memory(bytes);
+        write_label(name, value, reply);
+        Ok(true)
     }
 }
 
 #[derive(Debug, Default)]
 struct Members {
-    keys: Vec<Name>,
+    count: usize,
+    /// Their keys with commas between them, if labels are shown.
+    joined_keys: Vec<u8>,
+    /// Their keys as the elements of an array, in RESP3.
+    encoded_keys: Vec<u8>,
     group: Group,
 }
 
 impl Members {
-    fn write_head(
-        &self,
+    fn add_key(&mut self, key: &[u8], request: &Request, protocol: Protocol) {
+        if shows_labels(request) {
+            if self.count > 0 {
+                self.joined_keys.push(b',');
+            }
+            self.joined_keys.extend_from_slice(key);
+        }
+        if protocol != Protocol::Resp2 {
+            ReplyWriter::new(&mut self.encoded_keys, protocol).bulk(key);
+        }
+        self.count += 1;
+    }
+
+    fn begin_entry(
+        self,
         value: &[u8],
         grouping: &Grouping,
-        shown: &Shown,
+        request: &Request,
         reply: &mut ReplyWriter<'_>,
-    ) {
+    ) -> Entry {
         let has_notes = reply.protocol() != Protocol::Resp2;
-        let keys = Vec::from_iter(self.keys.iter().map(|key| &**key));
         let reducer = grouping.reducer.name().as_bytes();
-        begin_entry(
-            &[&grouping.label, &b"="[..], value].concat(),
-            if has_notes { 4 } else { 2 },
-            reply,
-        );
-        let labels = match shown {
+        let labels = match request.shown {
             Shown::All if has_notes => Labels::new(&[&grouping.label, value]),
             _ => Labels::new(&[
                 &grouping.label,
@@ -193,14 +262,33 @@ impl Members {
                 b"__reducer__",
                 reducer,
                 b"__source__",
-                &keys.join(&b','),
+                &self.joined_keys,
             ]),
         };
-        write_labels(&labels, shown, reply);
+        let mut notes = Vec::new();
         if has_notes {
-            write_note("reducers", &[reducer], reply);
-            write_note("sources", &keys, reply);
+            let notes = &mut ReplyWriter::new(&mut notes, reply.protocol());
+            write_note("reducers", &[reducer], notes);
+            notes.map(1);
+            notes.bulk(b"sources");
+            notes.array(self.count);
+            notes.raw(&self.encoded_keys);
         }
+        let key = [&grouping.label, &b"="[..], value].concat().into();
+        let settings = Arc::new(Settings {
+            key,
+            labels,
+            ..Settings::default()
+        });
+        Entry::begin(
+            Row {
+                settings,
+                table: self.group.table,
+            },
+            notes,
+            request,
+            reply,
+        )
     }
 }
 
@@ -227,6 +315,11 @@ pub(super) struct Output {
     /// The rows that the caller may see, in that order; with GROUPBY, in the groups.
     admitted: std::collections::VecDeque<Row>,
     groups: BTreeMap<Name, Members>,
+    /// Number of the timestamps and values in all rows.
+    numbers: usize,
+    /// The least number of bytes that the keys and labels of the admitted rows take in the reply.
+    text_bytes: usize,
+    entry: Option<Entry>,
     /// The samples that are being written, and the number of those that are.
     table: Table,
     written: usize,
@@ -244,6 +337,9 @@ impl Output {
             rows: BTreeMap::new(),
             admitted: Default::default(),
             groups: BTreeMap::new(),
+            numbers: 0,
+            text_bytes: 0,
+            entry: None,
             table: Table::default(),
             written: 0,
             reply: None,
@@ -252,7 +348,32 @@ impl Output {
 
     /// Adds a result, or replaces an earlier one for the same key.
     pub(super) fn add(&mut self, row: Row) {
-        self.rows.insert(row.settings.key.clone(), row);
+        self.numbers += numbers_in(&row.table);
+        if let Some(earlier) = self.rows.insert(row.settings.key.clone(), row) {
+            self.numbers -= numbers_in(&earlier.table);
+        }
+    }
+
+    /// Fails if the samples of all rows, with those of an unfinished one, exceed the limit.
+    pub(super) fn check_room(&self, unfinished: &Table) -> CommandResult {
+        self.check_size(size_of::<f64>() * (self.numbers + numbers_in(unfinished)))
+    }
+
+    /// As for other types, the range of one key has no limit.
+    fn check_size(&self, bytes: usize) -> CommandResult {
+        if self.shape == Shape::Samples {
+            return Ok(());
+        }
+        check_size(bytes)
+    }
+
+    /// An empty reply, with room for the admitted rows if they are long.
+    fn new_reply(&self) -> Vec<u8> {
+        let bytes = 2 * self.text_bytes + MAX_ITEM_BYTES * (self.numbers + self.admitted.len());
+        if bytes < LONG_REPLY || self.admitted.is_empty() {
+            return Vec::new();
+        }
+        Vec::with_capacity(bytes.min(self.caller.bound.bytes()).min(MAX_BYTES) + LONG_REPLY)
     }
 
     fn admit(
@@ -278,13 +399,21 @@ impl Output {
             (Some(grouping), Wanted::Range(range)) if self.shape == Shape::Entries => {
                 if let Some(value) = row.settings.labels.get(&grouping.label) {
                     let members = self.groups.entry(value.into()).or_default();
-                    members.keys.push(key);
+                    members.add_key(&key, request, self.caller.protocol);
                     members.group.add(row.table, range);
                 }
             }
-            _ => self.admitted.push_back(row),
+            _ => {
+                self.text_bytes += key.len()
+                    + match &request.shown {
+                        Shown::All => row.settings.labels.packed.len(),
+                        Shown::Selected(_) if self.shape == Shape::ForNode => 0,
+                        Shown::Selected(names) => names.iter().map(|name| name.len()).sum(),
+                    };
+                self.admitted.push_back(row);
+            }
         }
-        Ok(())
+        self.check_size(self.text_bytes)
     }
 
     /// Takes a small step. Returns the reply at the end.
@@ -297,10 +426,14 @@ impl Output {
     ) -> CommandResult<Option<Vec<u8>>> {
         budget.spend(ROW_WORK / 2);
         if let Some((key, row)) = self.rows.pop_first() {
+            budget.spend(key.len());
+            if request.grouping.is_some() {
+                budget.spend(row.settings.labels.packed.len());
+            }
             return self.admit(key, row, request, shard, args).map(|()| None);
         }
         let has_begun = self.reply.is_some();
-        let mut bytes = self.reply.take().unwrap_or_default();
+        let mut bytes = self.reply.take().unwrap_or_else(|| self.new_reply());
         let reply = &mut ReplyWriter::new(&mut bytes, self.caller.protocol);
         match (self.shape, &request.wanted) {
             _ if has_begun => {}
@@ -310,8 +443,10 @@ impl Output {
             (Shape::Entries, _) => begin_entries(self.admitted.len() + self.groups.len(), reply),
         }
         // The server closes a connection whose reply is beyond its bound, so the rest is of no use.
-        if reply.position() <= self.caller.bound.bytes() && self.write_some(request, reply, budget)
+        if reply.position() <= self.caller.bound.bytes()
+            && self.write_some(request, reply, budget)?
         {
+            self.check_size(bytes.len())?;
             self.reply = Some(bytes);
             return Ok(None);
         }
@@ -323,6 +458,9 @@ impl Output {
             });
             reply.raw(b"\r\n");
         }
+        if bytes.capacity() > LONG_REPLY {
+            bytes.shrink_to_fit();
+        }
         Ok(Some(bytes))
     }
 
@@ -332,35 +470,35 @@ impl Output {
         request: &Request,
         reply: &mut ReplyWriter<'_>,
         budget: &mut Budget,
-    ) -> bool {
+    ) -> CommandResult<bool> {
         let batch = self.written..self.table.times.len().min(self.written + BATCH);
         if !batch.is_empty() {
-            budget.spend(batch.len() * SAMPLE_WORK);
+            let width = self.table.values.len() / self.table.times.len();
+            budget.spend(batch.len() * width * SAMPLE_WORK);
             self.written = batch.end;
             write_samples(&self.table, batch, reply);
+        } else if let Some(entry) = self.entry.take() {
+            self.continue_entry(entry, request, reply, budget)?;
         } else if let Some(row) = self.admitted.pop_front() {
-            match &request.wanted {
-                _ if self.shape == Shape::ForNode => {
-                    budget.spend(4 * row.table.values.len());
-                    write_row(&row, reply.buffer());
-                }
-                Wanted::Key => reply.bulk(&row.settings.key),
-                Wanted::Newest => {
-                    begin_entry(&row.settings.key, 2, reply);
-                    write_labels(&row.settings.labels, &request.shown, reply);
-                    write_newest(
-                        row.table.times.first().map(|time| Sample {
-                            time: *time,
-                            value: row.table.values[0],
-                        }),
-                        reply,
+            budget.spend_on_memory(row.settings.key.len());
+            match (self.shape, &request.wanted) {
+                (Shape::ForNode, _) => {
+                    let needs_labels = shows_labels(request) || request.grouping.is_some();
+                    let labels = if needs_labels {
+                        &row.settings.labels
+                    } else {
+                        &Labels::default()
+                    };
+                    budget.spend_on_memory(
+                        labels.packed.len() + size_of::<f64>() * numbers_in(&row.table),
                     );
+                    write_row(&row, labels, reply.buffer());
                 }
-                Wanted::Range(range) => {
-                    if self.shape == Shape::Entries {
-                        row.write_head(&request.shown, range.aggregators(), reply);
-                    }
-                    self.begin_samples(row.table, reply);
+                (Shape::Samples, _) => self.begin_samples(row.table, reply),
+                (Shape::Entries, Wanted::Key) => reply.bulk(&row.settings.key),
+                (Shape::Entries, _) => {
+                    let entry = Entry::begin(row, Vec::new(), request, reply);
+                    self.continue_entry(entry, request, reply, budget)?;
                 }
             }
         } else if let (Some(mut first), Some(grouping), Wanted::Range(range)) = (
@@ -374,13 +512,51 @@ impl Output {
             budget.spend(merged * SAMPLE_WORK);
             if merged < BATCH {
                 let (value, members) = first.remove_entry();
-                members.write_head(&value, grouping, &request.shown, reply);
-                self.begin_samples(members.group.table, reply);
+                budget.spend_on_memory(
+                    value.len() + members.joined_keys.len() + members.encoded_keys.len(),
+                );
+                self.entry = Some(members.begin_entry(&value, grouping, request, reply));
             }
         } else {
-            return false;
+            return Ok(false);
         }
-        true
+        Ok(true)
+    }
+
+    /// Writes labels until the budget is spent, and after the last one begins the samples.
+    fn continue_entry(
+        &mut self,
+        mut entry: Entry,
+        request: &Request,
+        reply: &mut ReplyWriter<'_>,
+        budget: &mut Budget,
+    ) -> CommandResult {
+        while entry.write_next_label(&request.shown, reply, budget)? {
+            if budget.is_spent() {
+                self.entry = Some(entry);
+                return Ok(());
+            }
+        }
+        let table = entry.row.table;
+        let Wanted::Range(range) = &request.wanted else {
+            let newest = table.times.first().map(|time| Sample {
+                time: *time,
+                value: table.values[0],
+            });
+            write_newest(newest, reply);
+            return Ok(());
+        };
+        if request.grouping.is_some() {
+            reply.raw(&entry.notes);
+        } else if reply.protocol() != Protocol::Resp2 {
+            let names = range
+                .aggregators()
+                .iter()
+                .map(|aggregator| aggregator.name().as_bytes());
+            write_note("aggregators", &Vec::from_iter(names), reply);
+        }
+        self.begin_samples(table, reply);
+        Ok(())
     }
 
     fn begin_samples(&mut self, table: Table, reply: &mut ReplyWriter<'_>) {

@@ -9,7 +9,7 @@ use engine::command::task::{DataAccess, Pace};
 use engine::resp::reply::ReplyWriter;
 use engine::series::Span;
 use engine::series::cursor::{Chunks, Cursor};
-use engine::series::options::{self, Shown};
+use engine::series::options;
 use engine::series::range::{Direction, MAX_EMPTY_VALUES, Reader};
 use engine::series::rule::{OpenBucket, Rule};
 use engine::shard::context::ShardContext;
@@ -208,7 +208,7 @@ fn info(store: &mut dyn Store, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
     reply.simple("duplicatePolicy");
     reply.simple(tuning.policy_with(&store.circumstances().defaults).name());
     reply.simple("labels");
-    write_labels(&settings.labels, &Shown::All, reply);
+    write_labels(&settings.labels, reply);
     reply.simple("sourceKey");
     match settings.source() {
         Some(source) => reply.bulk(source),

@@ -330,6 +330,7 @@ impl Collecting {
             }
             if let Some(work) = stepped? {
                 budget.spend(work);
+                output.check_room(&reading.reader.table)?;
             } else {
                 self.empty_values = MAX_EMPTY_VALUES - reading.reader.empty_room;
                 output.add(Row {
