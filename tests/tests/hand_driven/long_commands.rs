@@ -291,3 +291,72 @@ fn a_query_that_would_repeat_a_long_label_beyond_the_limit_fails() {
     );
     assert!(reply.starts_with("-ERR TSDB: the samples or the reply"));
 }
+
+/// A scene with the vector set `c`.
+fn with_vectors(cores: u16, settings: Settings) -> Scene {
+    let mut scene = Scene::new(cores, settings);
+    let add = "redis.call('vadd', 'c', 'values', 2, 1000, n, ('element-%012d'):format(n), 'noquant', 'ef', 4, 'm', 4)";
+    scene.ask(&format!(
+        "EVAL \"for n = 0, {ELEMENTS} - 1 do {add} end\" 1 c"
+    ));
+    scene
+}
+
+fn sorted_names(reply: &str) -> Vec<&str> {
+    let mut names = Vec::from_iter(reply.lines().filter(|line| line.starts_with("element")));
+    assert!(reply.starts_with(&format!("*{}\r\n", names.len())));
+    names.sort_unstable();
+    names
+}
+
+#[test]
+fn a_long_list_of_vectors_holds_only_the_commands_on_its_key() {
+    for line in ["VRANGE c - +", "VRANDMEMBER c 9999", "VRANDMEMBER c -60000"] {
+        let mut scene = with_vectors(1, Settings::default());
+        scene.begin(line);
+        assert_eq!(scene.ask_meanwhile("LLEN a"), ":3000\r\n");
+        assert_eq!(scene.ask_meanwhile("DEL c"), "");
+        let reply = scene.finish();
+        let mut names = sorted_names(&reply);
+        names.dedup();
+        assert!(names == elements(), "{line}");
+    }
+}
+
+#[test]
+fn long_reads_of_a_vector_set_give_the_replies_of_one_step() {
+    for settings in [Settings::default(), with_cold_values(Settings::default())] {
+        let mut scene = with_vectors(3, settings);
+        for line in [
+            "VRANGE c (element-000000000007 + 2000",
+            "VRANGE a - +",
+            "VRANGE missing - +",
+            "VRANDMEMBER c -40000000",
+            "VSIM c VALUES 2 1 1 COUNT 2500 WITHSCORES WITHATTRIBS",
+            "VSIM c VALUES 2 1 1 COUNT 9999 EPSILON 0.01",
+        ] {
+            let at_once = scene.ask(&format!("MULTI\r\n{line}\r\nEXEC"));
+            assert!(
+                at_once == format!("+OK\r\n+QUEUED\r\n*1\r\n{}", scene.ask(line)),
+                "{line}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_wide_search_ends_although_its_results_are_removed_all_the_time() {
+    let mut scene = with_vectors(1, Settings::default());
+    scene.begin("VSIM c VALUES 2 1 0 COUNT 9999");
+    let mut left = elements();
+    let mut reply = String::new();
+    while reply.is_empty() {
+        scene
+            .server
+            .ask(scene.other, &format!("VREM c {}", left.pop().unwrap()));
+        scene.tick();
+        reply = scene.server.take_text(scene.client);
+    }
+    reply += &scene.finish();
+    assert!(sorted_names(&reply)[..left.len()] == left);
+}

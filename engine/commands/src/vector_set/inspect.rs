@@ -1,18 +1,13 @@
 //! The commands that read a vector set without searching it.
 
 use engine::value::Type;
-use std::collections::HashMap;
-use std::ops::{Bound, RangeBounds};
 
 use super::*;
 use engine::command::head::{Needs, Route};
-use engine::random::Random;
 use engine::resp::args::Args;
 use engine::shard::context::ShardContext;
 use engine::value::collection::Collection;
 use engine::value::vector_set::{Node, Quantization, VectorSet};
-
-const COUNT: Argument = Argument::new("count", ArgumentKind::Integer).optional();
 
 pub(super) const VCARD: Command = row(
     Head::read("vcard", Needs::Outline, Route::ByKey),
@@ -114,35 +109,6 @@ pub(super) const VLINKS: Command = row(
             Argument::key(),
             ELEMENT,
             Argument::word("withscores", "WITHSCORES").optional(),
-        ],
-    ),
-);
-
-pub(super) const VRANDMEMBER: Command = row(
-    Head::read("vrandmember", Needs::Value, Route::ByKey),
-    Arity::AtLeast(2),
-    Flags::READONLY,
-    random,
-    docs(
-        "O(count)",
-        "Returns random elements of a vector set",
-        &[Argument::key(), COUNT],
-    ),
-);
-
-pub(super) const VRANGE: Command = row(
-    Head::read("vrange", Needs::Value, Route::ByKey),
-    Arity::AtLeast(4),
-    Flags::READONLY,
-    range,
-    docs(
-        "O(log N + count)",
-        "Returns elements of a vector set in the order of their names",
-        &[
-            Argument::key(),
-            Argument::new("start", ArgumentKind::String),
-            Argument::new("end", ArgumentKind::String),
-            COUNT,
         ],
     ),
 );
@@ -275,106 +241,5 @@ fn info(
         reply.simple(name);
         reply.count(count);
     }
-    Ok(())
-}
-
-fn random(
-    context: &mut ShardContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> CommandResult {
-    if args.len() > 3 {
-        return Err(CommandError::arity("VRANDMEMBER"));
-    }
-    let count = args
-        .get(2)
-        .map(integer)
-        .transpose()
-        .map_err(|_| CommandError::new("ERR COUNT value is not an integer"))?;
-    let (mut random, max_bytes) = (
-        Random::new(context.random().next_u64()),
-        context.limits().max_bulk as usize,
-    );
-    let mut below = |bound: usize| random.below(bound as u64) as usize;
-    match (context.read_as::<VectorSet>(args.at(1))?, count) {
-        (None, None) => reply.null(),
-        (None, Some(_)) => reply.array(0),
-        (Some(set), None) => reply.bulk(set.nth(below(set.len()))),
-        (Some(set), Some(count @ ..0)) => {
-            let (count, end) = (
-                count.unsigned_abs() as usize,
-                reply.position().saturating_add(max_bytes),
-            );
-            if count > max_bytes / 8 {
-                return Err(CommandError::OUT_OF_RANGE);
-            }
-            reply.array(count);
-            for _ in 0..count {
-                if reply.position() > end {
-                    return Err(CommandError::OUT_OF_RANGE);
-                }
-                reply.bulk(set.nth(below(set.len())));
-            }
-        }
-        (Some(set), Some(count)) => {
-            // A shuffle that stores only the places that it has changed.
-            let mut moved = HashMap::new();
-            reply.array(set.len().min(count as usize));
-            for last in (0..set.len()).rev().take(count as usize) {
-                let chosen = below(last + 1);
-                reply.bulk(
-                    set.nth(
-                        moved
-                            .insert(chosen, moved.get(&last).copied().unwrap_or(last))
-                            .unwrap_or(chosen),
-                    ),
-                );
-            }
-        }
-    }
-    Ok(())
-}
-
-fn bound<'a>(word: &'a [u8], side: &str) -> CommandResult<Bound<&'a [u8]>> {
-    match word {
-        b"-" | b"+" => Ok(Bound::Unbounded),
-        [b'[', name @ ..] => Ok(Bound::Included(name)),
-        [b'(', name @ ..] => Ok(Bound::Excluded(name)),
-        _ => Err(CommandError::with(format!(
-            "ERR invalid {side} range format"
-        ))),
-    }
-}
-
-fn range(
-    context: &mut ShardContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> CommandResult {
-    if args.len() > 5 {
-        return Err(CommandError::arity("VRANGE"));
-    }
-    let count = args
-        .get(4)
-        .map_or(Ok(-1), integer)
-        .map_err(|_| CommandError::new("ERR invalid COUNT value"))?;
-    let range = (bound(args.at(2), "start")?, bound(args.at(3), "end")?);
-    if args.at(2) == b"+" || args.at(3) == b"-" {
-        return Err(CommandError::new(
-            "ERR '-' can only be used as first argument, '+' only as second",
-        ));
-    }
-    let nodes = context
-        .read_as::<VectorSet>(args.at(1))?
-        .into_iter()
-        .flat_map(|set| set.from(range.0));
-    let names = Vec::from_iter(
-        nodes
-            .map(|it| it.name)
-            .take_while(|name| range.contains(name))
-            .take(count.try_into().unwrap_or(usize::MAX)),
-    );
-    reply.array(names.len());
-    names.iter().for_each(|name| reply.bulk(name));
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Commands of vector sets, with the replies of Redis 8.8. [`engine::value::vector_set`] has the data structure.
 
 mod inspect;
+mod listing;
 mod similar;
 mod update;
 
@@ -9,9 +10,12 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::head::Head;
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler};
+use engine::resp::args::Args;
 use engine::resp::reply::ReplyWriter;
+use engine::shard::context::ShardContext;
+use engine::value::collection::Variant;
 use engine::value::string::float::parse_float;
-use engine::value::vector_set::{Form, MAX_DIMENSIONS, Vector};
+use engine::value::vector_set::{Form, MAX_DIMENSIONS, Vector, VectorSet};
 
 pub(super) const FAMILY: &[&Command] = &[
     &update::VADD,
@@ -25,8 +29,8 @@ pub(super) const FAMILY: &[&Command] = &[
     &inspect::VINFO,
     &inspect::VISMEMBER,
     &inspect::VLINKS,
-    &inspect::VRANDMEMBER,
-    &inspect::VRANGE,
+    &listing::VRANDMEMBER,
+    &listing::VRANGE,
 ];
 
 const ELEMENT: Argument = Argument::new("element", ArgumentKind::String);
@@ -57,6 +61,17 @@ const fn row(head: Head, arity: Arity, flags: Flags, handler: Handler, docs: Doc
         acl: Acl::VECTORSET,
         ..super::keyed::row(head, arity, flags, handler, docs)
     }
+}
+
+/// The set of a task after its first step, which alone counts as a hit.
+fn read_again<'c>(
+    context: &'c mut ShardContext<'_>,
+    args: &Args<'_>,
+) -> CommandResult<Option<&'c VectorSet>> {
+    let entry = context.peek(args.at(1));
+    entry
+        .map(|entry| VectorSet::of(entry.value()).ok_or(CommandError::WRONG_TYPE))
+        .transpose()
 }
 
 /// Parses the value of the option `name`.

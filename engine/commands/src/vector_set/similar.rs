@@ -1,6 +1,9 @@
 //! VSIM. A long search takes several [steps](engine::command::task), between which other commands run.
 
+use std::collections::{BTreeSet, BinaryHeap};
+
 use data::nearest::Near;
+use data::table::hash::hash;
 use engine::budget::Budget;
 use engine::command::task::{DataAccess, Next, Pace, Step, Task};
 use engine::keyspace::key::HashSeed;
@@ -12,15 +15,22 @@ use engine::command::head::{Needs, Route};
 use engine::resp::args::Args;
 use engine::resp::reply::Protocol;
 use engine::shard::context::ShardContext;
-use engine::value::collection::*;
-use engine::value::vector_set::{Search, Vector, VectorSet};
+use engine::value::vector_set::{Node, Search, Vector, VectorSet};
 
 /// A search with a larger EF or COUNT may pause.
 const BRIEF_WIDTH: usize = 200;
 /// Number of elements between two looks at the budget.
 const BATCH: usize = 16;
-/// Number of times that a search begins again because its results have changed. Then it runs without a pause.
-const MAX_RESTARTS: usize = 2;
+/// A search for a vector with more bytes may pause, too.
+const BRIEF_VECTOR: usize = 16 << 10;
+/// This many results are sorted in one step.
+const SORTED_AT_ONCE: usize = 2048;
+/// About the nanoseconds of sorting a result, or of writing it without its bytes.
+const RESULT_WORK: usize = 200;
+/// A search that has kept all candidates begins again at most this many times because they have changed. Then it leaves those out.
+const MAX_RESTARTS: u32 = 2;
+/// The budget of a step after that many restarts, in which a search of a small set ends without a pause.
+const LONG_STEP: usize = 1_500_000;
 
 pub(super) const VSIM: Command = row(
     Head::read("vsim", Needs::Value, Route::ByKey).paced(pace),
@@ -63,6 +73,8 @@ struct Options {
     width: usize,
     epsilon: Option<f64>,
     filter: Option<AttributeFilter>,
+    /// About the nanoseconds that the filter takes without reading the attributes.
+    filter_work: usize,
     filter_effort: Option<usize>,
     is_exact: bool,
     has_scores: bool,
@@ -95,11 +107,43 @@ impl Options {
                             .ok_or(CommandError::new("ERR invalid EPSILON"))?,
                     )
                 }
-                b"FILTER" => this.filter = Some(AttributeFilter::parse(value()?)?),
+                b"FILTER" => {
+                    let text = value()?;
+                    this.filter = Some(AttributeFilter::parse(text)?);
+                    this.filter_work = 300 + 8 * text.len();
+                }
                 _ => return Err(SYNTAX),
             }
         }
         Ok(this)
+    }
+
+    fn accept(&self, attributes: &[u8], seed: HashSeed, budget: &mut Budget) -> bool {
+        self.filter.as_ref().is_none_or(|filter| {
+            budget.spend(self.filter_work + 8 * attributes.len());
+            filter.accepts(attributes, seed)
+        })
+    }
+
+    fn write_head(&self, count: usize, reply: &mut ReplyWriter<'_>) {
+        match (self.has_scores, self.has_attributes) {
+            (false, false) => reply.array(count),
+            (true, true) if reply.protocol() == Protocol::Resp2 => reply.array(3 * count),
+            _ => reply.map(count),
+        }
+    }
+
+    fn write_result(&self, near: Near, node: Node<'_>, reply: &mut ReplyWriter<'_>) {
+        reply.bulk(node.name);
+        if self.has_scores && self.has_attributes && reply.protocol() == Protocol::Resp3 {
+            reply.array(2);
+        }
+        if self.has_scores {
+            reply.double(score(near.distance()));
+        }
+        if self.has_attributes {
+            write_attributes(&node.element.attributes, reply);
+        }
     }
 
     /// Most elements to visit. FILTER-EF counts only those whose links are followed.
@@ -116,7 +160,7 @@ impl Options {
 }
 
 /// True if a VSIM should run in steps. An element with the name of an option only makes it take the other way.
-fn may_take_long(args: &Args<'_>) -> bool {
+fn may_take_long(args: &Args<'_>, vector_bytes: usize) -> bool {
     let is_wide = |at| {
         (args.is(at, "ef") || args.is(at, "count"))
             && args
@@ -124,9 +168,10 @@ fn may_take_long(args: &Args<'_>) -> bool {
                 .is_some_and(|width| size(width, 0..=BRIEF_WIDTH, "").is_err())
     };
     let mut options = 4..args.len();
-    options
-        .clone()
-        .any(|at| args.is(at, "filter") || args.is(at, "truth") || is_wide(at))
+    (vector_bytes > BRIEF_VECTOR
+        || options
+            .clone()
+            .any(|at| args.is(at, "filter") || args.is(at, "truth") || is_wide(at)))
         && !options.any(|at| args.is(at, "nothread"))
 }
 
@@ -134,11 +179,32 @@ fn may_take_long(args: &Args<'_>) -> bool {
 struct Running {
     target: Vector,
     options: Options,
-    search: Search,
+    /// Number of the candidates to keep.
+    width: usize,
+    /// None once it has ended.
+    search: Option<Search>,
+    unsorted: BinaryHeap<Near>,
+    /// The candidates that were not written yet, the nearest last.
+    sorted: Vec<Near>,
+    /// None before the reply is begun.
+    writing: Option<Writing>,
+    /// True if the set may have changed since the start.
+    has_paused: bool,
+}
+
+struct Writing {
+    /// The number of results that the reply's head announces, and the place of that head.
+    announced: usize,
+    head: std::ops::Range<usize>,
+    written: usize,
+    /// True if a wider search would find no further candidates.
+    has_all: bool,
+    /// The hashes of the written names. An element that is added again may get the id of another candidate.
+    names: BTreeSet<u64>,
 }
 
 impl Running {
-    fn begin(set: &VectorSet, args: &Args<'_>) -> CommandResult<Running> {
+    fn begin(set: &VectorSet, args: &Args<'_>, restarts: u32) -> CommandResult<Running> {
         let is_named = args.is(2, "ele");
         let words = &mut args.skip(if is_named { 4 } else { 2 }).iter();
         let target = match is_named {
@@ -151,8 +217,11 @@ impl Running {
             false => vector(set.form(), numbers(words)?)?,
         };
         let options = Options::parse(words)?;
-        // The elements beyond COUNT replace those that go during a pause.
-        let width = options.width.max(options.count);
+        // The elements beyond COUNT replace those that go during a pause. A restart shows that they were too few.
+        let width = options
+            .width
+            .max(options.count)
+            .saturating_mul(2_usize.saturating_pow(restarts));
         let search = match options.is_exact {
             true => Search::exact(width),
             false => Search::in_graph(set, width, options.effort(set)),
@@ -160,54 +229,112 @@ impl Running {
         Ok(Running {
             target,
             options,
-            search,
+            width,
+            search: Some(search),
+            unsorted: BinaryHeap::new(),
+            sorted: Vec::new(),
+            writing: None,
+            has_paused: false,
         })
     }
 
-    /// Returns the nearest elements, unless the budget ends first.
-    fn step(&mut self, set: &VectorSet, seed: HashSeed, budget: &mut Budget) -> Option<Vec<Near>> {
-        let batch = if budget.left() == usize::MAX {
-            usize::MAX
-        } else {
-            BATCH
-        };
-        while !budget.is_spent() {
-            budget.spend(BATCH * (60 + set.form().size() / 8));
-            let mut accepts = |attributes: &[u8]| {
-                self.options.filter.as_ref().is_none_or(|filter| {
-                    budget.spend(300 + 8 * attributes.len());
-                    filter.accepts(attributes, seed)
-                })
-            };
-            if let found @ Some(_) = self.search.step(set, &self.target, batch, &mut accepts) {
-                return found;
+    /// Finds and sorts the candidates, unless the budget ends first.
+    fn find(&mut self, set: &VectorSet, seed: HashSeed, batch: usize, budget: &mut Budget) {
+        while !budget.is_spent()
+            && let Some(search) = &mut self.search
+        {
+            // A filter may take long for one element. A walk can't stop among the neighbours of an element.
+            let is_single = self.options.filter.is_some() && matches!(search, Search::Exact { .. });
+            let batch = if is_single { 1 } else { batch };
+            budget.spend(batch.min(BATCH) * distance_work(set));
+            let mut accepts = |attributes: &[u8]| self.options.accept(attributes, seed, budget);
+            if let Some(found) = search.step(set, &self.target, batch, &mut accepts) {
+                self.sorted.reserve_exact(found.len());
+                self.unsorted = found;
+                self.search = None;
             }
         }
-        None
+        while !budget.is_spent() && !self.unsorted.is_empty() {
+            if self.unsorted.len() > SORTED_AT_ONCE {
+                budget.spend(RESULT_WORK);
+                self.sorted.extend(self.unsorted.pop());
+            } else {
+                let mut nearest = std::mem::take(&mut self.unsorted).into_vec();
+                nearest.sort_unstable();
+                self.sorted.extend(nearest.iter().rev());
+            }
+        }
     }
 
-    /// The first COUNT elements that are still as they were found. None if too few are.
-    fn confirm(&self, found: Vec<Near>, set: &VectorSet, seed: HashSeed) -> Option<Vec<Near>> {
-        let is_same = |near: &Near| {
-            set.node(near.id()).is_some_and(|node| {
-                *near
+    /// Works until the budget is spent. At the end it tells what it has written: the first COUNT elements that are still as they were found.
+    fn step(
+        &mut self,
+        set: &VectorSet,
+        seed: HashSeed,
+        budget: &mut Budget,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Option<Writing> {
+        let may_pause = budget.left() < usize::MAX;
+        self.find(
+            set,
+            seed,
+            if may_pause { BATCH } else { usize::MAX },
+            budget,
+        );
+        if budget.is_spent() {
+            return None;
+        }
+        let Running {
+            options, sorted, ..
+        } = self;
+        let too_far = sorted.partition_point(|near| {
+            options
+                .epsilon
+                .is_some_and(|epsilon| f64::from(near.distance()) / 2.0 > epsilon)
+        });
+        let writing = self.writing.get_or_insert_with(|| {
+            let announced = options.count.min(sorted.len() - too_far);
+            let start = reply.position();
+            options.write_head(announced, reply);
+            Writing {
+                announced,
+                head: start..reply.position(),
+                written: 0,
+                has_all: sorted.len() - too_far < self.width,
+                names: BTreeSet::new(),
+            }
+        });
+        while writing.written < writing.announced && sorted.len() > too_far {
+            if budget.is_spent() {
+                return None;
+            }
+            budget.spend(RESULT_WORK + distance_work(set));
+            let near = sorted
+                .pop()
+                .expect("it has more than those that are too far");
+            let Some(node) = set.node(near.id()) else {
+                continue;
+            };
+            let is_same = !self.has_paused
+                || near
                     == Near::new(
                         set.form().distance(&self.target, &node.element.vector),
                         node.id,
                     )
-                    && self
-                        .options
-                        .filter
-                        .as_ref()
-                        .is_none_or(|filter| filter.accepts(&node.element.attributes, seed))
-            })
-        };
-        let count = found.len().min(self.options.count);
-        Some(Vec::from_iter(
-            found.into_iter().filter(is_same).take(count),
-        ))
-        .filter(|same| same.len() == count)
+                    && options.accept(&node.element.attributes, seed, budget);
+            if is_same && (!may_pause || writing.names.insert(hash(node.name, seed))) {
+                let start = reply.position();
+                options.write_result(near, node, reply);
+                budget.spend_on_memory(reply.position() - start);
+                writing.written += 1;
+            }
+        }
+        self.writing.take()
     }
+}
+
+fn distance_work(set: &VectorSet) -> usize {
+    60 + set.form().size() / 8
 }
 
 fn similar(
@@ -215,11 +342,30 @@ fn similar(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> CommandResult {
-    Similar::default().search(context, args, &mut Budget::new(usize::MAX), reply)
+    let seed = context.seed();
+    let Some(set) = context.read_as::<VectorSet>(args.at(1))? else {
+        reply.array(0);
+        return Ok(());
+    };
+    let mut running = Running::begin(set, args, 0)?;
+    running.step(set, seed, &mut Budget::new(usize::MAX), reply);
+    context.shard().heavy_work += WALK_WORK * running.options.width;
+    Ok(())
 }
 
-fn pace(_: &mut ShardContext<'_>, args: &Args<'_>, _: DataAccess) -> CommandResult<Pace> {
-    if may_take_long(args) {
+fn pace(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    access: DataAccess,
+) -> CommandResult<Pace> {
+    let db = context.db();
+    let mut vector_bytes = args.at(3).len().max(size_of::<f32>() * args.len());
+    if access == DataAccess::Direct
+        && let Some(set) = context.shard().hot_value_as::<VectorSet>(db, args.at(1))
+    {
+        vector_bytes = set.form().size();
+    }
+    if may_take_long(args, vector_bytes) {
         Ok(Pace::InSteps(Box::<Similar>::default()))
     } else {
         Ok(Pace::AtOnce)
@@ -231,14 +377,16 @@ fn pace(_: &mut ShardContext<'_>, args: &Args<'_>, _: DataAccess) -> CommandResu
 struct Similar {
     running: Option<Running>,
     /// Number of times that writes have made it begin again.
-    restarts: usize,
-    /// Empty until the last step.
+    restarts: u32,
+    /// It is complete unless it is empty, or the search is running.
     reply: Vec<u8>,
 }
 
 impl Task for Similar {
     fn advance(&mut self, step: &mut Step<'_>, _: &mut Budget) -> CommandResult<Next> {
-        if self.reply.is_empty() {
+        // The server closes a connection whose reply is beyond its bound, so the rest is of no use.
+        let has_room = self.reply.len() <= step.context.caller().bound.bytes();
+        if self.reply.is_empty() || self.running.is_some() && has_room {
             return Ok(Next::Visit);
         }
         Ok(step.reply(std::mem::take(&mut self.reply)))
@@ -250,95 +398,48 @@ impl Task for Similar {
         args: &Args<'_>,
         budget: &mut Budget,
     ) -> CommandResult {
-        if self.restarts == MAX_RESTARTS {
-            *budget = Budget::new(usize::MAX);
+        if self.restarts >= MAX_RESTARTS {
+            *budget = Budget::new(LONG_STEP);
         }
-        let caller = context.caller();
-        let mut bytes = Vec::new();
-        let reply = &mut ReplyWriter::bounded(&mut bytes, caller.protocol, caller.bound);
-        self.search(context, args, budget, reply)?;
-        self.reply = bytes;
-        Ok(())
-    }
-}
-
-impl Similar {
-    /// Writes no reply if it needs a further step.
-    fn search(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        args: &Args<'_>,
-        budget: &mut Budget,
-        reply: &mut ReplyWriter<'_>,
-    ) -> CommandResult {
         let seed = context.seed();
-        let paused = self.running.take();
-        let found_set = match paused {
+        let reply = &mut ReplyWriter::new(&mut self.reply, context.caller().protocol);
+        let set = match self.running {
             None => context.read_as::<VectorSet>(args.at(1))?,
-            // Only the first step counts as a hit.
-            Some(_) => context
-                .peek(args.at(1))
-                .map(|entry| VectorSet::of(entry.value()).ok_or(CommandError::WRONG_TYPE))
-                .transpose()?,
+            Some(_) => read_again(context, args)?,
         };
-        let Some(set) = found_set else {
+        // The key may have another set now.
+        let paused = self.running.take().filter(|running| {
+            set.is_some_and(|set| running.target.bytes.len() == set.form().size())
+        });
+        if paused.is_none() {
+            reply.truncate(0);
+        }
+        let Some(set) = set else {
             reply.array(0);
             return Ok(());
         };
-        // The key may have another set now.
-        let paused = paused.filter(|running| running.target.bytes.len() == set.form().size());
-        let has_paused = paused.is_some();
-        let mut running = paused.map_or_else(|| Running::begin(set, args), Ok)?;
-
-        let Some(found) = running.step(set, seed, budget) else {
-            self.running = Some(running);
-            return Ok(());
-        };
-        let confirmed = if has_paused {
-            running.confirm(found, set, seed)
-        } else {
-            Some(found)
-        };
-        match confirmed {
-            Some(found) => {
-                write_found(found, set, &running.options, reply);
-                context.shard().heavy_work += WALK_WORK * running.options.width;
+        let mut running = paused.map_or_else(|| Running::begin(set, args, self.restarts), Ok)?;
+        match running.step(set, seed, budget, reply) {
+            None => {
+                running.has_paused = true;
+                self.running = Some(running);
             }
-            None => self.restarts += 1,
+            Some(writing) if writing.written == writing.announced => {
+                context.shard().heavy_work += WALK_WORK * running.options.width
+            }
+            Some(writing) if writing.has_all && self.restarts >= MAX_RESTARTS => {
+                let mut head = Vec::new();
+                running.options.write_head(
+                    writing.written,
+                    &mut ReplyWriter::new(&mut head, reply.protocol()),
+                );
+                self.reply.splice(writing.head, head);
+            }
+            Some(_) => {
+                self.reply.clear();
+                self.restarts += 1;
+            }
         }
         Ok(())
-    }
-}
-
-fn write_found(
-    mut found: Vec<Near>,
-    set: &VectorSet,
-    options: &Options,
-    reply: &mut ReplyWriter<'_>,
-) {
-    found.truncate(options.count);
-    found.retain(|it| {
-        options
-            .epsilon
-            .is_none_or(|epsilon| f64::from(it.distance()) / 2.0 <= epsilon)
-    });
-    let extras = usize::from(options.has_scores) + usize::from(options.has_attributes);
-    let is_map = extras > 0 && reply.protocol() == Protocol::Resp3;
-    if is_map {
-        reply.map(found.len())
-    } else {
-        reply.array(found.len() * (1 + extras))
-    }
-    for (near, node) in found.iter().filter_map(|it| Some((it, set.node(it.id())?))) {
-        reply.bulk(node.name);
-        if is_map && extras == 2 {
-            reply.array(2);
-        }
-        if options.has_scores {
-            reply.double(score(near.distance()));
-        }
-        if options.has_attributes {
-            write_attributes(&node.element.attributes, reply);
-        }
     }
 }

@@ -95,10 +95,22 @@ impl Walk {
 
     /// The nodes found so far, the nearest first. With copies of vectors they may exceed the width.
     pub fn take_found(&mut self) -> Vec<Near> {
-        let farthest = self.bound().map_or(f32::INFINITY, |it| it.max(self.radius));
-        let mut found = std::mem::take(&mut self.best).into_vec();
-        found.extend(self.copies.drain(..).filter(|it| it.distance() <= farthest));
+        let mut found = self.take_unsorted().into_vec();
         found.sort_unstable();
+        found
+    }
+
+    /// The nodes of [`Walk::take_found`], for a caller that sorts them in steps.
+    pub fn take_unsorted(&mut self) -> BinaryHeap<Near> {
+        let farthest = self
+            .bound()
+            .map_or(f32::INFINITY, |bound| bound.max(self.radius));
+        let mut found = std::mem::take(&mut self.best);
+        found.extend(
+            self.copies
+                .drain(..)
+                .filter(|copy| copy.distance() <= farthest),
+        );
         found
     }
 

@@ -48,14 +48,14 @@ impl Search {
         }
     }
 
-    /// Visits about this number of further `elements`. At its end it returns those whose attributes were accepted, the nearest first.
+    /// Visits about this number of further `elements`. At its end it returns those whose attributes were accepted.
     pub fn step(
         &mut self,
         set: &VectorSet,
         target: &Vector,
         elements: usize,
         accepts: &mut dyn FnMut(&[u8]) -> bool,
-    ) -> Option<Vec<Near>> {
+    ) -> Option<BinaryHeap<Near>> {
         let roster = &set.elements.roster;
         match self {
             Search::Walking { walk, effort } => {
@@ -66,13 +66,13 @@ impl Search {
                 };
                 let elements = elements.min(*effort - walk.visited());
                 let has_ended = walk.step(&set.graph, &set.elements, target, elements, accepts);
-                (has_ended || walk.visited() >= *effort).then(|| walk.take_found())
+                (has_ended || walk.visited() >= *effort).then(|| walk.take_unsorted())
             }
             Search::Exact { next, best, count } => {
                 for _ in 0..elements {
                     let Some(node) = set.graph.nodes().next(*next).and_then(|id| set.node(id))
                     else {
-                        return Some(std::mem::take(best).into_sorted_vec());
+                        return Some(std::mem::take(best));
                     };
                     *next = node.id + 1;
                     let near =
