@@ -19,6 +19,7 @@ mod keyed;
 mod keyspace_admin;
 mod lending;
 mod list;
+mod long_reply;
 mod search;
 mod series;
 mod set;

@@ -7,6 +7,7 @@ use engine::budget::Budget;
 
 use super::nodes::{Coverage, write_row};
 use super::selection::ROW_WORK;
+use crate::long_reply::LongReply;
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::resp::double::DoubleText;
@@ -25,10 +26,6 @@ const SAMPLE_WORK: usize = 80;
 const BATCH: usize = 256;
 /// Most bytes in the reply of a query by labels, and in the samples that it holds. Both can be many times the stored data.
 const MAX_BYTES: usize = 256 << 20;
-/// A reply gets its room at once if it may have this many bytes, as a step in which it grows would have to copy it.
-const LONG_REPLY: usize = 1 << 20;
-/// Most bytes of a timestamp or a value in a reply, or of the headers around a key or a label.
-const MAX_ITEM_BYTES: usize = 28;
 const TOO_LARGE: CommandError = CommandError::new(
     "ERR TSDB: the samples or the reply of a query may take 256 MiB: choose fewer series or labels, a shorter range, or AGGREGATION",
 );
@@ -111,14 +108,6 @@ pub(super) fn write_labels(labels: &Labels, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-fn check_size(bytes: usize) -> CommandResult {
-    if bytes > MAX_BYTES {
-        Err(TOO_LARGE)
-    } else {
-        Ok(())
-    }
-}
-
 fn numbers_in(table: &Table) -> usize {
     table.times.len() + table.values.len()
 }
@@ -188,19 +177,19 @@ impl Entry {
         shown: &Shown,
         reply: &mut ReplyWriter<'_>,
         budget: &mut Budget,
-    ) -> CommandResult<bool> {
+    ) -> bool {
         let labels = &self.row.settings.labels;
         let (name, value) = match shown {
             Shown::All => {
                 let Some(label) = labels.iter_from(self.written).next() else {
-                    return Ok(false);
+                    return false;
                 };
                 self.written += label.packed_len();
                 (label.name, Some(label.value))
             }
             Shown::Selected(names) => {
                 let Some(name) = names.get(self.written) else {
-                    return Ok(false);
+                    return false;
                 };
                 self.written += 1;
                 budget.spend(labels.packed.len());
@@ -213,11 +202,9 @@ impl Entry {
                 (&name[..], labels.get(name).or_else(in_any_case))
             }
         };
-        let bytes = MAX_ITEM_BYTES + name.len() + value.map_or(0, <[u8]>::len);
-        check_size(reply.position() + bytes)?;
-        budget.spend_on_memory(bytes);
+        budget.spend(SAMPLE_WORK + name.len() + value.map_or(0, <[u8]>::len));
         write_label(name, value, reply);
-        Ok(true)
+        true
     }
 }
 
@@ -324,7 +311,9 @@ pub(super) struct Output {
     table: Table,
     written: usize,
     /// None until the number of entries is known.
-    reply: Option<Vec<u8>>,
+    reply: Option<LongReply>,
+    /// True once the reply only has to be joined.
+    is_written: bool,
 }
 
 impl Output {
@@ -343,6 +332,7 @@ impl Output {
             table: Table::default(),
             written: 0,
             reply: None,
+            is_written: false,
         }
     }
 
@@ -361,19 +351,10 @@ impl Output {
 
     /// As for other types, the range of one key has no limit.
     fn check_size(&self, bytes: usize) -> CommandResult {
-        if self.shape == Shape::Samples {
-            return Ok(());
+        if bytes > MAX_BYTES && self.shape != Shape::Samples {
+            return Err(TOO_LARGE);
         }
-        check_size(bytes)
-    }
-
-    /// An empty reply, with room for the admitted rows if they are long.
-    fn new_reply(&self) -> Vec<u8> {
-        let bytes = 2 * self.text_bytes + MAX_ITEM_BYTES * (self.numbers + self.admitted.len());
-        if bytes < LONG_REPLY || self.admitted.is_empty() {
-            return Vec::new();
-        }
-        Vec::with_capacity(bytes.min(self.caller.bound.bytes()).min(MAX_BYTES) + LONG_REPLY)
+        Ok(())
     }
 
     fn admit(
@@ -432,9 +413,16 @@ impl Output {
             }
             return self.admit(key, row, request, shard, args).map(|()| None);
         }
+        if self.is_written
+            && let Some(parts) = &mut self.reply
+        {
+            return parts.join(budget);
+        }
         let has_begun = self.reply.is_some();
-        let mut bytes = self.reply.take().unwrap_or_else(|| self.new_reply());
-        let reply = &mut ReplyWriter::new(&mut bytes, self.caller.protocol);
+        let mut parts = self.reply.take().unwrap_or_default();
+        let len = parts.len();
+        self.check_size(len)?;
+        let reply = &mut ReplyWriter::new(parts.buffer(), self.caller.protocol);
         match (self.shape, &request.wanted) {
             _ if has_begun => {}
             (Shape::Samples, _) => {}
@@ -443,25 +431,14 @@ impl Output {
             (Shape::Entries, _) => begin_entries(self.admitted.len() + self.groups.len(), reply),
         }
         // The server closes a connection whose reply is beyond its bound, so the rest is of no use.
-        if reply.position() <= self.caller.bound.bytes()
-            && self.write_some(request, reply, budget)?
-        {
-            self.check_size(bytes.len())?;
-            self.reply = Some(bytes);
-            return Ok(None);
+        self.is_written =
+            len > self.caller.bound.bytes() || !self.write_some(request, reply, budget);
+        if self.is_written && self.shape == Shape::ForNode {
+            parts.replace_head(0, format!("*1\r\n${}\r\n", parts.len()).into());
+            parts.buffer().extend_from_slice(b"\r\n");
         }
-        if self.shape == Shape::ForNode {
-            let len = reply.position();
-            reply.insert_at(0, |head| {
-                head.array(1);
-                head.bulk_header(len);
-            });
-            reply.raw(b"\r\n");
-        }
-        if bytes.capacity() > LONG_REPLY {
-            bytes.shrink_to_fit();
-        }
-        Ok(Some(bytes))
+        self.reply = Some(parts);
+        Ok(None)
     }
 
     /// Returns false if nothing was left.
@@ -470,7 +447,7 @@ impl Output {
         request: &Request,
         reply: &mut ReplyWriter<'_>,
         budget: &mut Budget,
-    ) -> CommandResult<bool> {
+    ) -> bool {
         let batch = self.written..self.table.times.len().min(self.written + BATCH);
         if !batch.is_empty() {
             let width = self.table.values.len() / self.table.times.len();
@@ -478,7 +455,7 @@ impl Output {
             self.written = batch.end;
             write_samples(&self.table, batch, reply);
         } else if let Some(entry) = self.entry.take() {
-            self.continue_entry(entry, request, reply, budget)?;
+            self.continue_entry(entry, request, reply, budget);
         } else if let Some(row) = self.admitted.pop_front() {
             budget.spend_on_memory(row.settings.key.len());
             match (self.shape, &request.wanted) {
@@ -498,7 +475,7 @@ impl Output {
                 (Shape::Entries, Wanted::Key) => reply.bulk(&row.settings.key),
                 (Shape::Entries, _) => {
                     let entry = Entry::begin(row, Vec::new(), request, reply);
-                    self.continue_entry(entry, request, reply, budget)?;
+                    self.continue_entry(entry, request, reply, budget);
                 }
             }
         } else if let (Some(mut first), Some(grouping), Wanted::Range(range)) = (
@@ -518,9 +495,9 @@ impl Output {
                 self.entry = Some(members.begin_entry(&value, grouping, request, reply));
             }
         } else {
-            return Ok(false);
+            return false;
         }
-        Ok(true)
+        true
     }
 
     /// Writes labels until the budget is spent, and after the last one begins the samples.
@@ -530,11 +507,11 @@ impl Output {
         request: &Request,
         reply: &mut ReplyWriter<'_>,
         budget: &mut Budget,
-    ) -> CommandResult {
-        while entry.write_next_label(&request.shown, reply, budget)? {
+    ) {
+        while entry.write_next_label(&request.shown, reply, budget) {
             if budget.is_spent() {
                 self.entry = Some(entry);
-                return Ok(());
+                return;
             }
         }
         let table = entry.row.table;
@@ -544,7 +521,7 @@ impl Output {
                 value: table.values[0],
             });
             write_newest(newest, reply);
-            return Ok(());
+            return;
         };
         if request.grouping.is_some() {
             reply.raw(&entry.notes);
@@ -556,7 +533,6 @@ impl Output {
             write_note("aggregators", &Vec::from_iter(names), reply);
         }
         self.begin_samples(table, reply);
-        Ok(())
     }
 
     fn begin_samples(&mut self, table: Table, reply: &mut ReplyWriter<'_>) {

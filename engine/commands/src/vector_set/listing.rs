@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::ops::{Bound, RangeBounds};
 
 use super::*;
+use crate::long_reply::LongReply;
 use engine::command::head::{Needs, Route};
 use engine::command::payload::Payload;
 use engine::command::spec::{Run, Steps};
@@ -16,7 +17,7 @@ const BRIEF_COUNT: usize = 1024;
 /// About the nanoseconds of finding a name.
 const NAME_WORK: usize = 100;
 /// Most bytes of a reply that repeats names. The size of the set does not bound it.
-const MAX_REPEATED_BYTES: usize = 256 << 20;
+const MAX_REPEATED_BYTES: usize = 128 << 20;
 const COUNT: Argument = Argument::new("count", ArgumentKind::Integer).optional();
 
 pub(super) const VRANDMEMBER: Command = listing::<Draw>(
@@ -106,11 +107,12 @@ fn pace<N: Names>(
 }
 
 struct Listing<N> {
-    /// None once the reply is complete.
+    /// None once all names are written.
     names: Option<N>,
     /// The length of the set. None before the first step.
     len: Option<usize>,
-    reply: Vec<u8>,
+    parts: LongReply,
+    reply: Option<Vec<u8>>,
 }
 
 impl<N: Names> Listing<N> {
@@ -130,20 +132,53 @@ impl<N: Names> Listing<N> {
         let mut listing = Listing {
             names: Some(N::parse(context, args)?),
             len: None,
-            reply: Vec::new(),
+            parts: LongReply::default(),
+            reply: None,
         };
         let budget = &mut Budget::new(context.limits().step);
         listing.visit(context, args, budget)?;
         Ok(Box::new(listing))
     }
+
+    fn write_some(
+        &mut self,
+        mut names: N,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        budget: &mut Budget,
+    ) -> CommandResult {
+        let caller = context.caller();
+        let set = match self.len {
+            None => context.read_as::<VectorSet>(args.at(1))?,
+            Some(_) => read_again(context, args)?,
+        };
+        // The key is missing, or has expired since the first step.
+        let Some(set) = set else {
+            self.parts = LongReply::default();
+            names
+                .write_for_missing_key(&mut ReplyWriter::new(self.parts.buffer(), caller.protocol));
+            return Ok(());
+        };
+        if *self.len.get_or_insert(set.len()) != set.len() {
+            return Err(CommandError::new(
+                "TRYAGAIN The data was replaced while the command ran",
+            ));
+        }
+        let reply = &mut ReplyWriter::new(self.parts.buffer(), caller.protocol);
+        // The server closes a connection whose reply is beyond its bound, so the rest is of no use.
+        if !names.write_some(set, budget, reply)? && self.parts.len() <= caller.bound.bytes() {
+            self.names = Some(names);
+        }
+        Ok(())
+    }
 }
 
 impl<N: Names> Task for Listing<N> {
     fn advance(&mut self, step: &mut Step<'_>, _: &mut Budget) -> CommandResult<Next> {
-        if self.names.is_some() {
-            return Ok(Next::Visit);
-        }
-        Ok(step.reply(std::mem::take(&mut self.reply)))
+        Ok(self
+            .reply
+            .take()
+            .map_or(Next::Visit, |reply| step.reply(reply)))
     }
 
     fn visit(
@@ -152,27 +187,11 @@ impl<N: Names> Task for Listing<N> {
         args: &Args<'_>,
         budget: &mut Budget,
     ) -> CommandResult {
-        let mut names = self.names.take().expect("a complete reply needs no visit");
-        let caller = context.caller();
-        let reply = &mut ReplyWriter::new(&mut self.reply, caller.protocol);
-        let set = match self.len {
-            None => context.read_as::<VectorSet>(args.at(1))?,
-            Some(_) => read_again(context, args)?,
-        };
-        // The key is missing, or has expired since the first step.
-        let Some(set) = set else {
-            reply.truncate(0);
-            names.write_for_missing_key(reply);
-            return Ok(());
-        };
-        if *self.len.get_or_insert(set.len()) != set.len() {
-            return Err(CommandError::new(
-                "TRYAGAIN The data was replaced while the command ran",
-            ));
+        if let Some(names) = self.names.take() {
+            self.write_some(names, context, args, budget)?;
         }
-        // The server closes a connection whose reply is beyond its bound, so the rest is of no use.
-        if !names.write_some(set, budget, reply)? && reply.position() <= caller.bound.bytes() {
-            self.names = Some(names);
+        if self.names.is_none() {
+            self.reply = self.parts.join(budget)?;
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use engine::keyspace::key::HashSeed;
 use search::AttributeFilter;
 
 use super::*;
+use crate::long_reply::LongReply;
 use engine::command::common_arguments::COUNT;
 use engine::command::head::{Needs, Route};
 use engine::resp::args::Args;
@@ -193,9 +194,9 @@ struct Running {
 }
 
 struct Writing {
-    /// The number of results that the reply's head announces, and the place of that head.
+    /// The number of results that the reply's head announces, and the bytes of that head.
     announced: usize,
-    head: std::ops::Range<usize>,
+    head_len: usize,
     written: usize,
     /// True if a wider search would find no further candidates.
     has_all: bool,
@@ -298,7 +299,7 @@ impl Running {
             options.write_head(announced, reply);
             Writing {
                 announced,
-                head: start..reply.position(),
+                head_len: reply.position() - start,
                 written: 0,
                 has_all: sorted.len() - too_far < self.width,
                 names: BTreeSet::new(),
@@ -379,17 +380,18 @@ struct Similar {
     /// Number of times that writes have made it begin again.
     restarts: u32,
     /// It is complete unless it is empty, or the search is running.
-    reply: Vec<u8>,
+    reply: LongReply,
 }
 
 impl Task for Similar {
-    fn advance(&mut self, step: &mut Step<'_>, _: &mut Budget) -> CommandResult<Next> {
+    fn advance(&mut self, step: &mut Step<'_>, budget: &mut Budget) -> CommandResult<Next> {
         // The server closes a connection whose reply is beyond its bound, so the rest is of no use.
         let has_room = self.reply.len() <= step.context.caller().bound.bytes();
-        if self.reply.is_empty() || self.running.is_some() && has_room {
+        if self.reply.len() == 0 || self.running.is_some() && has_room {
             return Ok(Next::Visit);
         }
-        Ok(step.reply(std::mem::take(&mut self.reply)))
+        let joined = self.reply.join(budget)?;
+        Ok(joined.map_or(Next::Again, |reply| step.reply(reply)))
     }
 
     fn visit(
@@ -402,7 +404,7 @@ impl Task for Similar {
             *budget = Budget::new(LONG_STEP);
         }
         let seed = context.seed();
-        let reply = &mut ReplyWriter::new(&mut self.reply, context.caller().protocol);
+        let protocol = context.caller().protocol;
         let set = match self.running {
             None => context.read_as::<VectorSet>(args.at(1))?,
             Some(_) => read_again(context, args)?,
@@ -412,8 +414,9 @@ impl Task for Similar {
             set.is_some_and(|set| running.target.bytes.len() == set.form().size())
         });
         if paused.is_none() {
-            reply.truncate(0);
+            self.reply = LongReply::default();
         }
+        let reply = &mut ReplyWriter::new(self.reply.buffer(), protocol);
         let Some(set) = set else {
             reply.array(0);
             return Ok(());
@@ -429,14 +432,13 @@ impl Task for Similar {
             }
             Some(writing) if writing.has_all && self.restarts >= MAX_RESTARTS => {
                 let mut head = Vec::new();
-                running.options.write_head(
-                    writing.written,
-                    &mut ReplyWriter::new(&mut head, reply.protocol()),
-                );
-                self.reply.splice(writing.head, head);
+                running
+                    .options
+                    .write_head(writing.written, &mut ReplyWriter::new(&mut head, protocol));
+                self.reply.replace_head(writing.head_len, head);
             }
             Some(_) => {
-                self.reply.clear();
+                self.reply = LongReply::default();
                 self.restarts += 1;
             }
         }
