@@ -1,5 +1,6 @@
 //! VRANGE and VRANDMEMBER. A long reply is written in steps under the lock of the key, so it shows one state of the set.
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::ops::{Bound, RangeBounds};
 
@@ -8,7 +9,7 @@ use crate::long_reply::LongReply;
 use engine::command::head::{Needs, Route};
 use engine::command::payload::Payload;
 use engine::command::spec::{Run, Steps};
-use engine::command::task::{Budget, DataAccess, Next, Pace, Step, Task};
+use engine::command::task::{Budget, DataAccess, Next, Pace, Step, Task, append_reply};
 use engine::random::Random;
 use engine::value::collection::Collection;
 
@@ -120,13 +121,20 @@ impl<N: Names> Listing<N> {
         gather: |context, args, _| {
             Self::begin(context, args).map_or_else(Payload::Refused, Payload::Task)
         },
-        // The task has written the reply.
-        decide: |_, payloads, _| match payloads[0].take() {
-            Payload::Refused(error) => Err(error),
-            _ => Ok(()),
-        },
+        decide: |_, payloads, reply| Self::hand_over(payloads[0].take(), reply),
         apply: |_, _, _, _| {},
     };
+
+    fn hand_over(gathered: Payload, reply: &mut ReplyWriter<'_>) -> CommandResult {
+        let task = match gathered {
+            Payload::Task(task) => task,
+            Payload::Refused(error) => return Err(error),
+            _ => unreachable!("the key gives a task or an error"),
+        };
+        let listing = Box::<dyn Any>::downcast::<Self>(task).expect("it has no other task");
+        append_reply(reply.buffer(), listing.reply.expect("the task is done"));
+        Ok(())
+    }
 
     fn begin(context: &mut ShardContext<'_>, args: &Args<'_>) -> CommandResult<Box<dyn Task>> {
         let mut listing = Listing {
@@ -174,11 +182,12 @@ impl<N: Names> Listing<N> {
 }
 
 impl<N: Names> Task for Listing<N> {
-    fn advance(&mut self, step: &mut Step<'_>, _: &mut Budget) -> CommandResult<Next> {
-        Ok(self
-            .reply
-            .take()
-            .map_or(Next::Visit, |reply| step.reply(reply)))
+    fn advance(&mut self, _: &mut Step<'_>, _: &mut Budget) -> CommandResult<Next> {
+        Ok(if self.reply.is_some() {
+            Next::Done
+        } else {
+            Next::Visit
+        })
     }
 
     fn visit(
