@@ -15,7 +15,7 @@ use data::ids::IdSet;
 use engine::budget::Budget;
 use engine::key::node_slots::NodeSlots;
 
-use super::output::{Output, Row};
+use super::output::{MAX_BYTES, Output, Row, TOO_LARGE};
 use super::query;
 use super::selection::ROW_WORK;
 use engine::command::args::Args;
@@ -144,7 +144,11 @@ impl Asking {
 
     pub(super) fn take_answers(&mut self, answers: &[&[u8]], shard: &Shard) -> CommandResult {
         let mut vouched = IdSet::default();
-        let mut rows = Vec::new();
+        let bytes = answers.iter().map(|answer| answer.len()).sum();
+        if bytes > MAX_BYTES {
+            return Err(TOO_LARGE);
+        }
+        let mut rows = Vec::with_capacity(bytes);
         for answer in answers {
             let (has_moving_keys, mut rest) = bulk(answer)
                 .and_then(<[u8]>::split_first)

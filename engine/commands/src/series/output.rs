@@ -25,9 +25,10 @@ const SAMPLE_WORK: usize = 80;
 /// Number of samples that are written at once.
 const BATCH: usize = 256;
 /// Most bytes in the reply of a query by labels, and in the samples that it holds. Both can be many times the stored data.
-const MAX_BYTES: usize = 256 << 20;
-const TOO_LARGE: CommandError = CommandError::new(
-    "ERR TSDB: the samples or the reply of a query may take 256 MiB: choose fewer series or labels, a shorter range, or AGGREGATION",
+/// It is a little below a power of two, so that a query fails before its samples double their room once more.
+pub(super) const MAX_BYTES: usize = 250 << 20;
+pub(super) const TOO_LARGE: CommandError = CommandError::new(
+    "ERR TSDB: the samples or the reply of a query may take 250 MiB: choose fewer series or labels, a shorter range, or AGGREGATION",
 );
 const DENIED: CommandError = CommandError::new(
     "NOPERM TSDB: current user doesn't have read permission to one or more keys that match the specified filter",
