@@ -217,10 +217,6 @@ fn indexes(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
             findings.lacking.push(format!("{shown}: {why}"));
         }
     }
-    if !names.is_empty() && client.info("server", "darter_version")?.is_none() {
-        let note = "FT.INFO may not show PHONETIC, which Darter lacks. `darter check` finds it in a backup";
-        findings.notes.push(note.to_owned());
-    }
     Ok(())
 }
 

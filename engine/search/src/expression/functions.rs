@@ -175,11 +175,15 @@ fn recased(value: &Value, convert: fn(&str) -> String) -> Value {
     let Some(text) = value.text() else {
         return Value::Null;
     };
-    Value::Text(
-        text.utf8_chunks()
-            .flat_map(|it| [convert(it.valid()).as_bytes(), it.invalid()].concat())
-            .collect(),
-    )
+    if let Ok(valid) = str::from_utf8(text) {
+        return Value::Text(convert(valid).into());
+    }
+    let mut converted = Vec::with_capacity(text.len());
+    for chunk in text.utf8_chunks() {
+        converted.extend_from_slice(convert(chunk.valid()).as_bytes());
+        converted.extend_from_slice(chunk.invalid());
+    }
+    Value::Text(converted)
 }
 
 /// Occurrences may overlap.

@@ -6,8 +6,10 @@ mod parse;
 mod value;
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::cmp::Ordering;
 
+use data::ordered::OrderedMap;
 use data::table::hash::HashSeed;
 use data::value::json::{self, Json, Kind};
 
@@ -51,10 +53,54 @@ pub(crate) enum Operator {
     Arithmetic(fn(f64, f64) -> f64),
 }
 
+/// Bytes that the expressions of a query may read for any row.
+const FREE_READ_BYTES: usize = 8 << 20;
+/// Number of times that they may read the row besides.
+const MAX_READS_OF_ROW: usize = 200;
+
+/// Counts the bytes of the operands that are read for a row. An evaluation can't pause, so a limit keeps it linear in the row's size.
+pub(crate) struct Reads {
+    bytes: Cell<usize>,
+    limit: usize,
+}
+
+impl Reads {
+    pub(crate) fn for_row(row_bytes: usize) -> Reads {
+        Reads {
+            bytes: Cell::new(0),
+            limit: row_bytes
+                .saturating_mul(MAX_READS_OF_ROW)
+                .saturating_add(FREE_READ_BYTES),
+        }
+    }
+
+    /// For a condition whose error nobody would see.
+    fn unlimited() -> Reads {
+        Reads::for_row(usize::MAX)
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.get()
+    }
+
+    #[inline]
+    pub(crate) fn add(&self, bytes: usize) -> Result {
+        self.bytes.set(self.bytes() + bytes);
+        if self.bytes() > self.limit {
+            return Err(error!(
+                "ERR The expressions of a query may read a row {MAX_READS_OF_ROW} times, and {} MiB besides",
+                FREE_READ_BYTES >> 20
+            ));
+        }
+        Ok(())
+    }
+}
+
 /// The surroundings in which a part of an expression is evaluated.
 #[derive(Clone, Copy)]
 struct Scope<'a> {
     row: &'a [Value],
+    reads: &'a Reads,
     /// Bytes of the operands that enclosing calls and operators have evaluated, and still hold.
     held: usize,
     /// The number that replaces a non-numeric text in `<`, `<=`, `>` or `>=` with a number. If
@@ -79,9 +125,13 @@ impl Expression {
     /// Parses an expression whose variables are not known in advance.
     pub(crate) fn with_names(text: &[u8], syntax: Syntax) -> Result<Condition> {
         let mut names = Vec::new();
+        // Each variable gets a copy of its value, so a name that is repeated must not be a new one.
+        let mut numbers = OrderedMap::new();
         let expression = Expression::parse(text, syntax, &mut |name| {
-            names.push(name.to_vec());
-            Ok(names.len() - 1)
+            Ok(*numbers.entry(name.to_vec()).or_insert_with(|| {
+                names.push(name.to_vec());
+                names.len() - 1
+            }))
         })?;
         Ok(Condition { expression, names })
     }
@@ -107,9 +157,14 @@ impl Expression {
         }
     }
 
-    pub(crate) fn evaluate<'a>(&'a self, row: &'a [Value]) -> Result<Cow<'a, Value>> {
+    pub(crate) fn evaluate<'a>(
+        &'a self,
+        row: &'a [Value],
+        reads: &'a Reads,
+    ) -> Result<Cow<'a, Value>> {
         self.value_in(Scope {
             row,
+            reads,
             held: 0,
             text_as_number: None,
         })
@@ -148,6 +203,7 @@ impl Expression {
                 for argument in arguments {
                     let operand = argument.value_in(scope)?;
                     scope = scope.holding(&operand)?;
+                    scope.reads.add(operand.size())?;
                     operands.push(operand);
                 }
                 function.call(&operands)?
@@ -166,19 +222,32 @@ impl Expression {
     }
 
     pub(crate) fn holds(&self, row: &[Value]) -> Result<bool> {
-        Ok(self.evaluate(row)?.is_true())
+        Ok(self.evaluate(row, &Reads::unlimited())?.is_true())
     }
 }
 
 impl Operator {
     fn apply(self, left: &Value, right: &Expression, scope: Scope<'_>) -> Result<Value> {
+        let right = || -> Result<Cow<'_, Value>> {
+            let right = right.value_in(scope)?;
+            scope.reads.add(match (self, left.text(), right.text()) {
+                // A comparison ends with the shorter text.
+                (
+                    Operator::Equal | Operator::Unequal | Operator::Order(_),
+                    Some(left),
+                    Some(right),
+                ) => 2 * size_of::<Value>() + left.len().min(right.len()),
+                _ => left.size() + right.size(),
+            })?;
+            Ok(right)
+        };
         let is_equal = |right: &Value| compare(left, right) == Some(Ordering::Equal);
         Ok(match self {
-            Operator::Or => (left.is_true() || right.value_in(scope)?.is_true()).into(),
-            Operator::And => (left.is_true() && right.value_in(scope)?.is_true()).into(),
-            Operator::Equal => is_equal(&*right.value_in(scope)?).into(),
-            Operator::Unequal => (!is_equal(&*right.value_in(scope)?)).into(),
-            Operator::In => match (left, &*right.value_in(scope)?) {
+            Operator::Or => (left.is_true() || right()?.is_true()).into(),
+            Operator::And => (left.is_true() && right()?.is_true()).into(),
+            Operator::Equal => is_equal(&*right()?).into(),
+            Operator::Unequal => (!is_equal(&*right()?)).into(),
+            Operator::In => match (left, &*right()?) {
                 (_, Value::List(elements)) => elements.iter().any(is_equal).into(),
                 (Value::Text(part), Value::Text(whole)) => {
                     memchr::memmem::find(whole, part).is_some().into()
@@ -186,7 +255,7 @@ impl Operator {
                 _ => false.into(),
             },
             Operator::Order(admits) => {
-                let right = &*right.value_in(scope)?;
+                let right = &*right()?;
                 let number = |it: &Value| it.number().or(scope.text_as_number);
                 let order = match (left.plain(), right.plain()) {
                     // As in Redis, NaN is neither above nor below a number.
@@ -202,7 +271,7 @@ impl Operator {
             Operator::Arithmetic(compute) => {
                 let (left, right) = left
                     .number()
-                    .zip(right.value_in(scope)?.number())
+                    .zip(right()?.number())
                     .ok_or("Could not convert value to a number")?;
                 Value::Number(compute(left, right))
             }
@@ -261,6 +330,7 @@ impl AttributeFilter {
         row.is_some_and(|row| {
             let scope = Scope {
                 row: &row,
+                reads: &Reads::unlimited(),
                 held: 0,
                 text_as_number: Some(0.0),
             };

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use super::functions::Function;
-use super::{Expression, Operator, Value};
+use super::{Expression, Operator, Reads, Value};
 use crate::arguments::float;
 use crate::error::{Error, Result, error, shown};
 use crate::settings::{MAX_CLAUSES, MAX_DEPTH};
@@ -176,7 +176,9 @@ impl<'a> Parser<'a, '_> {
             if self.variables > before {
                 return Err(self.error());
             }
-            let values = elements.iter().map(|it| Ok(it.evaluate(&[])?.into_owned()));
+            let values = elements
+                .iter()
+                .map(|element| Ok(element.evaluate(&[], &Reads::unlimited())?.into_owned()));
             Ok(Expression::Constant(Value::List(
                 values.collect::<Result<_>>()?,
             )))

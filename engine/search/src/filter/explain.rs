@@ -1,11 +1,14 @@
 //! The tree of a query as text, for FT.EXPLAIN and FT.PROFILE.
 
-use super::{Clause, Filter, Reach, Scope, Term};
+use super::{Clause, Filter, Reach, Scope};
 use crate::error::shown;
 use crate::expression::of_ordered_bits;
 use crate::index::Interval;
 use crate::schema::Definition;
-use crate::text::{Pattern, STEM_MARK};
+use crate::text::{Pattern, SOUND_MARK, STEM_MARK};
+
+/// Most fields that are named for one word. Each word of a query may have all of them.
+const MAX_NAMED_FIELDS: usize = 8;
 
 impl Filter {
     pub(crate) fn explain(&self, definition: &Definition) -> Vec<String> {
@@ -34,11 +37,11 @@ impl Filter {
         lines: &mut Vec<String>,
     ) {
         let name = |field: &usize| shown(&definition.fields[*field].name);
-        let term = |term: &usize| match &self.terms[*term] {
-            Term { tags: None, text } if text.first() == Some(&STEM_MARK) => {
-                format!("+{}", shown(&text[1..]))
-            }
-            Term { text, .. } => shown(text),
+        let term = |term: usize| match (self.terms[term].tags, &self.terms[term].text[..]) {
+            (None, [STEM_MARK, stem @ ..]) => Some(format!("+{}", shown(stem))),
+            (None, [SOUND_MARK]) => None,
+            (None, [SOUND_MARK, sound @ ..]) => Some(format!("<{}", shown(sound))),
+            (_, text) => Some(shown(text)),
         };
         let one = std::slice::from_ref::<Clause>;
         let (head, children): (String, &[Clause]) = match clause {
@@ -47,7 +50,7 @@ impl Filter {
             Clause::Terms(scope, terms) => (
                 scoped(
                     *scope,
-                    &Vec::from_iter(terms.iter().map(term)).join(" | "),
+                    &Vec::from_iter(terms.clone().filter_map(term)).join(" | "),
                     definition,
                 ),
                 &[],
@@ -72,7 +75,7 @@ impl Filter {
             Clause::Geo(field, _) => (format!("GEO {{@{}}}", name(field)), &[]),
             Clause::Missing(field) => (format!("ISMISSING {{@{}}}", name(field)), &[]),
             Clause::Within(target) => (self.explain_target(*target, definition), &[]),
-            Clause::Keys(keys) => (format!("IDS {{{} keys}}", keys.len()), &[]),
+            Clause::Keys(keys) => (format!("IDS {{{} keys}}", keys.as_args().len()), &[]),
             Clause::And(all, None) => ("INTERSECT {".into(), all),
             Clause::And(all, Some(near)) => (
                 format!(
@@ -102,10 +105,17 @@ fn scoped(scope: Scope, text: &str, definition: &Definition) -> String {
     match scope.tags {
         Some(field) => format!("TAG:@{} {{{text}}}", shown(&definition.fields[field].name)),
         None if scope.fields == u128::MAX => format!("TEXT {{{text}}}"),
-        None => format!(
-            "TEXT:@{} {{{text}}}",
-            Vec::from_iter(fields.map(|(_, field)| shown(&field.name))).join("|")
-        ),
+        None => {
+            let mut names = Vec::from_iter(
+                fields
+                    .map(|(_, field)| shown(&field.name))
+                    .take(MAX_NAMED_FIELDS + 1),
+            );
+            if let Some(surplus) = names.get_mut(MAX_NAMED_FIELDS) {
+                *surplus = "..".into();
+            }
+            format!("TEXT:@{} {{{text}}}", names.join("|"))
+        }
     }
 }
 

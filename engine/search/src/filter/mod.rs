@@ -2,23 +2,30 @@
 
 mod explain;
 mod matcher;
+mod mentions;
 mod parse;
 mod proximity;
 mod score;
 mod statistics;
 mod wide_patterns;
 
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::Arc;
+
 use data::geo;
+use data::resp::args::OwnedArgs;
+use smallvec::SmallVec;
 
 use crate::index::{Interval, Probe};
-use crate::schema::{Definition, Hint};
-use crate::text::{Language, Pattern, STEM_MARK};
-pub(crate) use matcher::{END, Match, Matcher};
+use crate::schema::{Definition, Hint, LateSynonym};
+use crate::text::{Pattern, Unsplit};
+pub(crate) use matcher::{END, Match, Matcher, MatcherState};
+pub(crate) use mentions::Mentions;
 pub(crate) use parse::{Parser, Reading, circle, interval};
 pub(crate) use score::Ranking;
 pub use score::Scorer;
 pub(crate) use statistics::{PatternProgress, Statistics};
-pub(crate) use wide_patterns::WidePatterns;
 
 /// A parsed query.
 #[derive(Default)]
@@ -27,13 +34,27 @@ pub(crate) struct Filter {
     pub terms: Vec<Term>,
     pub patterns: Vec<TermPattern>,
     pub targets: Vec<Target>,
+    /// With a LANGUAGE_FIELD: the kind of Chinese text that could hide one of its words.
+    hidden_by: Option<Unsplit>,
+    /// Empty before [`Filter::list_wanted`].
+    wanted: mentions::Wanted,
 }
 
-/// A word, a stem or a tag.
+/// A word, a stem, a sound or a tag.
 pub(crate) struct Term {
     /// See [`Scope::tags`].
     pub tags: Option<usize>,
-    pub text: Vec<u8>,
+    pub text: SmallVec<[u8; 16]>,
+    /// Set for a synonym that applies only to some documents. Nodes may differ in this, but must agree on `text`.
+    late: Option<LateSynonym>,
+}
+
+impl Term {
+    /// The text that its documents have in the dictionary.
+    fn indexed_text(&self) -> Cow<'_, [u8]> {
+        self.late
+            .map_or(Cow::from(&self.text[..]), |late| late.term().into())
+    }
 }
 
 /// A pattern for words or tags.
@@ -60,15 +81,15 @@ pub(crate) enum Clause {
     #[default]
     Nothing,
     /// Any of these [`Filter::terms`].
-    Terms(Scope, Vec<usize>),
+    Terms(Scope, Range<usize>),
     Pattern(Scope, usize),
     /// A field, and the [ordered bits](crate::expression::ordered_bits) of its lowest and highest value.
     Range(usize, Interval),
-    Geo(usize, Box<geo::Search>),
+    Geo(usize, Arc<geo::Search>),
     Missing(usize),
     /// VECTOR_RANGE around one of [`Filter::targets`].
     Within(usize),
-    Keys(Vec<Vec<u8>>),
+    Keys(OwnedArgs),
     And(Vec<Clause>, Option<Proximity>),
     Or(Vec<Clause>),
     Not(Box<Clause>),
@@ -137,6 +158,10 @@ impl Filter {
 
     /// A target to which all results are near, so that a graph can propose them.
     pub(crate) fn focus(&self) -> Option<&Target> {
+        Some(&self.targets[self.focus_number()?])
+    }
+
+    fn focus_number(&self) -> Option<usize> {
         fn required(clause: &Clause) -> Option<usize> {
             match clause {
                 Clause::Within(target) => Some(*target),
@@ -144,12 +169,9 @@ impl Filter {
                 _ => None,
             }
         }
-        Some(
-            &self.targets[self
-                .nearest()
-                .map(|nearest| nearest.target)
-                .or_else(|| required(&self.root))?],
-        )
+        self.targets.first()?;
+        let nearest = self.nearest().map(|nearest| nearest.target);
+        nearest.or_else(|| required(&self.root))
     }
 
     /// The numbers of the fields that decide about a match.
@@ -181,21 +203,9 @@ impl Filter {
                 .filter(|(label, _)| labels >> label & 1 == 1)
                 .map(|(_, field)| field),
         );
+        fields.sort_unstable();
+        fields.dedup();
         fields
-    }
-
-    /// True if the query looks for this word of a text.
-    pub(crate) fn mentions(&self, word: &[u8], language: Language) -> bool {
-        let stem = [&[STEM_MARK], &*language.stem(word)].concat();
-        self.root.any_wanted(&|clause| match clause {
-            Clause::Terms(Scope { tags: None, .. }, terms) => terms
-                .iter()
-                .any(|term| [word, &stem].contains(&&self.terms[*term].text[..])),
-            Clause::Pattern(Scope { tags: None, .. }, pattern) => {
-                self.patterns[*pattern].pattern.matches(word)
-            }
-            _ => false,
-        })
     }
 }
 
@@ -225,7 +235,7 @@ impl Clause {
     }
 
     /// True if `test` holds for a leaf that is not negated.
-    pub(crate) fn any_wanted(&self, test: &impl Fn(&Clause) -> bool) -> bool {
+    fn any_wanted(&self, test: &mut impl FnMut(&Clause) -> bool) -> bool {
         match self {
             Clause::And(all, _) | Clause::Or(all) => all.iter().any(|it| it.any_wanted(test)),
             Clause::Optional(inner) | Clause::Weighted(inner, _) => inner.any_wanted(test),
@@ -236,6 +246,6 @@ impl Clause {
 
     /// True if it looks for words in text fields.
     pub(crate) fn has_words(&self) -> bool {
-        self.any_wanted(&|it| matches!(it, Clause::Terms(scope, _) | Clause::Pattern(scope, _) if scope.tags.is_none()))
+        self.any_wanted(&mut |it| matches!(it, Clause::Terms(scope, _) | Clause::Pattern(scope, _) if scope.tags.is_none()))
     }
 }

@@ -7,8 +7,12 @@ use crate::index::{Bookmark, Contents};
 use data::ordered::OrderedMap;
 use std::ops::ControlFlow;
 
-/// A pattern with more terms is [wide](super::WidePatterns). No results are lost at this limit.
+/// A pattern with more terms is [wide](super::wide_patterns). No results are lost at this limit.
 const MAX_EXPANSIONS: usize = 1024;
+/// The patterns of a query share this many terms, as one step sends or frees them all.
+const MAX_EXPANSIONS_IN_QUERY: usize = 32 * MAX_EXPANSIONS;
+/// A pattern that matches a longer term is wide, too, so that the term is not copied.
+const MAX_EXPANSION_BYTES: usize = 1024;
 
 /// The terms of a pattern with the numbers of their documents. None if there are too many.
 pub(crate) type Expansions = Option<OrderedMap<Vec<u8>, u64>>;
@@ -30,6 +34,8 @@ pub(crate) struct Statistics {
 pub(crate) struct PatternProgress {
     pub(super) pattern: usize,
     pub(super) bookmark: Bookmark,
+    /// Number of the [`Filter::terms`] that are counted.
+    counted_terms: usize,
 }
 
 impl PatternProgress {
@@ -39,12 +45,12 @@ impl PatternProgress {
     }
 }
 
-fn add_expansion(expansions: &mut Expansions, term: &[u8], count: u64) {
+fn add_expansion(expansions: &mut Expansions, term: &[u8], count: u64, room: usize) {
     if let Some(terms) = expansions {
         let sum = terms.entry(term.into()).or_default();
         *sum = sum.saturating_add(count);
     }
-    expansions.take_if(|it| it.len() > MAX_EXPANSIONS);
+    expansions.take_if(|terms| terms.len() > room);
 }
 
 impl Statistics {
@@ -55,6 +61,16 @@ impl Statistics {
             since,
             ..Statistics::default()
         }
+    }
+
+    /// Number of the documents with one of [`Filter::terms`]; 0 if they were not counted.
+    pub(super) fn documents_with(&self, term: usize) -> u64 {
+        self.terms.get(term).copied().unwrap_or(0)
+    }
+
+    /// Most terms of a pattern that is not wide.
+    fn max_expansions(&self) -> usize {
+        MAX_EXPANSIONS.min(MAX_EXPANSIONS_IN_QUERY / self.patterns.len().max(1))
     }
 
     pub(crate) fn add(&mut self, other: Statistics) {
@@ -68,11 +84,12 @@ impl Statistics {
         )
         .for_each(|(sum, more)| *sum = sum.saturating_add(more));
         self.since = self.since.into_iter().chain(other.since).min();
+        let room = self.max_expansions();
         for (own, more) in self.patterns.iter_mut().zip(other.patterns) {
             match more {
                 Some(more) if own.as_ref().is_none_or(|it| !it.is_empty()) => more
                     .iter()
-                    .for_each(|(term, count)| add_expansion(own, term, *count)),
+                    .for_each(|(term, count)| add_expansion(own, term, *count, room)),
                 more => *own = more,
             }
         }
@@ -86,16 +103,19 @@ impl Statistics {
         at: &mut PatternProgress,
         budget: &mut Budget,
     ) -> bool {
+        let room = self.max_expansions();
         while let Some(wanted) = filter.patterns.get(at.pattern) {
             let dictionary = contents.dictionary(wanted.tags);
             let terms = self.patterns[at.pattern].get_or_insert_default();
+            let mut is_wide = false;
             let mut add = |id, budget: &mut Budget| {
-                terms.insert(
-                    dictionary.terms.get(id).into(),
-                    dictionary.postings[id].len() as u64,
-                );
-                budget.spend(250);
-                if terms.len() > MAX_EXPANSIONS {
+                let text = dictionary.terms.get(id);
+                if text.len() <= MAX_EXPANSION_BYTES {
+                    terms.insert(text.into(), dictionary.postings[id].len() as u64);
+                    budget.spend(250 + text.len());
+                }
+                is_wide = text.len() > MAX_EXPANSION_BYTES || terms.len() > room;
+                if is_wide {
                     ControlFlow::Break(())
                 } else {
                     ControlFlow::Continue(())
@@ -108,7 +128,7 @@ impl Statistics {
                 budget,
                 &mut add,
             );
-            if terms.len() > MAX_EXPANSIONS {
+            if is_wide {
                 self.patterns[at.pattern] = None;
             } else if !has_ended {
                 return false;
@@ -117,14 +137,16 @@ impl Statistics {
         }
         self.documents = contents.documents.len() as u64;
         self.length = contents.texts.total_length;
-        for (count, term) in self.terms.iter_mut().zip(&filter.terms) {
+        for term in &filter.terms[at.counted_terms..] {
+            if budget.is_spent() {
+                return false;
+            }
             let dictionary = contents.dictionary(term.tags);
-            *count = dictionary
-                .terms
-                .find(&term.text)
-                .map_or(0, |id| dictionary.postings[id].len() as u64);
+            let id = dictionary.terms.find(&term.indexed_text());
+            self.terms[at.counted_terms] = id.map_or(0, |id| dictionary.postings[id].len() as u64);
+            at.counted_terms += 1;
+            budget.spend(60 + term.text.len() / 4);
         }
-        budget.spend(60 * filter.terms.len());
         true
     }
 }

@@ -1,4 +1,4 @@
-//! A **wide** pattern has too many terms to read their postings side by side in each step. Its documents
+//! A **wide** pattern has too many terms to read their postings side by side. Its documents
 //! are collected in a bitmap first.
 
 use std::ops::ControlFlow;
@@ -10,7 +10,7 @@ use crate::Budget;
 use crate::index::Contents;
 
 #[derive(Default)]
-pub(crate) struct WidePatterns {
+pub(super) struct WidePatterns {
     /// For each pattern. Empty unless it is wide.
     pub(super) documents: Vec<IdSet>,
     /// The bitmaps say nothing about documents from this revision on.
@@ -28,7 +28,7 @@ struct Unread {
 
 impl WidePatterns {
     /// Returns false if the budget was too small for all patterns.
-    pub(crate) fn collect(
+    pub(super) fn collect(
         &mut self,
         filter: &Filter,
         statistics: &Statistics,
@@ -38,7 +38,7 @@ impl WidePatterns {
         if self.documents.len() < filter.patterns.len() {
             self.documents
                 .resize_with(filter.patterns.len(), IdSet::default);
-            self.since = contents.documents.revision + 1;
+            self.since = contents.documents.revision.saturating_add(1);
         }
         let PatternProgress { pattern: first, .. } = self.progress;
         for (number, wanted) in filter.patterns.iter().enumerate().skip(first) {

@@ -9,14 +9,14 @@ use data::defrag::Mover;
 use data::ids::Column;
 use data::table::size_class::size_class;
 
-use super::postings::{DISTINCT_LABELS, Once, Posting, Postings};
+use super::postings::{DISTINCT_LABELS, Once, Posting, Postings, Reader};
 use super::vocabulary::Vocabulary;
 
 /// Positions between two values of one field, as in Redis.
 const VALUE_GAP: u32 = 100;
 /// Marks the start of a value. The other bits are its label: for text, the number of its field among the text fields.
 const VALUE: u32 = 1 << 31;
-/// Marks a stem, which has the position of the word before it.
+/// Marks a stem or another [derived](crate::text::is_derived) term, which has the position of the word before it.
 const STEM: u32 = 1 << 30;
 
 /// The tokens of each document.
@@ -62,25 +62,56 @@ pub(crate) struct Occurrence {
     pub position: u32,
 }
 
-#[inline]
-fn occurrences(tokens: &[u32]) -> impl Iterator<Item = Occurrence> {
-    let mut label = 0;
-    let mut position = 0_u32;
-    tokens.iter().filter_map(move |token| {
-        if token & VALUE != 0 {
-            if label == token ^ VALUE {
-                position = position.saturating_add(VALUE_GAP);
+/// A place in the tokens of a document.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct TokenCursor {
+    token: usize,
+    label: u32,
+    position: u32,
+}
+
+impl TokenCursor {
+    pub(crate) fn is_at_start(self) -> bool {
+        self.token == 0
+    }
+}
+
+pub(crate) struct Occurrences<'a> {
+    tokens: &'a [u32],
+    pub cursor: TokenCursor,
+}
+
+impl Iterator for Occurrences<'_> {
+    type Item = Occurrence;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Occurrence> {
+        let cursor = &mut self.cursor;
+        loop {
+            let token = self.tokens.get(cursor.token)?;
+            cursor.token += 1;
+            if token & VALUE == 0 {
+                cursor.position = cursor.position.saturating_add(u32::from(token & STEM == 0));
+                return Some(Occurrence {
+                    term: token & !STEM,
+                    label: cursor.label,
+                    position: cursor.position,
+                });
             }
-            label = token ^ VALUE;
-            return None;
+            if cursor.label == token ^ VALUE {
+                cursor.position = cursor.position.saturating_add(VALUE_GAP);
+            }
+            cursor.label = token ^ VALUE;
         }
-        position = position.saturating_add(u32::from(token & STEM == 0));
-        Some(Occurrence {
-            term: token & !STEM,
-            label,
-            position,
-        })
-    })
+    }
+}
+
+#[inline]
+fn occurrences(tokens: &[u32]) -> Occurrences<'_> {
+    Occurrences {
+        tokens,
+        cursor: TokenCursor::default(),
+    }
 }
 
 /// The terms of a document that is being indexed, and buffers for that.
@@ -102,7 +133,7 @@ impl Draft {
         self.tokens.push(term);
     }
 
-    /// Adds the stem of the last word.
+    /// Adds the stem of the last word, or another term that is derived from it.
     pub(super) fn add_stem(&mut self, stem: u32) {
         self.tokens.push(stem | STEM);
     }
@@ -247,26 +278,55 @@ impl Dictionary {
         occurrences(self.documents.get(id))
     }
 
+    /// The same from a place on. If the document has changed since, some of its present terms follow.
+    #[inline]
+    pub(crate) fn occurrences_from(&self, id: u32, cursor: TokenCursor) -> Occurrences<'_> {
+        Occurrences {
+            tokens: self.documents.get(id),
+            cursor,
+        }
+    }
+
+    /// The postings of a term, which may be gone.
+    #[inline]
+    pub(crate) fn reader(&self, term: u32) -> Reader<'_> {
+        self.postings
+            .get(term)
+            .map_or(Reader::of_block(&[]), Postings::reader)
+    }
+
     /// True if these words follow each other in one value of one of the `fields`.
-    pub(crate) fn has_phrase(&self, id: u32, words: &[u32], fields: u128) -> bool {
+    pub(crate) fn has_phrase(
+        &self,
+        id: u32,
+        words: &[u32],
+        fields: u128,
+        work: &mut usize,
+    ) -> bool {
         /// Number of tokens that vector instructions compare at once.
         const LANES: usize = 16;
         let tokens = self.documents.get(id);
-        let is_in_scope = |at: usize| {
-            let start = tokens[..at].iter().rfind(|token| *token & VALUE != 0);
+        // Each search for the start of a value ends where the last one began, or many phrases outside the scope would take quadratic time.
+        let mut searched = 0;
+        let mut is_in_scope = |at: usize| {
+            let unsearched = &tokens[std::mem::replace(&mut searched, at)..at];
+            let start = unsearched.iter().rfind(|token| *token & VALUE != 0);
             start.is_some_and(|start| fields >> (start ^ VALUE) & 1 == 1)
         };
-        let begins_at = |at: usize| {
+        let mut begins_at = |at: usize| {
+            if tokens[at] != words[0] {
+                return false;
+            }
+            *work += 2 * words.len();
             let mut following = tokens[at + 1..].iter().filter(|token| *token & STEM == 0);
-            tokens[at] == words[0]
-                && words[1..].iter().all(|word| following.next() == Some(word))
+            words[1..].iter().all(|word| following.next() == Some(word))
                 && (fields == u128::MAX || is_in_scope(at))
         };
         let (runs, rest) = tokens.as_chunks::<LANES>();
         runs.iter().enumerate().any(|(number, run)| {
             run.iter()
                 .fold(false, |has_word, token| has_word | (*token == words[0]))
-                && (number * LANES..(number + 1) * LANES).any(begins_at)
+                && (number * LANES..(number + 1) * LANES).any(&mut begins_at)
         }) || (tokens.len() - rest.len()..tokens.len()).any(begins_at)
     }
 

@@ -8,7 +8,7 @@ use data::table::size_class::buffer_bytes;
 use crate::document::{Document, Found};
 use crate::error::{Error, Result, error, shown};
 use crate::expression::{Condition, Value, ordered_bits, position};
-use crate::schema::{Field, Flag, Index, Kind};
+use crate::schema::{Field, Flag, Index, Kind, LateSynonym};
 use crate::text::Language;
 
 /// The meaning of a value's bytes.
@@ -45,6 +45,9 @@ pub(crate) struct Extract {
     pub fingerprint: u64,
     /// An estimate of the work of indexing it.
     pub work: usize,
+    /// The last late synonym that applies to it. The fingerprint leaves this out, or all documents would seem
+    /// changed after FT.SYNUPDATE.
+    pub(super) last_synonym: Option<LateSynonym>,
 }
 
 pub(super) fn wrong_type(field: &Field) -> Error {
@@ -97,6 +100,7 @@ impl Extract {
             language: language.unwrap_or(definition.language),
             fingerprint: 0,
             work: 0,
+            last_synonym: definition.synonyms.last_late(),
         };
         for (number, field) in definition.fields.iter().enumerate() {
             if !field.has(Flag::NoIndex) || field.has(Flag::Sortable) && !field.is_text() {
@@ -148,7 +152,7 @@ impl Extract {
             Kind::GeoShape { .. } => {}
             Kind::Text { .. } => {
                 let text = value.text().ok_or_else(|| wrong_type(field))?;
-                self.work += 50 * text.len();
+                self.work += text.len() * if field.has(Flag::Phonetic) { 200 } else { 50 };
                 self.push(number, Encoding::Bytes, &text);
             }
             Kind::Tag { .. } => self.push(

@@ -47,10 +47,10 @@ mod vocabulary;
 pub(crate) use contents::{
     Contents, EXACT_TAG, FOLDED_TAG, Failures, KeyState, Scratch, Update, Values,
 };
-pub(crate) use dictionary::{Dictionary, Occurrence};
+pub(crate) use dictionary::{Dictionary, Occurrence, TokenCursor};
 pub(crate) use extract::Extract;
 pub(crate) use former::{FormerDocument, UsedParts};
-pub(crate) use numbers::{Interval, Numbers};
+pub(crate) use numbers::Interval;
 pub(crate) use postings::{DISTINCT_LABELS, Posting, Reader};
 pub(crate) use sorted::Sorted;
 pub(crate) use vectors::{Linking, Probe};

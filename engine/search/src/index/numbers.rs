@@ -63,6 +63,12 @@ impl Numbers {
         }
     }
 
+    /// The numbers in an interval with their documents.
+    pub(crate) fn within(&self, Interval { min, max }: Interval) -> impl Iterator<Item = Numbered> {
+        let entries = self.by_value.from(Numbered { number: min, id: 0 });
+        entries.take_while(move |entry| entry.number <= max)
+    }
+
     /// Skips some documents that have no number in the interval.
     #[inline]
     pub(crate) fn skip_outside(&self, from: u32, Interval { min, max }: Interval) -> Option<u32> {

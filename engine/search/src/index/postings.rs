@@ -207,10 +207,9 @@ impl Postings {
 pub(crate) type Reader<'a> = sorted::Reader<'a, Posting>;
 
 impl<'a> Reader<'a> {
-    /// Passes some postings below the id `end`, and returns them. They are empty if none is left.
+    /// After a seek: passes the postings of the present block below the id `end`, and returns them.
     #[inline]
     pub(crate) fn take_below(&mut self, end: u32) -> &'a [Posting] {
-        self.seek(0);
         let count = self
             .items
             .iter()

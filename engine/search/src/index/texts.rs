@@ -10,8 +10,11 @@ use super::dictionary::{Dictionary, Weighting};
 use super::extract::{Encoding, Extract};
 use super::postings::{DISTINCT_LABELS, rounded_count};
 use super::vocabulary::Vocabulary;
+use crate::error::{Result, unsupported};
 use crate::schema::{Definition, Field, Flag};
-use crate::text::{Language, MIN_STEMMED_BYTES, STEM_MARK, normalize, words};
+use crate::text::{
+    Language, MIN_SOUNDED_BYTES, MIN_STEMMED_BYTES, STEM_MARK, Unsplit, normalize, sound, words,
+};
 
 /// What is rarely needed about the text of a document.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -77,8 +80,12 @@ impl Texts {
         let fingerprint = texts
             .clone()
             .fold(extract.language.number() as u64, |hash, piece| {
-                self.hasher
-                    .hash_one((hash, piece.field, extract.bytes_of(piece)))
+                self.hasher.hash_one((
+                    hash,
+                    extract.last_synonym,
+                    piece.field,
+                    extract.bytes_of(piece),
+                ))
             });
         if self.facts.at(id).fingerprint == fingerprint {
             return;
@@ -91,6 +98,9 @@ impl Texts {
                 .binary_search(&piece.field)
                 .expect("the field was added");
             let text = extract.bytes_of(piece);
+            let derives_more = field.has(Flag::Phonetic)
+                || extract.last_synonym.is_some()
+                || extract.language.is_chinese();
             scratch.draft.begin_value(label as u32);
             if text.is_empty() && field.has(Flag::IndexEmpty) {
                 scratch.draft.add(self.words.terms.enter(b""));
@@ -99,6 +109,9 @@ impl Texts {
                 normalize(&text[word], &mut scratch.term);
                 if !definition.is_stop_word(&scratch.term) {
                     self.add_word(field, extract.language, scratch);
+                    if derives_more {
+                        self.add_derived(definition, field, extract, scratch);
+                    }
                     length += self.weights[label];
                 }
             }
@@ -139,6 +152,48 @@ impl Texts {
         if let Some(stem) = stem {
             scratch.draft.add_stem(stem);
             scratch.work += POSTING_WORK;
+        }
+    }
+
+    /// Adds the terms besides the stem that follow from the word in `scratch`.
+    fn add_derived(
+        &mut self,
+        definition: &Definition,
+        field: &Field,
+        extract: &Extract,
+        scratch: &mut Scratch,
+    ) {
+        let word = &scratch.term[..];
+        let mut add = |term: &[u8]| {
+            scratch.draft.add_stem(self.words.terms.enter_stem(term));
+            scratch.work += 2 * POSTING_WORK;
+        };
+        if field.has(Flag::Phonetic)
+            && word.len() >= MIN_SOUNDED_BYTES
+            && let Some(sound) = sound(word)
+        {
+            add(&sound);
+        }
+        for late in definition.synonyms.late_ones_of(word) {
+            // The definition may be newer than the write.
+            if Some(late) <= extract.last_synonym {
+                add(&late.term());
+            }
+        }
+        if extract.language.is_chinese() {
+            Unsplit::kinds_of(word)
+                .iter()
+                .for_each(|kind| add(kind.term()));
+        }
+    }
+
+    /// Fails if a document has such text.
+    pub(crate) fn check_split(&self, unsplit: Unsplit) -> Result {
+        match self.words.terms.find(unsplit.term()) {
+            Some(_) => Err(unsupported(
+                "A search for words in documents whose LANGUAGE_FIELD is chinese",
+            )),
+            None => Ok(()),
         }
     }
 

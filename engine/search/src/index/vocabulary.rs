@@ -54,6 +54,8 @@ pub(crate) struct Vocabulary {
     /// The start of each suffix of the terms `with_suffixes`.
     suffixes: Sorted<Numbered>,
     with_suffixes: IdSet,
+    /// No listed term has more bytes.
+    longest: usize,
 }
 
 /// The place at which a search for a pattern goes on. Terms may come and go meanwhile.
@@ -93,11 +95,12 @@ impl Vocabulary {
             self.sorted
                 .put_by(term, is_before(&self.names, text), |_| false);
             self.listed.insert(id);
+            self.longest = self.longest.max(text.len());
             id
         })
     }
 
-    /// The id of a stem, which is added if necessary.
+    /// The id of a stem or another derived term, which is added if necessary.
     pub(super) fn enter_stem(&mut self, text: &[u8]) -> u32 {
         self.find(text).unwrap_or_else(|| self.names.add(text))
     }
@@ -136,6 +139,10 @@ impl Vocabulary {
         budget: &mut Budget,
         visit: Visit<'_>,
     ) -> bool {
+        // Each step reads the whole pattern, which may be far longer than any term.
+        if pattern.min_bytes() > self.longest {
+            return true;
+        }
         let inner = if has_suffixes {
             pattern.longest_text()
         } else {
@@ -203,7 +210,12 @@ impl Vocabulary {
                 text.clone_into(from);
                 return false;
             }
-            budget.spend(VISIT_WORK);
+            let comparison = if automaton.is_some() {
+                4 * text.len()
+            } else {
+                pattern.cost(text)
+            };
+            budget.spend(VISIT_WORK.max(comparison));
         }
         true
     }

@@ -1,20 +1,26 @@
 //! GROUPBY and its reducers. A partial group travels as rows, too: its keys, and then a list with the
 //! state of each reducer. A large state takes several rows, so that each can be merged in a moment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::hash::BuildHasher;
 
 use data::ids::Column;
 
-use super::{ENTRY_BYTES, KEEP, Row, SortKey, check_size};
+use super::{ENTRY_BYTES, KEEP, Role, Row, SortKey, check_size};
 use crate::Budget;
 use crate::error::{Result, error};
 use crate::expression::Value;
 
 /// Most values of one reducer in a partial row.
 const CHUNK: usize = 128;
+/// Most values of all reducers in a partial row.
+const MAX_PARTIAL_VALUES: usize = 2048;
 /// Most groups of one row. Several lists among its keys multiply their lengths.
 const MAX_COMBINATIONS: usize = 1 << 16;
+/// The rest of a row is postponed after this much work. It is no share of the budget, so that sums have the same order in any steps.
+const MAX_ROW_WORK: usize = 1_000_000;
+/// Most memory of postponed rows in bytes. Further rows are added at once.
+const MAX_POSTPONED_BYTES: usize = 64 << 20;
 
 #[derive(Clone)]
 pub(crate) struct Grouping {
@@ -134,7 +140,7 @@ impl State {
     }
 
     fn keep(&mut self, rank: &[u8], value: &Value, Costs { bytes, budget }: &mut Costs<'_>) {
-        budget.spend(KEEP);
+        budget.spend(KEEP + rank.len() + value.size());
         if let State::Ranked(values, room) = self
             && !values.contains_key(rank)
         {
@@ -209,6 +215,11 @@ impl State {
             reduction => value
                 .elements()
                 .iter()
+                .inspect(|element| {
+                    costs
+                        .budget
+                        .spend(5 + element.text().map_or(0, <[u8]>::len))
+                })
                 .filter_map(Value::number)
                 .for_each(|it| self.add_number(it, reduction, costs.bytes)),
         }
@@ -250,7 +261,7 @@ impl State {
     }
 
     /// Takes some of the state.
-    fn take_partial(&mut self, bytes: &mut usize) -> Value {
+    fn take_partial(&mut self, count: usize, bytes: &mut usize) -> Value {
         Value::List(match self {
             State::Moments(moments) => {
                 let Moments {
@@ -263,13 +274,13 @@ impl State {
                 [count, sum, min, max, squares].map(Value::Number).into()
             }
             State::Numbers(numbers) => numbers
-                .drain(numbers.len().saturating_sub(CHUNK)..)
+                .drain(numbers.len().saturating_sub(count)..)
                 .inspect(|_| *bytes -= size_of::<f64>())
                 .map(Value::Number)
                 .collect(),
             State::Ranked(values, _) => {
                 let some = std::iter::from_fn(|| values.pop_first())
-                    .take(CHUNK)
+                    .take(count)
                     .inspect(|(rank, value)| *bytes -= entry_bytes(rank, value));
                 some.flat_map(|(rank, value)| [Value::Text(rank), value])
                     .collect()
@@ -285,24 +296,14 @@ impl State {
         }
     }
 
-    fn bytes(&self) -> usize {
-        match self {
-            State::Moments(_) => 0,
-            State::Numbers(numbers) => size_of_val(&numbers[..]),
-            State::Ranked(values, _) => values
-                .iter()
-                .map(|(rank, value)| entry_bytes(rank, value))
-                .sum(),
-        }
-    }
-
-    fn result(self, reduction: Reduction) -> Value {
+    /// Invariant: the values of a ranked state have moved to `taken`.
+    fn result(self, reduction: Reduction, taken: Taken) -> Value {
         Value::Number(match (self, reduction) {
-            (State::Ranked(values, _), Reduction::CountDistinct) => values.len() as f64,
-            (State::Ranked(values, _), Reduction::First(_)) => {
-                return values.into_values().next().unwrap_or(Value::Null);
+            (State::Ranked(..), Reduction::CountDistinct) => taken.count as f64,
+            (State::Ranked(..), Reduction::First(_)) => {
+                return taken.values.into_iter().next().unwrap_or(Value::Null);
             }
-            (State::Ranked(values, _), _) => return Value::List(values.into_values().collect()),
+            (State::Ranked(..), _) => return Value::List(taken.values),
             (State::Numbers(mut numbers), Reduction::Quantile(share)) if !numbers.is_empty() => {
                 let rank = ((share * numbers.len() as f64).ceil() as usize).clamp(1, numbers.len());
                 *numbers.select_nth_unstable_by(rank - 1, f64::total_cmp).1
@@ -322,6 +323,25 @@ impl State {
     }
 }
 
+/// The values that have left a ranked state for its result.
+#[derive(Default)]
+struct Taken {
+    count: usize,
+    values: Vec<Value>,
+}
+
+/// The next piece of work on a row.
+#[derive(Default)]
+struct RowProgress {
+    combination: usize,
+    reducer: usize,
+}
+
+struct Postponed {
+    row: Row,
+    progress: RowProgress,
+}
+
 #[derive(Clone, Default)]
 struct Group {
     keys: Vec<Value>,
@@ -338,6 +358,12 @@ pub(super) struct Groups {
     pub latest: u32,
     rank: Vec<u8>,
     pub bytes: usize,
+    /// Rows with too many groups or values for one step. They are finished after the last row.
+    postponed: VecDeque<Postponed>,
+    postponed_bytes: usize,
+    /// The results so far of the first group, and the values for its next one.
+    results: Vec<Value>,
+    taken: Taken,
 }
 
 fn group_bytes(rank: &[u8], grouping: &Grouping) -> usize {
@@ -350,10 +376,38 @@ impl Groups {
     pub(super) fn add(
         &mut self,
         grouping: &Grouping,
-        row: &Row,
+        row: &mut Row,
         is_partial: bool,
         budget: &mut Budget,
     ) -> Result {
+        let allowed = if self.postponed_bytes < MAX_POSTPONED_BYTES {
+            MAX_ROW_WORK
+        } else {
+            usize::MAX
+        };
+        let own_budget = &mut Budget::new(allowed);
+        let mut progress = RowProgress::default();
+        if !self.add_some(grouping, row, is_partial, &mut progress, own_budget)? {
+            self.postponed_bytes += row.size();
+            self.bytes += row.size();
+            self.postponed.push_back(Postponed {
+                row: std::mem::take(row),
+                progress,
+            });
+        }
+        budget.spend(allowed - own_budget.left());
+        Ok(())
+    }
+
+    /// Returns false if the budget was too small for the whole row.
+    fn add_some(
+        &mut self,
+        grouping: &Grouping,
+        row: &Row,
+        is_partial: bool,
+        progress: &mut RowProgress,
+        budget: &mut Budget,
+    ) -> Result<bool> {
         let elements = |key: usize| match is_partial {
             true => &row.values[key..=key],
             false => Some(row.values[grouping.keys[key]].elements())
@@ -366,7 +420,7 @@ impl Groups {
         if combinations > MAX_COMBINATIONS {
             return Err(error!("ERR A row may belong to {MAX_COMBINATIONS} groups"));
         }
-        for combination in 0..combinations {
+        for combination in progress.combination..combinations {
             let keys =
                 (0..grouping.keys.len())
                     .map(elements)
@@ -377,59 +431,69 @@ impl Groups {
                                 [std::mem::replace(rest, *rest / elements.len()) % elements.len()],
                         ),
                     });
-            self.rank.clear();
-            keys.clone()
-                .for_each(|key| key.push_rank(false, &mut self.rank));
-            budget
-                .spend(15 * (self.numbers.len().max(2).ilog2() as usize + grouping.reducers.len()));
-            self.latest = match self.numbers.get(&self.rank) {
-                Some(number) => *number,
-                None => {
-                    budget.spend(KEEP);
-                    self.bytes += group_bytes(&self.rank, grouping);
-                    let keys = keys
-                        .map(|it| {
-                            if it.is_absent() {
-                                Value::Null
-                            } else {
-                                it.clone()
-                            }
-                        })
-                        .collect();
-                    check_size(self.bytes)?;
-                    let number = self.groups.end();
-                    *self.groups.at(number) = Group {
-                        keys,
-                        states: grouping.reducers.iter().map(State::new).collect(),
-                    };
-                    self.numbers.insert(self.rank.clone(), number);
-                    number
-                }
-            };
+            self.latest = self.enter(grouping, keys, budget)?;
             let Group { states, .. } = self.groups.at(self.latest);
-            for (at, (state, reducer)) in states.iter_mut().zip(&grouping.reducers).enumerate() {
-                match is_partial {
-                    true => state.merge(
-                        reducer.reduction,
-                        row.values[grouping.keys.len() + at].elements(),
-                        &mut Costs {
-                            bytes: &mut self.bytes,
-                            budget,
-                        },
-                    ),
-                    false => state.add(
-                        reducer,
-                        row,
-                        &mut Costs {
-                            bytes: &mut self.bytes,
-                            budget,
-                        },
-                    ),
+            for (at, reducer) in grouping.reducers.iter().enumerate().skip(progress.reducer) {
+                let costs = &mut Costs {
+                    bytes: &mut self.bytes,
+                    budget,
+                };
+                if is_partial {
+                    let partial = row.values[grouping.keys.len() + at].elements();
+                    states[at].merge(reducer.reduction, partial, costs);
+                } else {
+                    states[at].add(reducer, row, costs);
                 }
                 check_size(self.bytes)?;
+                budget.spend(15);
+                if budget.is_spent() {
+                    progress.reducer = at + 1;
+                    return Ok(false);
+                }
+            }
+            *progress = RowProgress {
+                combination: combination + 1,
+                reducer: 0,
+            };
+            if budget.is_spent() {
+                break;
             }
         }
-        Ok(())
+        Ok(progress.combination == combinations)
+    }
+
+    /// The number of the group with these keys, which is added if necessary.
+    fn enter<'a>(
+        &mut self,
+        grouping: &Grouping,
+        keys: impl Iterator<Item = &'a Value> + Clone,
+        budget: &mut Budget,
+    ) -> Result<u32> {
+        self.rank.clear();
+        keys.clone()
+            .for_each(|key| key.push_rank(false, &mut self.rank));
+        budget.spend(15 * self.numbers.len().max(2).ilog2() as usize + self.rank.len());
+        if let Some(number) = self.numbers.get(&self.rank) {
+            return Ok(*number);
+        }
+        let bytes = group_bytes(&self.rank, grouping);
+        budget.spend(KEEP + bytes);
+        self.bytes += bytes;
+        check_size(self.bytes)?;
+        let keys = keys.map(|key| {
+            if key.is_absent() {
+                Value::Null
+            } else {
+                key.clone()
+            }
+        });
+        let number = self.groups.end();
+        *self.groups.at(number) = Group {
+            keys: keys.collect(),
+            states: grouping.reducers.iter().map(State::new).collect(),
+        };
+        self.numbers.insert(self.rank.clone(), number);
+        Ok(number)
     }
 
     /// Adds a row to a group of a [plain](Grouping::is_plain) grouping, with a number for each reducer.
@@ -439,6 +503,59 @@ impl Groups {
         for ((state, reducer), number) in states.zip(&grouping.reducers).zip(numbers) {
             state.add_number(*number, reducer.reduction, &mut self.bytes);
         }
+    }
+
+    /// Finishes postponed rows, and then the results of the first group. Returns true once [`Groups::pop`] may follow.
+    pub(super) fn prepare_pop(
+        &mut self,
+        grouping: &Grouping,
+        role: Role,
+        budget: &mut Budget,
+    ) -> Result<bool> {
+        if let Some(mut first) = self.postponed.pop_front() {
+            if self.add_some(
+                grouping,
+                &first.row,
+                role.merges,
+                &mut first.progress,
+                budget,
+            )? {
+                self.postponed_bytes -= first.row.size();
+                self.bytes -= first.row.size();
+            } else {
+                self.postponed.push_front(first);
+            }
+            return Ok(false);
+        }
+        let Some(first) = self.numbers.values().next().filter(|_| !role.is_partial) else {
+            return Ok(true);
+        };
+        let states = self.groups.at(*first).states.iter_mut();
+        for (state, reducer) in states.zip(&grouping.reducers).skip(self.results.len()) {
+            while let State::Ranked(values, _) = state
+                && let Some((rank, value)) = values.pop_first()
+            {
+                self.bytes -= entry_bytes(&rank, &value);
+                self.taken.count += 1;
+                if reducer.reduction != Reduction::CountDistinct {
+                    self.taken.values.push(value);
+                }
+                budget.spend(60);
+                if budget.is_spent() {
+                    return Ok(false);
+                }
+            }
+            let numbers = state.len();
+            self.bytes -= numbers * size_of::<f64>();
+            budget.spend(5 * numbers);
+            let state = std::mem::replace(state, State::Moments(Moments::NONE));
+            self.results
+                .push(state.result(reducer.reduction, std::mem::take(&mut self.taken)));
+            if numbers > 0 && budget.is_spent() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Takes the first group, or a part of its state.
@@ -452,15 +569,15 @@ impl Groups {
         let Group { keys, states } = self.groups.at(*first.get());
         let mut values = keys.clone();
         budget.spend(states.iter().map(|it| 100 + 50 * it.len().min(CHUNK)).sum());
-        match is_partial {
-            true => values.extend(states.iter_mut().map(|it| it.take_partial(&mut self.bytes))),
-            false => values.extend(
+        if is_partial {
+            let count = (MAX_PARTIAL_VALUES / states.len().max(1)).clamp(1, CHUNK);
+            values.extend(
                 states
-                    .drain(..)
-                    .inspect(|it| self.bytes -= it.bytes())
-                    .zip(&grouping.reducers)
-                    .map(|(state, reducer)| state.result(reducer.reduction)),
-            ),
+                    .iter_mut()
+                    .map(|state| state.take_partial(count, &mut self.bytes)),
+            );
+        } else {
+            values.append(&mut self.results);
         }
         let mut row = Row {
             values,

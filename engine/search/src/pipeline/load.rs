@@ -3,11 +3,10 @@
 use crate::document::{Document, Found};
 use crate::error::Result;
 use crate::expression::{Matches, Value, number_text, of_ordered_bits};
-use crate::filter::Filter;
+use crate::filter::{Filter, Mentions};
 use crate::index::{Contents, EXACT_TAG, FOLDED_TAG};
 use crate::schema::{Definition, Flag, Kind};
-use crate::text::{STEM_MARK, fold_case};
-use data::ordered::OrderedSet;
+use crate::text::{fold_case, is_derived};
 
 /// The source of a column.
 #[derive(Clone, PartialEq)]
@@ -139,13 +138,21 @@ impl Loader<'_> {
 
     fn matched_terms(&self, hit: &Hit<'_>, work: &mut usize) -> Value {
         let words = &hit.contents.texts.words;
-        *work += 300 * words.length(hit.id);
-        let all =
-            OrderedSet::from_iter(words.occurrences(hit.id).map(|it| words.terms.get(it.term)));
-        let matched = all.into_iter().filter(|it| {
-            it.first() != Some(&STEM_MARK) && self.filter.mentions(it, self.definition.language)
-        });
-        Value::List(matched.map(|it| Value::Text(it.into())).collect())
+        let mut ids = Vec::from_iter(words.occurrences(hit.id).map(|word| word.term));
+        ids.sort_unstable();
+        ids.dedup();
+        let mut mentions = Mentions::new(self.filter, self.definition.language);
+        let terms = ids.iter().map(|id| words.terms.get(*id));
+        let mut matched =
+            Vec::from_iter(terms.filter(|term| !is_derived(term) && mentions.includes(term)));
+        matched.sort_unstable();
+        *work += 20 * words.length(hit.id) + mentions.work;
+        Value::List(
+            matched
+                .into_iter()
+                .map(|term| Value::Text(term.into()))
+                .collect(),
+        )
     }
 
     pub(crate) fn of_document(&self, load: &Load, document: Document<'_>) -> Result<Value> {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::Budget;
 use crate::error::{Result, error};
-use crate::expression::{Expression, Value};
+use crate::expression::{Expression, Reads, Value};
 use crate::settings::MAX_QUERY_BYTES;
 use groups::Groups;
 pub(crate) use groups::{Grouping, Reducer, Reduction};
@@ -20,6 +20,11 @@ pub(crate) use load::{Form, Hit, Load, Loader, Nearness};
 const KEEP: usize = 300;
 /// The memory for that besides the row: its rank, and the spare room of the map.
 const ENTRY_BYTES: usize = 100;
+
+/// The same for a rank of any length. A sort may have a long text in each of its keys.
+fn entry_bytes(rank: &[u8]) -> usize {
+    ENTRY_BYTES.max(rank.len())
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Row {
@@ -277,12 +282,19 @@ impl Pipeline {
 
     fn pass(&mut self, steps: &[Step], first: usize, row: &mut Row, budget: &mut Budget) -> Result {
         let mut computed = 0;
+        let mut reads = None;
         for (at, (step, held)) in steps.iter().zip(&mut self.held).enumerate().skip(first) {
             self.reached[at] += 1;
             match (step, held) {
                 (Step::Apply { formula, .. } | Step::Filter(formula), _) => {
-                    let value = formula.expression.evaluate(&row.values)?.into_owned();
-                    budget.spend(60 + 6 * formula.text_len + value.size());
+                    let reads = reads.get_or_insert_with(|| Reads::for_row(row.size()));
+                    let before = reads.bytes();
+                    let value = formula
+                        .expression
+                        .evaluate(&row.values, reads)?
+                        .into_owned();
+                    reads.add(value.size())?;
+                    budget.spend(60 + 6 * formula.text_len + reads.bytes() - before);
                     computed += value.size();
                     check_size(computed)?;
                     match step {
@@ -295,15 +307,17 @@ impl Pipeline {
                     }
                 }
                 (Step::Sort(sort), Held::Sorted { rows, room, .. }) => {
-                    budget.spend(KEEP);
-                    self.bytes += row.size() + ENTRY_BYTES;
-                    let twin = rows.insert(sort.rank(row), std::mem::take(row));
-                    let dropped = twin.or_else(|| {
-                        (rows.len() > *room)
-                            .then(|| rows.pop_last())?
-                            .map(|(_, row)| row)
-                    });
-                    self.bytes -= dropped.map_or(0, |it| it.size() + ENTRY_BYTES);
+                    let rank = sort.rank(row);
+                    budget.spend(KEEP + rank.len());
+                    let entry = entry_bytes(&rank);
+                    self.bytes += row.size() + entry;
+                    if let Some(twin) = rows.insert(rank, std::mem::take(row)) {
+                        self.bytes -= twin.size() + entry;
+                    } else if rows.len() > *room
+                        && let Some((rank, last)) = rows.pop_last()
+                    {
+                        self.bytes -= last.size() + entry_bytes(&rank);
+                    }
                     return Ok(());
                 }
                 (Step::Group(grouping), Held::Groups(groups)) => {
@@ -332,7 +346,7 @@ impl Pipeline {
             .inspect(|row| self.bytes -= row.size())
     }
 
-    /// After the last row was pushed: passes on one held row. Returns false if there is none.
+    /// After the last row was pushed: passes on one held row, or works towards it. Returns false if there is none.
     pub(crate) fn flush_one(&mut self, steps: &[Step], budget: &mut Budget) -> Result<bool> {
         while let Some((step, held)) = steps.get(self.flushed).zip(self.held.get_mut(self.flushed))
         {
@@ -341,8 +355,8 @@ impl Pipeline {
                 (_, Held::Sorted { rows, to_skip, .. }) => {
                     let row = rows
                         .pop_first()
-                        .map(|(_, row)| row)
-                        .inspect(|row| self.bytes -= row.size() + ENTRY_BYTES);
+                        .inspect(|(rank, row)| self.bytes -= row.size() + entry_bytes(rank))
+                        .map(|(_, row)| row);
                     if row.is_some() && *to_skip > 0 {
                         *to_skip -= 1;
                         return Ok(true);
@@ -351,8 +365,16 @@ impl Pipeline {
                 }
                 (Step::Group(grouping), Held::Groups(groups)) => {
                     self.bytes -= groups.bytes;
-                    let row = groups.pop(grouping, self.role.is_partial, budget);
+                    let is_ready = groups.prepare_pop(grouping, self.role, budget)?;
+                    let row = if is_ready {
+                        groups.pop(grouping, self.role.is_partial, budget)
+                    } else {
+                        None
+                    };
                     self.bytes += groups.bytes;
+                    if !is_ready {
+                        return Ok(true);
+                    }
                     row
                 }
                 _ => None,

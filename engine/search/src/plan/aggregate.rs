@@ -1,6 +1,8 @@
 //! The arguments of FT.AGGREGATE. Steps may use the distances of the query, which depends on options
 //! that come later. So they are first only divided, and get their columns afterwards.
 
+use data::ordered::OrderedMap;
+
 use super::builder::{Builder, Limit, MAX_COLUMNS, is_descending, limit, property};
 use super::{Output, Paging, Plan, Shown};
 use crate::arguments::Arguments;
@@ -199,17 +201,18 @@ impl<'a> Steps<'a> {
 }
 
 fn formula(builder: &mut Builder<'_>, text: &[u8]) -> Result<Formula> {
-    let mut columns = Vec::new();
-    let mut resolve = |name: &[u8]| {
-        builder
+    let mut columns = OrderedMap::<Vec<u8>, usize>::new();
+    let mut resolve = |name: &[u8]| match columns.get(name) {
+        Some(column) => Ok(*column),
+        None => builder
             .resolve(name, true)
-            .inspect(|column| columns.push(*column))
+            .inspect(|column| _ = columns.insert(name.into(), *column)),
     };
     let expression = Expression::parse(text, Syntax::Search, &mut resolve)?;
     Ok(Formula {
         expression,
         text_len: text.len(),
-        columns,
+        columns: columns.into_values().collect(),
     })
 }
 

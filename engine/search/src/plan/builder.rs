@@ -35,11 +35,13 @@ impl<'a> Builder<'a> {
         let definition = &index.definition;
         let reading = Reading {
             definition,
+            table: &index.table,
             dialect: settings.dialect,
             parameters: Default::default(),
             language: definition.language,
             is_verbatim: false,
             adds_stems: true,
+            adds_sounds: true,
             keeps_stop_words: false,
             fields: u128::MAX,
             proximity: None,
@@ -80,7 +82,8 @@ impl<'a> Builder<'a> {
             b"INORDER" => reading.proximity.get_or_insert_default().is_ordered = true,
             b"INFIELDS" => {
                 reading.fields = words
-                    .list()?
+                    .counted()?
+                    .rest()
                     .iter()
                     .map(|it| reading.bit_of(it))
                     .reduce(|one, other| one | other)
@@ -113,6 +116,7 @@ impl<'a> Builder<'a> {
                 .map_err(|_| unsupported("A FORMAT other than STRING"))?,
             b"BM25STD_TANH_FACTOR" => self.tanh_factor = words.number_in(1..=10_000_u32)?.into(),
             b"EXPANDER" => {
+                reading.adds_sounds = words.rest().is(0, "default");
                 reading.adds_stems = words
                     .choice(&[("DEFAULT", true), ("SYNONYM", false), ("SBSTEM", true)])
                     .map_err(|_| unsupported("This EXPANDER"))?
@@ -126,16 +130,13 @@ impl<'a> Builder<'a> {
     /// Parses a query, and names the distances that it yields.
     pub(super) fn filter(&mut self, text: &[u8]) -> Result<Filter> {
         let filter = Parser::parse(text, &self.reading)?;
-        if filter.root.has_words() {
-            self.reading.definition.language.check_support()?;
-        }
         for (target, name) in filter
             .targets
             .iter()
             .enumerate()
             .filter_map(|(number, target)| Some((number, target.name.as_ref()?)))
         {
-            if self.reading.definition.field(name).is_some() {
+            if self.reading.field(name).is_some() {
                 return Err(error!(
                     "Property `{}` already exists in schema",
                     shown(name)
@@ -181,7 +182,7 @@ impl<'a> Builder<'a> {
 
     /// The source of a name in LOAD or RETURN.
     pub(super) fn source(&self, name: &[u8], form: Form) -> Load {
-        match self.reading.definition.field(name) {
+        match self.reading.field(name) {
             Some(field) => Load::Field(field, form),
             None if name == b"__key" => Load::Key,
             None => Load::Path(name.into(), form),
@@ -203,7 +204,13 @@ impl<'a> Builder<'a> {
             },
         ) {
             _ if self.is_grouped => None,
-            _ if name == MATCHED_TERMS => return Ok(self.column(Load::MatchedTerms)),
+            _ if name == MATCHED_TERMS => {
+                let known = self
+                    .loads
+                    .iter()
+                    .position(|load| *load == Load::MatchedTerms);
+                return Ok(known.unwrap_or_else(|| self.column(Load::MatchedTerms)));
+            }
             // As in Redis, `LOAD *` gives expressions the fields of a hash, but of JSON only `$`.
             Load::Field(field, _)
                 if loads_all
@@ -226,11 +233,14 @@ impl<'a> Builder<'a> {
     /// A leg with the present columns. `shows_scores` is false if only their order matters.
     pub(super) fn leg(
         &self,
-        filter: Filter,
+        mut filter: Filter,
         loads: Vec<Load>,
         steps: Vec<Step>,
         shows_scores: bool,
     ) -> Leg {
+        if loads.contains(&Load::MatchedTerms) {
+            filter.list_wanted();
+        }
         let scorer = loads.contains(&Load::Score).then_some(self.settings.scorer);
         let needs_counts = |it: Scorer| {
             shows_scores

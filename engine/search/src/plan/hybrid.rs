@@ -164,6 +164,9 @@ fn combination<'a>(words: &mut Arguments<'a>, name: &mut Option<&'a [u8]>) -> Re
 }
 
 pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> Result<Plan> {
+    if words.peek().and_then(parsed::<i64>).is_some() && words.number::<i64>()? != 2 {
+        return Err("ERR FT.HYBRID takes two subqueries: SEARCH and VSIM".into());
+    }
     words.choice(&[("SEARCH", ())])?;
     let (text, mut names, mut steps) = (words.word()?, [None; 3], Steps::default());
     builder.reading.dialect = builder.reading.dialect.max(2);

@@ -7,6 +7,7 @@ use crate::error::{Result, error, shown};
 use crate::filter::{Clause, circle, interval};
 use crate::pipeline::{Form, Load, Sort, SortKey, Step};
 use crate::schema::{Hint, Kind};
+use crate::settings::MAX_CLAUSES;
 use data::ordered::ColdSort;
 
 /// The options that only FT.SEARCH has.
@@ -37,6 +38,9 @@ impl<'a> Options<'a> {
         let mut options = Options::default();
         while let Some(option) = words.option() {
             match &option[..] {
+                _ if options.clauses.len() > MAX_CLAUSES => {
+                    return Err(error!("ERR A query may have {MAX_CLAUSES} terms"));
+                }
                 b"LIMIT" => {
                     options.limit = Some(limit(words, builder.settings.max_search_results)?)
                 }
@@ -50,9 +54,9 @@ impl<'a> Options<'a> {
                 b"WITHPAYLOADS" => options.shows_payloads = true,
                 b"WITHSORTKEYS" => options.shows_sort_keys = true,
                 b"INKEYS" => {
-                    let keys = words.list()?;
+                    let keys = words.counted()?.rest();
                     if !keys.is_empty() {
-                        options.clauses.push(Clause::Keys(keys));
+                        options.clauses.push(Clause::Keys(keys.iter().collect()));
                     }
                 }
                 b"FILTER" => options.clauses.push(Clause::Range(
@@ -95,6 +99,9 @@ pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> R
             root => clauses.push(root),
         }
         filter.root = Clause::And(clauses, None);
+    }
+    if !listing.decoration.is_empty() {
+        filter.list_wanted();
     }
     listing.score = options.shows_scores.then(|| builder.column(Load::Score));
     if options.shows_payloads {

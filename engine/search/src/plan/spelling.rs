@@ -1,5 +1,6 @@
 //! The arguments of FT.SPELLCHECK. Its rows are: the number of a word of the query, a similar word, and that word's documents.
 
+use data::ordered::OrderedMap;
 use data::typos::{MAX_EDITS, Typos};
 
 use super::builder::Builder;
@@ -9,6 +10,10 @@ use crate::error::{Result, error, shown};
 use crate::filter::{Clause, Filter};
 use crate::pipeline::{Grouping, Reducer, Reduction, Step};
 use crate::schema::{Catalog, WordList};
+use crate::text::folded;
+
+/// Number of the first letters of a word that are looked up in both cases. Each lookup compares all earlier letters again.
+const MAX_TRIED_LETTERS: usize = 64;
 
 pub(crate) struct Spelling {
     /// The words of the query that no EXCLUDE has.
@@ -26,8 +31,8 @@ pub(crate) struct Checked {
 fn list_words(filter: &Filter, clause: &Clause, edits: usize, words: &mut Vec<Checked>) {
     match clause {
         Clause::Terms(scope, terms) if scope.tags.is_none() => {
-            words.extend(terms.iter().map(|term| Checked {
-                typos: Typos::new(filter.terms[*term].text.clone(), edits),
+            words.extend(terms.clone().map(|term| Checked {
+                typos: Typos::new(filter.terms[term].text.to_vec(), edits),
                 fields: scope.fields,
             }))
         }
@@ -47,7 +52,11 @@ fn has_in_any_case(list: &WordList, word: &[u8]) -> bool {
         return list.contains(word);
     };
     let mut starts = vec![String::new()];
-    for letter in word.chars() {
+    if list.contains(word.as_bytes()) {
+        return true;
+    }
+    let mut letters = word.chars();
+    for letter in letters.by_ref().take(MAX_TRIED_LETTERS) {
         let longer = starts.iter().flat_map(|start| {
             [
                 format!("{start}{letter}"),
@@ -61,7 +70,16 @@ fn has_in_any_case(list: &WordList, word: &[u8]) -> bool {
         starts = longer.filter(is_listed).collect();
         starts.dedup();
     }
-    starts.iter().any(|whole| list.contains(whole.as_bytes()))
+    let end = letters.as_str().as_bytes();
+    starts.iter().map(String::as_bytes).any(|start| {
+        if end.is_empty() {
+            return list.contains(start);
+        }
+        let mut ends = list
+            .all_from(start)
+            .map_while(|listed| listed.strip_prefix(start));
+        ends.any(|listed| folded(listed) == end)
+    })
 }
 
 pub(super) fn plan<'a>(
@@ -71,8 +89,8 @@ pub(super) fn plan<'a>(
 ) -> Result<Plan> {
     let text = arguments.word()?;
     let mut edits = 1;
-    let mut included = Vec::new();
-    let mut excluded = Vec::new();
+    let mut included = OrderedMap::new();
+    let mut excluded = OrderedMap::new();
     while let Some(option) = arguments.option() {
         match &option[..] {
             b"DISTANCE" => {
@@ -95,7 +113,8 @@ pub(super) fn plan<'a>(
                     _ => return Err("bad format, exclude/include operation was not given".into()),
                 };
                 let name = arguments.word()?;
-                lists.push(
+                lists.insert(
+                    name,
                     catalog
                         .dictionary(name)
                         .ok_or_else(|| error!("Dict does not exist: {}", shown(name)))?,
@@ -111,7 +130,7 @@ pub(super) fn plan<'a>(
     list_words(&filter, &filter.root, edits, &mut words);
     words.retain(|word| {
         !excluded
-            .iter()
+            .values()
             .any(|list| has_in_any_case(list, word.typos.word()))
     });
     let reducers = vec![Reducer {
@@ -128,6 +147,9 @@ pub(super) fn plan<'a>(
             steps,
             ..Leg::default()
         }],
-        Output::Spelling(Spelling { words, included }),
+        Output::Spelling(Spelling {
+            words,
+            included: included.into_values().collect(),
+        }),
     ))
 }

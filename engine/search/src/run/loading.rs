@@ -14,7 +14,7 @@ use super::{Content, Fetch, Job, Progress, Source};
 use crate::document::Document;
 use crate::error::Result;
 use crate::expression::Value;
-use crate::filter::{Matcher, WidePatterns};
+use crate::filter::{Matcher, MatcherState};
 use crate::index::{Contents, Extract, KeyState, Scratch, Update};
 use crate::pipeline::{Hit, Load, Nearness, Row, check_size};
 use crate::shared::{Original, ReadView};
@@ -362,14 +362,14 @@ fn revise(job: &Job, row: &mut Row, extract: Extract, budget: &mut Budget) -> Op
     };
     budget.spend(contents.apply(definition, &update, &mut Scratch::default()));
 
-    let wide = WidePatterns::default();
+    let mut state = MatcherState::default();
     let mut matcher = Matcher::new(
         &leg.filter,
         &contents,
         definition,
         leg.ranking,
         &job.round.statistics,
-        &wide,
+        &mut state,
     );
     let mut matches = Vec::new();
     matcher.find_batch(0, None, usize::MAX / 2, &mut matches);

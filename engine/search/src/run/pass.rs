@@ -270,6 +270,15 @@ impl Pass {
                 self.result.total = beginning.documents as u64;
             }
         }
+        let former_view = self
+            .batch
+            .demand
+            .view
+            .as_ref()
+            .and_then(|view| view.beginning());
+        if former_view.is_some_and(|former| former.revision != beginning.revision) {
+            self.position.matching.renew();
+        }
         let leg = job.round.leg;
         let has_ended = self.scan(contents, beginning.revision, view.now, scene, budget)?;
         view.note_scan(leg, if has_ended { END } else { self.position.id });

@@ -9,8 +9,10 @@ use super::query::{Start, TIMEOUT};
 use super::terms::write_suggestions;
 use crate::Budget;
 use crate::expression::{Value, number_text};
+use crate::filter::Mentions;
 use crate::pipeline::Row;
 use crate::plan::{Listing, Output, Plan, Request};
+use crate::settings::MAX_QUERY_BYTES;
 
 pub(super) struct Reply {
     pub start: Start,
@@ -51,9 +53,15 @@ fn write_fields(plan: &Plan, row: &Row, budget: &mut Budget, out: &mut ReplyWrit
         .as_chunks()
         .0
         .iter();
+    // A comparison of each field with each name would take quadratic time.
+    let mut names = Vec::new();
+    if all.len() > 0 {
+        names.extend(named.clone().map(|(name, _)| name));
+        names.sort_unstable();
+    }
     let others = all
         .map(|[name, value]| (name.text().unwrap_or_default(), value))
-        .filter(|(name, _)| named.clone().all(|(own, _)| own != *name));
+        .filter(|(name, _)| names.binary_search(name).is_err());
     let (fields, definition) = (named.clone().chain(others), &plan.index.definition);
     out.map(fields.clone().count());
     for (name, value) in fields {
@@ -66,12 +74,21 @@ fn write_fields(plan: &Plan, row: &Row, budget: &mut Budget, out: &mut ReplyWrit
                     .text_fields()
                     .find(|it| it.name == name || it.path == name),
             )
-            && let Some(decorated) = decoration.apply(&field.name, text, |word| {
-                plan.legs[0].filter.mentions(word, definition.language)
-            })
+            && let mut mentions =
+                Mentions::new(&plan.legs[0].filter, definition.language).in_field(field)
+            && let Some(decorated) =
+                decoration.apply(&field.name, text, |word| mentions.includes(word))
         {
-            budget.spend(50 * text.len());
-            out.bulk(&decorated);
+            let len = decorated.len();
+            budget.spend(mentions.work + 10 * text.len() + len);
+            out.raw(format!("${len}\r\n").as_bytes());
+            decorated.for_each_piece(|piece| {
+                // A reply beyond this limit becomes an error after its row.
+                if out.position() <= MAX_QUERY_BYTES {
+                    out.raw(piece);
+                }
+            });
+            out.raw(b"\r\n");
         } else {
             write_value(value, out);
         }

@@ -14,14 +14,14 @@ use super::{Job, Partial};
 use crate::Budget;
 use crate::error::Result;
 use crate::expression::{of_ordered_bits, ordered_bits};
-use crate::filter::{Clause, END, Match, Matcher, WidePatterns};
+use crate::filter::{Clause, END, Match, Matcher, MatcherState};
 use crate::index::Contents;
 use crate::pipeline::{Hit, Load, Loader, Nearness, Pipeline, Row, Sort};
 use crate::plan::Leg;
 use facets::Facets;
 use graph::Candidates;
 
-/// The work of finding one batch of matches. Those that a step does not reach are found again.
+/// The work of finding one batch of matches. Those that a step does not reach are put back.
 const BATCH_WORK: usize = 4000;
 /// The work of making and keeping the row of a chosen hit.
 const ROW_WORK: usize = 700;
@@ -31,7 +31,8 @@ const ROW_WORK: usize = 700;
 pub(super) struct Position {
     /// The first document that it has not examined.
     pub id: u32,
-    wide: WidePatterns,
+    /// Holds only for one read view.
+    pub matching: MatcherState,
     candidates: Candidates,
 }
 
@@ -171,7 +172,7 @@ impl<'a> Scan<'a> {
         let Scan { leg, contents, .. } = *self;
         let Position {
             id,
-            wide,
+            matching,
             candidates,
         } = position;
         let statistics = &self.collector.job.round.statistics;
@@ -183,19 +184,17 @@ impl<'a> Scan<'a> {
             self.collector.result.total += contents.documents.len() as u64;
             return Ok(true);
         }
-        if !wide.collect(&leg.filter, statistics, contents, budget) {
-            return Ok(false);
-        }
         let mut matcher = Matcher::new(
             &leg.filter,
             contents,
             self.loader.definition,
             leg.ranking,
             statistics,
-            wide,
+            matching,
         );
-        // Each step prepares the matcher anew. That counts last, or a large query would hardly advance.
-        let preparation = matcher.take_work();
+        if !matcher.prepare(budget)? {
+            return Ok(false);
+        }
         if let Some(target) = leg.filter.focus()
             && !candidates.find(target, &mut matcher, self, budget)
         {
@@ -209,12 +208,12 @@ impl<'a> Scan<'a> {
             if !self.visibility.shows_all(contents) {
                 batch.retain(|found| self.visibility.shows(contents, found.id));
             }
-            if let [first_left, ..] = self.take(&batch, &mut facets, budget)? {
+            if let left @ [first_left, ..] = self.take(&batch, &mut facets, budget)? {
                 *id = first_left.id;
+                matcher.put_back(left);
             }
             budget.spend(matcher.take_work());
             if *id == END || budget.is_spent() {
-                budget.spend(preparation);
                 return Ok(*id == END);
             }
         }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use data::value::json::path::Path;
 
-use super::change::drop_digest;
+use super::change::{Successor, drop_digest};
 use super::version::digest;
-use super::{Definition, Version, WordList, WordLists};
+use super::{Definition, FieldTable, Version, WordList, WordLists};
 use crate::error::{Result, error, shown};
 use crate::expression::{Condition, Expression, Syntax};
 
@@ -35,6 +35,7 @@ pub struct Index {
     pub(crate) scans: u32,
     /// The parsed FILTER.
     pub(crate) filter: Option<Condition>,
+    pub(crate) table: FieldTable,
 }
 
 impl Index {
@@ -78,6 +79,7 @@ impl Index {
             });
         Ok(Index {
             serial,
+            table: FieldTable::new(&definition),
             definition,
             ended_at: None,
             scans,
@@ -100,6 +102,7 @@ pub struct Catalog {
     pub(super) dictionaries: WordLists,
     last: Serial,
     version: Version,
+    pub(super) successor: Successor,
 }
 
 impl Catalog {
@@ -123,6 +126,12 @@ impl Catalog {
     /// All dictionaries.
     pub fn dictionaries(&self) -> &WordLists {
         &self.dictionaries
+    }
+
+    /// Memory of all dictionaries and synonyms in bytes.
+    pub(crate) fn word_bytes(&self) -> usize {
+        let synonyms = self.all().map(|index| index.definition.synonyms.bytes());
+        self.dictionaries.bytes() + synonyms.sum::<usize>()
     }
 
     /// The version of the definitions.

@@ -1,9 +1,10 @@
 //! The commands that change definitions.
 
 use data::resp::args::Args;
+use parking_lot::Mutex;
 
 use super::version::digest;
-use super::{Catalog, Definition, Field, Index, Serial, syntax};
+use super::{Catalog, Definition, Field, Index, Serial, Synonyms, Version, syntax};
 use crate::arguments::Arguments;
 use crate::error::Result;
 use crate::text::folded;
@@ -49,6 +50,25 @@ pub enum Origin {
     Log,
 }
 
+/// The result of the last change of words that was applied to a catalog. All shards apply a change to the same
+/// catalog, and each would otherwise make its own copy of the new words.
+#[derive(Debug, Default)]
+pub(super) struct Successor(Mutex<Option<Box<Applied>>>);
+
+#[derive(Debug)]
+struct Applied {
+    /// Stands for the old catalog and the command.
+    change: Version,
+    catalog: Catalog,
+}
+
+/// A catalog is cloned in order to be changed, so the result would not hold for the clone.
+impl Clone for Successor {
+    fn clone(&self) -> Successor {
+        Successor::default()
+    }
+}
+
 /// A parsed command.
 pub struct Change<'a> {
     /// Name or alias of the index, or name of the dictionary.
@@ -79,6 +99,7 @@ enum Action<'a> {
     Synonyms {
         group: &'a [u8],
         words: Args<'a>,
+        scans: bool,
     },
     AddWords(Args<'a>),
     DeleteWords(Args<'a>),
@@ -127,9 +148,9 @@ impl<'a> Change<'a> {
             Verb::DeleteAlias => Action::DeleteAlias,
             Verb::AddSynonyms => {
                 let group = words.word()?;
-                words.take("SKIPINITIALSCAN");
                 Action::Synonyms {
                     group,
+                    scans: !words.take("SKIPINITIALSCAN"),
                     words: words.take_rest(),
                 }
             }
@@ -175,6 +196,25 @@ impl<'a> Change<'a> {
     /// # Errors
     /// The reply of the command.
     pub fn apply(&self, old: &Catalog, origin: Origin) -> Result<Catalog> {
+        if !matches!(
+            self.action,
+            Action::Synonyms { .. } | Action::AddWords(_) | Action::DeleteWords(_)
+        ) {
+            return self.apply_anew(old, origin);
+        }
+        let change = old.version().next(self.digest);
+        let mut successor = old.successor.0.lock();
+        let applied = match successor.take() {
+            Some(applied) if applied.change == change => applied,
+            _ => Box::new(Applied {
+                change,
+                catalog: self.apply_anew(old, origin)?,
+            }),
+        };
+        Ok(successor.insert(applied).catalog.clone())
+    }
+
+    fn apply_anew(&self, old: &Catalog, origin: Origin) -> Result<Catalog> {
         let (mut catalog, is_strict) = (old.clone(), origin == Origin::Client);
         match (&self.action, old.find(self.name).map(|it| Index::clone(it))) {
             (Action::Create { definition, scans }, None) => {
@@ -219,10 +259,15 @@ impl<'a> Change<'a> {
             (Action::DeleteAlias, _) => delete_alias(&mut catalog, self.name)
                 .then_some(())
                 .ok_or("Alias does not exist")?,
-            (Action::Synonyms { group, words }, Some(mut index)) => {
-                for word in words.iter() {
-                    index.definition.synonyms.add(group, &folded(word));
-                }
+            (
+                Action::Synonyms {
+                    group,
+                    words,
+                    scans,
+                },
+                Some(mut index),
+            ) => {
+                add_synonyms(&mut index.definition.synonyms, group, words, *scans);
                 catalog.put(index);
             }
             (Action::AddWords(words), _) => {
@@ -243,6 +288,16 @@ impl<'a> Change<'a> {
             catalog.set_version(old.version().next(self.digest));
         }
         Ok(catalog)
+    }
+}
+
+fn add_synonyms(synonyms: &mut Synonyms, group: &[u8], words: &Args<'_>, scans: bool) {
+    let words = words.iter().map(folded);
+    if scans {
+        synonyms.catch_up();
+        words.for_each(|word| synonyms.add(group, &word));
+    } else {
+        words.for_each(|word| synonyms.add_late(group, &word));
     }
 }
 

@@ -169,7 +169,6 @@ impl Field {
     pub(crate) fn check_support(&self) -> Result {
         match self.kind {
             Kind::GeoShape { .. } => Err(unsupported("GEOSHAPE")),
-            _ if self.has(Flag::Phonetic) => Err(unsupported("PHONETIC")),
             _ => Ok(()),
         }
     }

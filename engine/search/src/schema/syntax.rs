@@ -7,6 +7,10 @@ use crate::arguments::{Arguments, name_of, named};
 use crate::error::{Result, error, shown};
 use crate::text::folded;
 
+/// The arguments of PHONETIC. They all have the same effect, and files don't tell them apart.
+const MATCHERS: [&str; 4] = ["dm:en", "dm:fr", "dm:pt", "dm:es"];
+const BAD_MATCHER: &str = "Matcher Format: PHONETIC takes dm:en, dm:fr, dm:pt or dm:es";
+
 pub(super) struct Creation {
     pub definition: Definition,
     /// False with SKIPINITIALSCAN.
@@ -119,7 +123,13 @@ fn field_option(field: &mut Field, words: &mut Arguments<'_>) -> Result<bool> {
             *weight = words.number_in(0.0..=1e9)?
         }
         Kind::Text { .. } if has_value && words.take("PHONETIC") => {
-            words.word()?;
+            let matcher = words.word()?;
+            if !MATCHERS
+                .iter()
+                .any(|known| matcher.eq_ignore_ascii_case(known.as_bytes()))
+            {
+                return Err(BAD_MATCHER.into());
+            }
             field.flags |= Flag::Phonetic as u64;
         }
         Kind::Tag { separator, .. } if has_value && words.take("SEPARATOR") => {

@@ -6,7 +6,18 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
+use data::table::size_class::size_class;
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
+
+/// Bytes of a tree's node and of its entry, without the text of the key and without a value.
+const NODE_BYTES: usize = 80;
+/// Bytes that a list or map adds as the value of an entry, with the counters of a shared key.
+pub(super) const COLLECTION_BYTES: usize = 40;
+
+/// Memory of a text in a set, map or list, in bytes.
+pub(super) fn entry_bytes(text: &[u8]) -> usize {
+    NODE_BYTES + size_class(text.len())
+}
 
 /// A set of words in byte order. A clone takes constant time.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,8 +31,13 @@ impl WordList {
 
     /// The first word that is not below `start`.
     pub fn first_from(&self, start: &[u8]) -> Option<&[u8]> {
+        self.all_from(start).next()
+    }
+
+    /// The words that are not below `start`.
+    pub(crate) fn all_from<'a>(&'a self, start: &[u8]) -> impl Iterator<Item = &'a [u8]> {
         let range = (Bound::Included(start), Bound::Unbounded);
-        self.0.range::<[u8], _>(range).next().map(|word| &**word)
+        self.0.range::<[u8], _>(range).map(|word| &**word)
     }
 
     /// All words.
@@ -35,6 +51,7 @@ impl WordList {
 pub struct WordLists {
     /// Comes first, so that the comparison after a change need not walk the lists.
     word_count: usize,
+    bytes: usize,
     lists: RedBlackTreeMapSync<Arc<[u8]>, WordList>,
 }
 
@@ -47,6 +64,11 @@ impl WordLists {
     /// The sum of the lengths of all lists.
     pub fn word_count(&self) -> usize {
         self.word_count
+    }
+
+    /// Memory in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// The list with this name.
@@ -73,9 +95,11 @@ impl WordLists {
             None => {
                 let list = WordList(RedBlackTreeSetSync::from_iter([word.into()]));
                 self.lists.insert_mut(name.into(), list);
+                self.bytes += entry_bytes(name) + COLLECTION_BYTES;
             }
         }
         self.word_count += 1;
+        self.bytes += entry_bytes(word);
         true
     }
 
@@ -86,8 +110,10 @@ impl WordLists {
         {
             list.0.remove_mut(word);
             self.word_count -= 1;
+            self.bytes -= entry_bytes(word);
             if list.0.is_empty() {
                 self.lists.remove_mut(name);
+                self.bytes -= entry_bytes(name) + COLLECTION_BYTES;
             }
         }
     }
@@ -100,6 +126,8 @@ impl WordLists {
                 Some(_) => list.iter().for_each(|word| _ = self.insert(name, word)),
                 None => {
                     self.word_count += list.0.size();
+                    self.bytes += list.iter().chain([name]).map(entry_bytes).sum::<usize>()
+                        + COLLECTION_BYTES;
                     self.lists.insert_mut(name.into(), list.clone());
                 }
             }

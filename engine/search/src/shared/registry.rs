@@ -202,10 +202,13 @@ impl Registry {
         self.current.read().clone()
     }
 
-    /// Sets that edition.
+    /// Sets that edition. Its synonyms and dictionaries count as memory, and other editions share them.
     pub fn set_current(&self, edition: Arc<Edition>) {
+        let bytes = edition.catalog.word_bytes() as i64;
         // It is dropped after the lock is released.
-        let _former = std::mem::replace(&mut *self.current.write(), edition);
+        let former = std::mem::replace(&mut *self.current.write(), edition);
+        let growth = bytes - former.catalog.word_bytes() as i64;
+        self.totals.sums.bytes.fetch_add(growth, Relaxed);
     }
 
     /// The edition with the definitions of `catalog`, to which one of `partitions` changes from `old`. They are those of

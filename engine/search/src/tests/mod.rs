@@ -5,7 +5,10 @@ mod adoption;
 mod changes;
 mod graphs;
 mod inputs;
+mod limits;
+mod matching;
 mod read_views;
+mod related_words;
 mod sharing;
 mod shortcuts;
 

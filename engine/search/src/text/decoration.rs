@@ -1,8 +1,9 @@
 //! HIGHLIGHT and SUMMARIZE. They divide a text into words again, so the index needs no offsets.
 
-use data::ordered::ColdSort;
+use data::ids::IdSet;
+use data::ordered::OrderedSet;
 use std::cmp::Reverse;
-use std::ops::Range;
+use std::collections::BinaryHeap;
 
 use super::{normalize, words};
 use crate::arguments::Arguments;
@@ -18,22 +19,22 @@ pub(crate) struct Decoration {
 }
 
 struct Highlight {
-    fields: Vec<Vec<u8>>,
+    fields: OrderedSet<Vec<u8>>,
     tags: [Vec<u8>; 2],
 }
 
 struct Summary {
-    fields: Vec<Vec<u8>>,
+    fields: OrderedSet<Vec<u8>>,
     fragments: usize,
-    words: usize,
+    words: u32,
     separator: Vec<u8>,
 }
 
-fn fields(words: &mut Arguments<'_>) -> Result<Vec<Vec<u8>>> {
+fn fields(words: &mut Arguments<'_>) -> Result<OrderedSet<Vec<u8>>> {
     if words.take("FIELDS") {
-        words.list()
+        words.list().map(OrderedSet::from_iter)
     } else {
-        Ok(Vec::new())
+        Ok(OrderedSet::new())
     }
 }
 
@@ -80,82 +81,151 @@ impl Decoration {
     }
 
     /// The decorated value of a text field. None if neither option applies to it.
-    pub(crate) fn apply(
-        &self,
+    pub(crate) fn apply<'a>(
+        &'a self,
         field: &[u8],
-        text: &[u8],
-        is_wanted: impl Fn(&[u8]) -> bool,
-    ) -> Option<Vec<u8>> {
-        let applies = |fields: &[Vec<u8>]| fields.is_empty() || fields.iter().any(|it| it == field);
-        let tags = self
+        text: &'a [u8],
+        mut is_wanted: impl FnMut(&[u8]) -> bool,
+    ) -> Option<Decorated<'a>> {
+        let applies = |fields: &OrderedSet<Vec<u8>>| fields.is_empty() || fields.contains(field);
+        let highlight = self
             .highlight
             .as_ref()
-            .filter(|it| applies(&it.fields))
-            .map(|it| &it.tags);
-        let summary = self.summary.as_ref().filter(|it| applies(&it.fields));
-        if tags.is_none() && summary.is_none() {
+            .filter(|highlight| applies(&highlight.fields));
+        let summary = self
+            .summary
+            .as_ref()
+            .filter(|summary| applies(&summary.fields));
+        if highlight.is_none() && summary.is_none() {
             return None;
         }
-        let (mut term, mut out) = (Vec::new(), Vec::new());
-        let words = Vec::from_iter(words(text).map(|place| {
-            normalize(&text[place.clone()], &mut term);
-            (place, is_wanted(&term))
-        }));
-        for fragment in summary.map_or_else(
-            || std::iter::once(0..words.len()).collect(),
-            |it| it.choose(&words),
-        ) {
-            let mut at = if fragment.start == 0 {
-                0
-            } else {
-                words[fragment.start].0.start
-            };
-            let end = if fragment.end == words.len() {
-                text.len()
-            } else {
-                words[fragment.end - 1].0.end
-            };
-            for ((place, _), [open, close]) in words[fragment]
-                .iter()
-                .filter(|(_, is_match)| *is_match)
-                .zip(tags.into_iter().cycle())
-            {
-                out.extend([&text[at..place.start], open, &text[place.clone()], close].concat());
-                at = place.end;
+        let mut term = Vec::new();
+        let mut matches = IdSet::default();
+        let mut word_count = 0;
+        for place in words(text) {
+            normalize(&text[place], &mut term);
+            if is_wanted(&term) {
+                matches.insert(word_count);
             }
-            out.extend_from_slice(&text[at..end]);
-            out.extend(
-                summary
-                    .filter(|_| words.iter().any(|(_, is_match)| *is_match))
-                    .into_iter()
-                    .flat_map(|it| &it.separator),
-            );
+            word_count += 1;
         }
-        Some(out)
+        Some(Decorated {
+            text,
+            tags: highlight.map(|highlight| &highlight.tags),
+            separator: summary
+                .filter(|_| !matches.is_empty())
+                .map_or(&[], |summary| &summary.separator),
+            fragments: match summary {
+                Some(summary) => summary.choose(&matches, word_count),
+                None => vec![Fragment::first_words(word_count)],
+            },
+            matches,
+            word_count,
+        })
+    }
+}
+
+/// The best fragment is the least.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Fragment {
+    matches: Reverse<u32>,
+    /// The number of its first word.
+    start: u32,
+    /// The number of the word after it.
+    end: u32,
+}
+
+impl Fragment {
+    fn first_words(count: u32) -> Fragment {
+        Fragment {
+            matches: Reverse(0),
+            start: 0,
+            end: count,
+        }
+    }
+}
+
+/// A text with the places of its tags. These can make it hundreds of times longer, so it is not put together here.
+pub(crate) struct Decorated<'a> {
+    text: &'a [u8],
+    tags: Option<&'a [Vec<u8>; 2]>,
+    separator: &'a [u8],
+    fragments: Vec<Fragment>,
+    /// The numbers of the words for which the query looks.
+    matches: IdSet,
+    word_count: u32,
+}
+
+impl Decorated<'_> {
+    /// Bytes of all pieces.
+    pub(crate) fn len(&self) -> usize {
+        if let [Fragment { start: 0, end, .. }] = self.fragments[..]
+            && end == self.word_count
+        {
+            let tags = self
+                .tags
+                .map_or(0, |[open, close]| open.len() + close.len());
+            return self.text.len() + self.matches.len() * tags + self.separator.len();
+        }
+        let mut len = 0;
+        self.for_each_piece(|piece| len += piece.len());
+        len
+    }
+
+    pub(crate) fn for_each_piece(&self, mut visit: impl FnMut(&[u8])) {
+        let text = self.text;
+        let mut places = words(text);
+        let mut passed = 0;
+        for &Fragment { start, end, .. } in &self.fragments {
+            let mut unvisited = 0..0;
+            let own_places = places.by_ref().skip((start - passed) as usize);
+            for (number, place) in (start..end).zip(own_places) {
+                if number == start && number > 0 {
+                    unvisited.start = place.start;
+                }
+                unvisited.end = place.end;
+                if let Some([open, close]) = self.tags
+                    && self.matches.contains(number)
+                {
+                    visit(&text[unvisited.start..place.start]);
+                    visit(open);
+                    visit(&text[place]);
+                    visit(close);
+                    unvisited.start = unvisited.end;
+                }
+            }
+            passed = end;
+            if passed == self.word_count {
+                unvisited.end = text.len();
+            }
+            visit(&text[unvisited]);
+            visit(self.separator);
+        }
     }
 }
 
 impl Summary {
     /// The runs of words with the most matches, in the order of the text. Without a match, the first words.
-    fn choose(&self, words: &[(Range<usize>, bool)]) -> Vec<Range<usize>> {
-        let (mut fragments, mut end) = (Vec::new(), 0);
-        while let Some(found) = words[end..].iter().position(|(_, is_match)| *is_match) {
-            let start = end + found.saturating_sub(self.words / 2);
-            end = words.len().min(start + self.words);
-            fragments.push(start..end);
+    fn choose(&self, matches: &IdSet, word_count: u32) -> Vec<Fragment> {
+        let mut best = BinaryHeap::new();
+        let mut end = 0;
+        while let Some(found) = matches.next(end) {
+            let start = end.max(found.saturating_sub(self.words / 2));
+            end = word_count.min(start.saturating_add(self.words));
+            let count = (start..end).filter(|word| matches.contains(*word)).count();
+            best.push(Fragment {
+                matches: Reverse(count as u32),
+                start,
+                end,
+            });
+            if best.len() > self.fragments {
+                best.pop();
+            }
         }
-        fragments.sort_by_cached_key(|it| {
-            Reverse(
-                words[it.clone()]
-                    .iter()
-                    .filter(|(_, is_match)| *is_match)
-                    .count(),
-            )
-        });
-        fragments.truncate(self.fragments);
-        fragments.cold_sort_by_key(|it| it.start);
+        let mut fragments = best.into_vec();
+        fragments.sort_unstable_by_key(|fragment| fragment.start);
         if fragments.is_empty() {
-            fragments.push(0..words.len().min(self.words));
+            fragments.push(Fragment::first_words(word_count.min(self.words)));
         }
         fragments
     }

@@ -41,6 +41,40 @@ const LANGUAGES: [(&str, Option<Algorithm>); 29] = [
 /// Longer words have no stem. They belong to no language, and would only cost time.
 const MAX_STEMMED_BYTES: usize = 128;
 
+/// A run of letters in a Chinese document that Redis would split into words.
+#[derive(Clone, Copy)]
+pub(crate) enum Unsplit {
+    Chinese,
+    /// It also has other letters or digits.
+    Mixed,
+}
+
+impl Unsplit {
+    /// The [derived](super::is_derived) term of such a run.
+    pub(crate) fn term(self) -> &'static [u8] {
+        match self {
+            Unsplit::Chinese => b"C",
+            Unsplit::Mixed => b"M",
+        }
+    }
+
+    /// The kinds to which a run belongs.
+    pub(crate) fn kinds_of(word: &[u8]) -> &'static [Unsplit] {
+        if !has_chinese(word) {
+            &[]
+        } else if word.iter().any(|byte| matches!(byte, ..0x80 | 0xc0..0xe2)) {
+            &[Unsplit::Chinese, Unsplit::Mixed]
+        } else {
+            &[Unsplit::Chinese]
+        }
+    }
+}
+
+/// True if a text has a character from U+3000 on, where Chinese punctuation and letters begin.
+pub(crate) fn has_chinese(text: &[u8]) -> bool {
+    text.iter().any(|byte| *byte >= 0xe3)
+}
+
 /// A language; English by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Language(u8);
@@ -63,6 +97,10 @@ impl Language {
 
     pub(crate) fn name(self) -> &'static str {
         LANGUAGES[self.number()].0
+    }
+
+    pub(crate) fn is_chinese(self) -> bool {
+        LANGUAGES[self.number()].1.is_none()
     }
 
     pub(crate) fn check_support(self) -> Result {

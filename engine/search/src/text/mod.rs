@@ -3,17 +3,29 @@
 mod decoration;
 mod language;
 mod pattern;
+mod sound;
 
 use std::ops::Range;
 
 pub(crate) use decoration::Decoration;
-pub(crate) use language::Language;
-pub(crate) use pattern::Pattern;
+pub(crate) use language::{Language, Unsplit, has_chinese};
+pub(crate) use pattern::{Classes, Pattern, Sieve};
+pub(crate) use sound::{MIN_SOUNDED_BYTES, sound};
 
 /// The first byte of a stem in a dictionary. No word begins with it, as words have no capitals.
 pub(crate) const STEM_MARK: u8 = b'S';
+/// The same for a [`sound`].
+pub(crate) const SOUND_MARK: u8 = b'P';
+/// The same for a [`crate::schema::LateSynonym`].
+pub(crate) const SYNONYM_MARK: u8 = b'Y';
 /// Shorter words of a document get no stem, as in Redis.
 pub(crate) const MIN_STEMMED_BYTES: usize = 4;
+
+/// True for a term of the text fields that is no word, but follows from the word before it.
+#[inline]
+pub(crate) fn is_derived(term: &[u8]) -> bool {
+    term.first().is_some_and(u8::is_ascii_uppercase)
+}
 
 /// True for the stop words of an index that has no list of its own.
 pub(crate) fn is_default_stop_word(word: &[u8]) -> bool {

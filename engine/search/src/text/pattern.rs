@@ -1,6 +1,93 @@
 //! Patterns that stand for many words or tags.
 
-use data::typos::Typos;
+use data::typos::{MAX_EDITS, Typos};
+
+use crate::error::{Result, error};
+
+/// Longest part after a star that has `?` or a backslash, in bytes. It is tried at each place of a word.
+const MAX_TRIED_BYTES: usize = 256;
+
+/// A quick test that nearly all words without a match fail. It sorts characters into 64 classes, and passes invalid UTF-8.
+pub(crate) struct Sieve {
+    /// A bit for each class in the pattern. A match may lack as many as there are `edits`.
+    needed: u64,
+    edits: usize,
+    typo: Option<Box<TypoSieve>>,
+}
+
+struct TypoSieve {
+    /// For each class, bit `n` is set if the word's `n`th character belongs to it, counted from 1.
+    places: [u64; 64],
+    len: usize,
+}
+
+/// The classes of a word's characters.
+pub(crate) struct Classes {
+    in_order: Vec<u8>,
+    /// A bit for each of them.
+    bits: u64,
+}
+
+impl Classes {
+    /// None for invalid UTF-8.
+    pub(crate) fn of(text: &[u8]) -> Option<Classes> {
+        // Digits and small Latin letters don't share a class.
+        let class = |letter: char| {
+            if letter.is_ascii_digit() {
+                letter as u8 - b'0'
+            } else {
+                letter as u8 % 64
+            }
+        };
+        let in_order = Vec::from_iter(str::from_utf8(text).ok()?.chars().map(class));
+        Some(Classes {
+            bits: in_order.iter().fold(0, |bits, class| bits | 1 << class),
+            in_order,
+        })
+    }
+}
+
+impl Sieve {
+    /// False if no word with these classes matches.
+    #[inline]
+    pub(crate) fn passes(&self, classes: Option<&Classes>) -> bool {
+        let Some(Classes {
+            in_order: word,
+            bits: classes,
+        }) = classes
+        else {
+            return true;
+        };
+        let lacking = (0..self.edits).fold(self.needed & !classes, |bits, _| {
+            bits & bits.wrapping_sub(1)
+        });
+        lacking == 0
+            && self
+                .typo
+                .as_ref()
+                .is_none_or(|typo| typo.passes(word, self.edits))
+    }
+}
+
+impl TypoSieve {
+    /// The method of Wu and Manber: bit `n` of state `e` is set if `e` edits turn the characters so far into the first `n` of the pattern.
+    fn passes(&self, word: &[u8], edits: usize) -> bool {
+        if word.len().abs_diff(self.len) > edits {
+            return false;
+        }
+        let mut states: [u64; MAX_EDITS + 1] = std::array::from_fn(|edits| (2 << edits) - 1);
+        for class in word {
+            let equal = self.places[usize::from(*class)];
+            let mut with_edit = 0;
+            for state in &mut states {
+                let old = *state;
+                *state = old << 1 & equal | with_edit;
+                with_edit = old | (old | *state) << 1;
+            }
+        }
+        states[edits] >> self.len & 1 == 1
+    }
+}
 
 #[derive(Clone, Debug)]
 pub(crate) enum Pattern {
@@ -13,14 +100,82 @@ pub(crate) enum Pattern {
 }
 
 impl Pattern {
+    /// A wildcard pattern whose comparison takes nearly linear time.
+    pub(crate) fn wildcard(mut text: Vec<u8>) -> Result<Pattern> {
+        let mut is_escaped = false;
+        let mut since_star = None;
+        let mut is_plain = true;
+        let mut is_too_long = false;
+        text.retain(|byte| {
+            if *byte == b'*' && !is_escaped {
+                is_plain = true;
+                return since_star.replace(0) != Some(0);
+            }
+            is_escaped = *byte == b'\\' && !is_escaped;
+            is_plain &= !is_special(byte);
+            since_star = since_star.map(|bytes| bytes + 1);
+            is_too_long |= !is_plain && since_star > Some(MAX_TRIED_BYTES);
+            true
+        });
+        if is_too_long {
+            return Err(error!(
+                "ERR A part of a pattern that follows `*` and has `?` or a backslash may have {MAX_TRIED_BYTES} bytes"
+            ));
+        }
+        Ok(Pattern::Wildcard(text))
+    }
+
+    pub(crate) fn text(&self) -> &[u8] {
+        match self {
+            Pattern::Prefix(text)
+            | Pattern::Suffix(text)
+            | Pattern::Infix(text)
+            | Pattern::Wildcard(text) => text,
+            Pattern::Fuzzy(typos) => typos.word(),
+        }
+    }
+
+    /// No match has fewer bytes.
+    pub(crate) fn min_bytes(&self) -> usize {
+        match self {
+            // Each byte may have a star and a backslash before it.
+            Pattern::Wildcard(text) => text.len() / 3,
+            // In invalid UTF-8, a character has up to eight bytes.
+            Pattern::Fuzzy(typos) => typos.word().len().saturating_sub(8 * typos.allowed()),
+            _ => self.text().len(),
+        }
+    }
+
+    pub(crate) fn sieve(&self) -> Sieve {
+        if let Pattern::Fuzzy(typos) = self
+            && let Some(Classes {
+                in_order,
+                bits: needed,
+            }) = Classes::of(typos.word())
+            && let len @ ..64 = in_order.len()
+        {
+            let mut places = [0; 64];
+            for (at, class) in in_order.into_iter().enumerate() {
+                places[usize::from(class)] |= 2 << at;
+            }
+            return Sieve {
+                needed,
+                edits: typos.allowed(),
+                typo: Some(TypoSieve { places, len }.into()),
+            };
+        }
+        Sieve {
+            needed: Classes::of(self.longest_text()).map_or(0, |classes| classes.bits),
+            edits: 0,
+            typo: None,
+        }
+    }
+
     /// The bytes with which all matches begin.
     pub(crate) fn prefix(&self) -> &[u8] {
         match self {
             Pattern::Prefix(text) => text,
-            Pattern::Wildcard(text) => text
-                .split(|byte| b"*?\\".contains(byte))
-                .next()
-                .unwrap_or_default(),
+            Pattern::Wildcard(text) => text.split(is_special).next().unwrap_or_default(),
             Pattern::Suffix(_) | Pattern::Infix(_) | Pattern::Fuzzy(_) => b"",
         }
     }
@@ -30,7 +185,7 @@ impl Pattern {
         match self {
             Pattern::Prefix(text) | Pattern::Suffix(text) | Pattern::Infix(text) => text,
             Pattern::Wildcard(text) => {
-                let parts = text.split(|byte| b"*?\\".contains(byte));
+                let parts = text.split(is_special);
                 parts.max_by_key(|part| part.len()).unwrap_or_default()
             }
             Pattern::Fuzzy(_) => b"",
@@ -40,14 +195,16 @@ impl Pattern {
     /// The usual work of [`Pattern::matches`].
     pub(crate) fn cost(&self, word: &[u8]) -> usize {
         match self {
-            Pattern::Prefix(_) | Pattern::Suffix(_) => 25,
-            Pattern::Infix(_) | Pattern::Wildcard(_) => 25 + 3 * word.len(),
-            Pattern::Fuzzy(typos) => 20 * 3_usize.pow(typos.allowed() as u32),
+            Pattern::Prefix(_) | Pattern::Suffix(_) => 25 + word.len() / 16,
+            Pattern::Infix(_) => 25 + 3 * word.len(),
+            Pattern::Wildcard(text) => 25 + text.len().clamp(3, MAX_TRIED_BYTES) * word.len(),
+            Pattern::Fuzzy(typos) => word.len().max(20) * 3_usize.pow(typos.allowed() as u32),
         }
     }
 
     pub(crate) fn matches(&self, word: &[u8]) -> bool {
         match self {
+            _ if word.len() < self.min_bytes() => false,
             Pattern::Prefix(text) => word.starts_with(text),
             Pattern::Suffix(text) => word.ends_with(text),
             Pattern::Infix(text) => memchr::memmem::find(word, text).is_some(),
@@ -55,6 +212,10 @@ impl Pattern {
             Pattern::Fuzzy(typos) => typos.in_word(word).is_some(),
         }
     }
+}
+
+fn is_special(byte: &u8) -> bool {
+    matches!(byte, b'*' | b'?' | b'\\')
 }
 
 fn after_character(text: &[u8]) -> &[u8] {
@@ -69,7 +230,14 @@ fn matches_wildcard(mut pattern: &[u8], mut word: &[u8]) -> bool {
     let mut last_star = None;
     while let [first, others @ ..] = word {
         (pattern, word) = match (pattern, &mut last_star) {
-            ([b'*', rest @ ..], _) => *last_star.insert((rest, word)),
+            ([b'*', rest @ ..], _) => match rest.iter().position(is_special) {
+                None => return word.ends_with(rest),
+                Some(len) if rest[len] == b'*' => match memchr::memmem::find(word, &rest[..len]) {
+                    Some(at) => (&rest[len..], &word[at + len..]),
+                    None => return false,
+                },
+                Some(_) => *last_star.insert((rest, word)),
+            },
             ([b'?', rest @ ..], _) => (rest, after_character(word)),
             ([b'\\', byte, rest @ ..], _) if byte == first => (rest, others),
             ([byte, rest @ ..], _) if byte == first && *byte != b'\\' => (rest, others),
@@ -81,4 +249,50 @@ fn matches_wildcard(mut pattern: &[u8], mut word: &[u8]) -> bool {
         };
     }
     pattern.iter().all(|byte| *byte == b'*')
+}
+
+#[cfg(test)]
+mod tests {
+    use data::random::Random;
+
+    use super::*;
+
+    fn matches_slowly(pattern: &[char], word: &[char]) -> bool {
+        match (pattern, word) {
+            ([], _) => word.is_empty(),
+            (['*', rest @ ..], _) => (0..=word.len()).any(|at| matches_slowly(rest, &word[at..])),
+            (['\\'], _) | (_, []) => false,
+            (['?', rest @ ..], [_, others @ ..]) => matches_slowly(rest, others),
+            (['\\', own, rest @ ..] | [own, rest @ ..], [first, others @ ..]) => {
+                own == first && matches_slowly(rest, others)
+            }
+        }
+    }
+
+    #[test]
+    fn shortcuts_change_no_verdict() {
+        let mut random = Random::new(1);
+        for _ in 0..30_000 {
+            let [text, word] = [8, 5].map(|kinds| {
+                Vec::from_iter((0..random.below(7)).map(|_| {
+                    ['a', 'a', 'b', 'é', '*', '*', '?', '\\'][random.below(kinds) as usize]
+                }))
+            });
+            let expected = matches_slowly(&text, &word);
+            let [text, word] = [text, word].map(|letters| String::from_iter(letters).into_bytes());
+            let accepts = |pattern: Pattern| {
+                pattern.sieve().passes(Classes::of(&word).as_ref()) && pattern.matches(&word)
+            };
+            assert_eq!(
+                accepts(Pattern::wildcard(text.clone()).unwrap()),
+                expected,
+                "{text:?} {word:?}"
+            );
+            let typos = Typos::new(text, 2);
+            assert_eq!(
+                typos.in_word(&word).is_some(),
+                accepts(Pattern::Fuzzy(typos))
+            );
+        }
+    }
 }

@@ -1,49 +1,65 @@
 //! Words that have to follow each other. The positions in their postings decide that, unless a document has one of them twice.
 
-use super::leaves::{TermReader, has_indistinct_fields};
+use super::terms::{FoundTerm, has_indistinct_fields};
 use super::{END, Shared};
-use crate::filter::Scope;
-use crate::index::Occurrence;
+use crate::filter::{Clause, Proximity};
+use crate::index::{Occurrence, Reader};
 
 /// Most postings of the rarest word that one call of [`Phrase::skip`] tries.
 const MAX_TRIES: usize = 32;
+/// A longer phrase is an intersection like any other, whose test can pause.
+const MAX_WORDS: usize = 16;
 
-pub(super) struct Phrase<'a> {
+pub(super) struct Phrase {
     /// A bit for each text field.
     fields: u128,
     /// The ids of the words, in the order of the query.
     terms: Vec<u32>,
-    readers: Vec<TermReader<'a>>,
+    words: Vec<FoundTerm>,
     /// The index of the word with the fewest postings.
     rarest: usize,
     /// Number of these postings.
     pub postings: usize,
 }
 
-impl<'a> Phrase<'a> {
-    /// `words` are numbers of the filter's terms. None if no document has one of them, or if the general way is needed.
-    pub(super) fn new(scope: Scope, words: &[usize], shared: &mut Shared<'a>) -> Option<Self> {
-        if scope.tags.is_some() || has_indistinct_fields(scope) || shared.scoring.prefers_near_words
+impl Phrase {
+    /// None unless the clauses are single words that have to follow each other. Also if no document has one of them, or if the
+    /// general way is needed.
+    pub(super) fn new(
+        clauses: &[Clause],
+        proximity: Option<Proximity>,
+        shared: &mut Shared<'_>,
+    ) -> Option<Self> {
+        proximity.filter(|proximity| proximity.is_ordered && proximity.slop == 0)?;
+        let Clause::Terms(scope, _) = clauses.first()? else {
+            return None;
+        };
+        if clauses.len() > MAX_WORDS
+            || scope.tags.is_some()
+            || has_indistinct_fields(*scope)
+            || shared.scoring.prefers_near_words
         {
             return None;
         }
-        shared.work += 100 * words.len();
         let dictionary = &shared.contents.texts.words;
-        let ids = words
-            .iter()
-            .map(|word| dictionary.terms.find(&shared.filter.terms[*word].text));
-        let terms: Vec<u32> = ids.collect::<Option<_>>()?;
-        let reader = |(word, term): (&usize, &u32)| TermReader {
-            postings: dictionary.postings[*term].reader(),
-            rarity: shared.scoring.rarity(
-                shared.statistics.terms.get(*word).copied().unwrap_or(0),
-                false,
-            ),
+        let find = |clause: &Clause| match clause {
+            Clause::Terms(own, numbers) if own == scope && numbers.len() == 1 => {
+                let text = &shared.filter.terms[numbers.start].text;
+                shared.meter.work += 100 + text.len() / 4;
+                let documents = shared.statistics.documents_with(numbers.start);
+                Some(FoundTerm::new(
+                    dictionary.terms.find(text)?,
+                    shared.scoring.rarity(documents, false),
+                ))
+            }
+            _ => None,
         };
+        let words: Vec<_> = clauses.iter().map(find).collect::<Option<_>>()?;
+        let terms = Vec::from_iter(words.iter().map(|word| word.id));
         let rarest = (0..terms.len()).min_by_key(|at| dictionary.postings[terms[*at]].len())?;
         Some(Phrase {
             fields: scope.fields,
-            readers: words.iter().zip(&terms).map(reader).collect(),
+            words,
             postings: dictionary.postings[terms[rarest]].len(),
             rarest,
             terms,
@@ -55,24 +71,17 @@ impl<'a> Phrase<'a> {
     }
 
     #[inline]
-    pub(super) fn skip(&mut self, mut from: u32, shared: &mut Shared<'a>) -> u32 {
+    pub(super) fn skip(&mut self, mut from: u32, shared: &mut Shared<'_>) -> u32 {
+        let dictionary = &shared.contents.texts.words;
+        let readers = shared.readers.of_all(&mut self.words, dictionary);
         for _ in 0..MAX_TRIES {
-            let Some(rarest) = self.readers[self.rarest].postings.seek(from) else {
+            let Some(rarest) = readers[self.rarest].seek(from) else {
                 return END;
             };
-            shared.work += 8 * self.readers.len();
-            let next_id = |reader: &mut TermReader<'a>| {
-                reader
-                    .postings
-                    .seek(rarest.id)
-                    .map_or(END, |posting| posting.id)
-            };
-            match self
-                .readers
-                .iter_mut()
-                .map(next_id)
-                .find(|id| *id > rarest.id)
-            {
+            shared.meter.work += 8 * readers.len();
+            let next_id =
+                |reader: &mut Reader<'_>| reader.seek(rarest.id).map_or(END, |posting| posting.id);
+            match readers.iter_mut().map(next_id).find(|id| *id > rarest.id) {
                 Some(later) => from = later,
                 None => return rarest.id,
             }
@@ -81,15 +90,17 @@ impl<'a> Phrase<'a> {
     }
 
     #[inline]
-    pub(super) fn test(&mut self, id: u32, shared: &mut Shared<'a>) -> Option<f64> {
+    pub(super) fn test(&mut self, id: u32, shared: &mut Shared<'_>) -> Option<f64> {
         if shared.is_random {
             return self.is_in_text(id, shared).then_some(0.0);
         }
         let mut score = 0.0;
         let mut start = None;
         let mut is_certain = true;
-        for (reader, offset) in self.readers.iter_mut().zip(0..) {
-            let posting = reader.postings.seek(id)?;
+        let dictionary = &shared.contents.texts.words;
+        let readers = shared.readers.of_all(&mut self.words, dictionary);
+        for ((reader, word), offset) in readers.iter_mut().zip(&self.words).zip(0..) {
+            let posting = reader.seek(id)?;
             if posting.id != id || posting.labels() & self.fields as u16 == 0 {
                 return None;
             }
@@ -103,15 +114,15 @@ impl<'a> Phrase<'a> {
             }
             score += shared
                 .scoring
-                .posting(reader.rarity, posting, shared.contents);
-            shared.work += 8;
+                .posting(word.rarity, posting, shared.contents);
+            shared.meter.work += 8;
         }
         (is_certain || self.is_in_text(id, shared)).then_some(score)
     }
 
-    fn is_in_text(&self, id: u32, shared: &mut Shared<'a>) -> bool {
+    fn is_in_text(&self, id: u32, shared: &mut Shared<'_>) -> bool {
         let words = &shared.contents.texts.words;
-        shared.work += 150 + words.length(id) / 2;
-        words.has_phrase(id, &self.terms, self.fields)
+        shared.meter.work += 150 + words.length(id) / 2;
+        words.has_phrase(id, &self.terms, self.fields, &mut shared.meter.work)
     }
 }

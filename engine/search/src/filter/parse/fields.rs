@@ -1,5 +1,7 @@
 //! Clauses that name a field: ranges, circles and vectors.
 
+use std::sync::Arc;
+
 use data::geo::{Position, Search, Shape};
 
 use super::{Parsed, Parser, Reading};
@@ -34,7 +36,7 @@ fn bound(text: &[u8], inwards: i64) -> Option<u64> {
 }
 
 /// Parses longitude, latitude, radius and unit.
-pub(crate) fn circle([longitude, latitude, radius, unit]: [&[u8]; 4]) -> Result<Box<Search>> {
+pub(crate) fn circle([longitude, latitude, radius, unit]: [&[u8]; 4]) -> Result<Arc<Search>> {
     let center = float(longitude)
         .zip(float(latitude))
         .and_then(|(longitude, latitude)| Position::new(longitude, latitude))
@@ -69,7 +71,8 @@ impl Parser<'_> {
     /// The number of a field of this type. None if nothing can match in it.
     fn field(&self, Name { text: name, offset }: &Name, kind: &str) -> Result<Option<usize>> {
         let definition = self.reading.definition;
-        let found = definition
+        let found = self
+            .reading
             .field(name)
             .map(|number| (number, &definition.fields[number]));
         found.map_or(Ok(()), |(_, field)| field.check_support())?;
@@ -191,7 +194,8 @@ impl Parser<'_> {
         self.expect("@")?;
         let (name, definition) = (self.name()?.text, self.reading.definition);
         self.expect(")")?;
-        let field = definition
+        let field = self
+            .reading
             .field(&name)
             .filter(|it| definition.fields[*it].has(Flag::IndexMissing));
         field.map(Clause::Missing).ok_or_else(|| {
@@ -219,6 +223,7 @@ impl Parser<'_> {
         target.name = Some([b"__", &name.text[..], b"_score"].concat());
         while !self.take("]") {
             target.set_option(&self.value()?, &self.value()?)?;
+            self.count_clause()?;
         }
         self.attributes()?
             .iter()
@@ -231,15 +236,19 @@ impl Parser<'_> {
 impl Reading<'_> {
     /// The bit of a text field; 0 for another name.
     pub(crate) fn bit_of(&self, name: &[u8]) -> u128 {
-        self.definition
-            .text_fields()
-            .position(|it| it.name == name)
-            .map_or(0, |it| 1 << it)
+        let field = self.table.find(self.definition, name);
+        field
+            .and_then(|field| field.label)
+            .map_or(0, |label| 1 << label)
+    }
+
+    /// The number of the field with this name.
+    pub(crate) fn field(&self, name: &[u8]) -> Option<usize> {
+        Some(self.table.find(self.definition, name)?.number.into())
     }
 
     pub(crate) fn target(&self, name: &[u8], vector: &[u8], reach: Reach) -> Result<Target> {
         let Some((field, Kind::Vector(shape))) = self
-            .definition
             .field(name)
             .map(|it| (it, self.definition.fields[it].kind))
         else {

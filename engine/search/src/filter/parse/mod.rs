@@ -19,25 +19,30 @@ use std::borrow::Cow;
 
 use super::{Clause, Filter, Proximity};
 use crate::arguments::{float, named, parsed};
-use crate::error::{Error, Result, error, shown, unsupported};
-use crate::schema::Definition;
+use crate::error::{Error, Result, error, shown};
+use crate::schema::{Definition, FieldTable};
 use crate::settings::{MAX_CLAUSES, MAX_DEPTH};
-use crate::text::{Language, is_word_byte, quoted, word_end};
+use crate::text::{Language, Unsplit, has_chinese, is_word_byte, quoted, word_end};
 pub(crate) use fields::{circle, interval};
 
-/// Longest query in bytes, with the parameters that it uses.
+/// Longest query in bytes, with the parameters and synonyms that it uses.
 const MAX_BYTES: usize = 4 << 20;
+/// Most attributes of one clause. There are far fewer different ones.
+const MAX_ATTRIBUTES: usize = 64;
 
 /// The options of a command that affect the meaning of its query.
 pub(crate) struct Reading<'a> {
     pub definition: &'a Definition,
+    pub table: &'a FieldTable,
     pub dialect: u8,
     pub parameters: OrderedMap<&'a [u8], &'a [u8]>,
     pub language: Language,
-    /// True without stems and synonyms.
+    /// True without stems, sounds and synonyms.
     pub is_verbatim: bool,
     /// False with EXPANDER SYNONYM.
     pub adds_stems: bool,
+    /// False with EXPANDER SYNONYM or SBSTEM.
+    pub adds_sounds: bool,
     pub keeps_stop_words: bool,
     /// The text fields of INFIELDS.
     pub fields: u128,
@@ -56,6 +61,10 @@ pub(crate) struct Parser<'a> {
     depth: usize,
     clauses: usize,
     bytes: usize,
+    /// The numbers of the terms that are sounds, and about which no `$phonetic` has decided.
+    open_sounds: Vec<usize>,
+    /// The number of the last term that is a word for fields without PHONETIC.
+    last_soundless: Option<usize>,
     filter: Filter,
 }
 
@@ -69,6 +78,8 @@ impl<'a> Parser<'a> {
             depth: 0,
             clauses: 0,
             bytes: text.len(),
+            open_sounds: Vec::new(),
+            last_soundless: None,
             filter: Filter::default(),
         };
         parser.count_clause()?;
@@ -80,9 +91,39 @@ impl<'a> Parser<'a> {
         }
         parser.filter.root.obey_hints(reading.definition);
         match parser.peek() {
-            None => Ok(parser.filter),
+            None => parser.check_language().map(|()| parser.filter),
             Some(_) => Err(parser.error("Syntax error")),
         }
+    }
+
+    /// Chinese text is not split into its words, so a search for words would miss documents, and a negation would find too many.
+    fn check_language(&mut self) -> Result {
+        let Filter {
+            terms,
+            patterns,
+            hidden_by,
+            ..
+        } = &mut self.filter;
+        let definition = self.reading.definition;
+        let words = terms
+            .iter()
+            .filter(|term| term.tags.is_none())
+            .map(|term| &term.text[..]);
+        let patterns = patterns.iter().filter(|wanted| wanted.tags.is_none());
+        let mut texts = words
+            .chain(patterns.map(|wanted| wanted.pattern.text()))
+            .peekable();
+        if texts.peek().is_none() {
+            return Ok(());
+        }
+        if definition.language_field.is_some() {
+            *hidden_by = Some(if texts.any(has_chinese) {
+                Unsplit::Chinese
+            } else {
+                Unsplit::Mixed
+            });
+        }
+        definition.language.check_support()
     }
 
     fn rest(&self) -> &'a [u8] {
@@ -102,13 +143,17 @@ impl<'a> Parser<'a> {
         )
     }
 
-    /// A word counts as two clauses and as one level, and has up to three terms unless it has synonyms.
+    /// A word counts as two clauses and as one level, and has up to four terms unless it has synonyms.
     fn count_clause(&mut self) -> Result {
         self.clauses += 1;
+        self.check_limits()
+    }
+
+    fn check_limits(&self) -> Result {
         if self.depth > MAX_DEPTH + 1 {
             Err(error!("ERR A query may have {MAX_DEPTH} levels of nesting"))
         } else if self.clauses > 2 * MAX_CLAUSES + MAX_DEPTH
-            || self.filter.terms.len() > 3 * MAX_CLAUSES
+            || self.filter.terms.len() > 4 * MAX_CLAUSES
         {
             Err(error!("ERR A query may have {MAX_CLAUSES} terms"))
         } else if self.bytes > MAX_BYTES {
@@ -182,6 +227,10 @@ impl<'a> Parser<'a> {
     /// The value of the parameter whose name follows.
     fn parameter(&mut self) -> Result<&'a [u8]> {
         let name = self.word()?;
+        self.parameter_named(name)
+    }
+
+    fn parameter_named(&mut self, name: &[u8]) -> Result<&'a [u8]> {
         let value = self.reading.parameter(name)?;
         self.bytes += value.len();
         self.count_clause().map(|()| value)
@@ -215,15 +264,15 @@ impl<'a> Parser<'a> {
     }
 
     fn union(&mut self) -> Parsed {
-        let mut all = Vec::new();
+        let mut all = Operands::default();
         loop {
-            all.extend(if self.reading.dialect == 1 {
+            all.add_alternative(if self.reading.dialect == 1 {
                 self.unary()?
             } else {
                 self.intersection()?
             });
             if self.peek() != Some(b'|') {
-                return Ok(any_of(all));
+                return Ok(all.join(Clause::Or));
             }
             self.at += 1;
         }
@@ -235,9 +284,9 @@ impl<'a> Parser<'a> {
 
     /// An intersection that also ends before each of `signs`.
     fn intersection_until(&mut self, signs: &[u8]) -> Parsed {
-        let mut all = Vec::new();
+        let mut all = Operands::default();
         loop {
-            all.extend(if self.reading.dialect == 1 {
+            all.add(if self.reading.dialect == 1 {
                 self.union()?
             } else {
                 self.unary()?
@@ -252,6 +301,7 @@ impl<'a> Parser<'a> {
     fn unary(&mut self) -> Parsed {
         self.depth += 1;
         self.count_clause()?;
+        let first_term = self.filter.terms.len();
         let mut clause = match self.peek() {
             Some(sign @ (b'-' | b'~')) => {
                 self.at += 1;
@@ -278,7 +328,7 @@ impl<'a> Parser<'a> {
         };
         for (name, value) in self.attributes()? {
             clause = clause
-                .map(|it| self.with_attribute(it, &name, &value))
+                .map(|clause| self.with_attribute(clause, first_term, &name, &value))
                 .transpose()?;
         }
         self.depth -= 1;
@@ -287,12 +337,20 @@ impl<'a> Parser<'a> {
 
     /// Takes `=>{$name: value; ..}`, if that follows.
     fn attributes(&mut self) -> Result<OrderedMap<Vec<u8>, Cow<'a, [u8]>>> {
+        // Each enclosing level would otherwise read the same blanks again.
+        self.skip_blanks();
         let (start, mut attributes) = (self.at, OrderedMap::new());
         if !(self.take("=>") && self.take("{")) {
             self.at = start;
             return Ok(attributes);
         }
-        while !self.take("}") {
+        for count in 0.. {
+            if self.take("}") {
+                break;
+            }
+            if count == MAX_ATTRIBUTES {
+                return Err(self.error("Too many attributes"));
+            }
             self.expect("$")?;
             let name = self.word()?.to_ascii_lowercase();
             self.expect(":")?;
@@ -302,7 +360,13 @@ impl<'a> Parser<'a> {
         Ok(attributes)
     }
 
-    fn with_attribute(&mut self, mut clause: Clause, name: &[u8], value: &[u8]) -> Result<Clause> {
+    fn with_attribute(
+        &mut self,
+        mut clause: Clause,
+        first_term: usize,
+        name: &[u8],
+        value: &[u8],
+    ) -> Result<Clause> {
         let invalid = || error!("Invalid value ({}) for `{}`", shown(value), shown(name));
         let truth = || {
             named(
@@ -325,8 +389,17 @@ impl<'a> Parser<'a> {
             (b"inorder", Clause::And(_, near)) => {
                 near.get_or_insert_default().is_ordered = truth()?
             }
-            (b"phonetic", _) if truth()? => return Err(unsupported("PHONETIC")),
-            (b"slop" | b"inorder" | b"phonetic", _) => {}
+            (b"phonetic", _) => {
+                let first = self.open_sounds.partition_point(|term| *term < first_term);
+                let sounds = self.open_sounds.drain(first..);
+                if !truth()? {
+                    // Clauses name terms by their numbers, so the term stays. No document has the bare mark.
+                    sounds.for_each(|term| self.filter.terms[term].text.truncate(1));
+                } else if self.last_soundless >= Some(first_term) {
+                    return Err("field does not support phonetics".into());
+                }
+            }
+            (b"slop" | b"inorder", _) => {}
             (_, Clause::Within(target)) => self.filter.targets[*target].set_option(name, value)?,
             _ => return Err(error!("Invalid attribute {}", shown(name))),
         }
@@ -343,26 +416,43 @@ impl<'a> Reading<'a> {
     }
 }
 
-fn all_of(mut all: Vec<Clause>, proximity: Option<Proximity>) -> Option<Clause> {
-    if all.len() > 1 {
-        Some(Clause::And(all, proximity))
-    } else {
-        all.pop()
+/// Collects clauses. Most lists have only one, which needs no allocation.
+#[derive(Default)]
+struct Operands {
+    earlier: Vec<Clause>,
+    last: Option<Clause>,
+}
+
+impl Operands {
+    fn add(&mut self, clause: Option<Clause>) {
+        if let Some(clause) = clause
+            && let Some(last) = self.last.replace(clause)
+        {
+            self.earlier.push(last);
+        }
+    }
+
+    /// In a union, terms of one scope become one clause, whose work does not grow with their number.
+    fn add_alternative(&mut self, clause: Option<Clause>) {
+        match (&mut self.last, &clause) {
+            (Some(Clause::Terms(scope, terms)), Some(Clause::Terms(other, more)))
+                if scope == other && terms.end == more.start =>
+            {
+                terms.end = more.end
+            }
+            _ => self.add(clause),
+        }
+    }
+
+    fn join(mut self, join: impl FnOnce(Vec<Clause>) -> Clause) -> Option<Clause> {
+        if self.earlier.is_empty() {
+            return self.last;
+        }
+        self.earlier.extend(self.last);
+        Some(join(self.earlier))
     }
 }
 
-/// Terms of one scope become one clause, whose work does not grow with their number.
-fn any_of(mut all: Vec<Clause>) -> Option<Clause> {
-    all.dedup_by(|next, last| match (last, next) {
-        (Clause::Terms(scope, terms), Clause::Terms(other, more)) if scope == other => {
-            terms.append(more);
-            true
-        }
-        _ => false,
-    });
-    if all.len() > 1 {
-        Some(Clause::Or(all))
-    } else {
-        all.pop()
-    }
+fn all_of(all: Operands, proximity: Option<Proximity>) -> Option<Clause> {
+    all.join(|all| Clause::And(all, proximity))
 }

@@ -1,17 +1,21 @@
 //! Words, phrases, tags, and patterns for them.
 
+use data::ordered::ColdSort;
 use data::typos::Typos;
+use smallvec::SmallVec;
 
-use super::{Parsed, Parser, all_of, any_of};
+use super::{Operands, Parsed, Parser, all_of};
 use crate::error::{Result, error};
 use crate::filter::{Clause, Proximity, Scope, Term, TermPattern};
-use crate::schema::{Field, Flag, Kind};
+use crate::schema::{Flag, Kind, Synonym};
 use crate::text::{
-    Pattern, STEM_MARK, fold_case, folded, normalize, quoted, unescape, word_end, words,
+    Pattern, STEM_MARK, fold_case, folded, normalize, quoted, sound, unescape, word_end, words,
 };
 
 /// Each pattern may have to be compared with a whole dictionary.
 const MAX_PATTERNS: usize = 256;
+/// Bytes that a synonym adds to the length of a query, besides its own.
+const SYNONYM_BYTES: usize = 16;
 const NO_EMPTY: &str =
     "Use `INDEXEMPTY` in field creation in order to index and query for empty strings";
 
@@ -23,26 +27,23 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn text_fields(&self) -> impl Iterator<Item = &Field> {
-        self.reading
-            .definition
-            .text_fields()
-            .enumerate()
-            .filter(|(label, _)| self.fields >> label & 1 == 1)
-            .map(|(_, field)| field)
+    fn push_term(&mut self, tags: Option<usize>, text: &[u8]) {
+        self.filter.terms.push(Term {
+            tags,
+            text: SmallVec::from_slice(text),
+            late: None,
+        });
     }
 
-    fn terms(&mut self, scope: Scope, texts: impl IntoIterator<Item = Vec<u8>>) -> Result<Clause> {
-        let first = self.filter.terms.len();
-        self.filter.terms.extend(texts.into_iter().map(|text| Term {
-            tags: scope.tags,
-            text,
-        }));
+    /// The union of the terms from the number `first` on.
+    fn terms_from(&mut self, scope: Scope, first: usize) -> Result<Clause> {
         self.count_clause()?;
-        Ok(Clause::Terms(
-            scope,
-            (first..self.filter.terms.len()).collect(),
-        ))
+        Ok(Clause::Terms(scope, first..self.filter.terms.len()))
+    }
+
+    fn term(&mut self, scope: Scope, text: &[u8]) -> Result<Clause> {
+        self.push_term(scope.tags, text);
+        self.terms_from(scope, self.filter.terms.len() - 1)
     }
 
     fn pattern(&mut self, scope: Scope, pattern: Pattern) -> Result<Clause> {
@@ -53,7 +54,7 @@ impl<'a> Parser<'a> {
         }
         let has_suffixes = match scope.tags {
             Some(field) => self.reading.definition.fields[field].has(Flag::SuffixTrie),
-            None => self.text_fields().all(|field| field.has(Flag::SuffixTrie)),
+            None => self.fields & self.reading.table.without_suffixes == 0,
         };
         self.filter.patterns.push(TermPattern {
             tags: scope.tags,
@@ -72,7 +73,9 @@ impl<'a> Parser<'a> {
         is_after: bool,
     ) -> Result<Clause> {
         match (is_before, is_after) {
-            _ if text.len() < self.reading.min_prefix => Ok(Clause::Nothing),
+            _ if text.len() < self.reading.min_prefix => {
+                self.count_clause().map(|()| Clause::Nothing)
+            }
             (false, _) => self.pattern(scope, Pattern::Prefix(text)),
             (true, false) => self.pattern(scope, Pattern::Suffix(text)),
             (true, true) => self.pattern(scope, Pattern::Infix(text)),
@@ -102,7 +105,7 @@ impl<'a> Parser<'a> {
         };
         self.at += text.len() + 3;
         text.strip_prefix(b"$")
-            .map_or(Ok(text), |name| self.reading.parameter(name))
+            .map_or(Ok(text), |name| self.parameter_named(name))
             .map(Some)
     }
 
@@ -123,7 +126,7 @@ impl<'a> Parser<'a> {
         let scope = self.text_scope();
         if let Some(text) = self.wildcard()? {
             return self
-                .pattern(scope, Pattern::Wildcard(folded(text)))
+                .pattern(scope, Pattern::wildcard(folded(text))?)
                 .map(Some);
         }
         if let edits @ 1..=3 = self.rest().iter().take_while(|it| **it == b'%').count() {
@@ -154,7 +157,8 @@ impl<'a> Parser<'a> {
         if has_star || ends_with_star {
             return self.affix(scope, word, has_star, ends_with_star).map(Some);
         }
-        let mut all = Vec::from_iter(self.expanded(word)?);
+        let mut all = Operands::default();
+        all.add(self.expanded(word)?);
         while self.reading.dialect == 1
             && self.peek().is_some()
             && let end = word_end(self.text, self.at)
@@ -162,7 +166,7 @@ impl<'a> Parser<'a> {
             && self.text.get(end) != Some(&b'*')
         {
             let word = self.normal_word()?;
-            all.extend(self.expanded(word)?);
+            all.add(self.expanded(word)?);
         }
         Ok(all_of(all, self.reading.proximity))
     }
@@ -171,7 +175,7 @@ impl<'a> Parser<'a> {
         !self.reading.keeps_stop_words && self.reading.definition.is_stop_word(word)
     }
 
-    /// A word with its stem and its synonyms.
+    /// A word with its stem, its sound and its synonyms.
     fn expanded(&mut self, word: Vec<u8>) -> Parsed {
         if word.is_empty() {
             return self.phrase(b"");
@@ -179,32 +183,74 @@ impl<'a> Parser<'a> {
         if self.is_left_out(&word) {
             return Ok(None);
         }
-        let (mut others, synonyms) = (Vec::new(), &self.reading.definition.synonyms);
+        let first = self.filter.terms.len();
+        self.push_term(None, &word);
         if !self.reading.is_verbatim {
-            if self.reading.adds_stems && self.text_fields().any(|field| !field.has(Flag::NoStem)) {
-                let stem = self.reading.language.stem(&word);
-                others.extend([[&[STEM_MARK], &*stem].concat(), stem.to_vec()]);
-            }
-            others.extend(synonyms.of_word(&word).into_iter().map(Vec::from));
+            self.push_stem(&word);
+            self.push_synonyms(&word)?;
+            self.push_sound(&word);
         }
-        others.retain(|it| *it != word);
-        self.terms(self.text_scope(), [word].into_iter().chain(others))
-            .map(Some)
+        self.terms_from(self.text_scope(), first).map(Some)
+    }
+
+    fn push_stem(&mut self, word: &[u8]) {
+        if self.reading.adds_stems && self.fields & self.reading.table.with_stems != 0 {
+            let stem = self.reading.language.stem(word);
+            self.push_term(None, &[&[STEM_MARK], &*stem].concat());
+            if *stem != *word {
+                self.push_term(None, &stem);
+            }
+        }
+    }
+
+    fn push_synonyms(&mut self, word: &[u8]) -> Result {
+        let known = &self.reading.definition.synonyms;
+        if known.is_empty() {
+            return Ok(());
+        }
+        let mut synonyms = Vec::new();
+        for synonym in known.of_word(word) {
+            self.bytes += SYNONYM_BYTES + synonym.word.len();
+            self.check_limits()?;
+            if synonym.word != word {
+                synonyms.push(synonym);
+            }
+        }
+        synonyms.cold_sort();
+        synonyms.dedup_by_key(|synonym| synonym.word);
+        let term = |Synonym { word, late }| Term {
+            tags: None,
+            text: word.into(),
+            late,
+        };
+        self.filter.terms.extend(synonyms.into_iter().map(term));
+        Ok(())
+    }
+
+    fn push_sound(&mut self, word: &[u8]) {
+        if self.fields & self.reading.table.with_sounds == 0 {
+            self.last_soundless = Some(self.filter.terms.len() - 1);
+        } else if self.reading.adds_sounds
+            && let Some(sound) = sound(word)
+        {
+            self.open_sounds.push(self.filter.terms.len());
+            self.push_term(None, &sound);
+        }
     }
 
     fn phrase(&mut self, text: &[u8]) -> Parsed {
         if text.is_empty() {
-            self.text_fields()
-                .find(|it| it.has(Flag::IndexEmpty))
-                .ok_or(NO_EMPTY)?;
-            return self.terms(self.text_scope(), [Vec::new()]).map(Some);
+            if self.fields & self.reading.table.with_empty_texts == 0 {
+                return Err(NO_EMPTY.into());
+            }
+            return self.term(self.text_scope(), b"").map(Some);
         }
-        let mut all = Vec::new();
+        let mut all = Operands::default();
+        let mut word = Vec::new();
         for place in words(text) {
-            let mut word = Vec::new();
             normalize(&text[place], &mut word);
             if !self.reading.definition.is_stop_word(&word) {
-                all.push(self.terms(self.text_scope(), [word])?);
+                all.add(Some(self.term(self.text_scope(), &word)?));
             }
         }
         // A phrase without words finds nothing. Leaving it out would widen a filter.
@@ -222,18 +268,16 @@ impl<'a> Parser<'a> {
 
     /// Parses what follows `{`. Without a field it only checks the syntax.
     pub(super) fn tags(&mut self, field: Option<usize>) -> Result<Clause> {
-        let (scope, mut all) = (
-            Scope {
-                tags: field,
-                fields: u128::MAX,
-            },
-            Vec::new(),
-        );
-        while all.is_empty() || self.take("|") {
-            all.push(self.tag(scope)?);
+        let scope = Scope {
+            tags: field,
+            fields: u128::MAX,
+        };
+        let mut all = Operands::default();
+        while all.last.is_none() || self.take("|") {
+            all.add_alternative(Some(self.tag(scope)?));
         }
         self.expect("}")?;
-        Ok(field.and(any_of(all)).unwrap_or_default())
+        Ok(field.and(all.join(Clause::Or)).unwrap_or_default())
     }
 
     fn tag(&mut self, scope: Scope) -> Result<Clause> {
@@ -251,19 +295,18 @@ impl<'a> Parser<'a> {
         if let Some(text) = self.wildcard()? {
             return self.pattern(
                 scope,
-                Pattern::Wildcard(if keeps_case {
+                Pattern::wildcard(if keeps_case {
                     text.into()
                 } else {
                     folded(text)
-                }),
+                })?,
             );
         }
         self.skip_ignored_quote();
         let (has_star, mut tag) = (self.take_adjacent("*"), Vec::new());
         match self.quoted() {
             Some(text) => unescape(text, &mut tag),
-            None if self.take_adjacent("$") => unescape(self.parameter()?, &mut tag),
-            None => unescape(self.plain_tag()?, &mut tag),
+            None => self.unquoted_tag(&mut tag)?,
         }
         if !keeps_case {
             fold_case(&mut tag);
@@ -277,7 +320,7 @@ impl<'a> Parser<'a> {
             {
                 Err(NO_EMPTY.into())
             }
-            (false, false) => self.terms(scope, [tag]),
+            (false, false) => self.term(scope, &tag),
             (_, ends_with_star) => self.affix(scope, tag, has_star, ends_with_star),
         }
     }
@@ -288,6 +331,39 @@ impl<'a> Parser<'a> {
             self.take("'");
             self.skip_blanks();
         }
+    }
+
+    /// Appends a tag whose words may be parameters, as in `{$first $last}`.
+    fn unquoted_tag(&mut self, tag: &mut Vec<u8>) -> Result {
+        if self.take_adjacent("$") {
+            unescape(self.parameter()?, tag);
+            while let next = self.text.len() - self.rest().trim_ascii_start().len()
+                && next > self.at
+                && (self.text.get(next) == Some(&b'$') || word_end(self.text, next) > next)
+            {
+                tag.push(b' ');
+                let word = if self.take("$") {
+                    self.parameter()?
+                } else {
+                    self.word()?
+                };
+                unescape(word, tag);
+            }
+            return Ok(());
+        }
+        let text = self.plain_tag()?;
+        let mut copied = 0;
+        for sign in (1..text.len()).filter(|at| text[*at] == b'$' && text[at - 1] == b' ') {
+            let end = word_end(text, sign + 1);
+            // Other names are text, as in `{under $5}`.
+            if self.reading.parameters.contains_key(&text[sign + 1..end]) {
+                unescape(&text[copied..sign], tag);
+                unescape(self.parameter_named(&text[sign + 1..end])?, tag);
+                copied = end;
+            }
+        }
+        unescape(&text[copied..], tag);
+        Ok(())
     }
 
     /// A tag without quotes. Unlike Redis, it takes punctuation without a meaning here literally.

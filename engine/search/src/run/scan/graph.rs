@@ -68,6 +68,7 @@ impl Candidates {
         );
         if let Candidates::Undecided = self {
             *self = decide(target, is_filtered.then_some(&mut *matcher), scan);
+            budget.spend(matcher.take_work());
         }
         while let Candidates::Walking(walking) = self {
             let owners = &vectors.points.owners;
@@ -100,7 +101,9 @@ impl Candidates {
                         .step(graph, &vectors.points, point, BATCH, accepts)
                 }
             };
-            if has_ended {
+            if matcher.has_given_up() {
+                *self = Candidates::All;
+            } else if has_ended {
                 let mut ids = IdSet::with_room(graph.end());
                 for near in walking.walk.take_found() {
                     if let Some(id) = owners.document_of(near.id())
