@@ -65,7 +65,6 @@ fn encode(value: ValueRef<'_>, out: &mut Vec<u8>) {
         | ValueRef::List(_)
         | ValueRef::Set(_)
         | ValueRef::Json(_)
-        | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
         | ValueRef::Paged(_)
         | ValueRef::Suggestions(_) => {}

@@ -63,18 +63,13 @@ impl CountMin {
         self.cells.len() / CELL_BYTES * 3
     }
 
-    /// The weighted sum of sketches, which must all have this `grid`. None if a counter or the total would be negative or too large.
-    pub fn merged(grid: Grid, sources: &[Weighted<'_>]) -> Option<CountMin> {
-        let mut result = CountMin::begin_merge(grid, sources)?;
-        for page in 0..result.cells.page_count() {
-            result.merge_page(page, sources)?;
-        }
-        Some(result)
-    }
-
-    /// The start of [`CountMin::merged`]: a sketch with the total, whose pages [`CountMin::merge_page`] has to fill.
+    /// Begins the weighted sum of sketches, which must all have this `grid`. [`CountMin::merge_page`] has to add its pages. None if
+    /// the total would be negative or too large.
     pub fn begin_merge(grid: Grid, sources: &[Weighted<'_>]) -> Option<CountMin> {
-        let mut result = CountMin::new(grid)?;
+        let mut result = CountMin {
+            grid,
+            ..CountMin::default()
+        };
         let mut total = 0_i64;
         for Weighted { sketch, weight } in sources {
             assert_eq!(sketch.grid, grid);
@@ -84,10 +79,12 @@ impl CountMin {
         Some(result)
     }
 
-    /// Sets a blank page of counters to the weighted sum. None if a counter would be negative or too large.
+    /// Appends the next page of the weighted sum. None if a counter would be negative or too large.
     #[must_use]
-    pub fn merge_page(&mut self, page: usize, sources: &[Weighted<'_>]) -> Option<()> {
-        let start = page * u8::PER_PAGE;
+    pub fn merge_page(&mut self, sources: &[Weighted<'_>]) -> Option<()> {
+        let start = self.cells.len();
+        self.cells
+            .resize(self.grid.bytes(CELL_BYTES)?.min(start + u8::PER_PAGE));
         let mut sums = Vec::new();
         for Weighted { sketch, weight } in sources {
             let run = sketch.cells.run(start);
@@ -119,9 +116,9 @@ impl Sketch for CountMin {
         &mut self.cells
     }
 
-    fn show(&self, show: &mut dyn FnMut(&[u8])) {
+    fn show(&self, show: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
         let header = [self.grid.width.into(), self.grid.depth.into(), self.total];
         show(header.map(u64::to_le_bytes).as_flattened());
-        self.cells.show(show);
+        self.cells.show(show)
     }
 }

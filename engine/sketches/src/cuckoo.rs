@@ -365,8 +365,8 @@ impl Sketch for Cuckoo {
         &mut self.slots
     }
 
-    fn show(&self, show: &mut dyn FnMut(&[u8])) {
+    fn show(&self, show: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
         show(&self.header.to_bytes());
-        self.slots.show(show);
+        self.slots.show(show)
     }
 }

@@ -27,14 +27,14 @@ pub use distribution::Distribution;
 pub use grid::Grid;
 pub use heap::Leader;
 pub use murmur::murmur;
-pub use pages::{Element, Pages};
+pub use pages::{BLOCK_BYTES, ColdBlock, Element, Pages};
 pub use t_digest::{Centroid, DigestHeader, TDigest};
 pub use top_k::TopK;
 
 /// Most bytes of the cells of a sketch.
 pub const MOST_BYTES: usize = 8 << 30;
 
-/// What all four types have in common.
+/// The operations that all sketches have.
 pub trait Sketch {
     /// The buckets, counters or centroids.
     fn cells(&self) -> &Pages<u8>;
@@ -42,8 +42,8 @@ pub trait Sketch {
     /// The same, to move, free or load them.
     fn cells_mut(&mut self) -> &mut Pages<u8>;
 
-    /// Shows the contents, in a form that a save and load don't change.
-    fn show(&self, show: &mut dyn FnMut(&[u8]));
+    /// Shows the contents, in a form that a save and load don't change. Errors: a cold block can't be read.
+    fn show(&self, show: &mut dyn FnMut(&[u8])) -> std::io::Result<()>;
 
     /// Most allocations that it may have.
     fn allocations(&self) -> usize {

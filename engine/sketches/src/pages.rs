@@ -5,8 +5,14 @@
 //!
 //! Invariant: no node holds elements beyond the length of the array.
 
+mod cold;
+
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+
+use cold::ColdState;
+pub use cold::{BLOCK_BYTES, ColdBlock};
 
 /// An inner node has up to 2 to the power of this many children.
 const CHILD_BITS: u32 = if cfg!(test) { 2 } else { 6 };
@@ -33,6 +39,8 @@ impl Element for u8 {
 #[derive(Clone, Debug)]
 enum Node<T> {
     Page(Box<[T]>),
+    /// All pages of a cold block share this node.
+    Cold(Arc<dyn ColdBlock<T>>),
     Inner {
         /// Each child covers 2 to the power of this many elements.
         shift: u32,
@@ -68,7 +76,7 @@ impl<T: Element> Node<T> {
 
     fn covered_bits(&self) -> u32 {
         match self {
-            Node::Page(_) => T::PER_PAGE.ilog2(),
+            Node::Page(_) | Node::Cold(_) => T::PER_PAGE.ilog2(),
             Node::Inner { shift, .. } => shift + CHILD_BITS,
         }
     }
@@ -93,6 +101,7 @@ impl<T: Element> Node<T> {
     fn truncate(&mut self, len: usize) {
         match self {
             Node::Page(page) => set_len(page, len.min(page.len())),
+            Node::Cold(_) => unreachable!("a block that is cut was thawed"),
             Node::Inner { shift, children } => {
                 let span = 1 << *shift;
                 set_len(children, len.div_ceil(span).min(children.len()));
@@ -113,6 +122,7 @@ fn child_index(at: usize, shift: u32) -> usize {
 pub struct Pages<T> {
     root: Node<T>,
     len: usize,
+    cold: Option<Box<ColdState<T>>>,
 }
 
 impl<T: Element> Pages<T> {
@@ -137,12 +147,18 @@ impl<T: Element> Pages<T> {
         self.len.div_ceil(T::PER_PAGE)
     }
 
-    pub(crate) fn reserved_bytes(&self) -> usize {
-        self.len * size_of::<T>() + self.len / T::PER_PAGE * PAGE_OVERHEAD
+    /// Memory in bytes, with that of the hot pages that are not written yet.
+    pub fn reserved_bytes(&self) -> usize {
+        let hot = self.len - self.cold_blocks() * Self::PER_BLOCK;
+        hot * size_of::<T>()
+            + hot / T::PER_PAGE * PAGE_OVERHEAD
+            + self.cold_blocks() * cold::BLOCK_OVERHEAD
     }
 
-    pub(crate) fn resize(&mut self, len: usize) {
+    /// Drops elements at the end, or adds blank ones.
+    pub fn resize(&mut self, len: usize) {
         if len < self.len {
+            self.drop_cold_from(len);
             self.root.truncate(len);
         }
         while len > 1 << self.root.covered_bits() {
@@ -159,25 +175,35 @@ impl<T: Element> Pages<T> {
         self.root.release(&mut count.max(1))
     }
 
-    /// The elements from `at` on that are adjacent in memory: at least one. Blank ones may reach beyond the array.
-    pub(crate) fn run(&self, at: usize) -> &[T] {
-        debug_assert!(at < self.len);
-        let offset = at % T::PER_PAGE;
+    /// The lowest node on the way to an element.
+    #[inline]
+    fn node(&self, at: usize) -> &Node<T> {
         let mut node = &self.root;
         while let Node::Inner { shift, children } = node
             && let Some(Some(child)) = children.get(child_index(at, *shift))
         {
             node = child;
         }
-        match node {
+        node
+    }
+
+    /// The elements from `at` on that are adjacent in their page: at least one. Blank ones may reach beyond the array.
+    pub fn run(&self, at: usize) -> &[T] {
+        debug_assert!(at < self.len);
+        let offset = at % T::PER_PAGE;
+        match self.node(at) {
             Node::Page(page) if offset < page.len() => &page[offset..],
+            Node::Cold(block) => self.cold_run(block, at),
             _ => &T::blank_page()[offset..],
         }
     }
 
     /// The elements from `at` to the end of their page, which is allocated or copied if necessary.
-    pub(crate) fn run_mut(&mut self, at: usize) -> &mut [T] {
+    pub fn run_mut(&mut self, at: usize) -> &mut [T] {
         assert!(at < self.len);
+        if self.cold.is_some() {
+            self.thaw(at / Self::PER_BLOCK);
+        }
         let mut node = &mut self.root;
         loop {
             match node {
@@ -189,6 +215,7 @@ impl<T: Element> Pages<T> {
                     }
                     return &mut page[offset..];
                 }
+                Node::Cold(_) => unreachable!("the block was thawed"),
                 Node::Inner { shift, children } => {
                     let index = child_index(at, *shift);
                     if children.len() <= index {
@@ -253,12 +280,20 @@ impl Pages<u8> {
         }
     }
 
+    /// Adds bytes at the end.
+    pub fn append(&mut self, bytes: &[u8]) {
+        let at = self.len;
+        self.resize(at + bytes.len());
+        self.write(at, bytes);
+    }
+
     /// The allocation of a page, for defragmentation. None if it is missing or shared.
     pub fn own_page(&mut self, number: usize) -> Option<&mut Box<[u8]>> {
         let mut node = &mut self.root;
         loop {
             match node {
                 Node::Page(page) => return Some(page),
+                Node::Cold(_) => return None,
                 Node::Inner { shift, children } => {
                     let child = children.get_mut(child_index(number * u8::PER_PAGE, *shift))?;
                     node = Arc::get_mut(child.as_mut()?)?;
@@ -267,15 +302,17 @@ impl Pages<u8> {
         }
     }
 
-    /// Shows each page that is not blank, followed by its position.
-    pub(crate) fn show(&self, show: &mut dyn FnMut(&[u8])) {
-        for start in (0..self.len).step_by(u8::PER_PAGE) {
-            if !u8::blank_page().starts_with(self.run(start)) {
-                let mut page = self.read(start..self.len.min(start + u8::PER_PAGE));
-                page.extend_from_slice(&start.to_le_bytes());
-                show(&page);
+    /// Shows each page that is not blank, followed by its position. Errors: those of [`Pages::inspect`].
+    pub fn show(&self, show: &mut dyn FnMut(&[u8])) -> io::Result<()> {
+        let mut start = 0_usize;
+        self.inspect(0..self.len, &mut |block| {
+            for page in block.chunks(u8::PER_PAGE) {
+                if !u8::blank_page().starts_with(page) {
+                    show(&[page, &start.to_le_bytes()].concat());
+                }
+                start += page.len();
             }
-        }
+        })
     }
 }
 

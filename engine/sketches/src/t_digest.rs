@@ -251,15 +251,7 @@ impl TDigest {
         self.widen(value, value);
     }
 
-    /// The digest with the observations of others. None if they are too many.
-    pub fn merged(mut self, sources: &[&TDigest]) -> Option<TDigest> {
-        for index in 0..sources.len() {
-            self.merge_source(sources, index)?;
-        }
-        Some(self)
-    }
-
-    /// A step of [`TDigest::merged`]: adds the source at `index`, after all earlier sources. None if the observations are too many.
+    /// A step of a merge: adds the source at `index`, after all earlier sources. None if the observations are too many.
     #[must_use]
     pub fn merge_source<S: Borrow<TDigest>>(&mut self, sources: &[S], index: usize) -> Option<()> {
         let source: &TDigest = sources[index].borrow();
@@ -301,11 +293,12 @@ impl Sketch for TDigest {
             + centroids * Distribution::KNOT_BYTES
     }
 
-    fn show(&self, show: &mut dyn FnMut(&[u8])) {
+    fn show(&self, show: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
         let header = [self.compression.into(), self.header.min, self.header.max];
         show(header.map(f64::to_le_bytes).as_flattened());
         for Centroid { mean, weight } in self.joined() {
             show([mean, weight].map(f64::to_le_bytes).as_flattened());
         }
+        Ok(())
     }
 }

@@ -13,8 +13,39 @@ impl Random {
 
 fn shown(sketch: &dyn Sketch) -> Vec<u8> {
     let mut all = Vec::new();
-    sketch.show(&mut |part| all.extend_from_slice(part));
+    sketch
+        .show(&mut |part| all.extend_from_slice(part))
+        .unwrap();
     all
+}
+
+fn weighted_sum(grid: Grid, sources: &[Weighted<'_>]) -> Option<CountMin> {
+    let mut sum = CountMin::begin_merge(grid, sources)?;
+    for _ in 0..sources[0].sketch.cells().page_count() {
+        sum.merge_page(sources)?;
+    }
+    Some(sum)
+}
+
+fn merged(mut digest: TDigest, sources: &[&TDigest]) -> Option<TDigest> {
+    for index in 0..sources.len() {
+        digest.merge_source(sources, index)?;
+    }
+    Some(digest)
+}
+
+impl ColdBlock<u8> for Vec<u8> {
+    fn is_loaded(&self) -> bool {
+        true
+    }
+
+    fn elements(&self) -> &[u8] {
+        self
+    }
+
+    fn read(&self) -> std::io::Result<Vec<u8>> {
+        Ok(self.clone())
+    }
 }
 
 fn unlimited() -> Budget {
@@ -49,6 +80,11 @@ fn pages_and_their_clones_behave_like_vectors() {
                 pages.resize(model.len());
             }
             1 => clones.push((pages.clone(), model.clone())),
+            2..=5 if pages.blocks() > 0 => {
+                let number = random.below(pages.blocks());
+                let block = model[number * BLOCK_BYTES..][..BLOCK_BYTES].to_vec();
+                pages.set_cold(number, std::sync::Arc::new(block));
+            }
             _ => {
                 let start = random.below(model.len());
                 let end = model.len().min(start + random.below(100));
@@ -60,6 +96,8 @@ fn pages_and_their_clones_behave_like_vectors() {
     while !pages.release(3) {}
     for (pages, model) in clones {
         assert_eq!(pages.read(0..pages.len()), model);
+        let cold = (0..pages.blocks()).filter_map(|number| pages.cold_block(number));
+        assert_eq!(cold.count(), pages.cold_blocks());
         assert_eq!(
             pages.find(0..pages.len(), |byte| *byte == 3),
             model.iter().position(|byte| *byte == 3)
@@ -160,7 +198,7 @@ fn merged_count_min_sketches_equal_one_that_saw_everything() {
         assert!((count..count + all.total / 50).contains(&all.count(&item.to_le_bytes()).into()));
     }
     let merged = |weight| {
-        CountMin::merged(
+        weighted_sum(
             grid,
             &[
                 Weighted {
@@ -243,7 +281,7 @@ fn a_t_digest_is_accurate_and_most_so_at_its_ends() {
         parts[random.below(20)].add(*value);
     }
     model.sort_by(f64::total_cmp);
-    let merged = empty.merged(&Vec::from_iter(&parts)).unwrap();
+    let merged = merged(empty, &Vec::from_iter(&parts)).unwrap();
     let curve = merged.distribution().unwrap();
     for share in [0.001, 0.01, 0.25, 0.5, 0.9, 0.999] {
         let value = curve.quantile(share);
@@ -268,10 +306,8 @@ fn saving_a_t_digest_changes_no_later_result() {
             for digest in [&mut kept, &mut saved] {
                 digest.add(value);
                 if step % 150 == 0 {
-                    *digest = TDigest::new(compression)
-                        .unwrap()
-                        .merged(&[digest, digest])
-                        .unwrap();
+                    *digest =
+                        merged(TDigest::new(compression).unwrap(), &[digest, digest]).unwrap();
                 }
             }
             saved = TDigest::restored(
@@ -311,7 +347,7 @@ fn the_weight_of_a_t_digest_does_not_overflow() {
     let mut first = empty.clone();
     first.add(1.0);
     let doubled = std::iter::successors(Some(first), |digest| {
-        empty.clone().merged(&[digest, digest])
+        merged(empty.clone(), &[digest, digest])
     });
     let is_loadable = |digest: &TDigest| {
         TDigest::restored(10, digest.header(), &digest.centroids_from(0), 0).is_some()

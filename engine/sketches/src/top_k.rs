@@ -230,7 +230,7 @@ impl Sketch for TopK {
         &mut self.cells
     }
 
-    fn show(&self, show: &mut dyn FnMut(&[u8])) {
+    fn show(&self, show: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
         let header = [
             self.k() as u64,
             self.grid.width.into(),
@@ -238,12 +238,13 @@ impl Sketch for TopK {
             self.decay.to_bits(),
         ];
         show(header.map(u64::to_le_bytes).as_flattened());
-        self.cells.show(show);
+        self.cells.show(show)?;
         for place in 0..self.k() {
             let leader = self.leader(place);
             let numbers = [leader.fingerprint, leader.count].map(u32::to_le_bytes);
             show(&[numbers.as_flattened(), leader.name()].concat());
         }
+        Ok(())
     }
 
     fn allocations(&self) -> usize {

@@ -381,6 +381,8 @@ const fn check_row(row: &Command) {
         | Needs::List(_)
         | Needs::Stream(_)
         | Needs::Series(_)
+        | Needs::Array(_)
+        | Needs::Sketch(_)
         | Needs::Everything => {}
     }
 }

@@ -9,12 +9,13 @@ use super::error::CommandError;
 use super::flags::{Acl, Flags};
 use super::keys::{KeyFlags, KeySpec};
 use super::spec::Command;
-use crate::value::ValueRef;
+use crate::value::array::Array;
 use crate::value::collection::Variant;
 use crate::value::list::List;
 use crate::value::piece::Wants;
 use crate::value::series::Series;
 use crate::value::stream::Stream;
+use crate::value::{Contents, ValueRef};
 
 /// The data that must be in memory when a handler runs. The value of a key that the command
 /// overwrites ([`KeyFlags::OW`]) is never fetched.
@@ -26,7 +27,7 @@ pub enum Needs {
     KeyNames,
     /// The [outline](crate::keyspace::cold::Outline) of its keys: type, length and expiry.
     Outline,
-    /// The values of its keys. It may move, copy or delete a list or stream, but not look into one.
+    /// The values of its keys. It may move, copy or delete a value with pieces, but not look into these.
     Value,
     /// As `Value` if the function returns true, and otherwise as `Outline`.
     ValueIf(fn(&Args<'_>) -> bool),
@@ -36,6 +37,10 @@ pub enum Needs {
     Stream(WantPieces<Stream>),
     /// As `Value`, and the pieces of a time series that the function names.
     Series(WantPieces<Series>),
+    /// As `Value`, and the pieces of an array that the function names.
+    Array(WantPieces<Array>),
+    /// As `Value`, and the pieces of a sketch or Bloom filter that the function names. It gets values of any paged type.
+    Sketch(WantPieces<Contents>),
     /// The values with all their pieces. This is right for any command with keys.
     Everything,
 }
@@ -66,15 +71,22 @@ pub fn needs_value(row: &Command, spec: &KeySpec, args: &Args<'_>) -> bool {
             | Needs::List(_)
             | Needs::Stream(_)
             | Needs::Series(_)
+            | Needs::Array(_)
+            | Needs::Sketch(_)
             | Needs::Everything => true,
         }
 }
 
-/// False for a command that never looks into a list or stream. It may move, copy or delete one.
+/// False for a command that never looks into pieces. It may move, copy or delete their value.
 pub(crate) fn may_touch_pieces(row: &Command) -> bool {
     matches!(
         row.needs(),
-        Needs::List(_) | Needs::Stream(_) | Needs::Series(_) | Needs::Everything
+        Needs::List(_)
+            | Needs::Stream(_)
+            | Needs::Series(_)
+            | Needs::Array(_)
+            | Needs::Sketch(_)
+            | Needs::Everything
     )
 }
 
@@ -88,6 +100,10 @@ pub(crate) fn wanted_pieces(row: &Command, key: &KeyUse<'_>, value: ValueRef<'_>
         (Needs::Series(want), _) => {
             Series::of(value).map_or(Ok(()), |series| want(series, key, &mut wants))
         }
+        (Needs::Array(want), _) => {
+            Array::of(value).map_or(Ok(()), |array| want(array, key, &mut wants))
+        }
+        (Needs::Sketch(want), ValueRef::Paged(paged)) => want(&paged.contents, key, &mut wants),
         (Needs::Everything, _) => {
             value.want_all_pieces(&mut wants);
             Ok(())

@@ -41,6 +41,8 @@ pub(crate) struct PieceReads {
     in_flight: OrderedMap<u64, Option<(PieceId, SteadyMillis)>>,
     arrived: VecDeque<(PieceId, io::Result<Vec<u8>>)>,
     next_id: u64,
+    /// True while no read may begin, as changed pieces would return faster than the disk takes them.
+    pub(crate) await_writes: bool,
 }
 
 impl PieceReads {
@@ -64,7 +66,7 @@ impl PieceReads {
     }
 
     fn may_begin(&self) -> bool {
-        self.in_flight.len() + self.arrived.len() < DEPTH
+        self.in_flight.len() + self.arrived.len() < DEPTH && !self.await_writes
     }
 
     pub(crate) fn has_work(&self) -> bool {

@@ -22,7 +22,7 @@ use engine::value::paged::Paged;
 use engine::value::{Contents, Value, ValueRef};
 
 use crate::disk::{Disk, DiskFile};
-use crate::rdb::format::Version;
+use crate::rdb::format::{ValueType, Version};
 use crate::rdb::reader::Reader;
 use crate::rdb::{Fault, FaultKind, payload};
 use crate::snapshot::LoadFault;
@@ -37,7 +37,7 @@ const BLOCK: usize = 1 << 20;
 const SYNC_EVERY: usize = 32 << 20;
 
 /// Converts the snapshot `from` to the file `to`, and syncs it. If `second` is given, in seconds since 1970, the file begins
-/// with an annotation of that time. With `splits`, long lists and streams need not fit in memory.
+/// with an annotation of that time. With `splits`, long lists, streams and arrays need not fit in memory.
 ///
 /// # Errors
 /// Those of the disk, or a damaged snapshot. The file `to` is deleted then.
@@ -208,9 +208,14 @@ impl Script {
                 add_entries(&raw.key, &mut reader, self)?;
             }
         } else {
-            let mut list = parts::begin(raw.layout, &mut reader)?;
-            parts::append(&mut list, &mut reader)?;
-            self.value(&raw.key, &list);
+            // Only the first part of an array has the cursor.
+            let mut part = if raw.layout == ValueType::Array && raw.portion == Portion::Nodes {
+                Contents::Array(Array::default()).into()
+            } else {
+                parts::begin(raw.layout, &mut reader)?
+            };
+            parts::append(&mut part, &mut reader)?;
+            self.value(&raw.key, &part);
         }
         Ok(())
     }
@@ -244,7 +249,6 @@ impl Script {
                 self.command(&[b"JSON.SET", key, b"$", &document.root.view().to_text()])
             }
             ValueRef::Stream(_)
-            | ValueRef::Bloom(_)
             | ValueRef::VectorSet(_)
             | ValueRef::Paged(_)
             | ValueRef::Suggestions(_) => {

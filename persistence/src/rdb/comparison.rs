@@ -80,7 +80,7 @@ fn rows(value: ValueRef<'_>, now: UnixMillis) -> Option<Vec<Row>> {
             ]
         })),
         ValueRef::String(string) => rows.push(vec![string.with_bytes(without_cached_count)]),
-        ValueRef::Json(_) | ValueRef::Bloom(_) | ValueRef::Suggestions(_) => {
+        ValueRef::Json(_) | ValueRef::Suggestions(_) => {
             rows.push(vec![dump(value, Version::NEWEST, false)])
         }
     }

@@ -7,11 +7,11 @@
 //! ```
 
 /// Maximum number of bytes in a literal run.
-const LONGEST_RUN: usize = 32;
+pub(super) const LONGEST_RUN: usize = 32;
 /// Maximum number of bytes in a copy.
 const LONGEST_MATCH: usize = 264;
 /// Maximum distance of a copy from its source.
-const REACH: usize = 1 << 13;
+pub(super) const REACH: usize = 1 << 13;
 /// Minimum length of a copy; shorter ones would not save space.
 const SHORTEST_MATCH: usize = 3;
 /// Range of the hash table's size, in bits. It depends on the length of the string.
@@ -149,21 +149,28 @@ pub fn decompress(packed: &[u8], length: usize) -> Option<Vec<u8>> {
         return None;
     }
     let mut out = Vec::with_capacity(length);
-    let mut rest = packed;
-    while let Some((control, behind)) = rest.split_first() {
-        rest = behind;
-        if usize::from(*control) < LONGEST_RUN {
-            let (run, behind) = rest.split_at_checked(usize::from(*control) + 1)?;
-            out.extend_from_slice(run);
-            rest = behind;
+    let rest = unpack(packed, length, length, &mut out)?;
+    (rest.is_empty() && out.len() == length).then_some(out)
+}
+
+/// Expands runs and copies until `out` has at least `enough` bytes, and returns the input after them. `out` holds the bytes to which
+/// copies may refer. `None` if the data is damaged, or `out` would exceed `most` bytes.
+#[inline]
+pub(super) fn unpack<'a>(
+    mut rest: &'a [u8],
+    enough: usize,
+    most: usize,
+    out: &mut Vec<u8>,
+) -> Option<&'a [u8]> {
+    while out.len() < enough {
+        let control = *rest.split_off_first()?;
+        if usize::from(control) < LONGEST_RUN {
+            out.extend_from_slice(rest.split_off(..=usize::from(control))?);
         } else {
-            rest = unpack_match(*control, rest, length, &mut out)?;
-        }
-        if out.len() > length {
-            return None;
+            rest = unpack_match(control, rest, most, out)?;
         }
     }
-    (out.len() == length).then_some(out)
+    (out.len() <= most).then_some(rest)
 }
 
 /// Expands a copy. Returns the input after it.

@@ -9,6 +9,7 @@ pub(crate) mod dragonfly;
 pub mod fault;
 pub mod format;
 pub mod functions_payload;
+mod long_string;
 pub mod lzf;
 pub mod payload;
 pub mod reader;

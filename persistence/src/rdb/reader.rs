@@ -21,6 +21,14 @@ enum Length {
     Encoded(u8),
 }
 
+/// The sizes of a string in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StringSizes {
+    pub(crate) plain: usize,
+    /// None if it is not compressed.
+    pub(crate) packed: Option<usize>,
+}
+
 impl<'a> Reader<'a> {
     /// Starts at the beginning of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Reader<'a> {
@@ -145,6 +153,25 @@ impl<'a> Reader<'a> {
             Length::Encoded(3) => self.compressed(&start).map(Cow::Owned),
             Length::Encoded(_) => Err(start.fault(FaultKind::StringEncoding)),
         }
+    }
+
+    /// Reads all that precedes the bytes of a string. Returns None, and reads nothing, for a string that is stored as an integer.
+    pub(crate) fn string_sizes(&mut self) -> Result<Option<StringSizes>, Fault> {
+        let start = self.at;
+        Ok(match self.length()? {
+            Length::Plain(length) => Some(StringSizes {
+                plain: length as usize,
+                packed: None,
+            }),
+            Length::Encoded(3) => Some(StringSizes {
+                packed: Some(self.number()? as usize),
+                plain: self.number()? as usize,
+            }),
+            Length::Encoded(_) => {
+                self.at = start;
+                None
+            }
+        })
     }
 
     /// Skips a string without decoding it.

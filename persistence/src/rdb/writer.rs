@@ -84,6 +84,41 @@ impl<'a> Writer<'a> {
         true
     }
 
+    /// As [`Writer::sparse_string`], for any string that compression makes shorter.
+    #[must_use]
+    pub(super) fn compressed_in_parts(
+        &mut self,
+        len: usize,
+        read: &dyn Fn(Range<usize>) -> Vec<u8>,
+    ) -> bool {
+        const PART_BYTES: usize = 256 << 10;
+        if !self.is_in_memory || !self.compresses || u32::try_from(len).is_err() {
+            return false;
+        }
+        let start = self.out.len();
+        for at in (0..len).step_by(PART_BYTES) {
+            let part = read(at..len.min(at + PART_BYTES));
+            if !lzf::compress(&part, part.len(), self.out) {
+                lzf::push_plain(&part, self.out);
+            }
+        }
+        let packed_len = self.out.len() - start;
+        if packed_len >= len {
+            self.out.truncate(start);
+            return false;
+        }
+        self.out.push(0xc3);
+        self.number(packed_len as u64);
+        self.number(len as u64);
+        self.out[start..].rotate_left(packed_len);
+        true
+    }
+
+    /// True if the whole output stays in memory. All pieces of its value are loaded then.
+    pub(super) fn is_in_memory(&self) -> bool {
+        self.is_in_memory
+    }
+
     /// Format version of the output.
     pub fn version(&self) -> Version {
         self.version

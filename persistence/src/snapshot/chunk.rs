@@ -370,7 +370,7 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
     fn upcoming(&self) -> Vec<Arc<Piece>> {
         self.open
             .iter()
-            .flat_map(|open| open.pieces.cold.pieces())
+            .flat_map(|open| open.pieces.upcoming())
             .cloned()
             .collect()
     }

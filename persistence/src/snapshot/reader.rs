@@ -22,16 +22,14 @@ use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::payload::seal;
 use crate::rdb::reader::Reader;
 use crate::rdb::skip::{skip, skip_module};
+use crate::rdb::values::module::cells::{self, Splitter};
 use crate::rdb::values::module::indexes::{self, Content};
-use crate::rdb::values::{module, parts, stream_tail};
+use crate::rdb::values::{array, module, parts, stream_tail};
 use crate::rdb::writer::Writer;
 use crate::rdb::{Fault, FaultKind};
 
 /// Number of bytes to read at once.
 const BLOCK: usize = 1 << 20;
-/// Limits of a part of a value. The bytes alone would say little, as nodes are compressed.
-const PART_NODES: u64 = 32;
-const PART_BYTES: usize = 128 << 10;
 /// Length of the magic string with the version: `REDIS` and four digits, or `VALKEY` and three.
 const MAGIC: usize = 9;
 /// First bytes of both kinds of files.
@@ -55,7 +53,7 @@ pub enum RawUsage {
 pub enum Portion {
     /// All of it.
     Whole,
-    /// The first nodes, without their number. For a time series, with all that precedes them.
+    /// The first nodes, without their number. For a time series, with all that precedes them, and for an array with its cursor.
     FirstNodes,
     /// Further nodes.
     Nodes,
@@ -67,17 +65,35 @@ pub enum Portion {
 struct Split {
     key: Vec<u8>,
     layout: ValueType,
-    nodes_left: u64,
+    rest: Rest,
 }
 
-/// Skips the nodes of a part. Returns the number of those that are left.
-fn skip_part(layout: ValueType, nodes: u64, reader: &mut Reader<'_>) -> Result<u64, Fault> {
-    let (end, mut skipped) = (reader.offset() + PART_BYTES, 0);
-    while skipped < nodes.min(PART_NODES) && reader.offset() < end {
-        parts::skip_node(layout, reader)?;
-        skipped += 1;
+enum Rest {
+    /// This many nodes.
+    Nodes(u64),
+    Cells(Splitter),
+}
+
+/// Skips the first part of a value. Returns the rest and the start of the part, or None if the value is short.
+fn skip_first_part(
+    layout: ValueType,
+    reader: &mut Reader<'_>,
+) -> Result<Option<(Rest, usize)>, Fault> {
+    let before = reader.clone();
+    let (nodes, start) = if layout == ValueType::Module {
+        if let Some(splitter) = Splitter::begin(reader)? {
+            return Ok(Some((Rest::Cells(splitter), reader.offset())));
+        }
+        *reader = before.clone();
+        (parts::skip_to_chunks(reader)?, before.offset())
+    } else {
+        (reader.number()?, reader.offset())
+    };
+    if layout == ValueType::Array {
+        array::read_cursor(reader)?;
     }
-    Ok(nodes - skipped)
+    let left = parts::skip_part(layout, nodes, reader)?;
+    Ok((left > 0).then_some((Rest::Nodes(left), start)))
 }
 
 /// A key with its encoded value.
@@ -254,13 +270,13 @@ impl<R: Read> SnapshotReader<R> {
         self.drops_missing_types = true;
     }
 
-    /// Returns long lists and streams in several records each, so that they need not fit in memory.
+    /// Returns long lists, streams and arrays in several records each, so that they need not fit in memory.
     pub fn split_long_values(&mut self) {
         self.splits = parts::has_nodes;
     }
 
-    /// As [`SnapshotReader::split_long_values`], and for time series, too.
-    pub fn split_long_values_and_series(&mut self) {
+    /// As [`SnapshotReader::split_long_values`], and for time series, sketches and Bloom filters, too.
+    pub fn split_long_values_and_modules(&mut self) {
         self.splits = |layout| layout == ValueType::Module || parts::has_nodes(layout);
     }
 
@@ -605,20 +621,25 @@ impl RecordContext<'_> {
             return Ok(None);
         };
         let (name, layout) = (Bytes::Unpacked(split.key.clone()), split.layout);
-        let portion = if split.nodes_left > 0 {
-            split.nodes_left = skip_part(layout, split.nodes_left, reader)?;
-            Portion::Nodes
-        } else {
-            parts::skip_end(layout, reader)?;
-            *self.split = None;
-            Portion::End
+        let read = |reader: &Reader<'_>| Bytes::At(self.start..self.start + reader.offset());
+        let (value, portion) = match &mut split.rest {
+            Rest::Nodes(0) => {
+                parts::skip_end(layout, reader)?;
+                (read(reader), Portion::End)
+            }
+            Rest::Nodes(left) => {
+                *left = parts::skip_part(layout, *left, reader)?;
+                (read(reader), Portion::Nodes)
+            }
+            Rest::Cells(splitter) => match splitter.step(reader)? {
+                cells::Split::Cells(bytes) => (Bytes::Unpacked(bytes), Portion::Nodes),
+                cells::Split::Outline(bytes) => (Bytes::Unpacked(bytes), Portion::End),
+            },
         };
-        Ok(Some(Parsed::Key(
-            name,
-            layout,
-            Bytes::At(self.start..self.start + reader.offset()),
-            portion,
-        )))
+        if portion == Portion::End {
+            *self.split = None;
+        }
+        Ok(Some(Parsed::Key(name, layout, value, portion)))
     }
 
     /// Parses a key with the first part of its value, unless that has all nodes.
@@ -629,21 +650,14 @@ impl RecordContext<'_> {
     ) -> Result<Option<Parsed>, Fault> {
         let before = reader.clone();
         let key = reader.string()?;
-        let after_key = reader.offset();
-        let (nodes, start) = if layout == ValueType::Module {
-            (parts::skip_to_chunks(reader)?, after_key)
-        } else {
-            (reader.number()?, reader.offset())
-        };
-        let nodes_left = skip_part(layout, nodes, reader)?;
-        if nodes_left == 0 {
+        let Some((rest, start)) = skip_first_part(layout, reader)? else {
             *reader = before;
             return Ok(None);
-        }
+        };
         *self.split = Some(Split {
             key: key.to_vec(),
             layout,
-            nodes_left,
+            rest,
         });
         let value = Bytes::At(self.start + start..self.start + reader.offset());
         Ok(Some(Parsed::Key(

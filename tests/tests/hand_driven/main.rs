@@ -30,6 +30,7 @@ mod runs;
 mod search;
 mod served_under_locks;
 mod tenants;
+mod tiered_pages;
 mod tiered_queues;
 mod tiering;
 mod transaction_steps;

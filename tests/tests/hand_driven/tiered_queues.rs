@@ -8,16 +8,16 @@ use darter_tests::memory_tier::Health;
 use darter_tests::seeds::number;
 use engine::random::Random;
 
-struct Scene {
-    server: HandDriven,
+pub(crate) struct Scene {
+    pub(crate) server: HandDriven,
     client: ClientId,
     /// A second client, for commands that wait.
-    other: ClientId,
+    pub(crate) other: ClientId,
 }
 
 impl Scene {
     /// A server with two elements in each node.
-    fn new(shards: u16, mut settings: Settings) -> Scene {
+    pub(crate) fn new(shards: u16, mut settings: Settings) -> Scene {
         settings.security.enable_debug_command = Allowed::Yes;
         let mut server = HandDriven::new(shards, settings);
         let mut scene = Scene {
@@ -43,7 +43,7 @@ impl Scene {
     }
 
     /// Sends commands, separated by semicolons. Returns the replies on one line.
-    fn ask(&mut self, commands: &str) -> String {
+    pub(crate) fn ask(&mut self, commands: &str) -> String {
         let requests = commands.replace("; ", "\r\n") + "\r\n";
         self.server.send(self.client, requests.as_bytes());
         self.server.settle();
@@ -57,7 +57,7 @@ impl Scene {
     }
 
     /// Number of pieces that the commands read.
-    fn reads_of(&mut self, commands: &str) -> u64 {
+    pub(crate) fn reads_of(&mut self, commands: &str) -> u64 {
         let (before, replies) = (self.server.tier_figures().reads, self.ask(commands));
         assert!(!replies.contains("ERR"), "{replies}");
         self.server.tier_figures().reads - before

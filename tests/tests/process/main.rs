@@ -58,6 +58,7 @@ mod slow_disks;
 mod snapshots;
 mod starts;
 mod tiered_commands;
+mod tiered_pages;
 mod tiered_queues;
 mod tiered_reads;
 mod tiered_series;

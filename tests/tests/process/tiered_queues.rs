@@ -175,3 +175,19 @@ fn a_stream_is_read_from_a_full_tier_within_maxmemory() {
     Queue::Stream.drain(client, "queue", 0..2 * KEYS);
     assert!(ask(client, "SET key value").is_ok());
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_search_keeps_few_of_the_pieces_after_its_match() {
+    let server = Server::with_options(2, &options(&[]));
+    let client = &mut connect(&server);
+    let first_match = 4 * KEYS;
+    for_each(client, 0..2 * first_match, |index| {
+        format!("RPUSH queue {}", value(index / first_match))
+    });
+    assert_eq!(
+        ask(client, &format!("LPOS queue {}", value(1))),
+        Reply::Integer(first_match as i64)
+    );
+    crate::budgets::assert_within_formula(&server, &[]);
+}

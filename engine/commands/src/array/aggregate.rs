@@ -30,7 +30,12 @@ const OPERATIONS: &[Argument] = &[
 ];
 
 pub(super) const AROP: Command = Command {
-    head: Head::read("arop", Needs::Value, Route::ByKey).paced(scan::pace::<Aggregation>),
+    head: Head::read(
+        "arop",
+        Needs::Array(scan::want::<Aggregation>),
+        Route::ByKey,
+    )
+    .paced(scan::pace::<Aggregation>),
     arity: Arity::AtLeast(5),
     docs: docs(
         "O(N) for N elements in the range",
@@ -187,8 +192,8 @@ impl Visitor for Aggregation {
         })
     }
 
-    fn begin(&mut self, _: &Array) -> Span {
-        self.span
+    fn begin(&mut self, _: &Array) -> Result<Span, CommandError> {
+        Ok(self.span)
     }
 
     fn visit(

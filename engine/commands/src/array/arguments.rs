@@ -5,8 +5,10 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Docs};
+use engine::command::value_use::KeyUse;
 use engine::resp::reply::ReplyWriter;
-use engine::value::array::{Indexed, MAX_INDEX};
+use engine::value::array::{Array, Indexed, MAX_INDEX};
+use engine::value::piece::Wants;
 
 pub(super) const INDEX: Argument = Argument::new("index", ArgumentKind::Integer);
 pub(super) const START: Argument = Argument::new("start", ArgumentKind::Integer);
@@ -49,6 +51,19 @@ pub(super) fn check_indexes(args: &Args<'_>, step: usize) -> Result<(), CommandE
     (2..args.len())
         .step_by(step)
         .try_for_each(|at| parse_index(args.at(at)).map(drop))
+}
+
+/// Names the pieces of these indexes.
+pub(super) fn want_indexes<const STEP: usize>(
+    array: &Array,
+    key: &KeyUse<'_>,
+    wants: &mut Wants,
+) -> Result<(), CommandError> {
+    for at in (2..key.args.len()).step_by(STEP) {
+        let index = parse_index(key.args.at(at))?;
+        array.want_range(index, index, wants);
+    }
+    Ok(())
 }
 
 pub(super) fn parse_limit(word: &[u8]) -> Result<usize, CommandError> {

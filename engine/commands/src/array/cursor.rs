@@ -1,5 +1,7 @@
 //! ARINSERT, ARRING, ARSEEK, ARNEXT and ARLASTITEMS: the commands that use the cursor of an array.
 
+use std::ops::Range;
+
 use super::arguments::{INDEX, Span, VALUE, docs, parse_cursor, reply_index};
 use super::get::{ARGET, ARSCAN, reply_with_gaps};
 use super::set::{ARSET, set_from};
@@ -9,13 +11,15 @@ use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Run};
+use engine::command::value_use::KeyUse;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::array::{Array, MAX_INDEX};
+use engine::value::piece::Wants;
 
 pub(super) const ARINSERT: Command = Command {
-    head: Head::write("arinsert", Needs::Value, Route::ByKey)
+    head: Head::write("arinsert", Needs::Array(want_inserted), Route::ByKey)
         .effect(WriteEffect::keeps_key_by_copy(None)),
     arity: Arity::AtLeast(3),
     docs: docs(
@@ -28,9 +32,9 @@ pub(super) const ARINSERT: Command = Command {
 };
 
 pub(super) const ARRING: Command = Command {
-    head: Head::write("arring", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(Some(
-        |args, _| ring_size(args).map(drop),
-    ))),
+    head: Head::write("arring", Needs::Array(want_ring), Route::ByKey).effect(
+        WriteEffect::by_copy(Some(|args, _| ring_size(args).map(drop))),
+    ),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     docs: docs(
@@ -66,7 +70,7 @@ pub(super) const ARNEXT: Command = Command {
 };
 
 pub(super) const ARLASTITEMS: Command = Command {
-    head: Head::read("arlastitems", Needs::Value, Route::ByKey),
+    head: Head::read("arlastitems", Needs::Array(want_last), Route::ByKey),
     arity: Arity::AtLeast(3),
     docs: docs(
         "O(N) for N returned elements",
@@ -80,6 +84,13 @@ pub(super) const ARLASTITEMS: Command = Command {
     run: Run::OneShard(arlastitems),
     ..ARSCAN
 };
+
+fn want_inserted(array: &Array, key: &KeyUse<'_>, wants: &mut Wants) -> Result<(), CommandError> {
+    if let Some(next) = array.cursor.checked_add(key.args.len() as u64 - 2) {
+        array.want_range(array.cursor, next - 1, wants);
+    }
+    Ok(())
+}
 
 fn arinsert(
     context: &mut ShardContext<'_>,
@@ -106,6 +117,21 @@ fn ring_size(args: &Args<'_>) -> Result<u64, CommandError> {
         Ok(size) => Ok(size as u64),
         Err(_) => Err(CommandError::new("ERR invalid size")),
     }
+}
+
+fn want_ring(array: &Array, key: &KeyUse<'_>, wants: &mut Wants) -> Result<(), CommandError> {
+    let size = ring_size(key.args)?;
+    if !array.fits_ring(size) {
+        array.want_range(0, MAX_INDEX, wants);
+        return Ok(());
+    }
+    let first = array.cursor % size;
+    let last = first + (key.args.len() as u64 - 4);
+    array.want_range(first, last.min(size - 1), wants);
+    if let Some(wrapped) = last.checked_sub(size) {
+        array.want_range(0, wrapped, wants);
+    }
+    Ok(())
 }
 
 fn arring(
@@ -158,6 +184,27 @@ fn arnext(
     Ok(())
 }
 
+/// The `count` indexes before the cursor, the older range first.
+fn last_runs(array: &Array, count: u64) -> [Range<u64>; 2] {
+    let end = array.end();
+    let after_newest = if array.cursor == 0 { end } else { array.cursor };
+    [
+        end - count.saturating_sub(after_newest)..end,
+        after_newest.saturating_sub(count)..after_newest,
+    ]
+}
+
+fn want_last(array: &Array, key: &KeyUse<'_>, wants: &mut Wants) -> Result<(), CommandError> {
+    let count = integer(key.args.at(2))?.clamp(0, array.count() as i64);
+    for run in last_runs(array, count as u64)
+        .iter()
+        .filter(|run| !run.is_empty())
+    {
+        array.want_range(run.start, run.end - 1, wants);
+    }
+    Ok(())
+}
+
 fn arlastitems(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
@@ -176,10 +223,7 @@ fn arlastitems(
         return Ok(());
     };
     let count = (wanted as u64).min(array.count() as u64);
-    let end = array.end();
-    let after_newest = if array.cursor == 0 { end } else { array.cursor };
-    let newer = after_newest.saturating_sub(count)..after_newest;
-    let older = end - count.saturating_sub(after_newest)..end;
+    let [older, newer] = last_runs(array, count);
     let runs = if is_newest_first {
         [newer, older]
     } else {

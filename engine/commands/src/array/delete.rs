@@ -1,6 +1,6 @@
 //! ARDEL and ARDELRANGE. The other elements keep their indexes.
 
-use super::arguments::{END, INDEX, START, Span, check_indexes, docs};
+use super::arguments::{END, INDEX, START, Span, check_indexes, docs, want_indexes};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -13,7 +13,7 @@ use engine::shard::context::ShardContext;
 use engine::value::array::Array;
 
 pub(super) const ARDEL: Command = Command {
-    head: Head::write("ardel", Needs::Value, Route::ByKey).effect(WriteEffect {
+    head: Head::write("ardel", Needs::Array(want_indexes::<1>), Route::ByKey).effect(WriteEffect {
         undo: Undo::Copy,
         removes: Removes::OnePerArgument,
         check: Some(|args, _| check_indexes(args, 1)),
@@ -31,7 +31,7 @@ pub(super) const ARDEL: Command = Command {
 };
 
 pub(super) const ARDELRANGE: Command = Command {
-    head: Head::write("ardelrange", Needs::Value, Route::ByKey)
+    head: Head::write("ardelrange", Needs::Array(want_indexes::<1>), Route::ByKey)
         .effect(WriteEffect::by_copy(Some(|args, _| check_ranges(args)))),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE,

@@ -2,6 +2,7 @@
 
 use super::arguments::{
     END, INDEX, LIMIT, START, Span, check_indexes, docs, parse_index, parse_limit, reply_indexed,
+    want_indexes,
 };
 use super::scan::{self, Visited, Visitor};
 use crate::element::{reply_element, reply_value};
@@ -11,13 +12,13 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, Arity, Command, Run};
-use engine::command::task::Budget;
+use engine::command::task::{Budget, DataAccess, Pace};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::array::{Array, Elements};
 
 pub(super) const ARGET: Command = Command {
-    head: Head::read("arget", Needs::Value, Route::ByKey),
+    head: Head::read("arget", Needs::Array(want_indexes::<1>), Route::ByKey),
     arity: Arity::Exactly(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::ARRAY,
@@ -30,7 +31,7 @@ pub(super) const ARGET: Command = Command {
 };
 
 pub(super) const ARMGET: Command = Command {
-    head: Head::read("armget", Needs::Value, Route::ByKey),
+    head: Head::read("armget", Needs::Array(want_indexes::<1>), Route::ByKey),
     arity: Arity::AtLeast(3),
     docs: docs(
         "O(N) for N indexes",
@@ -42,19 +43,25 @@ pub(super) const ARMGET: Command = Command {
 };
 
 pub(super) const ARGETRANGE: Command = Command {
-    head: Head::read("argetrange", Needs::Value, Route::ByKey),
+    head: Head::read(
+        "argetrange",
+        Needs::Array(scan::want::<WithGaps>),
+        Route::ByKey,
+    )
+    .paced(pace_range),
     arity: Arity::Exactly(4),
     docs: docs(
         "O(N) for N indexes",
         "Returns a range of an array, with a null for each index without an element",
     )
     .arguments(&[Argument::key(), START, END]),
-    run: Run::OneShard(argetrange),
+    run: Run::OneShard(scan::at_once::<WithGaps>),
     ..ARSCAN
 };
 
 pub(super) const ARSCAN: Command = Command {
-    head: Head::read("arscan", Needs::Value, Route::ByKey).paced(scan::pace::<Listing>),
+    head: Head::read("arscan", Needs::Array(scan::want::<Listing>), Route::ByKey)
+        .paced(scan::pace::<Listing>),
     arity: Arity::AtLeast(4),
     flags: Flags::READONLY,
     docs: docs(
@@ -95,34 +102,80 @@ fn armget(
     Ok(())
 }
 
-fn argetrange(
+/// The range has a limit, so only a disk makes it worth steps.
+fn pace_range(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<(), CommandError> {
-    let span = Span::parse(args.at(2), args.at(3))?;
-    let array = context.read_as::<Array>(args.at(1))?;
-    let len = span.indexes();
-    if len > MAX_RANGE_INDEXES {
-        return Err(CommandError::with(format!(
-            "ERR range exceeds maximum of {MAX_RANGE_INDEXES} items"
-        )));
+    access: DataAccess,
+) -> Result<Pace, CommandError> {
+    if context.shard().tier.is_none() {
+        return Ok(Pace::AtOnce);
     }
-    reply.array(len as usize);
-    reply_with_gaps(reply, array.unwrap_or(&Array::default()), span);
-    Ok(())
+    scan::pace::<WithGaps>(context, args, access)
 }
 
 /// Writes an element or a null for each index.
 pub(super) fn reply_with_gaps(reply: &mut ReplyWriter<'_>, array: &Array, span: Span) {
-    let mut written = 0;
-    for found in array.elements(span.start, span.end) {
-        let distance = found.index.abs_diff(span.start);
-        (written..distance).for_each(|_| reply.null());
-        reply_element(reply, found.element);
-        written = distance + 1;
+    let mut range = WithGaps { span, written: 0 };
+    range.write(array.elements(span.start, span.end), reply);
+    range.write_last_gap(reply);
+}
+
+/// ARGETRANGE.
+struct WithGaps {
+    span: Span,
+    /// Number of indexes in the reply so far.
+    written: u64,
+}
+
+impl WithGaps {
+    fn write(&mut self, elements: Elements<'_>, reply: &mut ReplyWriter<'_>) {
+        for found in elements {
+            let distance = found.index.abs_diff(self.span.start);
+            (self.written..distance).for_each(|_| reply.null());
+            reply_element(reply, found.element);
+            self.written = distance + 1;
+        }
     }
-    (written..=span.end.abs_diff(span.start)).for_each(|_| reply.null());
+
+    fn write_last_gap(&self, reply: &mut ReplyWriter<'_>) {
+        (self.written..self.span.indexes()).for_each(|_| reply.null());
+    }
+}
+
+impl Visitor for WithGaps {
+    fn parse(args: &Args<'_>) -> Result<Self, CommandError> {
+        Ok(WithGaps {
+            span: Span::parse(args.at(2), args.at(3))?,
+            written: 0,
+        })
+    }
+
+    fn begin(&mut self, _: &Array) -> Result<Span, CommandError> {
+        if self.span.indexes() > MAX_RANGE_INDEXES {
+            return Err(CommandError::with(format!(
+                "ERR range exceeds maximum of {MAX_RANGE_INDEXES} items"
+            )));
+        }
+        Ok(self.span)
+    }
+
+    fn visit(
+        &mut self,
+        elements: Elements<'_>,
+        budget: &mut Budget,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Result<Visited, CommandError> {
+        let position = reply.position();
+        self.write(elements, reply);
+        budget.spend_on_memory(reply.position() - position);
+        Ok(Visited::All)
+    }
+
+    fn finish(&self, start: usize, reply: &mut ReplyWriter<'_>) {
+        self.write_last_gap(reply);
+        reply.array_at(start, self.span.indexes() as usize);
+    }
 }
 
 /// ARSCAN.
@@ -155,8 +208,8 @@ impl Visitor for Listing {
         })
     }
 
-    fn begin(&mut self, _: &Array) -> Span {
-        self.span
+    fn begin(&mut self, _: &Array) -> Result<Span, CommandError> {
+        Ok(self.span)
     }
 
     fn visit(

@@ -10,7 +10,6 @@ use engine::key::glob::Case;
 use engine::resp::reply::ReplyWriter;
 use engine::value::array::filter::{Budget, Comparison, Predicate, Refusal, TooCostly};
 use engine::value::array::{Array, Elements};
-use engine::value::paged::PagedType;
 
 const STRING: Argument = Argument::new("string", ArgumentKind::String);
 const PATTERN: Argument = Argument::new("pattern", ArgumentKind::String);
@@ -41,7 +40,8 @@ const OPTIONS: &[Argument] = &[
 ];
 
 pub(super) const ARGREP: Command = Command {
-    head: Head::read("argrep", Needs::Value, Route::ByKey).paced(scan::pace::<Search>),
+    head: Head::read("argrep", Needs::Array(scan::want::<Search>), Route::ByKey)
+        .paced(scan::pace::<Search>),
     arity: Arity::AtLeast(6),
     docs: docs(
         "O(N*M) for N bytes in the range and M predicates",
@@ -151,13 +151,13 @@ impl Visitor for Search {
         Ok(search)
     }
 
-    fn begin(&mut self, array: &Array) -> Span {
+    fn begin(&mut self, array: &Array) -> Result<Span, CommandError> {
         let last = array.end().saturating_sub(1);
-        self.allowance = Budget::of_bytes(PagedType::heap_bytes(array));
-        Span {
+        self.allowance = Budget::of_bytes(array.full_bytes());
+        Ok(Span {
             start: self.start.unwrap_or(last),
             end: self.end.unwrap_or(last),
-        }
+        })
     }
 
     fn visit(
@@ -210,7 +210,7 @@ fn error_of(refusal: Refusal) -> CommandError {
 }
 
 /// None stands for the index of the last element.
-fn parse_bound(word: &[u8]) -> Result<Option<u64>, CommandError> {
+pub(super) fn parse_bound(word: &[u8]) -> Result<Option<u64>, CommandError> {
     match word {
         b"-" => Ok(Some(0)),
         b"+" => Ok(None),

@@ -103,30 +103,25 @@ fn arinfo(
 }
 
 fn reply_page_figures(reply: &mut ReplyWriter<'_>, array: &Array) {
-    let mut dense_pages = 0;
-    let mut dense_elements = 0;
-    for page in array.page_figures().filter(|page| page.is_dense) {
-        dense_pages += 1;
-        dense_elements += page.count;
-    }
-    let sparse_pages = array.page_count() - dense_pages;
+    let dense = array.dense_figures();
+    let sparse_pages = array.page_count() - dense.pages;
     for (name, pages) in [
-        ("dense-slices", dense_pages),
+        ("dense-slices", dense.pages),
         ("sparse-slices", sparse_pages),
     ] {
         reply.bulk(name.as_bytes());
         reply.count(pages);
     }
     for (name, elements, divisor) in [
-        ("avg-dense-size", dense_elements, dense_pages),
+        ("avg-dense-size", dense.elements, dense.pages),
         (
             "avg-dense-fill",
-            dense_elements,
-            dense_pages * PAGE_ELEMENTS,
+            dense.elements,
+            dense.pages * PAGE_ELEMENTS,
         ),
         (
             "avg-sparse-size",
-            array.count() - dense_elements,
+            array.count() - dense.elements,
             sparse_pages,
         ),
     ] {

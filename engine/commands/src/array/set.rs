@@ -1,22 +1,24 @@
 //! ARSET and ARMSET: write at given indexes.
 
-use super::arguments::{INDEX, VALUE, check_indexes, docs, parse_index};
+use super::arguments::{INDEX, VALUE, check_indexes, docs, parse_index, want_indexes};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Run};
+use engine::command::value_use::KeyUse;
 use engine::effect::event::Event;
 use engine::packed::element::Element;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::array::Array;
+use engine::value::piece::Wants;
 
 pub(super) const ARSET: Command = Command {
-    head: Head::write("arset", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_by_copy(
-        Some(|args, _| first_index(args).map(drop)),
-    )),
+    head: Head::write("arset", Needs::Array(want_set), Route::ByKey).effect(
+        WriteEffect::keeps_key_by_copy(Some(|args, _| first_index(args).map(drop))),
+    ),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
@@ -30,9 +32,9 @@ pub(super) const ARSET: Command = Command {
 };
 
 pub(super) const ARMSET: Command = Command {
-    head: Head::write("armset", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_by_copy(
-        Some(|args, _| check_pairs(args)),
-    )),
+    head: Head::write("armset", Needs::Array(want_indexes::<2>), Route::ByKey).effect(
+        WriteEffect::keeps_key_by_copy(Some(|args, _| check_pairs(args))),
+    ),
     arity: Arity::AtLeast(4),
     docs: docs(
         "O(N) for N values",
@@ -63,6 +65,12 @@ fn check_pairs(args: &Args<'_>) -> Result<(), CommandError> {
 
 pub(super) fn set_from(array: &mut Array, first: u64, values: &Args<'_>) {
     array.set_run(first, &mut values.iter().map(Element::from));
+}
+
+fn want_set(array: &Array, key: &KeyUse<'_>, wants: &mut Wants) -> Result<(), CommandError> {
+    let first = first_index(key.args)?;
+    array.want_range(first, first + (key.args.len() as u64 - 4), wants);
+    Ok(())
 }
 
 fn arset(

@@ -1,16 +1,22 @@
 //! BF.RESERVE, BF.ADD, BF.MADD and BF.INSERT: create filters and add items.
 
+use super::inspect::want_items;
 use super::options::Options;
 use super::row::{ITEM, KEY, WRITES, docs, row};
+use crate::sketches::note_new_cells;
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
+use engine::command::value_use::KeyUse;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
+use engine::value::Contents;
 use engine::value::bloom::{AddError, Bloom};
+use engine::value::piece::Wants;
+use engine::value::sketches::Sketch;
 
 const ADDS: Flags = WRITES.union(Flags::FAST);
 const ERROR: Argument = Argument::new("error", ArgumentKind::Double);
@@ -21,7 +27,7 @@ const EXPANSION: Argument = Argument::new("expansion", ArgumentKind::Integer)
 const NONSCALING: Argument = Argument::word("nonscaling", "NONSCALING").optional();
 
 pub(super) const RESERVE: Command = row(
-    Head::write("bf.reserve", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(Some(
+    Head::write("bf.reserve", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(Some(
         |args, _| Options::of_reserve(args).map(drop),
     ))),
     Arity::AtLeast(4),
@@ -35,7 +41,8 @@ pub(super) const RESERVE: Command = row(
 );
 
 pub(super) const ADD: Command = row(
-    Head::write("bf.add", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(None)),
+    Head::write("bf.add", Needs::Sketch(want_added), Route::ByKey)
+        .effect(WriteEffect::keeps_key_by_copy(None)),
     Arity::Exactly(3),
     ADDS,
     |context, args, reply| add(&Options::DEFAULT, context, args, reply).map(drop),
@@ -48,8 +55,8 @@ pub(super) const ADD: Command = row(
 .in_category(Acl::SLOW);
 
 pub(super) const MADD: Command = row(
-    Head::write("bf.madd", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::keeps_key_in_place(None)),
+    Head::write("bf.madd", Needs::Sketch(want_added), Route::ByKey)
+        .effect(WriteEffect::keeps_key_by_copy(None)),
     Arity::AtLeast(3),
     ADDS,
     |context, args, reply| add_many(&Options::DEFAULT, context, args, reply),
@@ -62,9 +69,9 @@ pub(super) const MADD: Command = row(
 .in_category(Acl::SLOW);
 
 pub(super) const INSERT: Command = row(
-    Head::write("bf.insert", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(
-        Some(|args, _| Options::of_insert(args).map(drop)),
-    )),
+    Head::write("bf.insert", Needs::Sketch(want_inserted), Route::ByKey).effect(
+        WriteEffect::keeps_key_by_copy(Some(|args, _| Options::of_insert(args).map(drop))),
+    ),
     Arity::AtLeast(4),
     ADDS,
     |context, args, reply| add_many(&Options::of_insert(args)?, context, args, reply),
@@ -83,6 +90,29 @@ pub(super) const INSERT: Command = row(
     ),
 )
 .in_category(Acl::SLOW);
+
+fn want_additions(value: &Contents, items: &Args<'_>, wants: &mut Wants) {
+    if let Contents::Bloom(bloom) = value {
+        want_items(bloom, items, wants);
+        for item in items.iter() {
+            bloom.want_bits(item, wants);
+        }
+    }
+}
+
+fn want_added(value: &Contents, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
+    want_additions(value, &key.args.skip(2), wants);
+    Ok(())
+}
+
+fn want_inserted(value: &Contents, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
+    want_additions(
+        value,
+        &key.args.skip(Options::of_insert(key.args)?.first_item),
+        wants,
+    );
+    Ok(())
+}
 
 fn reserve(
     context: &mut ShardContext<'_>,
@@ -103,6 +133,7 @@ fn reserve(
             .chain(shape.iter().map(String::as_bytes)),
     ));
     bloom.commit(Event::module("bf.reserve"));
+    note_new_cells(context, args.at(1), 0);
     reply.ok();
     Ok(())
 }
@@ -129,11 +160,11 @@ fn add(
     let items = args.skip(options.first_item);
     let defaults = context.limits().bloom;
     let mut bloom = context.edit_or_create::<Bloom>(args.at(1))?;
+    let former_len = bloom.cells().len();
     let mut shape = Vec::new();
     if bloom.filters().is_empty() {
         (*bloom, shape) = options.create(defaults)?;
     }
-    bloom.keep_bits(items.iter());
     let (mut done, mut has_changed) = (0, false);
     let result = items.iter().try_for_each(|item| {
         let is_new = bloom.add(item)?;
@@ -163,7 +194,11 @@ fn add(
         bloom.log().instead(&words);
     }
     if has_changed {
+        let has_grown = bloom.cells().len() > former_len;
         bloom.commit(Event::module("bf.add"));
+        if has_grown {
+            note_new_cells(context, args.at(1), former_len);
+        }
     } else {
         bloom.leave();
     }

@@ -1,22 +1,29 @@
 //! BF.SCANDUMP and BF.LOADCHUNK: copy a filter in chunks. The cursor of a chunk is 1 plus the bytes of all bitmaps up to its end.
 
+use std::ops::Range;
+
 use super::row::{KEY, NOT_FOUND, WRITES, docs, row};
+use crate::sketches::{note_new_cells, want_loaded_chunk};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
+use engine::command::value_use::KeyUse;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
+use engine::value::Contents;
 use engine::value::bloom::{Bloom, ChunkError};
+use engine::value::piece::Wants;
+use engine::value::sketches::Sketch;
 use engine::value::string::parse_int;
 
 const CURSOR: Argument = Argument::new("iterator", ArgumentKind::Integer);
 const BAD_DATA: CommandError = CommandError::new("ERR received bad data");
 
 pub(super) const SCANDUMP: Command = row(
-    Head::read("bf.scandump", Needs::Value, Route::ByKey),
+    Head::read("bf.scandump", Needs::Sketch(want_dumped), Route::ByKey),
     Arity::Exactly(3),
     Flags::READONLY,
     dump,
@@ -28,7 +35,12 @@ pub(super) const SCANDUMP: Command = row(
 );
 
 pub(super) const LOADCHUNK: Command = row(
-    Head::write("bf.loadchunk", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
+    Head::write(
+        "bf.loadchunk",
+        Needs::Sketch(want_loaded_chunk),
+        Route::ByKey,
+    )
+    .effect(WriteEffect::by_copy(None)),
     Arity::Exactly(4),
     WRITES,
     load,
@@ -38,6 +50,19 @@ pub(super) const LOADCHUNK: Command = row(
         &[KEY, CURSOR, Argument::new("data", ArgumentKind::String)],
     ),
 );
+
+fn chunk_at(bloom: &Bloom, cursor: i64) -> Option<Range<usize>> {
+    bloom.chunk(usize::try_from(cursor).ok()?.checked_sub(1)?)
+}
+
+fn want_dumped(value: &Contents, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
+    if let Contents::Bloom(bloom) = value
+        && let Some(chunk) = parse_int(key.args.at(2)).and_then(|cursor| chunk_at(bloom, cursor))
+    {
+        wants.need_cells(bloom.cells(), chunk);
+    }
+    Ok(())
+}
 
 fn dump(
     context: &mut ShardContext<'_>,
@@ -52,11 +77,9 @@ fn dump(
         reply.integer(1);
         reply.bulk(&bloom.header());
     } else {
-        let chunk = usize::try_from(cursor)
-            .ok()
-            .and_then(|cursor| bloom.chunk(cursor - 1));
-        reply.integer(chunk.map_or(0, |chunk| cursor + chunk.len() as i64));
-        reply.bulk(chunk.unwrap_or_default());
+        let chunk = chunk_at(bloom, cursor).unwrap_or_default();
+        reply.count(if chunk.is_empty() { 0 } else { chunk.end + 1 });
+        reply.bulk(&bloom.cells().read(chunk));
     }
     Ok(())
 }
@@ -69,6 +92,7 @@ fn load(
     let cursor =
         parse_int(args.at(2)).ok_or(CommandError::new("ERR Second argument must be numeric"))?;
     let (mut bloom, chunk) = (context.edit_or_create::<Bloom>(args.at(1))?, args.at(3));
+    let is_new = bloom.filters().is_empty();
     match (bloom.filters(), cursor) {
         ([], 1) => *bloom = Bloom::from_header(chunk).ok_or(BAD_DATA)?,
         ([], _) => return Err(NOT_FOUND),
@@ -87,6 +111,9 @@ fn load(
         }
     }
     bloom.commit(Event::module("bf.loadchunk"));
+    if is_new {
+        note_new_cells(context, args.at(1), 0);
+    }
     reply.ok();
     Ok(())
 }

@@ -6,13 +6,16 @@ use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Acl;
 use engine::command::head::{Head, Needs, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
+use engine::command::value_use::KeyUse;
 use engine::resp::double::general_text;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::context::ShardContext;
+use engine::value::Contents;
 use engine::value::bloom::{Bloom, Filter};
+use engine::value::piece::Wants;
 
 pub(super) const EXISTS: Command = row(
-    Head::read("bf.exists", Needs::Value, Route::ByKey),
+    Head::read("bf.exists", Needs::Sketch(want_tested), Route::ByKey),
     Arity::Exactly(3),
     READS,
     exists,
@@ -25,7 +28,7 @@ pub(super) const EXISTS: Command = row(
 .in_category(Acl::SLOW);
 
 pub(super) const MEXISTS: Command = row(
-    Head::read("bf.mexists", Needs::Value, Route::ByKey),
+    Head::read("bf.mexists", Needs::Sketch(want_tested), Route::ByKey),
     Arity::AtLeast(3),
     READS,
     exist_many,
@@ -72,6 +75,20 @@ pub(super) const DEBUG: Command = row(
         &[KEY],
     ),
 );
+
+/// Names the pieces for testing items. Each round reads one more bit of an item, as most tests end at an early bit.
+pub(super) fn want_items(bloom: &Bloom, items: &Args<'_>, wants: &mut Wants) {
+    wants.rehearse(bloom, |bloom| {
+        items.iter().for_each(|item| _ = bloom.contains(item))
+    });
+}
+
+fn want_tested(value: &Contents, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
+    if let Contents::Bloom(bloom) = value {
+        want_items(bloom, &key.args.skip(2), wants);
+    }
+    Ok(())
+}
 
 fn exists(
     context: &mut ShardContext<'_>,

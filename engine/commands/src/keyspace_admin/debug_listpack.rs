@@ -55,7 +55,6 @@ fn listpack(value: ValueRef<'_>) -> Option<&Listpack> {
         ValueRef::String(_)
         | ValueRef::Stream(_)
         | ValueRef::Json(_)
-        | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
         | ValueRef::Paged(_)
         | ValueRef::Suggestions(_) => None,

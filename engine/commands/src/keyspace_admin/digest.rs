@@ -28,7 +28,9 @@ use engine::keyspace::entry::Entry;
 use engine::packed::element::Element;
 use engine::resp::double::precise_text;
 use engine::shard::tiering::UNREADABLE;
-use engine::value::array::{Array, MAX_INDEX};
+use engine::value::array::Array;
+use engine::value::bloom::Bloom;
+use engine::value::sketches::Sketch;
 use engine::value::{Contents, ValueRef};
 
 const TYPE_STRING: u32 = 0;
@@ -119,13 +121,6 @@ impl Digest {
                 });
             }
             ValueRef::Paged(paged) => self.mix_paged(&paged.contents)?,
-            ValueRef::Bloom(bloom) => {
-                self.mix_type(TYPE_MODULE);
-                self.mix(&bloom.header());
-                for filter in bloom.filters() {
-                    self.mix(filter.bitmap());
-                }
-            }
             ValueRef::Stream(stream) => {
                 self.mix_type(TYPE_STREAM);
                 stream.inspect_entries(|entry| {
@@ -143,9 +138,9 @@ impl Digest {
     fn mix_paged(&mut self, contents: &Contents) -> std::io::Result<()> {
         match contents {
             Contents::Array(array) if array.end() - array.count() as u64 <= MAX_MIXED_GAPS => {
-                self.mix_array(array);
-                Ok(())
+                self.mix_array(array)
             }
+            Contents::Bloom(bloom) => self.mix_bloom(bloom),
             _ => {
                 self.mix_type(TYPE_MODULE);
                 contents.common().describe(&mut |part| self.mix(part))
@@ -153,14 +148,28 @@ impl Digest {
         }
     }
 
-    fn mix_array(&mut self, array: &Array) {
+    fn mix_array(&mut self, array: &Array) -> std::io::Result<()> {
         self.mix_type(TYPE_ARRAY);
         let mut next = 0;
-        for found in array.elements(0, MAX_INDEX) {
+        array.inspect(&mut |found| {
             (next..found.index).for_each(|_| self.mix(b"(null)"));
             self.mix_element(found.element);
             next = found.index + 1;
+        })
+    }
+
+    fn mix_bloom(&mut self, bloom: &Bloom) -> std::io::Result<()> {
+        self.mix_type(TYPE_MODULE);
+        self.mix(&bloom.header());
+        for filter in bloom.filters() {
+            let mut hash = Sha1::new();
+            bloom
+                .cells()
+                .inspect(filter.bitmap(), &mut |bytes| hash.update(bytes))?;
+            self.combine(Digest(hash.finalize().into()));
+            self.0 = Sha1::digest(self.0).into();
         }
+        Ok(())
     }
 
     fn mix_type(&mut self, number: u32) {

@@ -7,11 +7,15 @@ use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::shard::context::ShardContext;
 use engine::value::Contents;
+use engine::value::piece::Wants;
+use engine::value::sketches::{Pages, Sketch};
 
 /// Most bytes that one command reserves.
 const MOST_RESERVED_BYTES: u64 = 2 << 30;
 /// Like any write, a command may exceed `maxmemory` by a little: by this many bytes.
 const LEAST_ROOM_BYTES: u64 = 64 << 10;
+/// With a tier, cells may have this many times `maxmemory` even in a small container. Their index then takes about half of `maxmemory`.
+const TIERED_FACTOR: u64 = 13;
 /// Work that any command may do.
 const COMMAND_WORK: usize = 100_000_000;
 /// Further work for each argument, so that sketches of usual dimensions take any number of items.
@@ -23,8 +27,19 @@ pub(super) const TOO_MUCH_WORK: CommandError = CommandError::new(
 pub(super) const TOO_LARGE: CommandError =
     CommandError::new("ERR Insufficient memory to create sketch");
 
-/// Bytes that the command may reserve.
+/// Bytes of cells that the command may reserve.
 pub(super) fn room(context: &mut ShardContext<'_>) -> usize {
+    let in_memory = room_in_memory(context);
+    // Only a tier that lets writers wait keeps such cells within `maxmemory`.
+    if !context.shard().is_relieved {
+        return in_memory;
+    }
+    let tiered = context.limits().max_memory.saturating_mul(TIERED_FACTOR);
+    in_memory.max(tiered.min(MOST_RESERVED_BYTES) as usize)
+}
+
+/// The same for bytes that have to be in memory together.
+fn room_in_memory(context: &mut ShardContext<'_>) -> usize {
     if context.caller().applies() {
         return usize::MAX;
     }
@@ -50,11 +65,48 @@ pub(super) fn reserve(
     sketch: Contents,
     event: &'static str,
 ) -> CommandResult {
-    if sketch.common().heap_bytes() > room(context) {
+    let bytes = sketch.common().heap_bytes();
+    let beside_cells = bytes - sketch.cells().map_or(0, Pages::reserved_bytes);
+    if bytes > room(context) || beside_cells > room_in_memory(context) {
         return Err(TOO_LARGE);
     }
     store(context, key, sketch, event);
+    note_new_cells(context, key, 0);
     Ok(())
+}
+
+/// Tells the tier that a sketch or Bloom filter has new cells from `start` on.
+pub(crate) fn note_new_cells(context: &mut ShardContext<'_>, key: &[u8], start: usize) {
+    let db = context.db();
+    context.shard().shed_new_cells(db, key, start);
+}
+
+/// The work that a client's command may do.
+pub(super) fn work_of_client(args: &Args<'_>) -> usize {
+    COMMAND_WORK + args.len() * ARGUMENT_WORK
+}
+
+/// Names the pieces that `look_up` touches for the items of a command, which are `step` arguments apart. If that takes more `work` than
+/// a client may ask for, it names all pieces, as a primary's write would still run.
+pub(super) fn want_items<S: Sketch + Clone>(
+    sketch: &S,
+    args: &Args<'_>,
+    step: usize,
+    work: fn(&S, &[u8]) -> usize,
+    look_up: fn(&S, &[u8]),
+    wants: &mut Wants,
+) {
+    let items = || args.skip(2).iter().step_by(step);
+    if items()
+        .map(|item| work(sketch, item))
+        .fold(0, usize::saturating_add)
+        > work_of_client(args)
+    {
+        return wants.need_cells(sketch.cells(), 0..usize::MAX);
+    }
+    wants.rehearse(sketch, |sketch| {
+        items().for_each(|item| look_up(sketch, item))
+    });
 }
 
 /// The work that a command may still do.
@@ -66,7 +118,7 @@ impl Allowance {
     pub(super) fn of(context: &ShardContext<'_>, args: &Args<'_>) -> Allowance {
         let work = match context.caller().applies() {
             true => usize::MAX,
-            false => COMMAND_WORK + args.len() * ARGUMENT_WORK,
+            false => work_of_client(args),
         };
         Allowance { work }
     }
@@ -86,5 +138,30 @@ impl Allowance {
         args.skip(2)
             .iter()
             .try_for_each(|item| self.spend(work(item)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::driver::{NOW, run_at, run_for, shard};
+    use engine::resp::reply::Protocol;
+    use engine::shard::context::Caller;
+
+    #[test]
+    fn without_maxmemory_the_sketches_of_clients_must_fit_the_container() {
+        let mut shard = shard();
+        shard.limits.available_memory = 10 << 20;
+        let mut ask = |line| run_at(&mut shard, NOW, Protocol::Resp2, line);
+        assert_eq!(ask("CMS.INITBYDIM a 1500000 1"), "+OK");
+        for line in [
+            "CMS.INITBYDIM b 1500000 1",
+            "CF.RESERVE b 8000000",
+            "CF.INSERT b CAPACITY 8000000 ITEMS x",
+            "TOPK.RESERVE b 1 750000 1 0.9",
+        ] {
+            assert!(ask(line).contains("Insufficient memory"), "{line}");
+        }
+        run_for(&mut shard, Caller::applying(), "CMS.INITBYDIM b 1500000 1");
+        assert_eq!(run_at(&mut shard, NOW, Protocol::Resp2, "EXISTS b"), ":1");
     }
 }

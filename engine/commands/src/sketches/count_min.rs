@@ -1,17 +1,19 @@
 //! The commands on one count-min sketch.
 
-use super::bounds::{Allowance, TOO_LARGE, reserve};
+use super::bounds::{Allowance, TOO_LARGE, reserve, want_items};
 use super::row::{
     CMS, INCREMENTS, ITEM, KEY, READS, READS_FAST, WRITES, WRITES_FAST, dimension, docs, double,
-    field, integer, read, write, wrong_arity,
+    field, integer, read, read_cells, write, write_cells, wrong_arity,
 };
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::spec::{Arity, Command};
+use engine::command::value_use::KeyUse;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::Contents;
+use engine::value::piece::Wants;
 use engine::value::sketches::{CountMin, Grid};
 use engine::value::string::float::parse_float;
 use engine::value::string::parse_int;
@@ -46,7 +48,11 @@ pub(super) const INITBYPROB: Command = CMS.row(
 );
 
 pub(super) const INCRBY: Command = CMS.row(
-    write("cms.incrby", Some(|args, _| increments(args).map(drop))),
+    write_cells(
+        "cms.incrby",
+        want_counters::<2>,
+        Some(|args, _| increments(args).map(drop)),
+    ),
     Arity::AtLeast(4),
     WRITES,
     add,
@@ -58,7 +64,7 @@ pub(super) const INCRBY: Command = CMS.row(
 );
 
 pub(super) const QUERY: Command = CMS.row(
-    read("cms.query"),
+    read_cells("cms.query", want_counters::<1>),
     Arity::AtLeast(3),
     READS,
     query,
@@ -129,6 +135,24 @@ fn increments(args: &Args<'_>) -> CommandResult<Vec<u64>> {
         }
     }
     Ok(increments)
+}
+
+fn want_counters<const STEP: usize>(
+    value: &Contents,
+    key: &KeyUse<'_>,
+    wants: &mut Wants,
+) -> CommandResult {
+    if let Contents::CountMin(sketch) = value {
+        want_items(
+            sketch,
+            key.args,
+            STEP,
+            |sketch, item| sketch.grid().work(item),
+            |sketch, item| _ = sketch.count(item),
+            wants,
+        );
+    }
+    Ok(())
 }
 
 fn add(

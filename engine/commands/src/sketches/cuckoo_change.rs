@@ -1,15 +1,18 @@
 //! CF.ADD, CF.ADDNX, CF.INSERT, CF.INSERTNX, CF.DEL and CF.COMPACT.
 
-use super::bounds::{Allowance, TOO_LARGE, TOO_MUCH_WORK, room};
+use super::bounds::{Allowance, TOO_LARGE, TOO_MUCH_WORK, note_new_cells, room, work_of_client};
 use super::cuckoo_create::{BAD_CAPACITY, NOT_FOUND, check_capacity, log_creation, new_filter};
-use super::row::{CF, ITEM, KEY, WRITES, docs, integer, write, wrong_arity};
+use super::row::{CF, ITEM, KEY, WRITES, docs, integer, write_cells, wrong_arity};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Argument, Arity, Command};
+use engine::command::value_use::KeyUse;
 use engine::effect::event::Event;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::context::ShardContext;
+use engine::value::Contents;
+use engine::value::piece::Wants;
 use engine::value::sketches::{Budget, Cuckoo, InsertError, Sketch};
 use engine::value::string::parse_int;
 
@@ -18,7 +21,11 @@ const NOCREATE: Argument = Argument::word("nocreate", "NOCREATE").optional();
 const ITEMS: Argument = ITEM.token("ITEMS").multiple();
 
 pub(super) const ADD: Command = CF.row(
-    write("cf.add", None),
+    write_cells(
+        "cf.add",
+        |value, key, wants| Insertion::plain(Duplicates::Add).want(value, key, wants),
+        None,
+    ),
     Arity::Exactly(3),
     WRITES,
     |context, args, reply| add(Duplicates::Add, context, args, reply),
@@ -30,7 +37,11 @@ pub(super) const ADD: Command = CF.row(
 );
 
 pub(super) const ADDNX: Command = CF.row(
-    write("cf.addnx", None),
+    write_cells(
+        "cf.addnx",
+        |value, key, wants| Insertion::plain(Duplicates::Skip).want(value, key, wants),
+        None,
+    ),
     Arity::Exactly(3),
     WRITES,
     |context, args, reply| add(Duplicates::Skip, context, args, reply),
@@ -42,8 +53,9 @@ pub(super) const ADDNX: Command = CF.row(
 );
 
 pub(super) const INSERT: Command = CF.row(
-    write(
+    write_cells(
         "cf.insert",
+        |value, key, wants| Insertion::parse(Duplicates::Add, key.args)?.want(value, key, wants),
         Some(|args, _| Insertion::parse(Duplicates::Add, args).map(drop)),
     ),
     Arity::AtLeast(4),
@@ -57,8 +69,9 @@ pub(super) const INSERT: Command = CF.row(
 );
 
 pub(super) const INSERTNX: Command = CF.row(
-    write(
+    write_cells(
         "cf.insertnx",
+        |value, key, wants| Insertion::parse(Duplicates::Skip, key.args)?.want(value, key, wants),
         Some(|args, _| Insertion::parse(Duplicates::Skip, args).map(drop)),
     ),
     Arity::AtLeast(4),
@@ -73,7 +86,7 @@ pub(super) const INSERTNX: Command = CF.row(
 
 pub(super) const DEL: Command = CF
     .row(
-        write("cf.del", None),
+        write_cells("cf.del", want_deleted, None),
         Arity::Exactly(3),
         Flags::WRITE.union(Flags::FAST),
         delete,
@@ -86,7 +99,7 @@ pub(super) const DEL: Command = CF
     .in_category(Acl::SLOW);
 
 pub(super) const COMPACT: Command = CF.row(
-    write("cf.compact", None),
+    write_cells("cf.compact", want_compacted, None),
     Arity::Exactly(2),
     Flags::WRITE,
     compact,
@@ -148,6 +161,29 @@ impl Insertion {
         }
     }
 
+    /// Names the pieces of the items, and of the fingerprints that they displace.
+    fn want(&self, value: &Contents, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
+        if let Contents::Cuckoo(filter) = value {
+            let mut budget = Budget {
+                bytes: usize::MAX,
+                work: work_of_client(key.args),
+            };
+            wants.rehearse(filter, |filter| {
+                for item in key.args.skip(self.first_item).iter() {
+                    // The command ends at the same error, and reports it.
+                    if self.add_item(filter, item, &mut budget).is_err() {
+                        break;
+                    }
+                }
+            });
+            // A primary's write would go on.
+            if budget.work == 0 {
+                wants.need_cells(filter.cells(), 0..usize::MAX);
+            }
+        }
+        Ok(())
+    }
+
     /// Reports the outcome for each item. After an error, the items that were reported stay in the filter.
     fn run(
         &self,
@@ -168,7 +204,8 @@ impl Insertion {
             work: Allowance::of(context, args).work,
         };
         let mut filter = context.edit_or_create::<Cuckoo>(args.at(1))?;
-        let is_new = filter.cells().is_empty();
+        let former_len = filter.cells().len();
+        let is_new = former_len == 0;
         if is_new {
             if !self.may_create {
                 return Err(NOT_FOUND);
@@ -202,7 +239,11 @@ impl Insertion {
                 .log()
                 .instead(&Vec::from_iter(args.few(0, end).iter()));
         }
+        let has_grown = filter.cells().len() > former_len;
         filter.commit(Event::module("cf.add"));
+        if has_grown {
+            note_new_cells(context, args.at(1), former_len);
+        }
         result
     }
 
@@ -273,6 +314,13 @@ fn insert(
     Ok(())
 }
 
+fn want_deleted(value: &Contents, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
+    if let Contents::Cuckoo(filter) = value {
+        wants.rehearse(filter, |filter| _ = filter.remove(key.args.at(2)));
+    }
+    Ok(())
+}
+
 fn delete(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
@@ -288,6 +336,13 @@ fn delete(
         filter.leave();
     }
     reply.boolean(was_there);
+    Ok(())
+}
+
+fn want_compacted(value: &Contents, _: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
+    if let Contents::Cuckoo(filter) = value {
+        wants.rehearse(filter, Cuckoo::compact);
+    }
     Ok(())
 }
 

@@ -2,14 +2,16 @@
 
 use super::bounds::reserve;
 use super::cuckoo_create::{KEY_EXISTS, NOT_FOUND};
-use super::row::{CF, KEY, READS, WRITES, docs, integer, read, write};
+use super::row::{CF, KEY, READS, WRITES, docs, integer, read_cells, write_cells};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
+use engine::command::value_use::KeyUse;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::Contents;
+use engine::value::piece::Wants;
 use engine::value::sketches::{Cuckoo, CuckooHeader, Sketch};
 use engine::value::string::parse_int;
 
@@ -18,7 +20,7 @@ const BAD_CURSOR: CommandError = CommandError::new("Invalid position");
 const BAD_CHUNK: CommandError = CommandError::new("Couldn't load chunk!");
 
 pub(super) const SCANDUMP: Command = CF.row(
-    read("cf.scandump"),
+    read_cells("cf.scandump", want_dumped),
     Arity::Exactly(3),
     READS,
     dump,
@@ -30,7 +32,7 @@ pub(super) const SCANDUMP: Command = CF.row(
 );
 
 pub(super) const LOADCHUNK: Command = CF.row(
-    write("cf.loadchunk", None),
+    write_cells("cf.loadchunk", want_loaded_chunk, None),
     Arity::Exactly(4),
     WRITES,
     load,
@@ -49,6 +51,28 @@ fn parse_cursor(word: &[u8]) -> CommandResult<usize> {
     parse_int(word)
         .and_then(|cursor| cursor.try_into().ok())
         .ok_or(BAD_CURSOR)
+}
+
+fn want_dumped(value: &Contents, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
+    if let Contents::Cuckoo(filter) = value
+        && let Some(start) = parse_cursor(key.args.at(2))?.checked_sub(1)
+    {
+        wants.need_cells(filter.cells(), start..start + MOST_CHUNK_BYTES);
+    }
+    Ok(())
+}
+
+/// Also serves BF.LOADCHUNK, which has the same cursors.
+pub(crate) fn want_loaded_chunk(
+    value: &Contents,
+    key: &KeyUse<'_>,
+    wants: &mut Wants,
+) -> CommandResult {
+    let end = parse_cursor(key.args.at(2))?.saturating_sub(1);
+    if let Some(cells) = value.cells() {
+        wants.need_cells(cells, end.saturating_sub(key.args.at(3).len())..end);
+    }
+    Ok(())
 }
 
 fn dump(

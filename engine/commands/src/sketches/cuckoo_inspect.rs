@@ -1,19 +1,22 @@
 //! CF.EXISTS, CF.MEXISTS, CF.COUNT, CF.INFO and CF.DEBUG. For the first three, a key of another type counts as missing.
 
-use super::bounds::Allowance;
+use super::bounds::{Allowance, want_items};
 use super::cuckoo_create::NOT_FOUND;
-use super::row::{CF, ITEM, KEY, READS_FAST, docs, field, read};
+use super::row::{CF, ITEM, KEY, READS_FAST, docs, field, read, read_cells};
 use engine::command::args::Args;
 use engine::command::error::CommandResult;
 use engine::command::flags::Acl;
 use engine::command::spec::{Arity, Command};
+use engine::command::value_use::KeyUse;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
+use engine::value::Contents;
+use engine::value::piece::Wants;
 use engine::value::sketches::{Cuckoo, Sketch};
 
 pub(super) const EXISTS: Command = CF
     .row(
-        read("cf.exists"),
+        read_cells("cf.exists", want_buckets),
         Arity::Exactly(3),
         READS_FAST,
         exists,
@@ -27,7 +30,7 @@ pub(super) const EXISTS: Command = CF
 
 pub(super) const MEXISTS: Command = CF
     .row(
-        read("cf.mexists"),
+        read_cells("cf.mexists", want_buckets),
         Arity::AtLeast(3),
         READS_FAST,
         exist_many,
@@ -41,7 +44,7 @@ pub(super) const MEXISTS: Command = CF
 
 pub(super) const COUNT: Command = CF
     .row(
-        read("cf.count"),
+        read_cells("cf.count", want_buckets),
         Arity::Exactly(3),
         READS_FAST,
         count,
@@ -68,6 +71,20 @@ pub(super) const DEBUG: Command = CF.row(
     debug,
     docs("O(1)", "Describes a cuckoo filter in one line", &[KEY]),
 );
+
+fn want_buckets(value: &Contents, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
+    if let Contents::Cuckoo(filter) = value {
+        want_items(
+            filter,
+            key.args,
+            1,
+            |filter, _| filter.lookup_work(),
+            |filter, item| _ = filter.count(item),
+            wants,
+        );
+    }
+    Ok(())
+}
 
 fn exists(
     context: &mut ShardContext<'_>,

@@ -6,7 +6,7 @@ use super::digest_change::{
     self, COMPRESSION, NO_DIGEST, TOO_FINE, WRONG_KEYWORD, check_compression, digest_error,
     parse_positive,
 };
-use super::row::{WRITES, integer, store, write, wrong_arity};
+use super::row::{WRITES, integer, store, write, write_cells, wrong_arity};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
@@ -14,12 +14,14 @@ use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::payload::Payload;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use engine::command::task::{Budget, DataAccess, Next, Pace, Step, Task};
+use engine::command::value_use::KeyUse;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::shard::parcel::Parcel;
 use engine::value::collection::Variant;
 use engine::value::paged::Paged;
+use engine::value::piece::{Progress, Wants, advance_reader};
 use engine::value::sketches::{CountMin, Sketch, TDigest, Weighted};
 use engine::value::string::parse_int;
 use engine::value::{Contents, Value};
@@ -31,6 +33,12 @@ const FIRST_SOURCE: usize = 3;
 
 /// The new counters need memory beside the former ones. Up to this many bytes a merge gets it even if memory is full.
 const MAX_UNCHECKED_BYTES: usize = 144 << 20;
+/// Sources with up to this many bytes in all are loaded before a merge. Larger sources are read block by block while the shard waits.
+const MAX_NAMED_BYTES: usize = 4 << 20;
+/// A sum goes to the tier as it grows if it takes more than one part in this many of `maxmemory`.
+const HOT_SHARE: u64 = 8;
+/// Work for reading a block from the disk, in about nanoseconds.
+const READ_WORK: usize = 100_000;
 /// Work for the lock of a source, in about nanoseconds. Steps gain nothing for sources that are merged faster.
 const LOCK_WORK: usize = 500;
 
@@ -42,8 +50,12 @@ const DESTINATION: Argument = Argument::new("destination", ArgumentKind::Key(0))
 const SOURCES: Argument = Argument::new("source", ArgumentKind::Key(1)).multiple();
 
 pub(super) const COUNT_MIN: Command = Command {
-    head: write("cms.merge", Some(|args, _| parse_weights(args).map(drop)))
-        .paced(pace::<CountMinSum>),
+    head: write_cells(
+        "cms.merge",
+        want_source,
+        Some(|args, _| parse_weights(args).map(drop)),
+    )
+    .paced(pace::<CountMinSum>),
     arity: Arity::AtLeast(4),
     flags: WRITES.union(Flags::MOVABLE_KEYS),
     keys: KEYS,
@@ -126,7 +138,12 @@ trait Sum: Send + Sized + 'static {
     fn begin(args: &Args<'_>, payloads: &[Payload]) -> CommandResult<Self>;
 
     /// Works until the budget is spent. Returns the new value once it is complete.
-    fn add_some(&mut self, budget: &mut Budget) -> CommandResult<Option<Contents>>;
+    fn add_some(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        budget: &mut Budget,
+    ) -> CommandResult<Option<Contents>>;
 }
 
 /// The task of a merge, which is the payload of its target.
@@ -159,12 +176,12 @@ impl<S: Sum> Task for Merge<S> {
 
     fn visit(
         &mut self,
-        _: &mut ShardContext<'_>,
-        _: &Args<'_>,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
         budget: &mut Budget,
     ) -> CommandResult {
         if let Merge::Adding(sum) = self
-            && let Some(merged) = sum.add_some(budget)?
+            && let Some(merged) = sum.add_some(context, args, budget)?
         {
             *self = Merge::Done(merged);
         }
@@ -268,8 +285,24 @@ const OVERFLOW: CommandError = CommandError::new("CMS: MERGE overflow");
 struct CountMinSum {
     /// With their weights.
     sources: Vec<(CountMin, i64)>,
-    sum: CountMin,
-    next_page: usize,
+    /// A sketch with the pages so far.
+    sum: Value,
+    /// The part of the sum that has gone to the tier.
+    shed: Progress,
+}
+
+fn want_source(value: &Contents, key: &KeyUse<'_>, wants: &mut Wants) -> CommandResult {
+    if let Contents::CountMin(sketch) = value
+        && key.at != TARGET
+        && sketch
+            .cells()
+            .len()
+            .saturating_mul(key.args.len() - FIRST_SOURCE)
+            <= MAX_NAMED_BYTES
+    {
+        wants.need_cells(sketch.cells(), 0..usize::MAX);
+    }
+    Ok(())
 }
 
 fn weighted(sources: &[(CountMin, i64)]) -> Vec<Weighted<'_>> {
@@ -297,7 +330,7 @@ impl Sum for CountMinSum {
         let Some(sketch) = context.read_as::<CountMin>(args.at(key))?.cloned() else {
             return Ok(Payload::Nothing);
         };
-        if key == TARGET && sketch.reserved_bytes() > room(context).max(MAX_UNCHECKED_BYTES) {
+        if key == TARGET && sketch.cells().len() > room(context).max(MAX_UNCHECKED_BYTES) {
             return Err(TOO_LARGE);
         }
         Ok(payload_of(Contents::CountMin(sketch)))
@@ -319,25 +352,54 @@ impl Sum for CountMinSum {
         let sum = CountMin::begin_merge(grid, &weighted(&sources)).ok_or(OVERFLOW)?;
         Ok(CountMinSum {
             sources,
-            sum,
-            next_page: 0,
+            sum: Contents::CountMin(sum).into(),
+            shed: Progress::default(),
         })
     }
 
-    fn add_some(&mut self, budget: &mut Budget) -> CommandResult<Option<Contents>> {
-        let sources = weighted(&self.sources);
-        let pages = self.sum.cells().page_count();
-        while self.next_page < pages {
+    fn add_some(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        budget: &mut Budget,
+    ) -> CommandResult<Option<Contents>> {
+        let model = &self.sources[0].0;
+        let len = model.cells().len();
+        let page_work = model.merge_work() / model.cells().page_count() * self.sources.len();
+        let may_be_refused = !context.caller().applies();
+        let shard = context.shard();
+        let goes_cold = shard.tier.is_some()
+            && (1..len as u64).contains(&(shard.limits.max_memory / HOT_SHARE));
+        loop {
+            let sum = self
+                .sum
+                .collection_mut()
+                .and_then(CountMin::of_mut)
+                .expect("it was made as such");
+            let at = sum.cells().len();
+            if at == len {
+                return Ok(Some(Contents::CountMin(std::mem::take(sum))));
+            }
             if budget.is_spent() {
                 return Ok(None);
             }
-            self.sum
-                .merge_page(self.next_page, &sources)
-                .ok_or(OVERFLOW)?;
-            budget.spend(self.sum.merge_work() / pages * sources.len());
-            self.next_page += 1;
+            for ((source, _), key) in self.sources.iter_mut().zip(args.skip(FIRST_SOURCE).iter()) {
+                if let Some(piece) = advance_reader(source.cells_mut(), at) {
+                    shard.load_piece_blocking(key, &piece)?;
+                    budget.spend(READ_WORK);
+                }
+            }
+            sum.merge_page(&weighted(&self.sources)).ok_or(OVERFLOW)?;
+            budget.spend(page_work);
+            let is_stuck =
+                goes_cold && !shard.shed_blocking(args.at(TARGET), &mut self.sum, &mut self.shed);
+            if is_stuck
+                && may_be_refused
+                && self.sum.as_ref().collection_bytes() as u64 > shard.limits.max_memory
+            {
+                return Err(TOO_LARGE);
+            }
         }
-        Ok(Some(Contents::CountMin(std::mem::take(&mut self.sum))))
     }
 }
 
@@ -420,7 +482,12 @@ impl Sum for DigestSum {
         })
     }
 
-    fn add_some(&mut self, budget: &mut Budget) -> CommandResult<Option<Contents>> {
+    fn add_some(
+        &mut self,
+        _: &mut ShardContext<'_>,
+        _: &Args<'_>,
+        budget: &mut Budget,
+    ) -> CommandResult<Option<Contents>> {
         while let Some(source) = self.sources.get(self.next_source) {
             if budget.is_spent() {
                 return Ok(None);

@@ -13,6 +13,8 @@ mod merge;
 mod row;
 mod top_k;
 
+pub(crate) use bounds::note_new_cells;
+pub(crate) use cuckoo_chunks::want_loaded_chunk;
 use engine::command::spec::Command;
 
 pub(super) const FAMILY: &[&Command] = &[

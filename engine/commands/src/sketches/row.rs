@@ -7,6 +7,7 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler};
 use engine::command::syntax::Check;
+use engine::command::value_use::WantPieces;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::{ShardContext, Ttl};
@@ -38,6 +39,21 @@ pub(super) const fn read(name: &'static str) -> Head {
 /// A copy of a sketch is cheap, and an empty sketch keeps its key.
 pub(super) const fn write(name: &'static str, check: Option<Check>) -> Head {
     Head::write(name, Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_by_copy(check))
+}
+
+/// As [`read`], for a command that looks at cells.
+pub(super) const fn read_cells(name: &'static str, want: WantPieces<Contents>) -> Head {
+    Head::read(name, Needs::Sketch(want), Route::ByKey)
+}
+
+/// As [`write()`], for a command that changes cells.
+pub(super) const fn write_cells(
+    name: &'static str,
+    want: WantPieces<Contents>,
+    check: Option<Check>,
+) -> Head {
+    Head::write(name, Needs::Sketch(want), Route::ByKey)
+        .effect(WriteEffect::keeps_key_by_copy(check))
 }
 
 /// [`Group::row`] fills in the group.

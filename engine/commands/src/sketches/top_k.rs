@@ -1,18 +1,20 @@
 //! The commands of top-k lists.
 
-use super::bounds::{Allowance, TOO_LARGE, reserve};
+use super::bounds::{Allowance, TOO_LARGE, reserve, want_items};
 use super::row::{
     INCREMENTS, ITEM, KEY, READS, READS_FAST, TOPK, WRITES, WRITES_FAST, dimension, docs, double,
-    field, integer, read, write, wrong_arity,
+    field, integer, read, read_cells, write, write_cells, wrong_arity,
 };
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command};
 use engine::command::syntax::key_and_pairs;
+use engine::command::value_use::KeyUse;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::Contents;
+use engine::value::piece::Wants;
 use engine::value::sketches::{Grid, TopK};
 use engine::value::string::float::parse_float;
 use engine::value::string::parse_int;
@@ -49,7 +51,7 @@ pub(super) const RESERVE: Command = TOPK.row(
 );
 
 pub(super) const ADD: Command = TOPK.row(
-    write("topk.add", None),
+    write_cells("topk.add", want_counters::<1>, None),
     Arity::AtLeast(3),
     WRITES,
     add,
@@ -61,7 +63,7 @@ pub(super) const ADD: Command = TOPK.row(
 );
 
 pub(super) const INCRBY: Command = TOPK.row(
-    write("topk.incrby", Some(key_and_pairs)),
+    write_cells("topk.incrby", want_counters::<2>, Some(key_and_pairs)),
     Arity::AtLeast(4),
     WRITES,
     add_increments,
@@ -89,7 +91,7 @@ pub(super) const QUERY: Command = TOPK.row(
 );
 
 pub(super) const COUNT: Command = TOPK.row(
-    read("topk.count"),
+    read_cells("topk.count", want_counters::<1>),
     Arity::AtLeast(3),
     READS,
     |context, args, reply| {
@@ -154,6 +156,24 @@ fn create(
     }
     reserve(context, args.at(1), Contents::TopK(top), "topk.reserve")?;
     reply.ok();
+    Ok(())
+}
+
+fn want_counters<const STEP: usize>(
+    value: &Contents,
+    key: &KeyUse<'_>,
+    wants: &mut Wants,
+) -> CommandResult {
+    if let Contents::TopK(top) = value {
+        want_items(
+            top,
+            key.args,
+            STEP,
+            TopK::work,
+            |top, item| _ = top.count(item),
+            wants,
+        );
+    }
     Ok(())
 }
 

@@ -71,7 +71,6 @@ impl Open {
             ValueRef::SortedSet(_) => Value::SortedSet(Box::default()),
             ValueRef::Stream(_) => Value::Stream(Box::default()),
             ValueRef::Json(_)
-            | ValueRef::Bloom(_)
             | ValueRef::VectorSet(_)
             | ValueRef::Paged(_)
             | ValueRef::Suggestions(_) => entry.value().to_owned(),
@@ -154,7 +153,6 @@ impl Sink for Camera {
         let has_elements = !matches!(
             value,
             ValueRef::Json(_)
-                | ValueRef::Bloom(_)
                 | ValueRef::VectorSet(_)
                 | ValueRef::Paged(_)
                 | ValueRef::Suggestions(_)

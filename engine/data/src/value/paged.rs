@@ -1,4 +1,4 @@
-//! Types whose copies share their pages: sketches, time series and arrays.
+//! Types whose copies share their pages: Bloom filters, sketches, time series and arrays.
 //!
 //! A clone takes next to no time, and a later write copies only the pages that it changes. So these types need no code of their own for
 //! snapshots, COPY or the undoing of scripts: each of those keeps a clone.
@@ -7,6 +7,7 @@ use std::fmt::Debug;
 use std::io;
 
 use super::collection::{Collection, Variant};
+use super::piece::{Progress, Shedder};
 use super::{Contents, Encoding, Value};
 use crate::defrag::Mover;
 use crate::table::past::PastReads;
@@ -73,6 +74,26 @@ impl Paged {
     /// Ends the point-in-time read. Until then, a snapshot asks for further parts.
     pub fn drop_past(&mut self) {
         self.past = None;
+    }
+
+    pub(super) fn may_have_pieces(&self) -> bool {
+        self.contents.may_have_pieces()
+            || self
+                .past
+                .as_ref()
+                .is_some_and(|past| past.contents.may_have_pieces())
+    }
+
+    /// Also sheds the point-in-time read. It shares hot pages and loaded pieces with the value, and would keep them all in memory.
+    pub(super) fn shed(&mut self, progress: &mut Progress, shedder: &mut Shedder<'_>) -> bool {
+        let freed = shedder.freed;
+        let past_has_more = self
+            .past
+            .as_mut()
+            .is_some_and(|past| past.contents.shed(&mut progress.past_position, shedder));
+        // Shared bytes must not count twice.
+        shedder.freed = freed;
+        self.contents.shed(&mut progress.position, shedder) || past_has_more
     }
 }
 

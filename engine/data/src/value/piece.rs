@@ -1,10 +1,10 @@
-//! Pieces: runs of nodes of a long list, stream or time series whose contents are on a disk.
+//! Pieces: runs of nodes of a long list, stream, time series, array or sketch whose contents are on a disk.
 //!
 //! A cold node keeps its place and its number of elements, and refers to its piece. So copies, undo
 //! records and point-in-time reads treat it like any node, and the last reference frees the disk.
 //!
 //! ```text
-//! piece   kind 1 | size 4, little-endian | listpack or element | kind ..
+//! piece   kind 1 | size 4, little-endian | listpack, plain bytes or pages of an array | kind ..
 //! ```
 //!
 //! Invariants:
@@ -12,7 +12,9 @@
 //! - A loaded piece stays loaded, and so does a node that was loaded alone. To free its memory, a value exchanges it for an unloaded twin.
 //! - The first and the last node of a list or stream are in memory, and the open chunk of a series.
 
+mod cells;
 mod copies;
+mod divisible;
 mod preview;
 mod shed;
 mod wants;
@@ -23,12 +25,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::{fmt, io};
 
-pub(super) use copies::Copies;
+pub use cells::advance_reader;
+pub use copies::Copies;
+pub use divisible::Divisible;
 pub use preview::Preview;
 pub use shed::{Middle, Progress, Shedder};
-pub(super) use shed::{Sheddable, WINDOW};
+pub(super) use shed::{STEP, Sheddable, WINDOW};
 pub use wants::{Want, Wants};
 
+use super::array::RunPages;
 use super::collection::Variant;
 use super::list::NodeRef;
 use super::series::Series;
@@ -42,6 +47,22 @@ const MOST_SEARCHES: usize = 4;
 /// Approximate memory of a piece that is not loaded in bytes, with the records of its store.
 const OVERHEAD: usize = 512;
 
+/// The form of a stored node.
+#[derive(Clone, Copy)]
+pub(super) enum Kind {
+    Packed = 0,
+    Plain = 1,
+    Pages = 2,
+}
+
+impl Kind {
+    fn encode(self, bytes: &[u8], out: &mut Vec<u8>) {
+        out.push(self as u8);
+        out.extend((bytes.len() as u32).to_le_bytes());
+        out.extend_from_slice(bytes);
+    }
+}
+
 /// A total of the bytes of loaded pieces. They are shared, so they are not part of any value's size.
 pub type Account = Arc<AtomicUsize>;
 
@@ -54,6 +75,7 @@ pub trait Stored: Send + Sync {
 enum Contents {
     Packed(Listpack),
     Plain(Box<[u8]>),
+    Pages(RunPages),
 }
 
 impl Contents {
@@ -61,13 +83,16 @@ impl Contents {
         match self {
             Contents::Packed(pack) => NodeRef::Packed(pack),
             Contents::Plain(element) => NodeRef::Plain(element),
+            Contents::Pages(_) => unreachable!("an array asks for its pages"),
         }
     }
 
     fn encode(node: NodeRef<'_>, out: &mut Vec<u8>) {
-        out.push(matches!(node, NodeRef::Plain(_)).into());
-        out.extend((node.bytes().len() as u32).to_le_bytes());
-        out.extend_from_slice(node.bytes());
+        let kind = match node {
+            NodeRef::Packed(_) => Kind::Packed,
+            NodeRef::Plain(_) => Kind::Plain,
+        };
+        kind.encode(node.bytes(), out);
     }
 
     fn decode(rest: &mut &[u8]) -> Option<Contents> {
@@ -76,7 +101,8 @@ impl Contents {
         *rest = after;
         match kind {
             0 => Listpack::from_bytes(bytes.to_vec()).map(Contents::Packed),
-            _ => Some(Contents::Plain(bytes.into())),
+            1 => Some(Contents::Plain(bytes.into())),
+            _ => RunPages::decode(bytes).map(Contents::Pages),
         }
     }
 }
@@ -251,12 +277,39 @@ impl ColdNode {
     /// [`Wants`]. A release build survives an omission there by blocking.
     #[cold]
     pub fn contents(&self) -> NodeRef<'_> {
+        self.named().as_ref()
+    }
+
+    /// As [`ColdNode::contents`], for a node of an array.
+    #[cold]
+    pub(super) fn pages(&self) -> &RunPages {
+        match self.named() {
+            Contents::Pages(pages) => pages,
+            _ => unreachable!("an array stores only pages"),
+        }
+    }
+
+    /// The only node of a piece.
+    fn alone(stored: Arc<dyn Stored>, size: usize) -> ColdNode {
+        ColdNode {
+            piece: Piece::new(stored, size, 1),
+            index: 0,
+            elements: 0,
+        }
+    }
+
+    /// The same node in an unloaded twin of its piece.
+    pub(super) fn unloaded(&self) -> ColdNode {
+        self.with_piece(self.piece.unloaded_twin())
+    }
+
+    fn named(&self) -> &Contents {
         debug_assert!(
             self.is_loaded(),
             "a command names the pieces that it touches"
         );
         let loaded = self.load_blocking().ok().and(self.loaded());
-        loaded.expect("the piece was loaded before").as_ref()
+        loaded.expect("the piece was loaded before")
     }
 
     fn loaded(&self) -> Option<&Contents> {
@@ -309,13 +362,14 @@ impl ColdNode {
 }
 
 impl ValueRef<'_> {
-    /// True for a value that has or has had cold nodes.
+    /// False if neither the value nor its point-in-time read has cold nodes.
     #[inline]
     pub fn may_have_pieces(&self) -> bool {
         match self {
             ValueRef::List(list) => list.may_have_pieces(),
             ValueRef::Stream(stream) => stream.may_have_pieces(),
-            other => Series::of(*other).is_some_and(Series::may_have_pieces),
+            ValueRef::Paged(paged) => paged.may_have_pieces(),
+            _ => false,
         }
     }
 
@@ -329,30 +383,38 @@ impl ValueRef<'_> {
             other => {
                 if let Some(series) = Series::of(other) {
                     series.want_span(series::Span::ALL, wants);
+                } else if let Some(value) = other.divisible() {
+                    value
+                        .cold_nodes(0)
+                        .flatten()
+                        .for_each(|node| wants.need_cold(node));
                 }
             }
         }
     }
 
-    /// Measures the nodes between the ends of a list or stream, up to a size of `largest` each.
+    /// Measures the nodes that can go cold, up to a size of `largest` each.
     pub fn middle(&self, largest: usize) -> Middle {
         match self {
             ValueRef::List(list) => list.middle(largest),
             ValueRef::Stream(stream) => stream.middle(largest),
-            other => Series::of(*other).map_or(Middle::Hot(0), |series| series.middle(largest)),
+            other => match other.divisible() {
+                Some(_) if other.may_have_pieces() => Middle::Long,
+                Some(value) => value.middle(largest),
+                None => Series::of(*other).map_or(Middle::Hot(0), |series| series.middle(largest)),
+            },
         }
     }
 }
 
 impl ValueMut<'_> {
-    /// Takes a step of a pass that moves the middle of a list or stream out of memory. Returns true
+    /// Takes a step of a pass that moves the middle of a value out of memory. Returns true
     /// if there is more. The value may change between two steps.
     pub fn shed(&mut self, progress: &mut Progress, shedder: &mut Shedder<'_>) -> bool {
         match self {
             ValueMut::List(list) => list.shed(&mut progress.node, shedder),
             ValueMut::Stream(stream) => stream.shed(&mut progress.id, shedder),
-            ValueMut::Paged(paged) => Series::of_mut(ValueMut::Paged(paged))
-                .is_some_and(|series| series.shed(&mut progress.time, shedder)),
+            ValueMut::Paged(paged) => paged.shed(progress, shedder),
             _ => false,
         }
     }

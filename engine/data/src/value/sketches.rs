@@ -2,6 +2,8 @@
 
 pub use sketches::*;
 
+use super::Contents;
+use super::bloom::Bloom;
 use super::paged::PagedType;
 use crate::defrag::Mover;
 
@@ -42,11 +44,34 @@ macro_rules! paged_types {
             }
 
             fn describe(&self, show: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
-                self.show(show);
-                Ok(())
+                self.show(show)
             }
         }
     )*};
 }
 
-paged_types!(Cuckoo, CountMin, TopK, TDigest);
+paged_types!(Bloom, Cuckoo, CountMin, TopK, TDigest);
+
+impl Contents {
+    /// The cells of a sketch that can go cold in blocks. A t-digest can't, as its commands need all centroids.
+    pub fn cells(&self) -> Option<&Pages<u8>> {
+        match self {
+            Contents::Bloom(sketch) => Some(sketch.cells()),
+            Contents::Cuckoo(sketch) => Some(sketch.cells()),
+            Contents::CountMin(sketch) => Some(sketch.cells()),
+            Contents::TopK(sketch) => Some(sketch.cells()),
+            Contents::TDigest(_) | Contents::Series(_) | Contents::Array(_) => None,
+        }
+    }
+
+    /// The same, for changes.
+    pub fn cells_mut(&mut self) -> Option<&mut Pages<u8>> {
+        match self {
+            Contents::Bloom(sketch) => Some(sketch.cells_mut()),
+            Contents::Cuckoo(sketch) => Some(sketch.cells_mut()),
+            Contents::CountMin(sketch) => Some(sketch.cells_mut()),
+            Contents::TopK(sketch) => Some(sketch.cells_mut()),
+            Contents::TDigest(_) | Contents::Series(_) | Contents::Array(_) => None,
+        }
+    }
+}

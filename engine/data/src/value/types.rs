@@ -126,11 +126,11 @@ types! {
         SortedSet(crate::value::sorted_set::SortedSet), "zset", 6, Redis7;
         Stream(crate::value::stream::Stream), "stream", 7, Redis7;
         Json(crate::value::json::Document), "ReJSON-RL", 8, JsonModule;
-        Bloom(crate::value::bloom::Bloom), "MBbloom--", 9, BloomModule;
-        VectorSet(crate::value::vector_set::VectorSet), "vectorset", 10, Redis8;
-        Suggestions(crate::value::suggestions::Suggestions), "trietype0", 11, SearchModule;
+        VectorSet(crate::value::vector_set::VectorSet), "vectorset", 9, Redis8;
+        Suggestions(crate::value::suggestions::Suggestions), "trietype0", 10, SearchModule;
     }
-    paged 12 {
+    paged 11 {
+        Bloom(crate::value::bloom::Bloom), "MBbloom--", BloomModule;
         Cuckoo(sketches::Cuckoo), "MBbloomCF", BloomModule;
         CountMin(sketches::CountMin), "CMSk-TYPE", BloomModule;
         TopK(sketches::TopK), "TopK-TYPE", BloomModule;

@@ -9,7 +9,7 @@
 //! Invariants:
 //! - A value stays in memory while its key is locked or requested by name, or pinned. So only the first step of a command on a
 //!   key can wait or fail, and never a decision or a rollback.
-//! - So do the loaded pieces of a list or stream, from the first step of a command to its last.
+//! - So do the loaded pieces of a value, from the first step of a command to its last.
 //! - An operation that can't get a value changes nothing.
 
 mod listings;
@@ -65,6 +65,13 @@ enum Awaited {
 }
 
 impl Lack {
+    fn piece_bytes(&self) -> usize {
+        match self {
+            Lack::Value(_) => 0,
+            Lack::Piece(want) => want.piece.size(),
+        }
+    }
+
     fn id(&self) -> Awaited {
         match self {
             Lack::Value(extent) => Awaited::Value(*extent),
@@ -347,8 +354,9 @@ impl Participant {
         if is_new {
             let op = &block.ops[index];
             for of_key in needs.chunk_by(|one, other| one.at == other.at) {
+                let bytes = of_key.iter().map(|need| need.lack.piece_bytes()).sum();
                 self.shard
-                    .unload_pieces_if_crowded(op.db, block.args(op).at(of_key[0].at));
+                    .make_room_for_pieces(op.db, block.args(op).at(of_key[0].at), bytes);
             }
         }
         let holder = holder.unwrap_or_else(|| self.lock_running(block, group.clone()));

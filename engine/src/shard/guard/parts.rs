@@ -11,7 +11,6 @@ use crate::keyspace::key::Key;
 use crate::packed::element::Element;
 use crate::shard::DbIndex;
 use crate::shard::undo_record::{Former, UndoRecord};
-use crate::value::bloom::Bloom;
 use crate::value::collection::Collection;
 use crate::value::hash::Hash;
 use crate::value::list::{Chain, End, Excerpt, List};
@@ -117,17 +116,6 @@ impl Guard<'_, SortedSet> {
             let removed = removed.map(|(member, score)| (steps.store(member), score));
             let removed = removed.collect();
             steps.push(Former::Removed(removed));
-        }
-    }
-}
-
-impl Guard<'_, Bloom> {
-    /// Saves the bits of items that are about to be added.
-    pub fn keep_bits<'a>(&mut self, items: impl Iterator<Item = &'a [u8]>) {
-        if let Some((bloom, mut steps)) = self.steps(|_| true)
-            && let Some(mark) = bloom.mark(items)
-        {
-            steps.push(Former::Bits(mark));
         }
     }
 }

@@ -4,6 +4,7 @@
 //! - Each cold entry owns one reference to its item. So does a fetch, and a copy in an undo record.
 //! - Neither direction is a write: no watcher, notification, log entry or save point learns of it.
 
+mod exchange;
 mod fetch;
 mod offload;
 mod open_series;
@@ -49,7 +50,7 @@ impl Unavailable {
         match self {
             Unavailable::Unreadable => UNREADABLE,
             Unavailable::TooLarge => CommandError::new(
-                "OOM the command needs more of a cold list, stream or time series than 'tier-max-load' allows. Ask for fewer elements, or raise it",
+                "OOM the command needs more of a cold value than 'tier-max-load' allows. Ask for fewer elements, or raise it",
             ),
         }
     }
@@ -155,6 +156,7 @@ pub struct Tier {
     /// In a cell, as the check of a command, which changes nothing else, reads ahead.
     piece_reads: RefCell<PieceReads>,
     passes: shedding::Passes,
+    exchanges: exchange::Exchanges,
     /// The pieces that this shard has loaded for commands.
     loaded: Account,
     /// The accounts of shards that have left their partitions to this one, until their pieces are unloaded.
@@ -207,6 +209,7 @@ impl Tier {
 
     fn advance(&mut self) {
         self.store.advance();
+        self.resume_piece_reads();
         if !self.policy.is_paused {
             self.store.tidy();
             self.begin_compaction();
@@ -284,6 +287,7 @@ impl Shard {
             fetches: HashMap::default(),
             piece_reads: RefCell::default(),
             passes: Default::default(),
+            exchanges: Default::default(),
             loaded: Account::default(),
             inherited: Vec::new(),
             hand: Default::default(),

@@ -174,6 +174,28 @@ impl Tier {
         Some(bytes)
     }
 
+    /// True if an array or sketch keeps its pieces in memory, as other values are used less. Unlike a queue, it is used all over.
+    fn spares_for_use(&mut self, entry: Entry<'_>, step: &HandStep<'_>) -> bool {
+        let policy = self.policy;
+        let has_pieces = entry.may_have_pieces();
+        let bytes = (entry.allocated() + if has_pieces { self.loaded_bytes() } else { 0 }) as u64;
+        // Only a pass finds out how much of a value with pieces can still leave.
+        let is_urgent = has_pieces && (policy.memory == Fill::Exceeded || policy.is_stuck);
+        if entry.value().divisible().is_none()
+            || policy.is_always
+            || is_urgent
+            || bytes > policy.max_memory / 2
+        {
+            return false;
+        }
+        let score = 2 * coldness(entry.access(), step.limits, step.now);
+        let leaves = self.hand.judge(score, policy.memory, step.shards, step.now);
+        if !leaves {
+            self.hand.movable += bytes;
+        }
+        !leaves
+    }
+
     /// Judges an entry that the hand has reached, and may begin a pass over its pieces. Returns true if its whole value should leave.
     fn meet(
         &mut self,
@@ -190,7 +212,7 @@ impl Tier {
             let is_spared = self.policy.is_always
                 && entry.allocated() >= SPARED
                 && coldness(entry.access(), limits, now) < 2;
-            if !is_spared {
+            if !is_spared && !self.spares_for_use(entry, step) {
                 self.begin_pass(db, entry.key());
             }
             return false;
@@ -243,6 +265,7 @@ impl Shard {
         is_free: impl Fn(Key<'_>) -> bool,
     ) -> Offloading {
         let tier = tier_of(&mut self.tier);
+        tier.resume_piece_reads();
         if !tier.has_room() {
             if !tier.must_unload() {
                 return Offloading::Waits;

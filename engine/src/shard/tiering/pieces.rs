@@ -1,4 +1,4 @@
-//! Brings the [pieces](crate::value::piece) of lists and streams back, for commands and snapshots.
+//! Brings the [pieces](crate::value::piece) of values back, for commands and snapshots.
 
 use std::sync::Arc;
 use std::task::Poll;
@@ -151,9 +151,8 @@ impl Shard {
                 .max(self.meter.now().saturating_sub(began));
         }
         // A search may match everywhere. It learns that before it has filled memory.
-        let room = tier.policy.max_load.map_or(usize::MAX, |limit| {
-            (limit / 2).saturating_sub(tier.loaded_bytes())
-        });
+        let limit = tier.policy.max_load.unwrap_or(tier.large_load());
+        let room = (limit / 2).saturating_sub(tier.loaded_bytes());
         let result = bytes.and_then(|bytes| match (want.sought, &want.only_nodes) {
             (Some(element), _) => want.piece.search(&bytes, element, room),
             (None, Some(indices)) => want.piece.load_nodes(&bytes, indices),

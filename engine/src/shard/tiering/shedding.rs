@@ -1,4 +1,4 @@
-//! Moves the middle of long lists and streams to the file, in [pieces](crate::value::piece). A queue
+//! Moves the middle of long values to the file, in [pieces](crate::value::piece). A queue
 //! is used at its ends, so the age of its key says nothing about the rest.
 
 use std::collections::VecDeque;
@@ -12,10 +12,15 @@ use crate::shard::Shard;
 use crate::tier::LARGE;
 use crate::value::Type;
 use crate::value::piece::{Middle, Progress, Shedder};
-use crate::value::{Value, ValueMut};
+use crate::value::sketches::Pages;
+use crate::value::{Value, ValueMut, ValueRef};
 
 /// Number of nodes in a piece with `tier-always`, so that the short values of tests have several.
 const FEW_NODES: usize = 3;
+/// An array or sketch of this many bytes leaves in pieces, however large `maxmemory` is.
+const DIVIDED_FROM: usize = 16 << 20;
+/// The index of cold cells takes about one part in this many of their bytes.
+const INDEX_SHARE: u64 = 25;
 
 /// The values that are giving up pieces.
 #[derive(Default)]
@@ -38,7 +43,7 @@ impl Passes {
     }
 }
 
-fn value_of<'a>(database: &'a mut Database, key: Key<'_>) -> Option<ValueMut<'a>> {
+pub(super) fn value_of<'a>(database: &'a mut Database, key: Key<'_>) -> Option<ValueMut<'a>> {
     database.get_to_resize(key)?.into_value_mut()
 }
 
@@ -51,17 +56,31 @@ impl Tier {
         }
     }
 
+    /// True for an array or sketch of medium size. In pieces its index and its ends would stay, and many such values would fill memory.
+    pub(super) fn keeps_whole(&self, value: ValueRef<'_>) -> bool {
+        value.divisible().is_some()
+            && !value.may_have_pieces()
+            && !self.policy.is_always
+            && value.collection_bytes() < self.largest_node().min(DIVIDED_FROM)
+    }
+
+    /// True if even the index of these cells would exceed `maxmemory`. They then stay hot, where blank pages are not allocated.
+    pub(super) fn is_beyond_index(&self, cells: &Pages<u8>) -> bool {
+        (1..cells.reserved_bytes() as u64 / INDEX_SHARE).contains(&self.policy.max_memory)
+    }
+
     /// True if the entry's value leaves in pieces, and not as a whole.
     pub(super) fn goes_in_pieces(&self, entry: Entry<'_>) -> bool {
-        let Some(value) = entry
-            .hot_value()
-            .filter(|value| matches!(value.value_type(), Type::List | Type::Stream | Type::Series))
-        else {
+        let Some(value) = entry.hot_value().filter(|value| {
+            matches!(value.value_type(), Type::List | Type::Stream | Type::Series)
+                || value.divisible().is_some()
+        }) else {
             return false;
         };
         let (bytes, policy) = (value.collection_bytes(), self.policy);
         let is_large = bytes >= LARGE.max(policy.min_value);
         (is_large || policy.is_always || value.may_have_pieces())
+            && !self.keeps_whole(value)
             && match value.middle(self.largest_node()) {
                 Middle::Long => true,
                 Middle::Hot(0) => false,
@@ -116,13 +135,31 @@ impl Tier {
     }
 
     /// Takes a step of a pass. Returns the freed bytes, and true if there is more.
-    fn shed(
+    pub(super) fn shed(
         &mut self,
         partition: Partition,
         value: &mut ValueMut<'_>,
         progress: &mut Progress,
-        largest: usize,
+        mut largest: usize,
     ) -> (usize, bool) {
+        if let ValueMut::Paged(paged) = value
+            && paged
+                .contents
+                .cells()
+                .is_some_and(|cells| self.is_beyond_index(cells))
+        {
+            largest = 0;
+        }
+        self.with_shedder(partition, largest, |shedder| value.shed(progress, shedder))
+    }
+
+    /// Lets `step` write pieces to the file of a partition. Returns the freed bytes, and the result of `step`.
+    pub(super) fn with_shedder<T>(
+        &mut self,
+        partition: Partition,
+        largest: usize,
+        step: impl FnOnce(&mut Shedder<'_>) -> T,
+    ) -> (usize, T) {
         let mut shedder = Shedder {
             store: &mut |bytes| {
                 self.hand.has_moved = true;
@@ -137,8 +174,8 @@ impl Tier {
             },
             freed: 0,
         };
-        let has_more = value.shed(progress, &mut shedder);
-        (shedder.freed, has_more)
+        let result = step(&mut shedder);
+        (shedder.freed, result)
     }
 
     /// Drops the values that a load has read in part.
@@ -154,6 +191,7 @@ impl Tier {
     /// Keeps such a value until its next part. Its middle leaves if memory is tight.
     pub fn keep_partial(&mut self, partition: Partition, mut value: Value, mut progress: Progress) {
         if (self.policy.memory >= Fill::Tight || self.policy.is_always)
+            && !self.keeps_whole(value.as_ref())
             && let Some(mut value) = value.collection_mut()
         {
             while self.has_room()
@@ -207,7 +245,7 @@ impl Shard {
     }
 
     /// Unloads the pieces of a key if they crowd memory. Invariant: no command is half done with it.
-    pub(crate) fn unload_pieces_if_crowded(&mut self, db: DbIndex, key: &[u8]) {
+    pub(super) fn unload_pieces_if_crowded(&mut self, db: DbIndex, key: &[u8]) {
         let (tier, key) = (tier_of(&mut self.tier), Key::new(key, self.seed));
         tier.passes.left_loaded = tier.passes.left_loaded.min(tier.loaded_bytes());
         if tier.is_crowded()

@@ -37,10 +37,15 @@ pub(super) struct Warnings {
 }
 
 impl Tier {
+    /// Bytes of pieces from which a command is large.
+    pub(super) fn large_load(&self) -> usize {
+        (self.policy.max_memory / LARGE_SHARE).max(MIN_LARGE_LOAD) as usize
+    }
+
     /// Prepares a warning if a command needs many pieces of a key in memory together.
     pub(super) fn note_load(&self, row: &Command, key: &[u8], wants: &Wants) {
-        let limit = (self.policy.max_memory / LARGE_SHARE).max(MIN_LARGE_LOAD);
-        if wants.exceeds(limit as usize) && self.warnings.quiet_until <= Some(self.store.clock) {
+        let limit = self.large_load();
+        if wants.exceeds(limit) && self.warnings.quiet_until <= Some(self.store.clock) {
             self.warnings.large_load.set(Some(format!(
                 "The command '{}' reads more than {} MiB of \"{}\" from tier-dir at once, which may exceed the container's memory. \
                  Ask for fewer elements, or set tier-max-load to refuse such commands",

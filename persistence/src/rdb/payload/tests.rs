@@ -76,11 +76,7 @@ fn content(value: &Value) -> String {
             format!("{:?}", members.collect::<Vec<_>>())
         }
         Value::Stream(stream) => stream_content(stream),
-        Value::Paged(_)
-        | Value::Json(_)
-        | Value::Bloom(_)
-        | Value::VectorSet(_)
-        | Value::Suggestions(_) => {
+        Value::Paged(_) | Value::Json(_) | Value::VectorSet(_) | Value::Suggestions(_) => {
             unreachable!("`values/module` tests these")
         }
     }

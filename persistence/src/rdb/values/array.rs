@@ -10,7 +10,8 @@
 use std::borrow::Cow;
 
 use engine::packed::element::Element;
-use engine::value::array::{Array, MAX_INDEX, text_of_double};
+use engine::value::array::{Array, Elements, MAX_INDEX, text_of_double};
+use engine::value::piece::Copies;
 
 use super::{Fault, FaultKind, Reader, Writer};
 
@@ -22,8 +23,13 @@ const SHORT_STRING_BYTES: usize = 7;
 /// Size in bytes of the elements after which a part ends.
 const PART_BYTES: usize = 4096;
 
-/// Writes the elements from the index `start` on, and returns the index at which the next part starts.
-pub(super) fn write_part(array: &Array, start: u64, writer: &mut Writer<'_>) -> Option<u64> {
+/// Writes elements of one page from the index `start` on, and returns the index at which the next part starts.
+pub(super) fn write_part(
+    array: &Array,
+    start: u64,
+    copies: &mut Copies,
+    writer: &mut Writer<'_>,
+) -> Option<u64> {
     if start == 0 {
         writer.number(array.count() as u64);
         match array.cursor.checked_sub(1) {
@@ -34,9 +40,16 @@ pub(super) fn write_part(array: &Array, start: u64, writer: &mut Writer<'_>) -> 
             }
         }
     }
+    array.read_page(start, MAX_INDEX, copies, |elements, edge| {
+        write_elements(elements, writer).or((edge < MAX_INDEX).then_some(edge + 1))
+    })
+}
+
+/// Returns the index of the first element that is left for the next part.
+fn write_elements(elements: Elements<'_>, writer: &mut Writer<'_>) -> Option<u64> {
     // Counts the bytes before their compression, which is the work.
     let mut bytes = 0;
-    for found in array.elements(start, MAX_INDEX) {
+    for found in elements {
         if bytes >= PART_BYTES {
             return Some(found.index);
         }
@@ -104,9 +117,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Result<Array, Fault> {
     let cursor = read_cursor(reader)?;
     let mut array = Array::default();
     for _ in 0..count {
-        if !array.set(read_index(reader)?, StoredElement::read(reader)?.element()) {
-            return Err(reader.fault(FaultKind::Duplicate));
-        }
+        add_element(&mut array, reader)?;
     }
     array.cursor = cursor;
     Ok(array)
@@ -115,12 +126,36 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Result<Array, Fault> {
 pub(crate) fn skip(reader: &mut Reader<'_>) -> Result<(), Fault> {
     let count = reader.number()?;
     read_cursor(reader)?;
-    (0..count).try_for_each(|_| {
-        reader.number()?;
-        match reader.number()? {
-            STRING | SHORT_STRING => reader.skip_string(),
-            INTEGER | DOUBLE => reader.bytes(8).map(drop),
-            _ => Err(reader.fault(FaultKind::Array)),
+    (0..count).try_for_each(|_| skip_element(reader).map(drop))
+}
+
+/// Reads the next element into the array.
+pub(super) fn add_element(array: &mut Array, reader: &mut Reader<'_>) -> Result<(), Fault> {
+    let index = read_index(reader)?;
+    // Only a file whose indexes don't ascend can lead back to a cold page.
+    array
+        .load_blocking(index)
+        .map_err(|_| reader.fault(FaultKind::Array))?;
+    if !array.set(index, StoredElement::read(reader)?.element()) {
+        return Err(reader.fault(FaultKind::Duplicate));
+    }
+    Ok(())
+}
+
+/// Returns about the bytes of the element without compression.
+pub(super) fn skip_element(reader: &mut Reader<'_>) -> Result<usize, Fault> {
+    const NUMBER_BYTES: usize = 8;
+    reader.number()?;
+    match reader.number()? {
+        STRING | SHORT_STRING => {
+            if let Some(sizes) = reader.string_sizes()? {
+                reader.bytes(sizes.packed.unwrap_or(sizes.plain))?;
+                return Ok(sizes.plain.max(NUMBER_BYTES));
+            }
+            reader.skip_string()?;
         }
-    })
+        INTEGER | DOUBLE => _ = reader.bytes(NUMBER_BYTES)?,
+        _ => return Err(reader.fault(FaultKind::Array)),
+    }
+    Ok(NUMBER_BYTES)
 }

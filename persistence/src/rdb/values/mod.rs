@@ -81,7 +81,6 @@ pub fn version_for(value: ValueRef<'_>, requested: Version) -> Version {
         | ValueRef::SortedSet(_)
         | ValueRef::Stream(_)
         | ValueRef::Json(_)
-        | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
         | ValueRef::Paged(_)
         | ValueRef::Suggestions(_) => false,
@@ -95,7 +94,6 @@ pub fn layout(value: ValueRef<'_>, version: Version) -> ValueType {
         ValueRef::String(_) => ValueType::String,
         ValueRef::Paged(_) if value.value_type() == Type::Array => ValueType::Array,
         ValueRef::Json(_)
-        | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
         | ValueRef::Paged(_)
         | ValueRef::Suggestions(_) => ValueType::Module,
@@ -115,7 +113,6 @@ pub fn write(value: ValueRef<'_>, writer: &mut Writer<'_>) {
         ValueRef::VectorSet(set) => module::vector_set::write(set, writer),
         ValueRef::Suggestions(all) => module::suggestions::write(all, writer),
         ValueRef::Paged(value) => paged::write(&value.contents, writer),
-        ValueRef::Bloom(bloom) => module::bloom::write(bloom, writer),
         ValueRef::List(list) => list::write(list, writer),
         ValueRef::Hash(hash) => hash::write(hash, writer),
         ValueRef::Set(set) => set::write(set, writer),

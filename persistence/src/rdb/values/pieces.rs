@@ -5,11 +5,12 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 
 use super::stream_tail::Tail;
 use super::{ValueType, Version, Writer, hash, layout, list, module, sorted_set, stream};
 use engine::keyspace::entry::{Entry, EntryMut};
-use engine::value::piece::Preview;
+use engine::value::piece::{Copies, Piece, Preview};
 use engine::value::stream::id::StreamId;
 use engine::value::stream::past::Part;
 use engine::value::{ValueMut, ValueRef};
@@ -58,11 +59,15 @@ pub struct Pieces {
     /// The end of a stream.
     tail: Tail,
     /// The cold nodes that come next.
-    pub(crate) cold: Preview,
+    cold: Preview,
     /// Their first ids, in a stream.
     first_ids: VecDeque<StreamId>,
     /// Their heads, in a time series.
     heads: VecDeque<engine::series::chunk::Head>,
+    /// The pieces around the position in an array or sketch.
+    copies: Copies,
+    /// The copies that the next call needs, if the last call has ended for lack of the first.
+    awaited: Vec<Arc<Piece>>,
 }
 
 impl Pieces {
@@ -76,7 +81,6 @@ impl Pieces {
             | ValueRef::SortedSet(_)
             | ValueRef::Stream(_)
             | ValueRef::Json(_)
-            | ValueRef::Bloom(_)
             | ValueRef::VectorSet(_)
             | ValueRef::Paged(_)
             | ValueRef::Suggestions(_) => layout(entry.value(), version),
@@ -94,7 +98,6 @@ impl Pieces {
             | ValueRef::Stream(_) => None,
             // These begin with an id instead of a count.
             ValueRef::Json(_)
-            | ValueRef::Bloom(_)
             | ValueRef::VectorSet(_)
             | ValueRef::Paged(_)
             | ValueRef::Suggestions(_) => return Pieces::default(),
@@ -104,6 +107,23 @@ impl Pieces {
             least,
             ..Pieces::default()
         }
+    }
+
+    /// The pieces that come next, for a caller that loads them in the background.
+    pub(crate) fn upcoming(&self) -> impl Iterator<Item = &Arc<Piece>> {
+        self.cold.pieces().chain(&self.awaited)
+    }
+
+    /// The copies to read, if the next part of an array or sketch is not in memory.
+    fn lacking_copies(&mut self, value: &mut ValueMut<'_>) -> Option<Vec<Arc<Piece>>> {
+        let ValueMut::Paged(paged) = value else {
+            return None;
+        };
+        let past = paged.past()?;
+        let value = past.contents.divisible()?;
+        let mut lacking = vec![self.copies.lacking(value, past.cursor)?];
+        lacking.extend(self.copies.upcoming(value.cold_nodes(past.cursor)));
+        Some(lacking)
     }
 
     /// Takes the cold nodes that come next, so that they can be read ahead.
@@ -155,12 +175,16 @@ impl Pieces {
         let Some(mut value) = entry.into_value_mut() else {
             return Ok(false);
         };
+        if let Some(first) = std::mem::take(&mut self.awaited).first() {
+            first.load_blocking()?;
+        }
         self.write_cold(writer)?;
         let mut has_more = true;
         while has_more && writer.len() < end {
             if may_have_pieces {
                 self.take_cold(&mut value);
-                if self.cold.would_block() {
+                self.awaited = self.lacking_copies(&mut value).unwrap_or_default();
+                if self.cold.would_block() || !self.awaited.is_empty() {
                     break;
                 }
                 if self.write_cold(writer)? {
@@ -188,8 +212,7 @@ fn write_some(value: &mut ValueMut<'_>, pieces: &mut Pieces, writer: &mut Writer
         ValueMut::Json(document) => module::json::write_some(document, writer),
         ValueMut::VectorSet(set) => module::vector_set::write_some(set, writer),
         ValueMut::Suggestions(all) => module::suggestions::write_some(all, writer),
-        ValueMut::Paged(value) => super::paged::write_some(value, writer),
-        ValueMut::Bloom(bloom) => module::bloom::write_some(bloom, writer),
+        ValueMut::Paged(value) => super::paged::write_some(value, &mut pieces.copies, writer),
         ValueMut::List(list) => list.read_past(&mut |node| list::write_node(node, writer)),
         ValueMut::Hash(hash) => hash.read_past(&mut hash::field_writer(least, writer)),
         ValueMut::Set(set) => set.read_past(&mut |member| writer.element(member)),

@@ -13,7 +13,7 @@ topic! {
         dir: Option<Text> = None, "tier-dir", Kind::Text, [IMMUTABLE | DARTER];
         /// Limit of the files in `tier-dir`, in bytes or as a percentage of `maxmemory`.
         max_size: TierSize = TierSize::Percent(1500), "tier-max-size", Kind::MemoryOrPercent, [DARTER];
-        /// Most that one command may read into memory of a cold list, stream or time series: bytes, or a percentage of `maxmemory` but at least
+        /// Most that one command may read into memory of a value that is cold in pieces: bytes, or a percentage of `maxmemory` but at least
         /// 16 MiB; with 0 a large read only logs a warning.
         max_load: MemoryShare = MemoryShare::Bytes(0), "tier-max-load", Kind::MemoryOrPercent, [DARTER];
         /// Values with fewer bytes stay in memory.

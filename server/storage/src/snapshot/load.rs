@@ -116,7 +116,7 @@ pub fn load_keys(
     let reader = SnapshotReader::new(source, size, settings.general.databases, verifies);
     let result = reader.and_then(|mut reader| {
         if settings.tier.dir.is_some() {
-            reader.split_long_values_and_series();
+            reader.split_long_values_and_modules();
         }
         std::thread::scope(|scope| {
             let long = LongValues::new(scope, loader);

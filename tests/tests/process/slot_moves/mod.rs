@@ -378,7 +378,10 @@ fn queues_that_are_cold_in_pieces_move_between_tiers() {
         let text = format!("{job:05}").repeat(10_000);
         source.run(&format!("RPUSH {{b}}list {text}"));
         source.run(&format!("XADD {{b}}stream {job} job {text}"));
+        source.run(&format!("ARINSERT {{b}}array {text}"));
     }
+    source.run("CMS.INITBYDIM {b}sketch 2000000 2");
+    source.run("CMS.INCRBY {b}sketch item 7");
     source.run("XGROUP CREATE {b}stream workers 0");
     source.run("XREADGROUP GROUP workers me COUNT 3 STREAMS {b}stream >");
     let questions = [
@@ -386,6 +389,9 @@ fn queues_that_are_cold_in_pieces_move_between_tiers() {
         "LINDEX {b}list 100",
         "XLEN {b}stream",
         "XRANGE {b}stream 100 100",
+        "ARNEXT {b}array",
+        "ARGET {b}array 100",
+        "CMS.QUERY {b}sketch item other",
         "XINFO GROUPS {b}stream",
     ];
     let answers = questions.map(|it| source.say(it));

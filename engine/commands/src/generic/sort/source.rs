@@ -55,7 +55,6 @@ pub(super) fn elements(
         | ValueRef::Hash(_)
         | ValueRef::Stream(_)
         | ValueRef::Json(_)
-        | ValueRef::Bloom(_)
         | ValueRef::VectorSet(_)
         | ValueRef::Paged(_)
         | ValueRef::Suggestions(_) => {

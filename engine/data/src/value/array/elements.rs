@@ -6,6 +6,7 @@ use super::page::Page;
 use super::{Array, positions_in};
 use crate::packed::element::Element;
 use crate::shared_map::Slot;
+use crate::value::piece::Copies;
 
 /// An element with its index.
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +19,8 @@ pub struct Indexed<'a> {
 
 /// The iterator of [`Array::elements`].
 pub struct Elements<'a> {
-    array: &'a Array,
+    /// None if the range is within `page`.
+    array: Option<&'a Array>,
     start: u64,
     end: u64,
     page: Slot<&'a Page>,
@@ -27,12 +29,40 @@ pub struct Elements<'a> {
 }
 
 impl Array {
-    /// The last index on the way from `start` to `end` that belongs to the page of `start`.
-    pub fn edge_of_page(&self, start: u64, end: u64) -> u64 {
-        match start > end {
-            true => self.page(start).key.max(end),
-            false => self.key_after(start).map_or(end, |next| end.min(next - 1)),
-        }
+    /// Calls `read` with the elements on the way from `start` to `end` that belong to the page of `start`, and with the last index of
+    /// that way in the page. Invariant: no copy is [lacking](Copies::lacking) at `start`.
+    pub fn read_page<T>(
+        &self,
+        start: u64,
+        end: u64,
+        copies: &mut Copies,
+        read: impl FnOnce(Elements<'_>, u64) -> T,
+    ) -> T {
+        let copy;
+        let mut next = self.node_after(start);
+        let page = if let Some(run) = self.run(start) {
+            copy = copies.readable(&run.value.node);
+            next = copy.pages().key_after(run.key, start).or(next);
+            copy.pages().page(run.key, start)
+        } else {
+            self.page(start)
+        };
+        let end = if start > end {
+            page.key.max(end)
+        } else {
+            next.map_or(end, |next| end.min(next - 1))
+        };
+        let positions = positions_in(&page, start.min(end), start.max(end));
+        read(
+            Elements {
+                array: None,
+                start,
+                end,
+                page,
+                positions,
+            },
+            end,
+        )
     }
 
     /// The elements from `start` up to and including `end`, in descending order if `start` is greater.
@@ -40,7 +70,7 @@ impl Array {
         let page = self.page(start);
         let positions = positions_in(&page, start.min(end), start.max(end));
         Elements {
-            array: self,
+            array: Some(self),
             start,
             end,
             page,
@@ -79,10 +109,10 @@ impl Elements<'_> {
         let high = self.start.max(self.end);
         let index = match self.start > self.end {
             true => self.page.key.checked_sub(1),
-            false => self.array.key_after(self.page.key),
+            false => self.array?.key_after(self.page.key),
         };
         self.page = self
-            .array
+            .array?
             .page(index.filter(|index| (low..=high).contains(index))?);
         self.positions = positions_in(&self.page, low, high);
         Some(())

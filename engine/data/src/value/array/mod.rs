@@ -3,7 +3,9 @@
 //! Invariants:
 //! - A page has the elements from its key up to the key of the next page.
 //! - The first page has the key 0, and only it may be empty. It is not in the map, so that a small array needs a single allocation.
+//! - A run of later pages may be cold, and is then one node of the map.
 
+mod cold;
 mod elements;
 pub mod filter;
 mod page;
@@ -13,18 +15,21 @@ mod ring;
 mod tests;
 
 use std::io;
-use std::ops::Range;
+use std::ops::{Add, Range, Sub};
 use std::sync::Arc;
 
+pub(super) use cold::RunPages;
 pub use elements::{Elements, Indexed};
 pub use page::PAGE_ELEMENTS;
 
 use super::Encoding;
 use super::paged::PagedType;
+use super::piece::Divisible;
 use crate::defrag::Mover;
 use crate::packed::element::Element;
 use crate::resp::double::DoubleText;
 use crate::shared_map::{SharedMap, Slot};
+use cold::Run;
 use page::{ARC_BYTES, Item, Page};
 
 /// The greatest index. No method takes a greater one.
@@ -34,10 +39,10 @@ pub const MAX_INDEX: u64 = u64::MAX - 1;
 #[derive(Clone, Debug, Default)]
 pub struct Array {
     first: Page,
-    later: SharedMap<Arc<Page>>,
+    later: SharedMap<Arc<Node>>,
     count: usize,
-    /// The sum of [`Page::heap_bytes`].
-    page_bytes: usize,
+    /// None until there are later pages.
+    totals: Option<Box<Totals>>,
     /// The index at which ARINSERT continues. It is beyond [`MAX_INDEX`] if no index is left.
     pub cursor: u64,
 }
@@ -47,12 +52,89 @@ const _: () = assert!(
     "all paged types have the size of the largest"
 );
 
-/// Figures of a page, for ARINFO.
-pub struct PageFigures {
-    /// Number of elements.
-    pub count: usize,
-    /// True if the page has no gaps, and so stores no indexes.
-    pub is_dense: bool,
+#[derive(Clone, Debug)]
+enum Node {
+    Hot(Page),
+    Cold(Box<Run>),
+}
+
+impl Node {
+    fn hot(&self) -> Option<&Page> {
+        match self {
+            Node::Hot(page) => Some(page),
+            Node::Cold(_) => None,
+        }
+    }
+
+    fn cold(&self) -> Option<&Run> {
+        match self {
+            Node::Hot(_) => None,
+            Node::Cold(run) => Some(run),
+        }
+    }
+
+    fn count(&self) -> usize {
+        match self {
+            Node::Hot(page) => page.count(),
+            Node::Cold(run) => run.count,
+        }
+    }
+}
+
+/// Sums over the later nodes.
+#[derive(Clone, Copy, Debug, Default)]
+struct Totals {
+    /// Their memory.
+    bytes: usize,
+    /// The memory that the cold pages had.
+    cold_bytes: usize,
+    pages: usize,
+}
+
+impl Totals {
+    /// Adds or subtracts the figures of a node.
+    fn update(&mut self, node: &Node, apply: fn(usize, usize) -> usize) {
+        let own = match node {
+            Node::Hot(page) => Totals {
+                bytes: page.heap_bytes(),
+                cold_bytes: 0,
+                pages: 1,
+            },
+            Node::Cold(run) => run.totals,
+        };
+        self.bytes = apply(self.bytes, own.bytes);
+        self.cold_bytes = apply(self.cold_bytes, own.cold_bytes);
+        self.pages = apply(self.pages, own.pages);
+    }
+}
+
+/// Figures of the pages that have no gaps, and so store no indexes. For ARINFO.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DenseFigures {
+    /// Number of these pages.
+    pub pages: usize,
+    /// Number of their elements.
+    pub elements: usize,
+}
+
+impl DenseFigures {
+    fn of(page: &Page) -> DenseFigures {
+        if page.is_dense() {
+            DenseFigures {
+                pages: 1,
+                elements: page.count(),
+            }
+        } else {
+            DenseFigures::default()
+        }
+    }
+
+    fn plus(self, other: DenseFigures) -> DenseFigures {
+        DenseFigures {
+            pages: self.pages + other.pages,
+            elements: self.elements + other.elements,
+        }
+    }
 }
 
 /// The element that Redis stores as this binary number.
@@ -82,6 +164,9 @@ impl Array {
 
     /// The greatest index of an element plus one, which ARLEN reports.
     pub fn end(&self) -> u64 {
+        if let Some(run) = self.run(MAX_INDEX) {
+            return run.key + run.value.last_offset + 1;
+        }
         let page = self.page(MAX_INDEX);
         page.value
             .count()
@@ -100,44 +185,81 @@ impl Array {
 
     /// Number of pages.
     pub fn page_count(&self) -> usize {
-        1 + self.later.len()
+        1 + self.totals().pages
     }
 
-    /// The figures of all pages.
-    pub fn page_figures(&self) -> impl Iterator<Item = PageFigures> {
-        let later = self.later.from(0).map(|page| &*page.value);
-        std::iter::once(&self.first)
-            .chain(later)
-            .map(|page| PageFigures {
-                count: page.count(),
-                is_dense: page.is_dense(),
-            })
+    /// About the memory that it would take without cold pages.
+    pub fn full_bytes(&self) -> usize {
+        self.heap_bytes() + self.totals().cold_bytes
+    }
+
+    fn totals(&self) -> Totals {
+        self.totals.as_deref().copied().unwrap_or_default()
+    }
+
+    /// Counts the dense pages.
+    pub fn dense_figures(&self) -> DenseFigures {
+        let later = self.later.from(0).map(|node| match &*node.value {
+            Node::Hot(page) => DenseFigures::of(page),
+            Node::Cold(run) => run.dense,
+        });
+        later.fold(DenseFigures::of(&self.first), DenseFigures::plus)
     }
 
     /// The page to which an index belongs.
     fn page(&self, index: u64) -> Slot<&Page> {
-        match self.later.floor(index) {
-            Some(page) => Slot {
-                key: page.key,
-                value: &page.value,
-            },
-            None => Slot {
+        let Some(node) = self.later.floor(index) else {
+            return Slot {
                 key: 0,
                 value: &self.first,
+            };
+        };
+        match &*node.value {
+            Node::Hot(page) => Slot {
+                key: node.key,
+                value: page,
             },
+            Node::Cold(run) => run.node.pages().page(node.key, index),
         }
     }
 
+    /// The cold run to which an index belongs.
+    #[inline]
+    fn run(&self, index: u64) -> Option<Slot<&Run>> {
+        if !self.has_pieces() {
+            return None;
+        }
+        let node = self.later.floor(index)?;
+        Some(Slot {
+            key: node.key,
+            value: node.value.cold()?,
+        })
+    }
+
+    /// The key of the page after the page of an index.
     fn key_after(&self, index: u64) -> Option<u64> {
+        self.run(index)
+            .and_then(|run| run.value.node.pages().key_after(run.key, index))
+            .or_else(|| self.node_after(index))
+    }
+
+    /// The same for nodes, which needs no piece.
+    fn node_after(&self, index: u64) -> Option<u64> {
         Some(self.later.ceiling(index + 1)?.key)
     }
 
     /// Changes the page to which an index belongs, and keeps the totals.
     fn change<T>(&mut self, index: u64, change: impl FnOnce(u64, &mut Page) -> T) -> T {
+        if self.has_pieces() {
+            self.thaw(index);
+        }
         let page = match self.later.floor_mut(index) {
-            Some(page) => Slot {
-                key: page.key,
-                value: Arc::make_mut(page.value),
+            Some(node) => match Arc::make_mut(node.value) {
+                Node::Hot(page) => Slot {
+                    key: node.key,
+                    value: page,
+                },
+                Node::Cold(_) => unreachable!("it was thawed"),
             },
             None => Slot {
                 key: 0,
@@ -145,24 +267,34 @@ impl Array {
             },
         };
         self.count -= page.value.count();
-        self.page_bytes -= page.value.heap_bytes();
+        let former_bytes = page.value.heap_bytes();
         let result = change(page.key, page.value);
         self.count += page.value.count();
-        self.page_bytes += page.value.heap_bytes();
+        if let Some(totals) = self.totals.as_mut().filter(|_| page.key > 0) {
+            totals.bytes = totals.bytes - former_bytes + page.value.heap_bytes();
+        }
         result
     }
 
-    fn add_page(&mut self, key: u64, page: Arc<Page>) {
-        self.count += page.count();
-        self.page_bytes += page.heap_bytes();
-        self.later.insert(key, page);
+    fn add_page(&mut self, key: u64, page: Page) {
+        self.add_node(key, Arc::new(Node::Hot(page)));
     }
 
-    fn take_page(&mut self, key: u64) -> Arc<Page> {
-        let page = self.later.remove(key).expect("the caller has found it");
-        self.count -= page.count();
-        self.page_bytes -= page.heap_bytes();
-        page
+    fn add_node(&mut self, key: u64, node: Arc<Node>) {
+        self.count += node.count();
+        self.totals
+            .get_or_insert_default()
+            .update(&node, usize::add);
+        self.later.insert(key, node);
+    }
+
+    fn take_node(&mut self, key: u64) -> Arc<Node> {
+        let node = self.later.remove(key).expect("the caller has found it");
+        self.count -= node.count();
+        self.totals
+            .get_or_insert_default()
+            .update(&node, usize::sub);
+        node
     }
 
     /// Stores an element. Returns true if the index had none.
@@ -220,14 +352,20 @@ impl Array {
         let Slot { key, value: page } = self.page(index);
         // Ascending writes leave full pages behind. In any other gap, descending writes would get a page each.
         if index == key + page.offset(page.count() - 1) + 1 || index >= self.end() {
-            return self.add_page(index, Arc::default());
+            return self.add_page(index, Page::default());
         }
+        self.halve(index);
+    }
+
+    /// Gives the upper half of the elements in the page of an index a new page.
+    fn halve(&mut self, index: u64) {
+        let Slot { key, value: page } = self.page(index);
         let middle = page.count() / 2;
         assert!(middle > 0, "any two elements fit a page");
         let shift = page.offset(middle);
         let upper = page.part(middle..page.count(), shift);
         self.change(index, |_, page| *page = page.part(0..middle, 0));
-        self.add_page(key + shift, Arc::new(upper));
+        self.add_page(key + shift, upper);
     }
 
     /// Removes the elements from `low` up to and including `high`.
@@ -235,11 +373,23 @@ impl Array {
         let mut next = Some(high);
         let mut may_join = false;
         while let Some(index) = next.filter(|index| *index >= low) {
+            if let Some(Slot { key, value: run }) = self.run(index) {
+                let last = key + run.last_offset;
+                if last < low {
+                    break;
+                }
+                if low <= key && last <= high {
+                    self.take_node(key);
+                    next = Some(key - 1);
+                    continue;
+                }
+            }
             let page = self.page(index);
             let key = page.key;
             let positions = positions_in(&page, low, high);
             if key > 0 && positions.len() == page.value.count() {
-                self.take_page(key);
+                self.thaw(key);
+                self.take_node(key);
                 may_join = true;
             } else if !positions.is_empty() {
                 may_join |= self.change(key, |_, page| {
@@ -250,10 +400,8 @@ impl Array {
             next = key.checked_sub(1);
         }
         if may_join {
-            for key in [self.key_after(high), Some(self.page(high).key)]
-                .into_iter()
-                .flatten()
-            {
+            let around = self.later.floor(high).map(|node| node.key);
+            for key in [self.node_after(high), around].into_iter().flatten() {
                 self.join_previous(key);
             }
         }
@@ -261,8 +409,11 @@ impl Array {
 
     /// Joins two small pages. Otherwise each element that deletions leave over could keep a page.
     fn join_previous(&mut self, key: u64) {
-        if key > 0 && self.page(key).value.is_small() && self.page(key - 1).value.is_small() {
-            let page = self.take_page(key);
+        let is_small = |index| self.run(index).is_none() && self.page(index).value.is_small();
+        if is_small(key)
+            && is_small(key - 1)
+            && let Some(page) = self.take_node(key).hot()
+        {
             for position in 0..page.count() {
                 self.put(key + page.offset(position), page.item(position));
             }
@@ -284,9 +435,10 @@ impl PagedType for Array {
     }
 
     fn heap_bytes(&self) -> usize {
-        self.page_bytes
+        self.first.heap_bytes()
+            + self.totals().bytes
             + self.later.node_bytes()
-            + self.later.len() * (ARC_BYTES + size_of::<Page>())
+            + self.later.len() * (ARC_BYTES + size_of::<Node>())
     }
 
     fn release_parts(&mut self, count: usize) -> bool {
@@ -295,19 +447,22 @@ impl PagedType for Array {
 
     fn move_parts(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
         match self.later.floor_mut(cursor) {
-            Some(page) => mover.counted(page.value, Page::default(), Page::defrag),
+            Some(node) => mover.counted(node.value, Node::Hot(Page::default()), |node, mover| {
+                if let Node::Hot(page) = node {
+                    page.defrag(mover);
+                }
+            }),
             None => self.first.defrag(mover),
         }
         // The cursor may be that of another value, which the key had during the last step.
-        self.key_after(cursor.min(MAX_INDEX)).unwrap_or(0)
+        self.node_after(cursor.min(MAX_INDEX)).unwrap_or(0)
     }
 
     fn describe(&self, show: &mut dyn FnMut(&[u8])) -> io::Result<()> {
         show(&self.cursor.to_le_bytes());
-        for found in self.elements(0, MAX_INDEX) {
+        self.inspect(&mut |found| {
             show(&found.index.to_le_bytes());
             found.element.with_bytes(&mut *show);
-        }
-        Ok(())
+        })
     }
 }

@@ -91,6 +91,11 @@ fn capacity_for(len: usize) -> usize {
     (len + step - 1) & !(step - 1)
 }
 
+/// Takes the first bytes of a slice.
+pub(super) fn take_array<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
+    rest.split_off(..N)?.try_into().ok()
+}
+
 impl Page {
     #[inline]
     pub(super) fn count(&self) -> usize {
@@ -407,6 +412,36 @@ impl Page {
             part.put(at..at, self.offset(position) - shift, self.item(position));
         }
         part
+    }
+
+    /// Appends the page to a piece: its header, its bytes, and its long texts.
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        let header = [self.marks_at, self.count, self.width.into()];
+        out.extend_from_slice(header.map(u16::to_le_bytes).as_flattened());
+        out.extend_from_slice(&self.bytes);
+        for text in self.long.iter().flat_map(|long| &long.texts) {
+            out.extend_from_slice(&text.0.len().to_le_bytes());
+            out.extend_from_slice(&text.0);
+        }
+    }
+
+    /// The reverse of [`Page::encode`]. The piece's checksum has vouched for the marks.
+    pub(super) fn decode_from(rest: &mut &[u8]) -> Option<Page> {
+        let mut page = Page {
+            marks_at: u16::from_le_bytes(take_array(rest)?),
+            count: u16::from_le_bytes(take_array(rest)?),
+            width: u16::from_le_bytes(take_array(rest)?) as u8,
+            ..Page::default()
+        };
+        page.bytes = rest.split_off(..page.offset_at(page.count()))?.to_vec();
+        for _ in 0..page.count_long(0..page.count()) {
+            let len = usize::from_le_bytes(take_array(rest)?);
+            let text = LongText(rest.split_off(..len)?.into());
+            let long = page.long.get_or_insert_default();
+            long.heap_bytes += text.heap_bytes();
+            long.texts.push(Arc::new(text));
+        }
+        Some(page)
     }
 
     pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) {

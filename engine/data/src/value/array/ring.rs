@@ -2,17 +2,23 @@
 
 use std::ops::Range;
 
-use super::Array;
+use super::{Array, Node};
 
 impl Array {
+    /// True if [`Array::fit_ring`] would change nothing.
+    pub fn fits_ring(&self, size: u64) -> bool {
+        let end = self.end();
+        let has_wrapped = (1..end).contains(&self.cursor);
+        end == size || end < size && !has_wrapped
+    }
+
     /// Prepares for writes to a ring of `size` elements. If the array is longer, or is shorter and has wrapped around, it keeps only
     /// its newest elements, back to the first gap. They move to the start, the oldest first.
     pub fn fit_ring(&mut self, size: u64) {
-        let end = self.end();
-        let has_wrapped = (1..end).contains(&self.cursor);
-        if end == size || end < size && !has_wrapped {
+        if self.fits_ring(size) {
             return;
         }
+        let end = self.end();
         let wanted = size.min(end);
         let after_newest = self
             .cursor
@@ -48,16 +54,18 @@ impl Array {
     /// Appends a range without gaps at the cursor. Whole pages only get another key.
     fn append_run(&mut self, source: &Array, mut run: Range<u64>) {
         while !run.is_empty() {
-            let whole = source.later.floor(run.start).filter(|page| {
-                page.key == run.start
-                    && page.value.is_dense()
-                    && page.value.count() as u64 <= run.end - run.start
+            // Each change of the size cuts pages. Small ones are copied, or they would pile up.
+            let whole = source.later.floor(run.start).filter(|node| {
+                let is_movable = match &*node.value {
+                    Node::Hot(page) => page.is_dense() && !page.is_small(),
+                    Node::Cold(cold) => cold.is_dense(),
+                };
+                node.key == run.start
+                    && is_movable
+                    && node.value.count() as u64 <= run.end - run.start
             });
             match whole {
-                // Each change of the size cuts pages. Small ones are copied, or they would pile up.
-                Some(page) if self.cursor > 0 && !page.value.is_small() => {
-                    self.add_page(self.cursor, page.value.clone())
-                }
+                Some(node) if self.cursor > 0 => self.add_node(self.cursor, node.value.clone()),
                 _ => {
                     let page = source.page(run.start);
                     self.put(

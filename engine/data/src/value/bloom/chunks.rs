@@ -5,6 +5,8 @@
 //! filter  bytes u64 | bits u64 | items u64 | error f64 | bits per item f64 | hashes u32 | capacity u64 | 0 u8
 //! ```
 
+use std::ops::Range;
+
 use super::{Bloom, Filter, MOST_BYTES, Shape, Summary};
 
 /// Sizes of the fields in bytes.
@@ -12,6 +14,8 @@ const CHAIN_FIELDS: [usize; 4] = [8, 4, 4, 4];
 const FILTER_FIELDS: [usize; 8] = [8, 8, 8, 8, 8, 4, 8, 1];
 /// Maximum size of a chunk of a bitmap.
 const CHUNK_BYTES: usize = 16 << 20;
+/// The same for a chain with cold blocks, which are in memory together with the reply.
+const COLD_CHUNK_BYTES: usize = 1 << 20;
 
 /// Reason why a chunk does not fit a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +81,7 @@ impl Bloom {
             options,
             expansion: expansion as u32,
         };
-        let (mut filters, mut room) = (Vec::new(), MOST_BYTES as u64);
+        let (mut shapes, mut room) = (Vec::new(), MOST_BYTES as u64);
         for _ in 0..count {
             let [bytes, bits, items, error, per_item, hashes, capacity, power] =
                 read_fields(FILTER_FIELDS, &mut header)?;
@@ -85,45 +89,43 @@ impl Bloom {
                 .checked_sub(bytes)
                 .filter(|_| bytes == bits / 8 && power == 0)?;
             let [error, bits_per_item] = [error, per_item].map(f64::from_bits);
-            filters.push(Filter::zeroed(Shape {
+            shapes.push(Shape {
                 capacity,
                 error,
                 hashes,
                 bits_per_item,
                 bits,
                 items,
-            })?);
+            });
         }
-        Bloom::from_filters(summary, filters).filter(|_| header.is_empty())
+        Bloom::from_shapes(summary, &shapes).filter(|_| header.is_empty())
     }
 
-    /// The filter that has the byte at `offset` of all bitmaps, and the index of the byte there.
-    fn locate(&self, mut offset: usize) -> Option<(usize, usize)> {
-        for (at, filter) in self.filters.iter().enumerate() {
-            match offset.checked_sub(filter.shape.bytes()) {
-                Some(rest) => offset = rest,
-                None => return Some((at, offset)),
-            }
-        }
-        None
+    /// The filter that has the byte at `offset` of all bitmaps.
+    pub fn filter_around(&self, offset: usize) -> Option<&Filter> {
+        self.filters.get(
+            self.filters
+                .partition_point(|filter| filter.bitmap().end <= offset),
+        )
     }
 
-    /// The chunk that begins at `offset` of all bitmaps; None after their end.
-    pub fn chunk(&self, offset: usize) -> Option<&[u8]> {
-        let (filter, start) = self.locate(offset)?;
-        self.filters[filter].bitmap()[start..]
-            .chunks(CHUNK_BYTES)
-            .next()
+    /// The cells of the chunk that begins at `offset` of all bitmaps; None after their end.
+    pub fn chunk(&self, offset: usize) -> Option<Range<usize>> {
+        let len = if self.cells.cold_blocks() > 0 {
+            COLD_CHUNK_BYTES
+        } else {
+            CHUNK_BYTES
+        };
+        Some(offset..self.filter_around(offset)?.bitmap().end.min(offset + len))
     }
 
     /// Overwrites the bitmaps from `offset` on.
     pub fn load_chunk(&mut self, offset: usize, chunk: &[u8]) -> Result<(), ChunkError> {
-        let (filter, start) = self.locate(offset).ok_or(ChunkError::Offset)?;
-        let (filter, range) = (&mut self.filters[filter], start..start + chunk.len());
-        if range.end > filter.shape.bytes() {
+        let filter = self.filter_around(offset).ok_or(ChunkError::Offset)?;
+        if offset + chunk.len() > filter.bitmap().end {
             return Err(ChunkError::Length);
         }
-        filter.bitmap.change(range.clone())[range].copy_from_slice(chunk);
+        self.cells.write(offset, chunk);
         Ok(())
     }
 }

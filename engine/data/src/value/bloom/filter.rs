@@ -1,9 +1,7 @@
 //! A Bloom filter of a fixed size.
 
-use std::alloc::{Layout, alloc_zeroed};
+use std::ops::Range;
 
-use super::MOST_BYTES;
-use crate::value::string::long::LongString;
 use sketches::murmur;
 
 // RedisBloom's values of ln(2) and its square have 15 digits. More would change the size of some filters.
@@ -62,7 +60,7 @@ impl Shape {
         (self.bits / 8) as usize
     }
 
-    fn is_valid(&self) -> bool {
+    pub(super) fn is_valid(&self) -> bool {
         (1..=MOST_HASHES).contains(&self.hashes)
             && self.error > 0.0
             && self.error < 1.0
@@ -70,76 +68,31 @@ impl Shape {
             && self.bits.is_multiple_of(8)
             && (1..=self.bits.saturating_mul(64)).contains(&self.capacity)
     }
-
-    /// The bits of an item, each as the index of a byte and a mask.
-    pub(super) fn places(self, Hashes(first, step): Hashes) -> impl Iterator<Item = (usize, u8)> {
-        let bits = (0..self.hashes)
-            .map(move |count| first.wrapping_add(step.wrapping_mul(count)) % self.bits);
-        bits.map(|bit| ((bit / 8) as usize, 1 << (bit % 8)))
-    }
 }
 
-/// A filter. Invariant: its shape is valid, and states the size of its bitmap.
-#[derive(Debug)]
+/// A filter of a chain. Invariant: its shape is valid.
+#[derive(Clone, Copy, Debug)]
 pub struct Filter {
     pub(super) shape: Shape,
-    pub(super) bitmap: LongString,
+    /// Bytes of the bitmaps of all older filters.
+    pub(super) start: usize,
 }
 
 impl Filter {
-    /// A filter with a stored bitmap. None if the shape is impossible, or does not fit the bitmap.
-    pub fn new(shape: Shape, bitmap: Vec<u8>) -> Option<Filter> {
-        let is_valid = shape.is_valid() && shape.bytes() == bitmap.len();
-        is_valid.then(|| Filter {
-            shape,
-            bitmap: bitmap.into(),
-        })
-    }
-
-    /// A filter without any bit set. None if the shape is impossible, or if there is not enough memory.
-    pub(super) fn zeroed(shape: Shape) -> Option<Filter> {
-        let len = shape.bytes();
-        if !shape.is_valid() || len > MOST_BYTES {
-            return None;
-        }
-        // A short command can request gigabytes. `vec!` would abort if they are not available, and `try_reserve` with `resize`
-        // would write to all of them.
-        // SAFETY: a valid shape has at least one byte.
-        let start = unsafe { alloc_zeroed(Layout::array::<u8>(len).ok()?) };
-        if start.is_null() {
-            return None;
-        }
-        // SAFETY: the global allocator has returned `len` initialized bytes with the alignment of `u8`.
-        Filter::new(shape, unsafe { Vec::from_raw_parts(start, len, len) })
-    }
-
     /// Sizes and counters.
     pub fn shape(&self) -> Shape {
         self.shape
     }
 
-    /// The bits, the lowest of each byte first.
-    pub fn bitmap(&self) -> &[u8] {
-        self.bitmap.bytes()
+    /// The place of its bits among the cells of the chain. The lowest bit of each byte comes first.
+    pub fn bitmap(&self) -> Range<usize> {
+        self.start..self.start + self.shape.bytes()
     }
 
-    pub(super) fn contains(&self, item: Hashes) -> bool {
-        let bitmap = self.bitmap();
-        self.shape
-            .places(item)
-            .all(|(at, mask)| bitmap[at] & mask != 0)
-    }
-
-    pub(super) fn byte_mut(&mut self, at: usize) -> &mut u8 {
-        &mut self.bitmap.change(at..at + 1)[at]
-    }
-}
-
-impl Clone for Filter {
-    fn clone(&self) -> Self {
-        Filter {
-            shape: self.shape,
-            bitmap: self.bitmap().to_vec().into(),
-        }
+    /// The bits of an item, each as the index of a cell and a mask.
+    pub(super) fn places(self, Hashes(first, step): Hashes) -> impl Iterator<Item = (usize, u8)> {
+        let bits = (0..self.shape.hashes)
+            .map(move |count| first.wrapping_add(step.wrapping_mul(count)) % self.shape.bits);
+        bits.map(move |bit| (self.start + (bit / 8) as usize, 1 << (bit % 8)))
     }
 }

@@ -5,24 +5,16 @@
 
 mod chunks;
 mod filter;
-mod past;
 
 pub use chunks::ChunkError;
 pub use filter::{Filter, Shape};
-pub use past::Piece;
 
-use super::collection::Collection;
-use crate::defrag::Mover;
-use crate::table::past::PastReads;
-use crate::table::size_class::size_class;
-use crate::value::Encoding;
+use super::piece::Wants;
 use filter::Hashes;
-use past::Past;
+use sketches::{Pages, Sketch};
 
 /// Maximum number of bytes that one command allocates for bitmaps.
 const MOST_BYTES: usize = 8 << 30;
-/// Number of bytes that count as one element when the cost of copying or saving is estimated.
-const ELEMENT_BYTES: usize = 512;
 /// RedisBloom's options for hashes of 64 bits and for sizes that are not rounded to powers of two. Only its first versions
 /// created other filters.
 const SCALING: u64 = 5;
@@ -62,30 +54,23 @@ pub enum AddError {
 }
 
 /// The value of a key with a Bloom filter.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Bloom {
     summary: Summary,
     /// Empty only in the default value, which no key keeps.
-    filters: Vec<Filter>,
-    past: Option<Box<Past>>,
+    filters: Box<[Filter]>,
+    /// The bitmaps, one after the other.
+    cells: Pages<u8>,
 }
 
-/// What [`Bloom::rewind`] needs to take back additions.
-#[derive(Debug)]
-pub struct Mark {
-    items: u64,
-    filters: usize,
-    /// Number of items in the last of these filters.
-    last_items: u64,
-    /// Bytes of that filter, by index.
-    bytes: Vec<(usize, u8)>,
-}
+const _: () = assert!(
+    size_of::<Bloom>() <= 80,
+    "all paged types have the size of the largest"
+);
 
-impl Mark {
-    /// Heap memory in bytes.
-    pub fn allocated(&self) -> usize {
-        size_of_val(self.bytes.as_slice())
-    }
+/// The shape of a new filter. None if it is too large.
+fn new_shape(capacity: u64, error: f64) -> Option<Shape> {
+    Some(Shape::new(capacity, error)).filter(|shape| shape.bytes() <= MOST_BYTES)
 }
 
 impl Bloom {
@@ -97,25 +82,35 @@ impl Bloom {
         } else {
             (NON_SCALING, error)
         };
-        let first = Filter::zeroed(Shape::new(capacity, error))?;
-        Bloom::from_filters(
-            Summary {
-                items: 0,
-                options,
-                expansion,
-            },
-            vec![first],
-        )
+        let summary = Summary {
+            items: 0,
+            options,
+            expansion,
+        };
+        Bloom::from_shapes(summary, &[new_shape(capacity, error)?])
     }
 
-    /// A stored chain. None if it has no filter, or options that are not supported.
-    pub fn from_filters(summary: Summary, mut filters: Vec<Filter>) -> Option<Bloom> {
-        filters.shrink_to_fit();
-        (summary.is_supported() && !filters.is_empty()).then_some(Bloom {
+    /// A chain with blank bitmaps. None if it has no filter, an impossible filter, or options that are not supported.
+    pub fn from_shapes(summary: Summary, shapes: &[Shape]) -> Option<Bloom> {
+        let mut bloom = Bloom {
             summary,
-            filters,
-            past: None,
-        })
+            ..Bloom::default()
+        };
+        bloom.filters = shapes
+            .iter()
+            .map(|shape| bloom.add_bitmap(*shape))
+            .collect::<Option<_>>()?;
+        (summary.is_supported() && !shapes.is_empty()).then_some(bloom)
+    }
+
+    /// Appends the cells for a further filter. None if it is impossible.
+    fn add_bitmap(&mut self, shape: Shape) -> Option<Filter> {
+        if !shape.is_valid() {
+            return None;
+        }
+        let start = self.cells.len();
+        self.cells.resize(start + shape.bytes());
+        Some(Filter { shape, start })
     }
 
     /// The numbers of the whole chain.
@@ -134,10 +129,11 @@ impl Bloom {
     }
 
     fn has(&self, item: Hashes) -> bool {
-        self.filters
-            .iter()
-            .rev()
-            .any(|filter| filter.contains(item))
+        self.filters.iter().rev().any(|filter| {
+            filter
+                .places(item)
+                .all(|(at, mask)| self.cells.run(at)[0] & mask != 0)
+        })
     }
 
     /// Adds an item. Returns false if it seems to be there already.
@@ -147,10 +143,10 @@ impl Bloom {
             return Ok(false);
         }
         let filter = self.filter_with_room()?;
-        for (at, mask) in filter.shape.places(item) {
-            *filter.byte_mut(at) |= mask;
-        }
         filter.shape.items += 1;
+        for (at, mask) in filter.places(item) {
+            self.cells.run_mut(at)[0] |= mask;
+        }
         self.summary.items = self.summary.items.saturating_add(1);
         Ok(true)
     }
@@ -162,88 +158,39 @@ impl Bloom {
                 return Err(AddError::Full);
             }
             let capacity = last.capacity.saturating_mul(self.summary.expansion.into());
-            let next =
-                Filter::zeroed(Shape::new(capacity, last.error / 2.0)).ok_or(AddError::TooLarge)?;
-            self.filters.reserve_exact(1);
-            self.filters.push(next);
+            let next = new_shape(capacity, last.error / 2.0)
+                .and_then(|shape| self.add_bitmap(shape))
+                .ok_or(AddError::TooLarge)?;
+            self.filters = [&self.filters[..], &[next]].concat().into();
         }
         self.filters.last_mut().ok_or(AddError::Full)
     }
 
-    /// Saves what adding these items can change.
-    pub fn mark<'i>(&self, items: impl Iterator<Item = &'i [u8]>) -> Option<Mark> {
-        let last = self.filters.last()?;
-        let places = items.flat_map(|item| last.shape.places(Hashes::of(item)));
-        Some(Mark {
-            items: self.summary.items,
-            filters: self.filters.len(),
-            last_items: last.shape.items,
-            bytes: places.map(|(at, _)| (at, last.bitmap()[at])).collect(),
-        })
-    }
-
-    /// Takes back the additions for which the mark was made. Invariant: all later ones have been taken back.
-    pub fn rewind(&mut self, mark: &Mark) {
-        self.summary.items = mark.items;
-        self.filters.truncate(mark.filters);
-        self.filters.shrink_to_fit();
-        let last = &mut self.filters[mark.filters - 1];
-        last.shape.items = mark.last_items;
-        for (at, byte) in &mark.bytes {
-            *last.byte_mut(*at) = *byte;
+    /// Names the pieces in which an addition sets bits.
+    pub fn want_bits(&self, item: &[u8], wants: &mut Wants) {
+        if let Some(last) = self.filters.last() {
+            for (at, _) in last.places(Hashes::of(item)) {
+                wants.need_cells(&self.cells, at..at + 1);
+            }
         }
     }
 }
 
-impl Clone for Bloom {
-    fn clone(&self) -> Self {
-        Bloom {
-            summary: self.summary,
-            filters: self.filters.clone(),
-            past: None,
-        }
-    }
-}
-
-impl Collection for Bloom {
-    fn len(&self) -> usize {
-        self.filters
-            .iter()
-            .map(|filter| filter.shape.bytes().div_ceil(ELEMENT_BYTES))
-            .sum()
+impl Sketch for Bloom {
+    fn cells(&self) -> &Pages<u8> {
+        &self.cells
     }
 
-    fn encoding(&self) -> Encoding {
-        Encoding::Raw
+    fn cells_mut(&mut self) -> &mut Pages<u8> {
+        &mut self.cells
     }
 
-    fn allocated(&self) -> usize {
-        let bitmaps: usize = self
-            .filters
-            .iter()
-            .map(|filter| filter.bitmap.allocated())
-            .sum();
-        size_class(size_of::<Self>()) + size_class(size_of_val(self.filters.as_slice())) + bitmaps
+    fn show(&self, show: &mut dyn FnMut(&[u8])) -> std::io::Result<()> {
+        show(&self.header());
+        self.cells.show(show)
     }
 
-    fn release_some(&mut self, _: usize) -> bool {
-        self.filters.pop();
-        self.filters.is_empty()
-    }
-
-    fn defrag(&mut self, _: u64, mover: &mut Mover<'_>) -> u64 {
-        mover.vec(&mut self.filters);
-        for filter in &mut self.filters {
-            filter.bitmap.defrag(mover);
-        }
-        0
-    }
-
-    fn past_reads(&self) -> Option<&dyn PastReads> {
-        Some(self)
-    }
-
-    fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
-        Some(self)
+    fn reserved_bytes(&self) -> usize {
+        size_of_val(&*self.filters) + self.cells.reserved_bytes()
     }
 }

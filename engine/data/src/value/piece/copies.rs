@@ -3,15 +3,17 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::{ColdNode, Piece};
+use super::{ColdNode, Divisible, Piece};
 
 /// Limits of the pieces that a reader keeps. One piece may have more bytes.
 const MAX_PIECES: usize = 16;
 const MAX_BYTES: usize = 1 << 20;
+/// Number of nodes of an array or sketch among which a reader looks for pieces to read ahead.
+const NODES_AHEAD: usize = 16;
 
 /// Twins of pieces, the last used one first.
-#[derive(Default)]
-pub(in crate::value) struct Copies(VecDeque<Arc<Piece>>);
+#[derive(Debug, Default)]
+pub struct Copies(VecDeque<Arc<Piece>>);
 
 impl Copies {
     /// The same node in the copy of its piece, which may have to be loaded.
@@ -25,6 +27,37 @@ impl Copies {
             self.0.pop_back();
         }
         node.with_piece(copy)
+    }
+
+    /// The node itself if it is loaded, and otherwise its copy.
+    pub(in crate::value) fn readable(&mut self, node: &ColdNode) -> ColdNode {
+        if node.is_loaded() {
+            node.clone()
+        } else {
+            self.of(node)
+        }
+    }
+
+    /// The copy that has to be loaded before a value is read at a position.
+    pub fn lacking(&mut self, value: &dyn Divisible, position: u64) -> Option<Arc<Piece>> {
+        if !value.has_pieces() {
+            return None;
+        }
+        let node = self.readable(value.cold_nodes(position).next()??);
+        (!node.is_loaded()).then_some(node.piece)
+    }
+
+    /// The copies that a reader needs next, if it is about to read these nodes. None stands for a hot node.
+    pub fn upcoming<'a>(
+        &mut self,
+        nodes: impl Iterator<Item = Option<&'a ColdNode>>,
+    ) -> Vec<Arc<Piece>> {
+        self.ahead(
+            nodes
+                .take(NODES_AHEAD)
+                .flatten()
+                .filter(|node| !node.is_loaded()),
+        )
     }
 
     /// The copies for the first of these nodes, in their order. They take half of the room, so none of them displaces another.

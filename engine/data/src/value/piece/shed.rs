@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{ColdNode, Contents, Piece, Stored};
+use super::{ColdNode, Contents, Kind, Piece, Stored};
 use crate::memory::Allocated;
 use crate::value::list::NodeRef;
 use crate::value::stream::id::StreamId;
@@ -12,7 +12,7 @@ pub(in crate::value) const WINDOW: usize = 512;
 /// Bytes from which a piece takes no further node.
 const PIECE: usize = 60 << 10;
 /// Bytes from which a step writes no further piece.
-const STEP: usize = 2 * PIECE;
+pub(in crate::value) const STEP: usize = 2 * PIECE;
 
 /// A node of a list or stream.
 pub(in crate::value) trait Sheddable: Allocated + Sized {
@@ -29,7 +29,7 @@ pub(in crate::value) trait Sheddable: Allocated + Sized {
     /// The same node for a slow reader, which must not keep a loaded piece in memory.
     fn unloaded(mut self) -> Self {
         if let Some(cold) = self.cold() {
-            self.set_cold(cold.with_piece(cold.piece.unloaded_twin()));
+            self.set_cold(cold.unloaded());
         }
         self
     }
@@ -62,12 +62,15 @@ impl Middle {
     }
 }
 
-/// Position of a pass in a list, stream or time series.
+/// Position of a pass in a value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Progress {
     pub(super) node: usize,
     pub(super) id: StreamId,
-    pub(super) time: u64,
+    /// A time of a series, an index of an array, or a cell of a sketch.
+    pub(in crate::value) position: u64,
+    /// The same in the point-in-time read of such a value.
+    pub(in crate::value) past_position: u64,
 }
 
 /// The destination of nodes.
@@ -83,6 +86,30 @@ pub struct Shedder<'a> {
 }
 
 impl Shedder<'_> {
+    /// Calls `shed` with a shedder that only unloads pieces.
+    pub fn unloading<T>(shed: impl FnOnce(&mut Shedder<'_>) -> T) -> T {
+        shed(&mut Shedder {
+            store: &mut |_| unreachable!("no node is small enough"),
+            largest: 0,
+            most_nodes: 0,
+            freed: 0,
+        })
+    }
+
+    /// Makes a piece of one node.
+    pub(in crate::value) fn write_alone(&mut self, kind: Kind, node: &[u8]) -> ColdNode {
+        let mut bytes = Vec::new();
+        kind.encode(node, &mut bytes);
+        self.freed += bytes.len();
+        ColdNode::alone((self.store)(&bytes), bytes.len())
+    }
+
+    /// The replacement for such a node, if it is loaded.
+    pub(in crate::value) fn unload_alone(&mut self, node: &ColdNode) -> Option<ColdNode> {
+        self.freed += node.piece.loaded_bytes();
+        node.is_loaded().then(|| node.unloaded())
+    }
+
     /// Takes a step, and updates a `total` of memory that includes the nodes. Returns the number of nodes that it has passed.
     pub(in crate::value) fn step<N: Sheddable>(
         &mut self,

@@ -74,12 +74,18 @@ impl Wants {
     }
 
     pub(in crate::value) fn need(&mut self, node: &impl Sheddable) {
-        if let Some(cold) = node.cold()
-            && self.touched.insert(Arc::as_ptr(&cold.piece).addr())
-        {
+        if let Some(cold) = node.cold() {
+            self.need_cold(cold);
+        }
+    }
+
+    pub(in crate::value) fn need_cold(&mut self, cold: &ColdNode) {
+        let is_new = self.touched.insert(Arc::as_ptr(&cold.piece).addr());
+        if is_new {
             self.touched_bytes += cold.piece.size;
         }
-        if let Some(cold) = node.absent() {
+        // Of a piece with several nodes, the node that was named before may have been loaded alone.
+        if !cold.is_loaded() && (is_new || cold.piece.nodes > 1) {
             self.add(cold, None);
         }
     }

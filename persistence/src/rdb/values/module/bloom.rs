@@ -5,10 +5,14 @@
 //! filter  capacity | error f64 | hashes | bits per item f64 | bits | 0 | bitmap | items
 //! ```
 
-use engine::value::bloom::{Bloom, Filter, Piece, Shape, Summary};
+use engine::value::bloom::{Bloom, Shape, Summary};
+use engine::value::piece::Copies;
+use engine::value::sketches::{Pages, Sketch};
 
-use super::{END, Fault, FaultKind, Reader, STRING, Writer};
-use super::{read_double, read_number, read_string, write_double, write_number};
+use super::cells::{Form, Packing, read_cells, write_cells};
+use super::sketches::continue_or_end;
+use super::{Fault, FaultKind, Reader, Writer};
+use super::{read_double, read_number, write_double, write_number};
 
 pub(super) const TYPE: u64 = 0x3016_e5a2_89be_f800;
 
@@ -24,7 +28,7 @@ fn write_summary(summary: Summary, filters: usize, writer: &mut Writer<'_>) {
     }
 }
 
-/// Writes everything before the length of the bitmap.
+/// Writes everything before the bitmap.
 fn write_shape(shape: Shape, writer: &mut Writer<'_>) {
     write_number(shape.capacity, writer);
     write_double(shape.error, writer);
@@ -32,34 +36,35 @@ fn write_shape(shape: Shape, writer: &mut Writer<'_>) {
     write_double(shape.bits_per_item, writer);
     write_number(shape.bits, writer);
     write_number(0, writer);
-    writer.number(STRING);
 }
 
-pub(in crate::rdb::values) fn write(bloom: &Bloom, writer: &mut Writer<'_>) {
-    write_summary(bloom.summary(), bloom.filters().len(), writer);
-    for filter in bloom.filters() {
+/// The cursor counts the bytes of the bitmaps that are written.
+pub(in crate::rdb::values) fn write_part(
+    bloom: &Bloom,
+    cursor: u64,
+    copies: &mut Copies,
+    writer: &mut Writer<'_>,
+) -> Option<u64> {
+    let at = cursor as usize;
+    if at == 0 {
+        write_summary(bloom.summary(), bloom.filters().len(), writer);
+    }
+    let filter = bloom.filter_around(at).expect("the cursor is in a bitmap");
+    if at == filter.bitmap().start {
         write_shape(filter.shape(), writer);
-        writer.string(filter.bitmap());
+    }
+    let next = write_cells(
+        bloom.cells(),
+        filter.bitmap(),
+        at,
+        Packing::Bitmap,
+        copies,
+        writer,
+    );
+    if next == filter.bitmap().end {
         write_number(filter.shape().items, writer);
     }
-    writer.number(END);
-}
-
-/// Writes the next piece of the point-in-time read. Returns true if more follow.
-pub(in crate::rdb::values) fn write_some(bloom: &mut Bloom, writer: &mut Writer<'_>) -> bool {
-    let has_more = bloom.read_past(&mut |piece| match piece {
-        Piece::Chain(summary, filters) => write_summary(summary, filters, writer),
-        Piece::Begin(shape) => {
-            write_shape(shape, writer);
-            writer.number(shape.bytes() as u64);
-        }
-        Piece::Bitmap(bytes) => writer.raw(bytes),
-        Piece::End(shape) => write_number(shape.items, writer),
-    });
-    if !has_more {
-        writer.number(END);
-    }
-    has_more
+    continue_or_end(next, bloom.cells().len(), writer)
 }
 
 /// Also returns the number of filters.
@@ -86,21 +91,33 @@ pub(super) fn has_old_options(mut reader: Reader<'_>) -> bool {
     read_summary(&mut reader).is_ok_and(|(summary, _)| !summary.is_supported())
 }
 
-pub(super) fn read(reader: &mut Reader<'_>) -> Result<Bloom, Fault> {
+pub(super) fn read(form: Form, reader: &mut Reader<'_>) -> Result<Bloom, Fault> {
     let fault = reader.fault(FaultKind::Module);
     let (summary, count) = read_summary(reader)?;
-    let filters = (0..count)
-        .map(|_| read_filter(reader))
+    let mut cells = Pages::default();
+    let shapes: Vec<_> = (0..count)
+        .map(|_| read_filter(&mut cells, form, reader))
         .collect::<Result<_, _>>()?;
-    Bloom::from_filters(summary, filters).ok_or(fault)
+    let mut bloom = Bloom::from_shapes(summary, &shapes).ok_or(fault)?;
+    if form == Form::Whole {
+        *bloom.cells_mut() = cells;
+    }
+    Ok(bloom)
 }
 
-fn read_filter(reader: &mut Reader<'_>) -> Result<Filter, Fault> {
+/// Appends the filter's bitmap to the cells.
+fn read_filter(cells: &mut Pages<u8>, form: Form, reader: &mut Reader<'_>) -> Result<Shape, Fault> {
     let fault = reader.fault(FaultKind::Module);
     let (capacity, error) = (read_number(reader)?, read_double(reader)?);
     let (hashes, bits_per_item) = (read_number(reader)?, read_double(reader)?);
     let (bits, power_of_two) = (read_number(reader)?, read_number(reader)?);
-    let (bitmap, items) = (read_string(reader)?, read_number(reader)?);
+    read_cells(
+        cells.len()..cells.len() + (bits / 8) as usize,
+        cells,
+        form,
+        reader,
+    )?;
+    let items = read_number(reader)?;
     let shape = Shape {
         capacity,
         error,
@@ -109,7 +126,5 @@ fn read_filter(reader: &mut Reader<'_>) -> Result<Filter, Fault> {
         bits,
         items,
     };
-    Filter::new(shape, bitmap.into_owned())
-        .filter(|_| power_of_two == 0)
-        .ok_or(fault)
+    (power_of_two == 0).then_some(shape).ok_or(fault)
 }

@@ -8,6 +8,7 @@
 
 pub(super) mod bloom;
 mod cbor;
+pub(crate) mod cells;
 #[cfg(test)]
 mod dumps;
 pub(crate) mod indexes;
@@ -110,20 +111,26 @@ pub(super) fn read(reader: &mut Reader<'_>, maker: &Maker<'_>) -> Result<Value, 
         Some(Type::Suggestions) => {
             Value::Suggestions(Box::new(suggestions::read(id & ENCODING, reader)?))
         }
-        Some(Type::Cuckoo) => Contents::Cuckoo(sketches::read_cuckoo(reader)?).into(),
+        Some(Type::Cuckoo) => {
+            Contents::Cuckoo(sketches::read_cuckoo(cells::Form::Whole, reader)?).into()
+        }
         Some(Type::CountMin) if id & ENCODING == 1 => {
             return Ok(Contents::CountMin(sketches::read_count_min_with_cell_size(reader)?).into());
         }
-        Some(Type::CountMin) => Contents::CountMin(sketches::read_count_min(reader)?).into(),
+        Some(Type::CountMin) => {
+            Contents::CountMin(sketches::read_count_min(cells::Form::Whole, reader)?).into()
+        }
         Some(Type::Series) if id & ENCODING < series::USUAL => {
             return Ok(Contents::Series(series::older::read(reader)?).into());
         }
-        Some(Type::TopK) => Contents::TopK(sketches::read_top_k(reader)?).into(),
+        Some(Type::TopK) => {
+            Contents::TopK(sketches::read_top_k(cells::Form::Whole, reader)?).into()
+        }
         Some(Type::TDigest) => {
             return Ok(Contents::TDigest(sketches::read_t_digest(reader)?).into());
         }
         Some(Type::Series) => Contents::Series(series::read(id & ENCODING, reader)?).into(),
-        Some(Type::Bloom) => Value::Bloom(Box::new(bloom::read(reader)?)),
+        Some(Type::Bloom) => Contents::Bloom(bloom::read(cells::Form::Whole, reader)?).into(),
         Some(
             Type::String
             | Type::List

@@ -21,13 +21,12 @@
 #[cfg(test)]
 mod tests;
 
-use std::ops::Range;
-
+use engine::value::piece::Copies;
 use engine::value::sketches::{
-    Centroid, CountMin, Cuckoo, CuckooHeader, DigestHeader, Grid, Leader, Pages, Sketch, TDigest,
-    TopK,
+    Centroid, CountMin, Cuckoo, CuckooHeader, DigestHeader, Grid, Leader, Sketch, TDigest, TopK,
 };
 
+use super::cells::{Form, Packing, read_cells, write_cells};
 use super::{END, Fault, FaultKind, Field, Reader, STRING, Writer, expect_field, read_fields};
 use super::{read_double, read_number, read_string, write_double, write_number, write_string};
 
@@ -39,10 +38,6 @@ pub(super) const T_DIGEST: u64 = 0x4c32_12f9_360f_1000;
 /// The start of the appendix of a t-digest.
 const UNMERGED: &[u8] = b"\xfa\x0fdarter-unmerged";
 
-/// Most bytes of cells that are written at once, and so can be compressed.
-const MOST_WHOLE_BYTES: usize = 64 << 10;
-/// Bytes of a part of longer cells.
-const PART_BYTES: usize = 4 << 10;
 const PLACE_BYTES: usize = 24;
 /// Bytes of a centroid: two doubles, each after the kind of its field.
 const CENTROID_BYTES: usize = 18;
@@ -58,32 +53,7 @@ fn begin_string(len: usize, writer: &mut Writer<'_>) {
     writer.number(len as u64);
 }
 
-/// Writes the part from `at` on of the string that holds a range of cells. Returns the end of the part.
-fn write_cells(
-    cells: &Pages<u8>,
-    string: Range<usize>,
-    at: usize,
-    writer: &mut Writer<'_>,
-) -> usize {
-    if string.len() <= MOST_WHOLE_BYTES {
-        write_string(&cells.read(string.clone()), writer);
-        return string.end;
-    }
-    if at == string.start {
-        writer.number(STRING);
-        if writer.sparse_string(string.len(), &|part| {
-            cells.read(at + part.start..at + part.end)
-        }) {
-            return string.end;
-        }
-        writer.number(string.len() as u64);
-    }
-    let end = string.end.min(at + PART_BYTES);
-    writer.raw(&cells.read(at..end));
-    end
-}
-
-fn continue_or_end(next: usize, end: usize, writer: &mut Writer<'_>) -> Option<u64> {
+pub(super) fn continue_or_end(next: usize, end: usize, writer: &mut Writer<'_>) -> Option<u64> {
     if next < end {
         return Some(next as u64);
     }
@@ -108,21 +78,10 @@ fn read_grid(reader: &mut Reader<'_>) -> Result<Grid, Fault> {
     })
 }
 
-/// Only this allocates pages, so a header can't claim more memory than the data fills.
-fn read_cells(
-    range: Range<usize>,
-    cells: &mut Pages<u8>,
-    reader: &mut Reader<'_>,
-) -> Result<(), Fault> {
-    let bytes = read_string(reader)?;
-    require(bytes.len() == range.len(), reader)?;
-    cells.write(range.start, &bytes);
-    Ok(())
-}
-
 pub(in crate::rdb::values) fn write_cuckoo(
     filter: &Cuckoo,
     cursor: u64,
+    copies: &mut Copies,
     writer: &mut Writer<'_>,
 ) -> Option<u64> {
     let header = filter.header();
@@ -151,11 +110,11 @@ pub(in crate::rdb::values) fn write_cuckoo(
     if at == table.start {
         write_number(table.len() as u64 / u64::from(header.bucket_size), writer);
     }
-    let next = write_cells(filter.cells(), table, at, writer);
+    let next = write_cells(filter.cells(), table, at, Packing::Counters, copies, writer);
     continue_or_end(next, filter.cells().len(), writer)
 }
 
-pub(super) fn read_cuckoo(reader: &mut Reader<'_>) -> Result<Cuckoo, Fault> {
+pub(super) fn read_cuckoo(form: Form, reader: &mut Reader<'_>) -> Result<Cuckoo, Fault> {
     let header = CuckooHeader {
         tables: read_narrow(reader)?,
         buckets: read_number(reader)?,
@@ -171,7 +130,7 @@ pub(super) fn read_cuckoo(reader: &mut Reader<'_>) -> Result<Cuckoo, Fault> {
         at = table.end;
         let buckets = table.len() as u64 / u64::from(header.bucket_size);
         require(read_number(reader)? == buckets, reader)?;
-        read_cells(table, filter.cells_mut(), reader)?;
+        read_cells(table, filter.cells_mut(), form, reader)?;
     }
     Ok(filter)
 }
@@ -179,6 +138,7 @@ pub(super) fn read_cuckoo(reader: &mut Reader<'_>) -> Result<Cuckoo, Fault> {
 pub(in crate::rdb::values) fn write_count_min(
     sketch: &CountMin,
     cursor: u64,
+    copies: &mut Copies,
     writer: &mut Writer<'_>,
 ) -> Option<u64> {
     if cursor == 0 {
@@ -187,14 +147,21 @@ pub(in crate::rdb::values) fn write_count_min(
         write_numbers(&[width.into(), depth.into(), sketch.total], writer);
     }
     let cells = sketch.cells();
-    let next = write_cells(cells, 0..cells.len(), cursor as usize, writer);
+    let next = write_cells(
+        cells,
+        0..cells.len(),
+        cursor as usize,
+        Packing::Counters,
+        copies,
+        writer,
+    );
     continue_or_end(next, cells.len(), writer)
 }
 
-pub(super) fn read_count_min(reader: &mut Reader<'_>) -> Result<CountMin, Fault> {
+pub(super) fn read_count_min(form: Form, reader: &mut Reader<'_>) -> Result<CountMin, Fault> {
     let mut sketch = CountMin::new(read_grid(reader)?).ok_or(reader.fault(FaultKind::Module))?;
     sketch.total = read_number(reader)?;
-    read_cells(0..sketch.cells().len(), sketch.cells_mut(), reader)?;
+    read_cells(0..sketch.cells().len(), sketch.cells_mut(), form, reader)?;
     Ok(sketch)
 }
 
@@ -242,6 +209,7 @@ pub(super) fn read_count_min_with_cell_size(reader: &mut Reader<'_>) -> Result<C
 pub(in crate::rdb::values) fn write_top_k(
     top: &TopK,
     cursor: u64,
+    copies: &mut Copies,
     writer: &mut Writer<'_>,
 ) -> Option<u64> {
     let at = cursor as usize;
@@ -254,7 +222,14 @@ pub(in crate::rdb::values) fn write_top_k(
         write_double(top.decay(), writer);
     }
     if at < first_place {
-        return Some(write_cells(top.cells(), 0..first_place, at, writer) as u64);
+        return Some(write_cells(
+            top.cells(),
+            0..first_place,
+            at,
+            Packing::Counters,
+            copies,
+            writer,
+        ) as u64);
     }
     if at < first_item {
         let mut padding = 0;
@@ -281,14 +256,14 @@ pub(in crate::rdb::values) fn write_top_k(
     continue_or_end(at + 1, first_item + top.k(), writer)
 }
 
-pub(super) fn read_top_k(reader: &mut Reader<'_>) -> Result<TopK, Fault> {
+pub(super) fn read_top_k(form: Form, reader: &mut Reader<'_>) -> Result<TopK, Fault> {
     let top = TopK::new(
         read_narrow(reader)?,
         read_grid(reader)?,
         read_double(reader)?,
     );
     let mut top = top.ok_or(reader.fault(FaultKind::Module))?;
-    read_cells(0..top.cells().len(), top.cells_mut(), reader)?;
+    read_cells(0..top.cells().len(), top.cells_mut(), form, reader)?;
     let places = read_string(reader)?;
     require(places.len() == top.k() * PLACE_BYTES, reader)?;
     let numbers = places.as_chunks::<4>().0;

@@ -2,7 +2,9 @@ use engine::random::Random;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::bloom::Bloom;
+use engine::value::collection::Variant;
 use engine::value::json::parse;
+use engine::value::paged::Paged;
 use engine::value::{ValueMut, ValueRef};
 use proptest::prelude::*;
 
@@ -103,7 +105,10 @@ fn a_filter_has_the_bytes_of_redisbloom() {
     for length in (0..18).step_by(3) {
         assert_eq!(bloom.add(&vec![b'x'; length]), Ok(true));
     }
-    assert_eq!(encoded(ValueRef::Bloom(&bloom)), from_hex(FILTER));
+    assert_eq!(
+        encoded(Value::from(Contents::Bloom(bloom)).as_ref()),
+        from_hex(FILTER)
+    );
 }
 
 #[test]
@@ -148,23 +153,25 @@ fn pieces_show_the_value_from_before_later_changes() {
     });
     assert!(pieces == before && encoded(ValueRef::Json(&document)) != before);
 
-    let mut filter = Bloom::new(2, 0.01, 30_000, true).expect("a small filter");
+    let mut filter = Paged::default();
+    filter.contents = Contents::Bloom(Bloom::new(2, 0.01, 30_000, true).expect("a small filter"));
     let mut items = (0_u32..).map(u32::to_le_bytes);
-    let mut add = |filter: &mut Bloom| {
+    let mut add = |filter: &mut Paged| {
+        let filter = Bloom::of_mut(ValueMut::Paged(filter)).expect("it is one");
         items
             .by_ref()
             .take(50)
             .for_each(|item| assert!(filter.add(&item).is_ok()))
     };
     add(&mut filter);
-    let before = encoded(ValueRef::Bloom(&filter));
-    ValueMut::Bloom(&mut filter).begin_past_read();
+    let before = encoded(ValueRef::Paged(&filter));
+    ValueMut::Paged(&mut filter).begin_past_read();
     let pieces = written(|writer| {
-        while bloom::write_some(&mut filter, writer) {
+        while values::paged::write_some(&mut filter, &mut Default::default(), writer) {
             add(&mut filter);
         }
     });
-    assert!(pieces == before && encoded(ValueRef::Bloom(&filter)) != before);
+    assert!(pieces == before && encoded(ValueRef::Paged(&filter)) != before);
 }
 
 proptest! {
@@ -179,7 +186,7 @@ proptest! {
         }
         if let Ok(mut value) = decoded(&bytes) {
             prop_assert_eq!(skip::skip(ValueType::Module, &mut Reader::new(&bytes[1..])), Ok(()));
-            if let Value::Bloom(bloom) = &mut value {
+            if let Some(bloom) = value.collection_mut().and_then(Bloom::of_mut) {
                 prop_assert_eq!(bloom.add(b"new").is_ok(), bloom.contains(b"new"));
             }
             let again = encoded(value.as_ref());
