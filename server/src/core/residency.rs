@@ -98,6 +98,10 @@ impl ServerCore {
         let facts = facts(context);
         self.residency.turnover = allocator::thread_turnover();
         self.residency.step = facts.tolerance() / 4 / context.engine.active().len() as u64;
+        // The verdict takes all other memory for budgeted, so it would leave the pages of displaced keys resident.
+        if shared.displaced > 0 && is_near_minimum(context) {
+            allocator::purge();
+        }
         let verdict = shared.residency.judge(facts, &mut OwnHeap);
         if verdict.begins_round {
             process
