@@ -104,6 +104,8 @@ impl Task for QueryTask {
                     (shard.host.clock)(),
                     step.out,
                 );
+                // Its garbage has to go before further queries add theirs.
+                step.context.shard().indexes.look_for_garbage();
                 return Ok(Next::Done);
             }
             search::Next::Again => Next::Again,

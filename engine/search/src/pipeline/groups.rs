@@ -558,6 +558,20 @@ impl Groups {
         Ok(true)
     }
 
+    /// Frees a small part of groups that are no longer needed. Returns false if nothing was left.
+    pub(super) fn release_one(&mut self) -> bool {
+        let Some(last) = self.numbers.last_entry() else {
+            return self.postponed.pop_back().is_some() || self.taken.values.pop().is_some();
+        };
+        let states = &mut self.groups.at(*last.get()).states;
+        match states.last_mut() {
+            Some(State::Ranked(values, _)) if !values.is_empty() => _ = values.pop_last(),
+            Some(_) => _ = states.pop(),
+            None => *self.groups.at(last.remove()) = Group::default(),
+        }
+        true
+    }
+
     /// Takes the first group, or a part of its state.
     pub(super) fn pop(
         &mut self,

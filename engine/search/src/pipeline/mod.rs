@@ -339,6 +339,18 @@ impl Pipeline {
         Ok(())
     }
 
+    /// Frees about `count` rows or values of a pipeline that is no longer needed. Returns true if none is left.
+    pub(crate) fn release_some(&mut self, count: usize) -> bool {
+        for _ in 0..count {
+            self.held.pop_if(|held| match held {
+                Held::Nothing => true,
+                Held::Sorted { rows, .. } => rows.pop_last().is_none(),
+                Held::Groups(groups) => !groups.release_one(),
+            });
+        }
+        self.held.is_empty()
+    }
+
     /// Takes a row that has passed all steps.
     pub(crate) fn pop(&mut self) -> Option<Row> {
         self.output

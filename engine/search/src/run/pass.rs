@@ -431,6 +431,12 @@ impl Pass {
     }
 }
 
+impl Drop for Pass {
+    fn drop(&mut self) {
+        self.job.shared.discard_rows(&mut self.pipeline);
+    }
+}
+
 fn last_sort(job: &Job) -> &Sort {
     match job.steps().last() {
         Some(Step::Sort(sort)) => sort,

@@ -121,6 +121,14 @@ pub struct Query {
     pub(super) cursor: Option<u64>,
 }
 
+impl Drop for Query {
+    fn drop(&mut self) {
+        for pipeline in self.merge.iter_mut().chain([&mut self.tail]) {
+            self.job.shared.discard_rows(pipeline);
+        }
+    }
+}
+
 impl std::fmt::Debug for Query {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str("Query")
@@ -433,7 +441,7 @@ impl Query {
             _ if self.reply.room_left() == Some(0) => return Ok(Some(Next::Finish)),
             _ => {}
         }
-        if let Some(row) = self.tail.pop() {
+        if let Some(row) = self.reply.unfinished.take().or_else(|| self.tail.pop()) {
             self.reply.add(plan, row, budget);
         } else if let Some(row) = self.merge.as_mut().and_then(Pipeline::pop) {
             self.take_merged(row, plan, leg, budget)?;
@@ -641,6 +649,7 @@ impl Query {
             (_, Output::Info) => {
                 self.sum
                     .report
+                    .take()
                     .unwrap_or_default()
                     .write(&plan.index, cursors, &mut writer)
             }

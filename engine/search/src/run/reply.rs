@@ -12,7 +12,9 @@ use crate::expression::{Value, number_text};
 use crate::filter::Mentions;
 use crate::pipeline::Row;
 use crate::plan::{Listing, Output, Plan, Request};
+use crate::schema::Field;
 use crate::settings::MAX_QUERY_BYTES;
+use crate::text::{Decoration, Marks};
 
 pub(super) struct Reply {
     pub start: Start,
@@ -24,6 +26,9 @@ pub(super) struct Reply {
     pub steps: usize,
     pub tasks: usize,
     rows: usize,
+    /// A row that has to be added again, as the step has ended within its `marks`.
+    pub unfinished: Option<Row>,
+    marks: Vec<Marks>,
     /// The rows of FT.SPELLCHECK, which can only be encoded together.
     suggestions: Vec<Row>,
 }
@@ -41,7 +46,8 @@ fn write_value(value: &Value, out: &mut ReplyWriter<'_>) {
     }
 }
 
-fn write_fields(plan: &Plan, row: &Row, budget: &mut Budget, out: &mut ReplyWriter<'_>) {
+/// The names and values that a reply shows of a row.
+fn fields<'a>(plan: &'a Plan, row: &'a Row) -> impl Iterator<Item = (&'a [u8], &'a Value)> + Clone {
     let named = plan
         .shown
         .iter()
@@ -61,26 +67,83 @@ fn write_fields(plan: &Plan, row: &Row, budget: &mut Budget, out: &mut ReplyWrit
     }
     let others = all
         .map(|[name, value]| (name.text().unwrap_or_default(), value))
-        .filter(|(name, _)| names.binary_search(name).is_err());
-    let (fields, definition) = (named.clone().chain(others), &plan.index.definition);
+        .filter(move |(name, _)| names.binary_search(name).is_err());
+    named.chain(others)
+}
+
+/// A value to which HIGHLIGHT or SUMMARIZE applies.
+struct ToDecorate<'a> {
+    decoration: &'a Decoration,
+    field: &'a Field,
+    text: &'a [u8],
+}
+
+fn decoration_of(plan: &Plan) -> Option<&Decoration> {
+    match &plan.output {
+        Output::Documents(Listing { decoration, .. }) if !decoration.is_empty() => Some(decoration),
+        _ => None,
+    }
+}
+
+fn to_decorate<'a>(plan: &'a Plan, name: &[u8], value: &'a Value) -> Option<ToDecorate<'a>> {
+    let decoration = decoration_of(plan)?;
+    let Value::Text(text) = value else {
+        return None;
+    };
+    let field = plan
+        .index
+        .definition
+        .text_fields()
+        .find(|field| field.name == name || field.path == name)?;
+    decoration.covers(&field.name).then_some(ToDecorate {
+        decoration,
+        field,
+        text,
+    })
+}
+
+/// Finds the marks of each text of a row that is decorated. Returns false if the budget was too small for that.
+fn find_marks(plan: &Plan, row: &Row, marks: &mut Vec<Marks>, budget: &mut Budget) -> bool {
+    let mut texts = fields(plan, row)
+        .filter_map(|(name, value)| to_decorate(plan, name, value))
+        .enumerate();
+    texts.all(|(number, ToDecorate { field, text, .. })| {
+        marks.resize_with(marks.len().max(number + 1), Marks::default);
+        let mut mentions =
+            Mentions::new(&plan.legs[0].filter, plan.index.definition.language).in_field(field);
+        marks[number].find(text, budget, |word, budget| {
+            let is_wanted = mentions.includes(word);
+            budget.spend(std::mem::take(&mut mentions.work));
+            is_wanted
+        })
+    })
+}
+
+fn write_fields(
+    plan: &Plan,
+    row: &Row,
+    marks: Vec<Marks>,
+    budget: &mut Budget,
+    out: &mut ReplyWriter<'_>,
+) {
+    let fields = fields(plan, row);
+    let mut marks = marks.into_iter();
     out.map(fields.clone().count());
     for (name, value) in fields {
         out.bulk(name);
-        if let Output::Documents(Listing { decoration, .. }) = &plan.output
-            && !decoration.is_empty()
-            && let (Value::Text(text), Some(field)) = (
-                value,
-                definition
-                    .text_fields()
-                    .find(|it| it.name == name || it.path == name),
-            )
-            && let mut mentions =
-                Mentions::new(&plan.legs[0].filter, definition.language).in_field(field)
-            && let Some(decorated) =
-                decoration.apply(&field.name, text, |word| mentions.includes(word))
+        if let Some(ToDecorate {
+            decoration,
+            field,
+            text,
+        }) = to_decorate(plan, name, value)
         {
+            let decorated = decoration.apply(
+                &field.name,
+                text,
+                marks.next().expect("each such text has marks"),
+            );
             let len = decorated.len();
-            budget.spend(mentions.work + 10 * text.len() + len);
+            budget.spend(5 * text.len() + len);
             out.raw(format!("${len}\r\n").as_bytes());
             decorated.for_each_piece(|piece| {
                 // A reply beyond this limit becomes an error after its row.
@@ -105,7 +168,14 @@ impl Listing {
             + usize::from(!self.lacks_content)
     }
 
-    fn write(&self, plan: &Plan, row: &Row, budget: &mut Budget, out: &mut ReplyWriter<'_>) {
+    fn write(
+        &self,
+        plan: &Plan,
+        row: &Row,
+        marks: Vec<Marks>,
+        budget: &mut Budget,
+        out: &mut ReplyWriter<'_>,
+    ) {
         label("id", out);
         out.bulk(&row.key);
         if let Some(column) = self.score {
@@ -129,7 +199,7 @@ impl Listing {
         }
         if !self.lacks_content {
             label("extra_attributes", out);
-            write_fields(plan, row, budget, out);
+            write_fields(plan, row, marks, budget, out);
         }
     }
 }
@@ -160,6 +230,8 @@ impl Reply {
             steps: 0,
             tasks: 0,
             rows: 0,
+            unfinished: None,
+            marks: Vec::new(),
             suggestions: Vec::new(),
         }
     }
@@ -169,6 +241,11 @@ impl Reply {
     }
 
     pub(super) fn add(&mut self, plan: &Plan, row: Row, budget: &mut Budget) {
+        if decoration_of(plan).is_some() && !find_marks(plan, &row, &mut self.marks, budget) {
+            self.unfinished = Some(row);
+            return;
+        }
+        let marks = std::mem::take(&mut self.marks);
         budget.spend(200 + row.size() / 2 + 100 * plan.shown.len());
         let out = &mut ReplyWriter::new(&mut self.body, self.start.protocol);
         let is_map = self.start.protocol == Protocol::Resp3
@@ -177,12 +254,12 @@ impl Reply {
             out.map(parts_of(plan) + 1);
         }
         match &plan.output {
-            Output::Documents(listing) => listing.write(plan, &row, budget, out),
+            Output::Documents(listing) => listing.write(plan, &row, marks, budget, out),
             Output::Rows(_) => {
                 label("extra_attributes", out);
-                write_fields(plan, &row, budget, out);
+                write_fields(plan, &row, marks, budget, out);
             }
-            Output::Fused(_) | Output::Info => write_fields(plan, &row, budget, out),
+            Output::Fused(_) | Output::Info => write_fields(plan, &row, marks, budget, out),
             Output::Spelling(_) => self.suggestions.push(row),
             Output::Tags(_) => write_value(&row.values[0], out),
         }

@@ -17,6 +17,7 @@ use super::scans::Scans;
 use super::totals::{Chore, Counts, Garbage, HiddenWrites, Totals};
 use crate::Budget;
 use crate::index::{Contents, KeyState, Scratch};
+use crate::pipeline::Pipeline;
 use crate::schema::Index;
 
 /// Longest [`Patience::Brief`] wait. It is about two steps, so it only ends if the holder has lost its processor.
@@ -212,6 +213,16 @@ impl SharedIndex {
 
     pub(crate) fn hidden_writes(&self) -> &HiddenWrites {
         &self.totals.hidden_writes
+    }
+
+    /// Takes the rows of a query that has ended early, if they are too many to free at once.
+    pub(crate) fn discard_rows(&self, pipeline: &mut Pipeline) {
+        const FREED_AT_ONCE_BYTES: usize = 256 << 10;
+        if pipeline.bytes > FREED_AT_ONCE_BYTES {
+            self.totals
+                .garbage
+                .push(Garbage::Rows(std::mem::take(pipeline)));
+        }
     }
 
     pub(crate) fn queries(&self) -> u64 {

@@ -11,6 +11,7 @@ use super::feed::Member;
 use super::read_view::Copies;
 use super::{Access, Patience, SharedIndex};
 use crate::index::{Contents, Sorted};
+use crate::pipeline::Pipeline;
 
 /// Figures of one index or of several.
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,6 +40,7 @@ pub(super) enum Garbage {
     Contents(Box<Contents>),
     Members(Sorted<Member>),
     Copies(Copies),
+    Rows(Pipeline),
 }
 
 /// A queue whose length can be read without its lock.
@@ -211,6 +213,7 @@ impl Totals {
         let is_gone = match &mut garbage {
             Garbage::Contents(contents) => contents.release_some(count),
             Garbage::Members(members) => members.release_some(count),
+            Garbage::Rows(pipeline) => pipeline.release_some(count),
             Garbage::Copies(copies) => copies.release_some(count),
         };
         if !is_gone {

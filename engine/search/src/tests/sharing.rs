@@ -222,3 +222,34 @@ fn one_large_transaction_is_applied_in_steps_but_a_flood_is_made_up_for() {
     (200..210).for_each(|number| data.write(number, &text));
     assert_eq!(step(&data), 12);
 }
+
+#[test]
+fn a_highlight_pauses_within_its_document() {
+    let mut data = Data::with(0);
+    data.write(0, &"filler run ".repeat(500));
+    let line = "run RETURN 1 t HIGHLIGHT";
+    let mut steps = 0;
+    let reply = data.search(line, |_, step| steps = step);
+    assert!(steps > 1000, "{steps}");
+    assert_eq!(
+        String::from_utf8_lossy(&reply)
+            .matches("filler <b>run</b> ")
+            .count(),
+        500
+    );
+}
+
+#[test]
+fn the_groups_of_a_query_that_ends_early_are_freed_in_slices() {
+    let data = Data::with(3000);
+    let plan = data
+        .plan(Request::Aggregate, "FT i * GROUPBY 1 @n REDUCE TOLIST 1 @n")
+        .unwrap();
+    let mut query = data.query(plan, Protocol::Resp2);
+    assert!(matches!(
+        data.advance(&mut query, 0, 2_000_000),
+        Next::Again
+    ));
+    drop(query);
+    assert!((0..).take_while(|_| data.registry.free_some(100)).count() > 10);
+}

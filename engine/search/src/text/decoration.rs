@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::{normalize, words};
+use crate::Budget;
 use crate::arguments::Arguments;
 use crate::error::Result;
 
@@ -80,36 +81,34 @@ impl Decoration {
         }
     }
 
-    /// The decorated value of a text field. None if neither option applies to it.
-    pub(crate) fn apply<'a>(
-        &'a self,
-        field: &[u8],
-        text: &'a [u8],
-        mut is_wanted: impl FnMut(&[u8]) -> bool,
-    ) -> Option<Decorated<'a>> {
-        let applies = |fields: &OrderedSet<Vec<u8>>| fields.is_empty() || fields.contains(field);
+    /// True if either option applies to a text field.
+    pub(crate) fn covers(&self, field: &[u8]) -> bool {
+        let lists = [
+            self.highlight.as_ref().map(|highlight| &highlight.fields),
+            self.summary.as_ref().map(|summary| &summary.fields),
+        ];
+        lists
+            .into_iter()
+            .flatten()
+            .any(|fields| applies(fields, field))
+    }
+
+    /// The decorated value of a text field.
+    pub(crate) fn apply<'a>(&'a self, field: &[u8], text: &'a [u8], marks: Marks) -> Decorated<'a> {
         let highlight = self
             .highlight
             .as_ref()
-            .filter(|highlight| applies(&highlight.fields));
+            .filter(|highlight| applies(&highlight.fields, field));
         let summary = self
             .summary
             .as_ref()
-            .filter(|summary| applies(&summary.fields));
-        if highlight.is_none() && summary.is_none() {
-            return None;
-        }
-        let mut term = Vec::new();
-        let mut matches = IdSet::default();
-        let mut word_count = 0;
-        for place in words(text) {
-            normalize(&text[place], &mut term);
-            if is_wanted(&term) {
-                matches.insert(word_count);
-            }
-            word_count += 1;
-        }
-        Some(Decorated {
+            .filter(|summary| applies(&summary.fields, field));
+        let Marks {
+            matches,
+            word_count,
+            ..
+        } = marks;
+        Decorated {
             text,
             tags: highlight.map(|highlight| &highlight.tags),
             separator: summary
@@ -121,7 +120,47 @@ impl Decoration {
             },
             matches,
             word_count,
-        })
+        }
+    }
+}
+
+fn applies(fields: &OrderedSet<Vec<u8>>, field: &[u8]) -> bool {
+    fields.is_empty() || fields.contains(field)
+}
+
+/// The words of a text for which a query looks.
+#[derive(Default)]
+pub(crate) struct Marks {
+    /// Their numbers among all words.
+    matches: IdSet,
+    word_count: u32,
+    /// Number of the bytes that were read.
+    offset: usize,
+}
+
+impl Marks {
+    /// Reads on until the budget is spent. Returns true at the end of the text.
+    pub(crate) fn find(
+        &mut self,
+        text: &[u8],
+        budget: &mut Budget,
+        mut is_wanted: impl FnMut(&[u8], &mut Budget) -> bool,
+    ) -> bool {
+        let rest = &text[self.offset..];
+        let mut term = Vec::new();
+        for place in words(rest) {
+            normalize(&rest[place.clone()], &mut term);
+            if is_wanted(&term, budget) {
+                self.matches.insert(self.word_count);
+            }
+            self.word_count += 1;
+            if budget.is_spent() {
+                self.offset += place.end;
+                return false;
+            }
+        }
+        self.offset = text.len();
+        true
     }
 }
 

@@ -7,7 +7,7 @@ mod sound;
 
 use std::ops::Range;
 
-pub(crate) use decoration::Decoration;
+pub(crate) use decoration::{Decoration, Marks};
 pub(crate) use language::{Language, Unsplit, has_chinese};
 pub(crate) use pattern::{Classes, Pattern, Sieve};
 pub(crate) use sound::{MIN_SOUNDED_BYTES, sound};

@@ -133,6 +133,11 @@ impl Indexes {
         self.has_work |= self.registry.has_work();
     }
 
+    /// The same, but only if there is memory to free.
+    pub fn look_for_garbage(&mut self) {
+        self.has_work |= self.registry.free_some(1);
+    }
+
     /// True if [`Shard::index_some`] may have something to do.
     #[inline]
     pub fn has_work(&self) -> bool {
