@@ -188,6 +188,7 @@ impl<T: Element> Pages<T> {
     }
 
     /// The elements from `at` on that are adjacent in their page: at least one. Blank ones may reach beyond the array.
+    #[inline]
     pub fn run(&self, at: usize) -> &[T] {
         debug_assert!(at < self.len);
         let offset = at % T::PER_PAGE;

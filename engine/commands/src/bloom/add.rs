@@ -42,7 +42,7 @@ pub(super) const RESERVE: Command = row(
 
 pub(super) const ADD: Command = row(
     Head::write("bf.add", Needs::Sketch(want_added), Route::ByKey)
-        .effect(WriteEffect::keeps_key_by_copy(None)),
+        .effect(WriteEffect::keeps_key_in_place(None)),
     Arity::Exactly(3),
     ADDS,
     |context, args, reply| add(&Options::DEFAULT, context, args, reply).map(drop),
@@ -56,7 +56,7 @@ pub(super) const ADD: Command = row(
 
 pub(super) const MADD: Command = row(
     Head::write("bf.madd", Needs::Sketch(want_added), Route::ByKey)
-        .effect(WriteEffect::keeps_key_by_copy(None)),
+        .effect(WriteEffect::keeps_key_in_place(None)),
     Arity::AtLeast(3),
     ADDS,
     |context, args, reply| add_many(&Options::DEFAULT, context, args, reply),
@@ -70,7 +70,7 @@ pub(super) const MADD: Command = row(
 
 pub(super) const INSERT: Command = row(
     Head::write("bf.insert", Needs::Sketch(want_inserted), Route::ByKey).effect(
-        WriteEffect::keeps_key_by_copy(Some(|args, _| Options::of_insert(args).map(drop))),
+        WriteEffect::keeps_key_in_place(Some(|args, _| Options::of_insert(args).map(drop))),
     ),
     Arity::AtLeast(4),
     ADDS,
@@ -165,6 +165,7 @@ fn add(
     if bloom.filters().is_empty() {
         (*bloom, shape) = options.create(defaults)?;
     }
+    bloom.keep_bits(items.iter());
     let (mut done, mut has_changed) = (0, false);
     let result = items.iter().try_for_each(|item| {
         let is_new = bloom.add(item)?;

@@ -11,6 +11,7 @@ use crate::keyspace::key::Key;
 use crate::packed::element::Element;
 use crate::shard::DbIndex;
 use crate::shard::undo_record::{Former, UndoRecord};
+use crate::value::bloom::Bloom;
 use crate::value::collection::Collection;
 use crate::value::hash::Hash;
 use crate::value::list::{Chain, End, Excerpt, List};
@@ -116,6 +117,17 @@ impl Guard<'_, SortedSet> {
             let removed = removed.map(|(member, score)| (steps.store(member), score));
             let removed = removed.collect();
             steps.push(Former::Removed(removed));
+        }
+    }
+}
+
+impl Guard<'_, Bloom> {
+    /// Saves the bits of items that are about to be added. A copy of the value would take a page for each bit.
+    pub fn keep_bits<'a>(&mut self, items: impl Iterator<Item = &'a [u8]>) {
+        if let Some((bloom, mut steps)) = self.steps(Bloom::is_hot)
+            && let Some(mark) = bloom.mark(items)
+        {
+            steps.push(Former::Bits(mark));
         }
     }
 }

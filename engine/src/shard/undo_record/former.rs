@@ -9,6 +9,8 @@ use crate::keyspace::entry::EntryMut;
 use crate::keyspace::key::Key;
 use crate::memory::Allocated;
 use crate::time::UnixMillis;
+use crate::value::bloom;
+use crate::value::collection::Variant;
 use crate::value::hash::{NewExpiry, Rules};
 use crate::value::list::{End, Excerpt};
 use crate::value::stream::Stream;
@@ -52,6 +54,8 @@ pub(in crate::shard) enum Former {
     Element(End, Stored),
     /// Nodes of a list.
     Nodes(Excerpt),
+    /// The counters of a Bloom filter, and bytes of its last bitmap.
+    Bits(Box<bloom::Mark>),
     /// The counters and the end of a stream.
     Mark(Mark),
     /// A node of a stream, with its first id.
@@ -70,6 +74,7 @@ impl Former {
         match self {
             Former::Removed(members) => size_of_val(members.as_slice()),
             Former::Nodes(excerpt) => excerpt.allocated(),
+            Former::Bits(mark) => mark.allocated(),
             Former::Node(_, node) => node.allocated(),
             _ => 0,
         }
@@ -148,6 +153,9 @@ impl Former {
                 list.put_back(end, &stored[element]);
             }
             (Former::Nodes(excerpt), ValueMut::List(list)) => list.restore(excerpt),
+            (Former::Bits(mark), value) => bloom::Bloom::of_mut(value)
+                .expect("the mark is from a Bloom filter")
+                .rewind(&mark),
             (part, ValueMut::Stream(stream)) => part.restore_in_stream(stream, stored),
             (part, _) => unreachable!("{part:?} was saved from a value of another type"),
         }

@@ -10,11 +10,14 @@ pub use chunks::ChunkError;
 pub use filter::{Filter, Shape};
 
 use super::piece::Wants;
+use arrayvec::ArrayVec;
 use filter::Hashes;
 use sketches::{Pages, Sketch};
 
 /// Maximum number of bytes that one command allocates for bitmaps.
 const MOST_BYTES: usize = 8 << 30;
+/// An addition reads this many bits before it sets them.
+const BITS_AT_ONCE: usize = 16;
 /// RedisBloom's options for hashes of 64 bits and for sizes that are not rounded to powers of two. Only its first versions
 /// created other filters.
 const SCALING: u64 = 5;
@@ -67,6 +70,24 @@ const _: () = assert!(
     size_of::<Bloom>() <= 80,
     "all paged types have the size of the largest"
 );
+
+/// The state from which [`Bloom::rewind`] takes back additions.
+#[derive(Debug)]
+pub struct Mark {
+    items: u64,
+    /// Number of filters, and the last of them.
+    filters: usize,
+    last: Filter,
+    /// Cells of that filter, by index.
+    bytes: Vec<(usize, u8)>,
+}
+
+impl Mark {
+    /// Heap memory in bytes.
+    pub fn allocated(&self) -> usize {
+        size_of::<Mark>() + size_of_val(self.bytes.as_slice())
+    }
+}
 
 /// The shape of a new filter. None if it is too large.
 fn new_shape(capacity: u64, error: f64) -> Option<Shape> {
@@ -144,8 +165,16 @@ impl Bloom {
         }
         let filter = self.filter_with_room()?;
         filter.shape.items += 1;
-        for (at, mask) in filter.places(item) {
-            self.cells.run_mut(at)[0] |= mask;
+        let mut places = filter.places(item).peekable();
+        while places.peek().is_some() {
+            // A write takes atomic instructions, which would make the cache misses of the bits follow each other.
+            let unset = |(at, mask): (usize, u8)| (at, mask & !self.cells.run(at)[0]);
+            let batch = ArrayVec::<_, BITS_AT_ONCE>::from_iter(
+                places.by_ref().take(BITS_AT_ONCE).map(unset),
+            );
+            for (at, mask) in batch.into_iter().filter(|(_, mask)| *mask != 0) {
+                self.cells.run_mut(at)[0] |= mask;
+            }
         }
         self.summary.items = self.summary.items.saturating_add(1);
         Ok(true)
@@ -164,6 +193,35 @@ impl Bloom {
             self.filters = [&self.filters[..], &[next]].concat().into();
         }
         self.filters.last_mut().ok_or(AddError::Full)
+    }
+
+    /// True if no block is cold.
+    pub fn is_hot(&self) -> bool {
+        self.cells.cold_blocks() == 0
+    }
+
+    /// Saves all that adding these items can change. Invariant: it is hot.
+    pub fn mark<'i>(&self, items: impl Iterator<Item = &'i [u8]>) -> Option<Box<Mark>> {
+        let last = *self.filters.last()?;
+        let places = items.flat_map(|item| last.places(Hashes::of(item)));
+        Some(Box::new(Mark {
+            items: self.summary.items,
+            filters: self.filters.len(),
+            last,
+            bytes: places.map(|(at, _)| (at, self.cells.run(at)[0])).collect(),
+        }))
+    }
+
+    /// Takes back the additions for which the mark was made. Invariant: all later ones have been taken back.
+    pub fn rewind(&mut self, mark: &Mark) {
+        self.summary.items = mark.items;
+        self.filters = [&self.filters[..mark.filters - 1], &[mark.last]]
+            .concat()
+            .into();
+        self.cells.resize(mark.last.bitmap().end);
+        for &(at, byte) in &mark.bytes {
+            self.cells.write(at, &[byte]);
+        }
     }
 
     /// Names the pieces in which an addition sets bits.
