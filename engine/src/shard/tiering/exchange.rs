@@ -67,7 +67,7 @@ impl Shard {
         let is_needed = match tier.policy.memory {
             Fill::Ample => false,
             // A smaller value may grow, while the hand takes values that are used less.
-            Fill::Tight => (hot_bytes + tier.loaded_bytes()) as u64 > tier.policy.max_memory / 2,
+            Fill::Tight => (hot_bytes + tier.loaded_bytes()) as u64 > tier.max_spared_bytes(),
             Fill::Exceeded => true,
         };
         if !is_needed {

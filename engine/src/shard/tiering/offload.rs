@@ -174,6 +174,11 @@ impl Tier {
         Some(bytes)
     }
 
+    /// An array or sketch above this size loses pieces, however much it is used.
+    pub(super) fn max_spared_bytes(&self) -> u64 {
+        self.policy.max_memory / 4 * 3
+    }
+
     /// True if an array or sketch keeps its pieces in memory, as other values are used less. Unlike a queue, it is used all over.
     fn spares_for_use(&mut self, entry: Entry<'_>, step: &HandStep<'_>) -> bool {
         let policy = self.policy;
@@ -184,7 +189,7 @@ impl Tier {
         if entry.value().divisible().is_none()
             || policy.is_always
             || is_urgent
-            || bytes > policy.max_memory / 2
+            || bytes > self.max_spared_bytes()
         {
             return false;
         }
