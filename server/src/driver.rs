@@ -27,6 +27,7 @@ use crate::listeners::Listeners;
 use crate::log::shipping::waits_for_disk;
 use crate::peers::links::{link_closed, link_connected, open_links};
 use crate::pubsub::progress::deliver_complete;
+use crate::replication::primary::delivery::has_replica_events;
 use crate::sessions::input::Awaited;
 use crate::sessions::users::log_in_by_certificate;
 use crate::tier::io::TierIo;
@@ -539,7 +540,7 @@ impl CoreTask for Driver {
 
     fn has_mail(&self) -> bool {
         self.port.has_due_mail()
-            || self.core.replication.has_replica_events(&self.core.context)
+            || has_replica_events(&self.core)
             || self.core.has_output_to_release()
             || crate::balance::has_news(&self.core)
             || self.listening.is_outdated(&self.core)

@@ -8,7 +8,6 @@ use super::probes::probe_event;
 use super::wait::end_replica_waits;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::member_acknowledges;
 use crate::sessions::Connection;
 use engine::order::ShardId;
@@ -37,14 +36,20 @@ enum Delivery {
     Unproven(Need),
 }
 
-impl CoreReplication {
-    /// True if there may be new data for a replica of this core, or a new acknowledgement for a client that waits for one.
-    #[inline]
-    pub(crate) fn has_replica_events(&self, context: &CoreContext) -> bool {
-        let is_concerned =
-            !self.supplied.is_empty() || !self.waits.is_empty() || !self.held.is_empty();
-        is_concerned && context.process.replication.has_news(context.me())
-    }
+/// True if there may be new data for a replica of this core, or a new acknowledgement for a client that waits for one.
+#[inline]
+pub(crate) fn has_replica_events(core: &ServerCore) -> bool {
+    let ServerCore {
+        replication,
+        log,
+        context,
+        ..
+    } = core;
+    let is_concerned = !replication.supplied.is_empty()
+        || !replication.waits.is_empty()
+        || !replication.held.is_empty()
+        || log.copy_waits() > 0;
+    is_concerned && context.process.replication.has_news(context.me())
 }
 
 /// Sends new data to the replicas of this core. Called at the end of each tick.
