@@ -131,7 +131,8 @@ impl Shape {
     /// As in Redis, 0 stands for the default.
     pub(super) fn set_epsilon(&mut self, epsilon: f64) {
         if epsilon > 0.0 {
-            self.epsilon = epsilon;
+            // A snapshot holds only finite numbers.
+            self.epsilon = epsilon.min(f64::MAX);
         }
     }
 

@@ -93,28 +93,33 @@ fn damage_is_refused_or_does_no_harm() {
 
 #[test]
 fn the_epsilon_of_a_schema_is_kept_and_used_but_not_sent_to_other_nodes() {
-    let questions =
-        [("6", 0.01), ("8 EPSILON 0", 0.01), ("8 EPSILON 0.5", 0.5)].map(|(options, epsilon)| {
-            let mut data = Data::default();
-            let create = format!(
-                "FT.CREATE i SCHEMA v VECTOR HNSW {options} TYPE INT8 DIM 1 DISTANCE_METRIC L2"
-            );
-            data.define(Verb::Create, &create).unwrap();
-            let query = "FT.SEARCH i `@v:[VECTOR_RANGE 1 $q]` PARAMS 2 q a DIALECT 2";
-            let plan = data.plan(Request::Search, query).unwrap();
-            assert_eq!(plan.legs[0].filter.targets[0].epsilon, epsilon);
+    let questions = [
+        ("6", 0.01),
+        ("8 EPSILON 0", 0.01),
+        ("8 EPSILON 0.5", 0.5),
+        ("8 EPSILON inf", f64::MAX),
+    ]
+    .map(|(options, epsilon)| {
+        let mut data = Data::default();
+        let create = format!(
+            "FT.CREATE i SCHEMA v VECTOR HNSW {options} TYPE INT8 DIM 1 DISTANCE_METRIC L2"
+        );
+        data.define(Verb::Create, &create).unwrap();
+        let query = "FT.SEARCH i `@v:[VECTOR_RANGE 1 $q]` PARAMS 2 q a DIALECT 2";
+        let plan = data.plan(Request::Search, query).unwrap();
+        assert_eq!(plan.legs[0].filter.targets[0].epsilon, epsilon);
 
-            let empty = Catalog::default();
-            let stored = empty.adopt(&data.catalog().dump().as_args()).unwrap();
-            let logged = Change::parse(Verb::Create, &stored.commands[0].as_args()).unwrap();
-            assert!(logged.subjects(&empty).eq([&plan.index.definition]));
+        let empty = Catalog::default();
+        let stored = empty.adopt(&data.catalog().dump().as_args()).unwrap();
+        let logged = Change::parse(Verb::Create, &stored.commands[0].as_args()).unwrap();
+        assert!(logged.subjects(&empty).eq([&plan.index.definition]));
 
-            let mut query = Query::of_cluster(plan, data.index(), start(Protocol::Resp2));
-            let Next::Ask { question, .. } = data.advance(&mut query, 0, 1) else {
-                panic!("it has to ask")
-            };
-            question
-        });
+        let mut query = Query::of_cluster(plan, data.index(), start(Protocol::Resp2));
+        let Next::Ask { question, .. } = data.advance(&mut query, 0, 1) else {
+            panic!("it has to ask")
+        };
+        question
+    });
     assert_eq!(questions[0], questions[2]);
 }
 
