@@ -19,7 +19,7 @@ use smallvec::SmallVec;
 
 use crate::index::{Interval, Probe};
 use crate::schema::{Definition, Hint, LateSynonym};
-use crate::text::{Pattern, Unsplit};
+use crate::text::Pattern;
 pub(crate) use matcher::{END, Match, Matcher, MatcherState};
 pub(crate) use mentions::Mentions;
 pub(crate) use parse::{Parser, Reading, circle, interval};
@@ -34,8 +34,10 @@ pub(crate) struct Filter {
     pub terms: Vec<Term>,
     pub patterns: Vec<TermPattern>,
     pub targets: Vec<Target>,
-    /// With a LANGUAGE_FIELD: the kind of Chinese text that could hide one of its words.
-    hidden_by: Option<Unsplit>,
+    /// With a LANGUAGE_FIELD: true if it has a word that Chinese text could hide.
+    has_chinese: bool,
+    /// About its memory in bytes, with that of its matcher.
+    pub bytes: usize,
     /// Empty before [`Filter::list_wanted`].
     wanted: mentions::Wanted,
 }

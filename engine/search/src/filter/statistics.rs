@@ -68,6 +68,20 @@ impl Statistics {
         self.terms.get(term).copied().unwrap_or(0)
     }
 
+    /// About the memory of the patterns' terms in bytes, here and in a matcher. A wide pattern has a bit for each document.
+    pub(crate) fn bytes(&self) -> usize {
+        const EXPANSION_BYTES: usize = 150;
+        let bitmap = self.documents.min(u32::MAX.into()) as usize / 8;
+        self.patterns
+            .iter()
+            .map(|terms| {
+                terms
+                    .as_ref()
+                    .map_or(bitmap, |terms| terms.len() * EXPANSION_BYTES)
+            })
+            .sum()
+    }
+
     /// Most terms of a pattern that is not wide.
     fn max_expansions(&self) -> usize {
         MAX_EXPANSIONS.min(MAX_EXPANSIONS_IN_QUERY / self.patterns.len().max(1))

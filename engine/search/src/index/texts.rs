@@ -13,7 +13,8 @@ use super::vocabulary::Vocabulary;
 use crate::error::{Result, unsupported};
 use crate::schema::{Definition, Field, Flag};
 use crate::text::{
-    Language, MIN_SOUNDED_BYTES, MIN_STEMMED_BYTES, STEM_MARK, Unsplit, normalize, sound, words,
+    Language, MIN_SOUNDED_BYTES, MIN_STEMMED_BYTES, STEM_MARK, UNSPLIT, has_chinese, normalize,
+    set_chinese_apart, sound, words,
 };
 
 /// What is rarely needed about the text of a document.
@@ -98,6 +99,11 @@ impl Texts {
                 .binary_search(&piece.field)
                 .expect("the field was added");
             let text = extract.bytes_of(piece);
+            let spaced = extract
+                .language
+                .is_chinese()
+                .then(|| set_chinese_apart(text));
+            let text = spaced.as_deref().unwrap_or(text);
             let derives_more = field.has(Flag::Phonetic)
                 || extract.last_synonym.is_some()
                 || extract.language.is_chinese();
@@ -180,18 +186,16 @@ impl Texts {
                 add(&late.term());
             }
         }
-        if extract.language.is_chinese() {
-            Unsplit::kinds_of(word)
-                .iter()
-                .for_each(|kind| add(kind.term()));
+        if extract.language.is_chinese() && has_chinese(word) {
+            add(UNSPLIT);
         }
     }
 
-    /// Fails if a document has such text.
-    pub(crate) fn check_split(&self, unsplit: Unsplit) -> Result {
-        match self.words.terms.find(unsplit.term()) {
+    /// Fails if a document has Chinese text.
+    pub(crate) fn check_split(&self) -> Result {
+        match self.words.terms.find(UNSPLIT) {
             Some(_) => Err(unsupported(
-                "A search for words in documents whose LANGUAGE_FIELD is chinese",
+                "A search for Chinese words in documents whose LANGUAGE_FIELD is chinese",
             )),
             None => Ok(()),
         }

@@ -4,7 +4,7 @@
 use data::ordered::OrderedMap;
 
 use super::builder::{Builder, Limit, MAX_COLUMNS, is_descending, limit, property};
-use super::{Output, Paging, Plan, Shown};
+use super::{Output, Paging, Plan};
 use crate::arguments::Arguments;
 use crate::error::{Result, error, shown};
 use crate::expression::{Expression, Syntax};
@@ -229,7 +229,7 @@ fn load(builder: &mut Builder<'_>, mut names: Arguments<'_>) -> Result {
                 if name == source
                     && matches!(builder.loads[column], Load::Field(_, Form::Sortable)) =>
             {
-                builder.shown.retain(|shown| shown.name != name)
+                builder.remove_name(name)
             }
             // It names a distance, a score or a computed value, which no document has.
             Some(column)
@@ -237,10 +237,7 @@ fn load(builder: &mut Builder<'_>, mut names: Arguments<'_>) -> Result {
                     && !matches!(builder.loads[column], Load::Path(..) | Load::Field(..))
                     && builder.named(name).is_none() =>
             {
-                builder.shown.push(Shown {
-                    name: name.into(),
-                    column,
-                })
+                builder.add_name(name, column)
             }
             _ => {}
         }
@@ -329,7 +326,9 @@ fn group(
             .reducers
             .push(reducer(builder, function, arguments)?);
     }
-    (builder.shown, builder.all_fields, builder.is_grouped) = (Vec::new(), None, true);
+    builder.take_names();
+    builder.all_fields = None;
+    builder.is_grouped = true;
     for (column, name) in names.iter().enumerate() {
         if builder.show(name, Load::Nothing)? != column {
             return Err(error!(

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use data::ordered::OrderedMap;
+
 use super::{Leg, Output, Plan, Shown};
 use crate::arguments::Arguments;
 use crate::error::{Result, error, shown, unsupported};
@@ -24,7 +26,9 @@ pub(super) struct Builder<'a> {
     pub loads: Vec<Load>,
     pub steps: Vec<Step>,
     /// The named columns after the last step.
-    pub shown: Vec<Shown>,
+    shown: Vec<Shown>,
+    /// The same columns by name.
+    named: OrderedMap<Vec<u8>, usize>,
     pub all_fields: Option<usize>,
     /// True after GROUPBY. All columns then have names, and none can be loaded.
     pub is_grouped: bool,
@@ -54,6 +58,7 @@ impl<'a> Builder<'a> {
             loads: Vec::new(),
             steps: Vec::new(),
             shown: Vec::new(),
+            named: OrderedMap::new(),
             all_fields: None,
             is_grouped: false,
             tanh_factor: Ranking::default().tanh_factor,
@@ -154,10 +159,27 @@ impl<'a> Builder<'a> {
     }
 
     pub(super) fn named(&self, name: &[u8]) -> Option<usize> {
-        self.shown
-            .iter()
-            .find(|shown| shown.name == name)
-            .map(|shown| shown.column)
+        self.named.get(name).copied()
+    }
+
+    /// Shows a column under a further name.
+    pub(super) fn add_name(&mut self, name: &[u8], column: usize) {
+        self.named.entry(name.into()).or_insert(column);
+        self.shown.push(Shown {
+            name: name.into(),
+            column,
+        });
+    }
+
+    pub(super) fn remove_name(&mut self, name: &[u8]) {
+        self.named.remove(name);
+        self.shown.retain(|shown| shown.name != name);
+    }
+
+    /// Removes all names.
+    pub(super) fn take_names(&mut self) -> Vec<Shown> {
+        self.named.clear();
+        std::mem::take(&mut self.shown)
     }
 
     /// The column with this name. If there is none, it gets the source `load`.
@@ -173,10 +195,7 @@ impl<'a> Builder<'a> {
         } else {
             self.column(load)
         };
-        self.shown.push(Shown {
-            name: name.into(),
-            column,
-        });
+        self.add_name(name, column);
         Ok(column)
     }
 

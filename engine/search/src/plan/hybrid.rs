@@ -2,7 +2,7 @@
 
 use super::aggregate::Steps;
 use super::builder::{Builder, property};
-use super::{Leg, Output, Plan, Shown};
+use super::{Leg, Output, Plan};
 use crate::arguments::{Arguments, parsed};
 use crate::error::{Result, unsupported};
 use crate::expression::Value;
@@ -186,28 +186,22 @@ pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> R
     }
     builder.loads = vec![Load::Nothing; names.len()];
     builder.show(b"__key", Load::Key)?;
-    builder.shown.push(Shown {
-        name: b"__score".into(),
-        column: FUSED,
-    });
-    builder
-        .shown
-        .extend(names.iter().zip(0..).filter_map(|(name, column)| {
-            Some(Shown {
-                name: (*name)?.into(),
-                column,
-            })
-        }));
+    builder.add_name(b"__score", FUSED);
+    for (column, name) in names.iter().enumerate() {
+        if let Some(name) = name {
+            builder.add_name(name, column);
+        }
+    }
     let wanted = steps
         .loaded()
         .unwrap_or_else(|| vec![b"__key", names[FUSED].unwrap_or(b"__score")]);
     steps.limit_by_default();
     steps.build(&mut builder, Some(SortKey::descending(FUSED)))?;
-    builder.shown.retain(|shown| {
-        builder.is_grouped
-            || !matches!(&shown.name[..], b"__key" | b"__score")
-            || wanted.contains(&&shown.name[..])
-    });
+    for name in [&b"__key"[..], b"__score"] {
+        if !builder.is_grouped && !wanted.contains(&name) {
+            builder.remove_name(name);
+        }
+    }
 
     let (words, vectors) = (
         without_vectors(text, &builder)?,

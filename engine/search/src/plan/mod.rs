@@ -221,6 +221,27 @@ impl Plan {
         })
     }
 
+    /// About the memory of its filters and expressions in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        const BYTES_PER_CHARACTER: usize = 32;
+        let steps = self
+            .legs
+            .iter()
+            .flat_map(|leg| &leg.steps)
+            .chain(&self.tail);
+        let expressions = steps.map(|step| match step {
+            Step::Apply { formula, .. } | Step::Filter(formula) => {
+                formula.text_len * BYTES_PER_CHARACTER
+            }
+            Step::Sort(_) | Step::Group(_) => 0,
+        });
+        self.legs
+            .iter()
+            .map(|leg| leg.filter.bytes)
+            .chain(expressions)
+            .sum()
+    }
+
     /// The lines of FT.EXPLAIN.
     pub fn explain(&self) -> Vec<String> {
         self.legs

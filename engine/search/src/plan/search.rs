@@ -142,7 +142,7 @@ pub(super) fn plan<'a>(mut builder: Builder<'a>, words: &mut Arguments<'a>) -> R
 
 /// As in Redis, distances and the sort key come before the other fields.
 fn choose_content(builder: &mut Builder<'_>, returned: Vec<Arguments<'_>>) -> Result {
-    let (early, mut wanted) = (std::mem::take(&mut builder.shown), Vec::new());
+    let (early, mut wanted) = (builder.take_names(), Vec::new());
     let loads_all = returned.is_empty();
     if loads_all {
         wanted.extend(early.iter().map(|shown| (&shown.name[..], &shown.name[..])));

@@ -272,7 +272,7 @@ impl Query {
         self.reply.tasks > 2
     }
 
-    /// Memory of its rows in bytes.
+    /// Memory of its plan and its rows in bytes.
     pub(super) fn bytes(&self) -> usize {
         let in_pass = match &self.stage {
             Stage::Passing(pass) => pass.bytes(),
@@ -281,6 +281,8 @@ impl Query {
         in_pass
             + self.merge.as_ref().map_or(0, |merge| merge.bytes)
             + self.tail.bytes
+            + self.job.plan.bytes()
+            + self.job.round.statistics.bytes()
             + self.answers.iter().map(wire::Rows::bytes).sum::<usize>()
     }
 

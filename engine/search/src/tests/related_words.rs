@@ -101,7 +101,7 @@ fn a_query_fails_while_chinese_text_may_hide_its_words() {
     assert!(is_refused(&mut data, "同步") && is_refused(&mut data, "-同步*"));
     assert_eq!(found(&mut data, "redis"), "0");
     data.set(1, Some(r#"{"t":"redis支持","l":"chinese"}"#));
-    assert!(is_refused(&mut data, "redis"));
+    assert_eq!(found(&mut data, "redis"), "0 1");
     assert_eq!(found(&mut data, "*"), "0 1");
     data.set(1, None);
     assert_eq!(found(&mut data, "同步"), "0");

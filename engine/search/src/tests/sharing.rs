@@ -253,3 +253,15 @@ fn the_groups_of_a_query_that_ends_early_are_freed_in_slices() {
     drop(query);
     assert!((0..).take_while(|_| data.registry.free_some(100)).count() > 10);
 }
+
+#[test]
+fn the_long_query_of_a_cursor_counts_as_its_memory() {
+    let mut data = Data::with(9);
+    let line = format!(
+        "FT i `run{}` WITHCURSOR COUNT 1 DIALECT 2",
+        "|(y z)".repeat(1000)
+    );
+    let plan = data.plan(Request::Aggregate, &line).unwrap();
+    data.run(data.query(plan, Protocol::Resp2), 1 << 30, |_, _| ());
+    assert!(data.cursors.bytes() > 1 << 20, "{}", data.cursors.bytes());
+}

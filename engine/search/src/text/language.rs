@@ -41,38 +41,31 @@ const LANGUAGES: [(&str, Option<Algorithm>); 29] = [
 /// Longer words have no stem. They belong to no language, and would only cost time.
 const MAX_STEMMED_BYTES: usize = 128;
 
-/// A run of letters in a Chinese document that Redis would split into words.
-#[derive(Clone, Copy)]
-pub(crate) enum Unsplit {
-    Chinese,
-    /// It also has other letters or digits.
-    Mixed,
+/// The [derived](super::is_derived) term of a run of letters in a Chinese document, which Redis would split into words.
+pub(crate) const UNSPLIT: &[u8] = b"C";
+
+/// True for the first byte of a character from U+3000 to U+9FFF, or from U+F000 to U+FFFF: Chinese letters and their punctuation.
+fn begins_chinese(byte: u8) -> bool {
+    matches!(byte, 0xe3..=0xe9 | 0xef)
 }
 
-impl Unsplit {
-    /// The [derived](super::is_derived) term of such a run.
-    pub(crate) fn term(self) -> &'static [u8] {
-        match self {
-            Unsplit::Chinese => b"C",
-            Unsplit::Mixed => b"M",
-        }
-    }
-
-    /// The kinds to which a run belongs.
-    pub(crate) fn kinds_of(word: &[u8]) -> &'static [Unsplit] {
-        if !has_chinese(word) {
-            &[]
-        } else if word.iter().any(|byte| matches!(byte, ..0x80 | 0xc0..0xe2)) {
-            &[Unsplit::Chinese, Unsplit::Mixed]
-        } else {
-            &[Unsplit::Chinese]
-        }
-    }
-}
-
-/// True if a text has a character from U+3000 on, where Chinese punctuation and letters begin.
 pub(crate) fn has_chinese(text: &[u8]) -> bool {
-    text.iter().any(|byte| *byte >= 0xe3)
+    text.iter().copied().any(begins_chinese)
+}
+
+/// Puts blanks around the Chinese runs of a text, so that the words of other scripts between them are found.
+pub(crate) fn set_chinese_apart(text: &[u8]) -> Vec<u8> {
+    let mut spaced = Vec::with_capacity(text.len());
+    let mut is_chinese = false;
+    for &byte in text {
+        let begins_character = !matches!(byte, 0x80..0xc0);
+        if begins_character && begins_chinese(byte) != is_chinese {
+            is_chinese = !is_chinese;
+            spaced.push(b' ');
+        }
+        spaced.push(byte);
+    }
+    spaced
 }
 
 /// A language; English by default.

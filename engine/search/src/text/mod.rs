@@ -8,7 +8,7 @@ mod sound;
 use std::ops::Range;
 
 pub(crate) use decoration::{Decoration, Marks};
-pub(crate) use language::{Language, Unsplit, has_chinese};
+pub(crate) use language::{Language, UNSPLIT, has_chinese, set_chinese_apart};
 pub(crate) use pattern::{Classes, Pattern, Sieve};
 pub(crate) use sound::{MIN_SOUNDED_BYTES, sound};
 

@@ -216,8 +216,8 @@ impl<'a> Matcher<'a> {
         let Shared {
             filter, contents, ..
         } = self.shared;
-        if let Some(unsplit) = filter.hidden_by {
-            contents.texts.check_split(unsplit)?;
+        if filter.has_chinese {
+            contents.texts.check_split()?;
         }
         self.shared.meter.allow(budget.left());
         let is_built = self.build().is_ok();

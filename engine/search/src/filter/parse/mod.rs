@@ -22,11 +22,13 @@ use crate::arguments::{float, named, parsed};
 use crate::error::{Error, Result, error, shown};
 use crate::schema::{Definition, FieldTable};
 use crate::settings::{MAX_CLAUSES, MAX_DEPTH};
-use crate::text::{Language, Unsplit, has_chinese, is_word_byte, quoted, word_end};
+use crate::text::{Language, has_chinese, is_word_byte, quoted, word_end};
 pub(crate) use fields::{circle, interval};
 
 /// Longest query in bytes, with the parameters and synonyms that it uses.
 const MAX_BYTES: usize = 4 << 20;
+/// About the memory of a clause or term, in the filter and in its matcher.
+const CLAUSE_BYTES: usize = 200;
 /// Most attributes of one clause. There are far fewer different ones.
 const MAX_ATTRIBUTES: usize = 64;
 
@@ -90,6 +92,8 @@ impl<'a> Parser<'a> {
             parser.nearest()?;
         }
         parser.filter.root.obey_hints(reading.definition);
+        parser.filter.bytes =
+            parser.bytes + CLAUSE_BYTES * (parser.clauses + parser.filter.terms.len());
         match parser.peek() {
             None => parser.check_language().map(|()| parser.filter),
             Some(_) => Err(parser.error("Syntax error")),
@@ -101,7 +105,7 @@ impl<'a> Parser<'a> {
         let Filter {
             terms,
             patterns,
-            hidden_by,
+            has_chinese: looks_for_chinese,
             ..
         } = &mut self.filter;
         let definition = self.reading.definition;
@@ -116,13 +120,7 @@ impl<'a> Parser<'a> {
         if texts.peek().is_none() {
             return Ok(());
         }
-        if definition.language_field.is_some() {
-            *hidden_by = Some(if texts.any(has_chinese) {
-                Unsplit::Chinese
-            } else {
-                Unsplit::Mixed
-            });
-        }
+        *looks_for_chinese = definition.language_field.is_some() && texts.any(has_chinese);
         definition.language.check_support()
     }
 
