@@ -220,13 +220,14 @@ impl Page {
     pub(super) fn elements(&self, positions: Range<usize>) -> impl Iterator<Item = Element<'_>> {
         let marks = &self.bytes[self.mark_at(positions.start)..self.mark_at(positions.end)];
         let mut start = self.payload_at(positions.start);
-        positions
-            .zip(marks.as_chunks().0)
-            .map(move |(position, mark)| {
+        positions.zip(marks.as_chunks().0).map(
+            #[inline(always)]
+            move |(position, mark)| {
                 let mark = u16::from_le_bytes(*mark);
                 let end = usize::from(mark & END_MASK);
                 self.decode(position, mark, std::mem::replace(&mut start, end)..end)
-            })
+            },
+        )
     }
 
     #[inline(always)]
