@@ -8,6 +8,8 @@ use engine::command::error::{CommandError, CommandResult};
 
 /// A part ends once it has this many bytes.
 const PART_BYTES: usize = 400 << 10;
+/// The same for the first part. Most replies fit into it, and need no second copy.
+const FIRST_PART_BYTES: usize = 3 << 20;
 const NO_MEMORY: CommandError = CommandError::new("OOM There is no memory for the reply");
 
 #[derive(Debug, Default)]
@@ -27,11 +29,17 @@ impl LongReply {
 
     /// The buffer for the next bytes.
     pub(crate) fn buffer(&mut self) -> &mut Vec<u8> {
-        if self.last_part.len() >= PART_BYTES {
+        let limit = if self.earlier_bytes == 0 {
+            FIRST_PART_BYTES
+        } else {
+            PART_BYTES
+        };
+        if self.last_part.len() >= limit {
             self.earlier_bytes += self.last_part.len();
             self.last_part.shrink_to_fit();
             self.full_parts
                 .push_back(std::mem::take(&mut self.last_part));
+            self.last_part.reserve_exact(PART_BYTES + PART_BYTES / 4);
         }
         &mut self.last_part
     }
