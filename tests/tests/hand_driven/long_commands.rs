@@ -364,7 +364,7 @@ fn a_wide_search_ends_although_its_results_are_removed_all_the_time() {
 #[test]
 fn a_reply_of_many_parts_is_joined_in_order() {
     let mut scene = Scene::new(1, Settings::default());
-    scene.ask("TS.ADD s 0 0\r\nTS.ADD s 79999 0");
-    let samples = String::from_iter((0..80_000).map(|time| format!("*2\r\n:{time}\r\n+0\r\n")));
-    assert!(scene.ask("TS.RANGE s - + AGGREGATION sum 1 EMPTY") == format!("*80000\r\n{samples}"));
+    scene.ask("TS.ADD s 0 0\r\nTS.ADD s 299999 0");
+    let samples = String::from_iter((0..300_000).map(|time| format!("*2\r\n:{time}\r\n+0\r\n")));
+    assert!(scene.ask("TS.RANGE s - + AGGREGATION sum 1 EMPTY") == format!("*300000\r\n{samples}"));
 }
