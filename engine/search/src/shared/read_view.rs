@@ -88,7 +88,7 @@ pub(crate) enum Original {
     Columns(Result<Vec<Vec<Value>>>),
 }
 
-/// A key with the [version](crate::index::Update::version) of its value, which is 0 if the index does not cover it.
+/// A key with the version of its value, which is 0 if the index does not cover it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyVersion {
     pub(crate) version: u64,
