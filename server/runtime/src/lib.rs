@@ -24,6 +24,12 @@
 /// Returns the result of `$body` from the enclosing function if the calling thread is simulated.
 /// Compiles to nothing without the feature `simulation`.
 macro_rules! simulated {
+    () => {
+        #[cfg(feature = "simulation")]
+        if $crate::simulation::current().is_some() {
+            return;
+        }
+    };
     (|$machine:pat_param| $body:expr) => {
         #[cfg(feature = "simulation")]
         if let Some($machine) = $crate::simulation::current() {

@@ -217,7 +217,7 @@ impl Buffers {
             self.place(id);
         }
         // The shared map would make the allocations of a simulation depend on other tests.
-        simulated!(|_| {});
+        simulated!();
         ADDED.lock().insert(
             self.memory.start.addr().get(),
             usize::from(self.known) * self.size,
