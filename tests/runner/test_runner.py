@@ -72,6 +72,7 @@ class Shifts(RunnerTest):
         modules = re.search(r"shift_modules=\((.*)\)", source)[1].split()
         scripts = set(re.search(r"tests/real/!\((.*)\)", source)[1].split("|"))
         scripts -= set(re.search(r"\n +script_steps tests/real/\{(.*)\}", source)[1].split(","))
+        scripts -= set(re.findall(r"\n +script_steps tests/real/(\w+)", re.search(r"\ncomputing_steps\(\).*?\n}", source, re.S)[0]))
         omitted = {f"process: {name}" for name in modules} | {f"tests/real/{name}" for name in scripts}
         self.assertLessEqual(omitted, set(re.findall(r"shift \d: (.*)", self.output("DARTER_OPTIONS= tests/run long --list"))))
 
