@@ -49,6 +49,12 @@ pub(super) struct Demand {
     pub revises: bool,
 }
 
+impl Demand {
+    fn includes(&self, job: &Job, column: usize) -> bool {
+        job.is_early(column) == (self.columns == Columns::Early)
+    }
+}
+
 /// The way to read one document.
 #[derive(Clone, Copy)]
 struct DocumentState {
@@ -166,10 +172,9 @@ impl Batch {
     }
 
     fn suffices(&self, job: &Job, original: &Original) -> bool {
-        let is_early = self.demand.columns == Columns::Early;
         let mut loads = job.leg().loads.iter().enumerate();
         matches!(original, Original::Whole(_))
-            || !loads.any(|(column, load)| *load == Load::All && job.is_early(column) == is_early)
+            || !loads.any(|(column, load)| *load == Load::All && self.demand.includes(job, column))
     }
 
     #[cold]
@@ -192,10 +197,9 @@ impl Batch {
             }),
             Original::Columns(legs) => {
                 let values = &legs.as_ref().map_err(Clone::clone)?[job.round.leg];
-                let is_early = self.demand.columns == Columns::Early;
                 fill(
                     &mut row,
-                    |column| job.is_early(column) == is_early,
+                    |column| self.demand.includes(job, column),
                     |column| Ok(values[column].clone()),
                     budget,
                 )?;
@@ -324,10 +328,9 @@ fn load(
         }
     }
     let leg = job.leg();
-    let is_due = |column| match demand.columns {
-        Columns::Early => job.is_early(column),
-        Columns::Late => is_revised || !job.is_early(column),
-    };
+    // A revised row has lost its early values.
+    let needs_all = is_revised && demand.columns == Columns::Late;
+    let is_due = |column| needs_all || demand.includes(job, column);
     fill(
         &mut row,
         is_due,
