@@ -140,7 +140,7 @@ pub struct ChunkMaker<O: Outlet> {
     open: Option<Open>,
     /// True after a cold node could not be read. No further chunk is sent.
     has_failed: bool,
-    /// True until a chunk has been [`FULL`]. So long, the buffer grows with its entries: each database of each shard has one,
+    /// True until a chunk has been [`FULL`]. Until then, the buffer grows with its entries: each database of each shard has one,
     /// and most may get only a few.
     has_own_buffer: bool,
     outlet: O,

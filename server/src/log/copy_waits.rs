@@ -150,7 +150,7 @@ pub(crate) fn wait_for_copies(
     };
     core.log.copy_waits.all.insert(connection.conn.bits(), wait);
     if core.log.copy_waits.len() == 1 {
-        // The file is not followed while nobody waits.
+        // `follow_file` skips ticks without waiting clients, so its last reading of the AOF may be outdated.
         core.log.copy_waits.checked = None;
     }
     let waiting = &context.process.storage.append_only.waiting;

@@ -74,7 +74,7 @@ impl Reads {
         }
     }
 
-    /// For a condition whose error nobody would see.
+    /// For constants, and for the FILTER of an index or of VSIM. There an error counts as false, so a limit would drop matches in silence.
     fn unlimited() -> Reads {
         Reads::for_row(usize::MAX)
     }

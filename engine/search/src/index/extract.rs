@@ -45,8 +45,8 @@ pub(crate) struct Extract {
     pub fingerprint: u64,
     /// An estimate of the work of indexing it.
     pub work: usize,
-    /// The last late synonym that applies to it. The fingerprint leaves this out, or all documents would seem
-    /// changed after FT.SYNUPDATE.
+    /// The last late synonym that applies to it. The fingerprint leaves this out, so a document gets late synonyms only
+    /// when an indexed value changes.
     pub(super) last_synonym: Option<LateSynonym>,
 }
 

@@ -52,7 +52,7 @@ pub(crate) enum Keeping {
     /// Most queries end before a document of their reply changes.
     #[default]
     Nothing,
-    /// Small ones, while they take little memory.
+    /// Small values, while they take little memory.
     Cheap,
     All,
 }
@@ -352,7 +352,7 @@ impl OpenView {
         }
     }
 
-    /// Lets them keep the whole values of these keys, even if they are large.
+    /// Lets the shards keep the whole values of these keys, even if they are large.
     pub(crate) fn prefer(&self, keys: BTreeSet<Vec<u8>>) {
         self.view.copies.lock().likely_keys = keys;
     }
@@ -399,7 +399,7 @@ pub struct Keepers<'a> {
 }
 
 impl<'a> Keepers<'a> {
-    /// None if there are none.
+    /// None if no view needs the value.
     pub(super) fn of(index: &SharedIndex, key: &'a [u8], version: KeyVersion) -> Option<Self> {
         let needs_copy = |view: &&Arc<ReadView>| {
             let copies = view.copies.lock();
@@ -418,7 +418,7 @@ impl<'a> Keepers<'a> {
         })
     }
 
-    /// True if a view gets a copy of this many `bytes`. One that `is_spare` is of use only if the document is in the reply.
+    /// True if a view gets a copy of this many `bytes`. A copy `is_spare` if it is of use only if the document is in the reply.
     fn admits(&self, view: &ReadView, bytes: usize, is_spare: bool) -> bool {
         let copies = view.copies.lock();
         let limit = match copies.keeping {
@@ -430,7 +430,7 @@ impl<'a> Keepers<'a> {
         copies.has_room(bytes, limit, &self.totals)
     }
 
-    /// Gives them a value of this many `bytes` that is in memory.
+    /// Gives the views a value of this many `bytes` that is in memory.
     pub fn keep(mut self, value: ValueRef<'_>, bytes: usize) {
         for view in std::mem::take(&mut self.views) {
             let wants_whole =
@@ -455,7 +455,7 @@ impl<'a> Keepers<'a> {
         });
     }
 
-    /// Gives them a whole value of this many `bytes`, which may come from a disk.
+    /// Gives the views a whole value of this many `bytes`, which may come from a disk.
     pub fn keep_fetched(self, bytes: usize, fetch: impl FnOnce() -> Fetch) {
         let views = Vec::from_iter(
             self.views

@@ -94,7 +94,7 @@ pub struct Indexes {
     staged: Feeds,
     /// True once this shard has had a time series with labels or rules.
     has_series: bool,
-    /// They hear of keys only with `reports_keys`.
+    /// Running queries of time series. They are told of changed keys only while `reports_keys` is set.
     observers: Vec<std::sync::Weak<dyn Observer>>,
     /// True with such series or with an index. Other writes check only this.
     reports_keys: bool,
@@ -133,7 +133,7 @@ impl Indexes {
         self.has_work |= self.registry.has_work();
     }
 
-    /// The same, but only if there is memory to free.
+    /// Begins to free the garbage of indexes and queries, if there is any, and leaves the rest to background work.
     pub fn look_for_garbage(&mut self) {
         self.has_work |= self.registry.free_some(1);
     }
