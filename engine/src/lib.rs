@@ -14,6 +14,7 @@ pub mod profile;
 pub mod session;
 pub mod shard;
 pub mod tier;
+pub mod user_data;
 
 pub use data::{
     appender, budget, defrag, geo, hyperloglog, key, keyspace, memory, nearest, ordered, packed,

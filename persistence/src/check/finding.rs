@@ -6,6 +6,7 @@ use std::io;
 use super::ManifestPosition;
 use crate::aof::units::Damage;
 use crate::backup::inventory::BackupFault;
+use engine::user_data::UserData;
 
 use crate::rdb::{Fault, FaultKind};
 use crate::snapshot::LoadFault;
@@ -209,7 +210,11 @@ impl fmt::Display for Finding {
             Cause::NoManifest => write!(f, "the folder has append-only files, but no manifest"),
         }?;
         match &self.key {
-            Some((key, db)) => write!(f, ", in the value of key \"{key}\" in database {db}"),
+            Some((key, db)) => write!(
+                f,
+                ", in the value of key \"{}\" in database {db}",
+                UserData(key)
+            ),
             None => Ok(()),
         }
     }

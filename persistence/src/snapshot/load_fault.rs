@@ -4,6 +4,7 @@ use std::fmt;
 use std::io;
 
 use crate::rdb::{Fault, FaultKind};
+use engine::user_data::UserData;
 
 /// Reason why a snapshot cannot be loaded.
 #[derive(Debug)]
@@ -66,7 +67,7 @@ impl fmt::Display for LoadFault {
             ),
             LoadFault::Library(why) => write!(f, "Failed creating the functions library: {why}"),
             LoadFault::DuplicateKey(key, db) => {
-                write!(f, "RDB has duplicated key '{key}' in DB {db}")
+                write!(f, "RDB has duplicated key '{}' in DB {db}", UserData(key))
             }
         }
     }

@@ -114,6 +114,7 @@ pub fn configure(general: &General) {
     FORMAT.store(general.log_format as u8, Ordering::Relaxed);
     TIMESTAMP.store(general.log_timestamp_format as u8, Ordering::Relaxed);
     set_level(general.loglevel);
+    engine::user_data::set_hidden(general.hide_user_data_from_log);
 }
 
 /// Changes the lowest level that is logged, for all threads.

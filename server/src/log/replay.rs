@@ -19,6 +19,7 @@ use engine::order::{ExecReply, ShardId};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::shard::waiting::Descriptor;
+use engine::user_data::UserData;
 use engine::value::json::Source;
 use std::iter::Peekable;
 use storage::functions::{LibraryChange, Made};
@@ -219,7 +220,8 @@ fn replay_session(core: &mut ServerCore, id: CommandId, args: &Args<'_>) {
 /// `propagation-error-behavior` says so.
 #[cold]
 fn replay_failed(context: &mut CoreContext, name: &str, error: &[u8]) {
-    let text = String::from_utf8_lossy(error.trim_ascii_end());
+    // An error may quote arguments.
+    let text = UserData(String::from_utf8_lossy(error.trim_ascii_end()));
     tracing::warn!(
         file = %context.settings.append_only.appenddirname,
         "== CRITICAL == This server is sending an error to its AOF-loading-client: '{text}' after processing the command \

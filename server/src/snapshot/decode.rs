@@ -3,6 +3,7 @@
 use super::core_state::CoreSnapshots;
 use crate::core::context::CoreContext;
 use engine::shard::Shard;
+use engine::user_data::UserData;
 use persistence::snapshot::batch::{Batch, Loaded};
 use runtime::allocator::thread_allocated;
 use runtime::clock::Instant;
@@ -94,7 +95,7 @@ impl CoreSnapshots {
                         file,
                         peer,
                         "Key '{}' can't be loaded: {fault}",
-                        batch.name(index)
+                        UserData(batch.name(index))
                     );
                 })?;
                 if loaded == Loaded::Empty && loading.summary().empty < MOST_NAMED {
@@ -103,7 +104,7 @@ impl CoreSnapshots {
                         file,
                         peer,
                         "Rdb loading: skipping empty key: {}",
-                        batch.name(index)
+                        UserData(batch.name(index))
                     );
                 }
                 loading.count(loaded);

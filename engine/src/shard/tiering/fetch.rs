@@ -257,5 +257,5 @@ impl Shard {
 
 /// A key for a line of the log.
 pub(super) fn shown(key: &[u8]) -> impl std::fmt::Display {
-    key[..key.len().min(256)].escape_ascii()
+    crate::user_data::UserData(key[..key.len().min(256)].escape_ascii())
 }

@@ -116,6 +116,8 @@ topic! {
         /// Form of the time in the lines of the log.
         log_timestamp_format: LogTimestampFormat = LogTimestampFormat::Legacy, "log-timestamp-format",
             Kind::Choice(LogTimestampFormat::WORDS), [OWN];
+        /// Keeps keys, arguments, and the names of clients and their users out of the log.
+        hide_user_data_from_log: bool = false, "hide-user-data-from-log", Kind::Switch, [OWN];
         /// File to which log messages are appended; empty for standard output.
         logfile: Text = Text::default(), "logfile", Kind::Text, [IMMUTABLE];
         /// Also sends log messages to syslog.

@@ -96,7 +96,6 @@ unread! {
         cluster_manual_failover_timeout: "cluster-manual-failover-timeout" = "5000",
         extended_redis_compatibility: "extended-redis-compatibility" = "yes",
         hash_seed: "hash-seed" = "",
-        hide_user_data_from_log: "hide-user-data-from-log" = "no",
         rdb_version_check: "rdb-version-check" = "relaxed",
     }
     "INFO has no histograms of memory, which would cost every write; `INFO keysizes` and the analysis of keys show where it goes" => {

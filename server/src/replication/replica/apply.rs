@@ -31,6 +31,7 @@ use engine::order::runs::OpenRun;
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::shard::waiting::Descriptor;
+use engine::user_data::UserData;
 use engine::value::json::Source;
 use replication::members::Notice;
 use replication::replica::under_way::{Tag, UnderWay};
@@ -485,6 +486,8 @@ fn check_applied(context: &mut CoreContext, command: usize, reply: &[u8]) -> Opt
 /// `propagation-error-behavior` says so; as in Redis, not on a writable replica, whose clients may have caused the error.
 #[cold]
 fn log_failure(context: &mut CoreContext, name: &str, error: &str) {
+    // An error may quote arguments.
+    let error = UserData(error);
     tracing::warn!(
         peer = primary_address(context),
         "== CRITICAL == This replica is sending an error to its master: '{error}' after processing the command '{name}'"
