@@ -213,6 +213,44 @@ pub(super) fn set_blocking(fd: &OwnedFd, is_blocking: bool) {
     }
 }
 
+/// The kernel's queue of connections for a listening socket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AcceptQueue {
+    /// True if a connection waits to be accepted.
+    pub is_waiting: bool,
+    /// Number of attempts to connect that the kernel has dropped, as it does when the queue is full. 0 if it does not tell.
+    pub dropped: u32,
+}
+
+/// Reads the state of a listening socket's queue.
+pub fn accept_queue(listener: impl AsFd) -> AcceptQueue {
+    simulated!(|_machine| AcceptQueue::default());
+    let fd = listener.as_fd().as_raw_fd();
+    let mut socket = libc::pollfd {
+        fd,
+        events: libc::POLLIN,
+        revents: 0,
+    };
+    // SAFETY: the kernel writes only to the one entry, which outlives the call.
+    let is_waiting = unsafe { libc::poll(&raw mut socket, 1, 0) > 0 };
+    let mut figures = [0u32; libc::SK_MEMINFO_DROPS as usize + 1];
+    let mut len = size_of_val(&figures) as libc::socklen_t;
+    // SAFETY: the kernel writes at most `len` bytes to the array, and none if the call fails.
+    unsafe {
+        libc::getsockopt(
+            fd,
+            libc::SOL_SOCKET,
+            libc::SO_MEMINFO,
+            figures.as_mut_ptr().cast(),
+            &raw mut len,
+        )
+    };
+    AcceptQueue {
+        is_waiting,
+        dropped: figures[libc::SK_MEMINFO_DROPS as usize],
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
