@@ -154,29 +154,11 @@ impl HotKeys {
     }
 }
 
-/// The keys of the next commands, for the status page. It leaves a search of HOTKEYS alone.
-#[derive(Debug, Default)]
-pub struct KeyUses {
-    /// Keys by the number of their uses.
-    pub ranking: Ranking,
-    /// Number of all uses.
-    pub total: u64,
-}
-
-impl KeyUses {
-    /// Counting slows commands down, and this many uses show each key with a thousandth of them.
-    fn is_complete(&self) -> bool {
-        self.total >= 5000
-    }
-}
-
 /// The counts of one core.
 #[derive(Debug, Default)]
 pub struct Profile {
     /// The running search for hot keys.
     pub hot_keys: Option<Box<HotKeys>>,
-    /// The counts for a running analysis.
-    pub key_uses: Option<Box<KeyUses>>,
     /// Costs by slot; empty if they are not counted.
     pub slots: Vec<Costs>,
     /// Duration from which a command is long, in the meter's unit. None if that is of no interest.
@@ -188,9 +170,7 @@ pub struct Profile {
 impl Profile {
     /// True if commands are counted.
     pub fn is_on(&self) -> bool {
-        self.hot_keys.is_some()
-            || !self.slots.is_empty()
-            || self.key_uses.as_ref().is_some_and(|it| !it.is_complete())
+        self.hot_keys.is_some() || !self.slots.is_empty()
     }
 
     /// Counts a command that took `time` and had a reply of `sent` bytes.
@@ -209,12 +189,6 @@ impl Profile {
         self.long.extend(slot.filter(|_| is_long).zip(Some(time)));
         if let Some(of_slot) = slot.and_then(|slot| self.slots.get_mut(slot.index())) {
             of_slot.add(costs);
-        }
-        if let Some(uses) = self.key_uses.as_mut().filter(|it| !it.is_complete()) {
-            uses.total += keys.len() as u64;
-            keys.iter()
-                .filter_map(|at| args.get(*at))
-                .for_each(|key| uses.ranking.add(key, 1));
         }
         if let Some(hot_keys) = &mut self.hot_keys {
             hot_keys.record(slot, &keys, args, costs);

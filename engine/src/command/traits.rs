@@ -43,6 +43,10 @@ bitflags::bitflags! {
         const EXPIRES_AT = 1 << 16 | Self::EXPIRES.bits();
         /// Only the nodes of a cluster send it. It acts for any of their clients, so its user needs FORWARD and all keys.
         const FROM_NODES = 1 << 17;
+        /// May change the user, name or library by which reports name the client.
+        const IDENTIFIES = 1 << 18;
+        /// `audit-log` records it, although it is neither administrative nor a write without keys.
+        const AUDITED = 1 << 19;
     }
 }
 

@@ -24,7 +24,7 @@ use super::plan::{Owners, Plan, plan_on};
 use super::requests::Requests;
 use super::runs::RunReplies;
 use super::scattered::ScatteredTable;
-use super::slow::Slow;
+use super::slow::{ClientTime, Slow};
 use super::stamp::{ShardId, Stamp, Tag};
 use super::tasks::is_task;
 use super::transaction::{Outcome, Stage, Transaction, Unit};
@@ -162,6 +162,7 @@ pub struct Core {
     pub(super) next_transaction: u64,
     pub(super) finished: Vec<(Client, Outcome)>,
     pub(super) slow: Vec<Slow>,
+    pub(super) client_times: Vec<ClientTime>,
     /// Costs of this core's commands by key and by slot.
     pub profile: Profile,
     /// Blocking commands of this core's clients.
@@ -200,6 +201,7 @@ impl Core {
             next_transaction: u64::from(me.0) << 48,
             finished: Vec::new(),
             slow: Vec::new(),
+            client_times: Vec::new(),
             profile: Profile::default(),
             waits: HashMap::default(),
             announcements: Announcements::default(),
@@ -358,6 +360,7 @@ impl Core {
             };
             spans = spans.end..spans.end + op.entries().len();
             block.prefetch_run_replies(spans.clone());
+            self.charge(first, || block.done(index).took);
             take(Replies::Run(RunReplies {
                 first,
                 entries: &block.entries[op.entries()],

@@ -268,6 +268,7 @@ impl Participant {
             let position = |entry: &Entry| first.after(entry.rank.into());
             let is_alone = self.has_obstacles();
             let is_ready = !is_alone || self.may_begin(rest, db, now);
+            let time_before = self.shard.meter.total();
             let mut unusual = None;
             if is_ready {
                 let goes_on = |shard: &Shard, span, out: &[u8]| {
@@ -287,6 +288,12 @@ impl Participant {
             (done, word) = (entries.len() - rest.entries.len(), words - rest.words.len());
             let last = all.entries[done - 1];
             self.at(position(&last));
+            if self.shard.meter.times_clients {
+                block.done_mut(index).took += self
+                    .shard
+                    .meter
+                    .time_of_usual(time_before, unusual.is_some());
+            }
             if let Some(start) = unusual {
                 let single = block.single_out(index, last, word);
                 block.done_mut(single).took = self.shard.meter.took();

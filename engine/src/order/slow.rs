@@ -38,7 +38,38 @@ pub struct Slow {
     pub cut: Vec<(usize, usize)>,
 }
 
+/// Time in which shards have run commands of one client.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientTime {
+    /// The connection's number on this core.
+    pub connection: u64,
+    /// Duration, in the meter's unit.
+    pub took: u64,
+}
+
 impl Core {
+    /// Takes a time that the caller has yet to add to its client.
+    #[inline]
+    pub fn next_client_time(&mut self) -> Option<ClientTime> {
+        self.client_times.pop()
+    }
+
+    /// Adds to the time of a client, if the meter asks for that.
+    #[inline(always)]
+    pub(super) fn charge(&mut self, client: Client, took: impl FnOnce() -> u64) {
+        if self.shard_ref().meter.times_clients {
+            self.add_client_time(client.connection, took());
+        }
+    }
+
+    #[inline(never)]
+    fn add_client_time(&mut self, connection: u64, took: u64) {
+        match self.client_times.last_mut() {
+            Some(last) if last.connection == connection => last.took = last.took.wrapping_add(took),
+            _ => self.client_times.push(ClientTime { connection, took }),
+        }
+    }
+
     /// Returns the slow commands since the last call, in the order of their replies.
     pub fn take_slow(&mut self) -> Vec<Slow> {
         std::mem::take(&mut self.slow)
@@ -59,6 +90,7 @@ impl Core {
         measured: Measured,
         args: &Args<'_>,
     ) {
+        self.charge(client, || measured.took);
         if self
             .shard_ref()
             .meter
@@ -119,6 +151,7 @@ impl Core {
         let op = &block.ops[index];
         let done = block.done(index);
         let (took, ended, replied) = (done.took, block.ended, block.reply_len(done.answer));
+        self.charge(client, || took);
         if self.shard_ref().meter.is_reported(took, replied)
             && let OpKind::Run(command) | OpKind::Script(command) = op.kind
         {

@@ -17,6 +17,8 @@ pub struct Meter {
     clock: Clock,
     /// True if durations are added up.
     counts: bool,
+    /// True if each duration is also added to the time of its client.
+    pub times_clients: bool,
     /// Durations from this value on are notable.
     notable: u64,
     /// Size in bytes from which replies are large.
@@ -68,6 +70,7 @@ impl Default for Meter {
         Meter {
             clock: || 0,
             counts: false,
+            times_clients: false,
             notable: u64::MAX,
             large_reply: usize::MAX,
             reported_reply: usize::MAX,
@@ -144,8 +147,16 @@ impl Meter {
     }
 
     /// The time in all commands since the start.
+    #[inline]
     pub fn total(&self) -> u64 {
         self.total
+    }
+
+    /// The time of a run's commands since the [total](Meter::total) was `before`. An unusual last one reports its time itself.
+    #[inline]
+    pub fn time_of_usual(&self, before: u64, is_last_unusual: bool) -> u64 {
+        let last = if is_last_unusual { self.took } else { 0 };
+        self.total.wrapping_sub(before).wrapping_sub(last)
     }
 
     /// Resets all counters.

@@ -8,6 +8,7 @@ use engine::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffec
 use engine::command::keys::{Begin, Find, KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::traits::Secrets;
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use peers::migrate::{MOVED, MigrateOptions, find_keys};
 use reports::records::secrets;
@@ -25,6 +26,7 @@ pub(super) const MIGRATE: Command = Command {
         })
         .known_as(Known::Migrate)
         .find_keys(find_keys)
+        .with(Traits::AUDITED)
         .secrets(Secrets::InOptions(6, secrets::migrate_option)),
     arity: Arity::AtLeast(6),
     flags: Flags::WRITE.union(Flags::MIGRATES),

@@ -88,10 +88,7 @@ fn replica_of(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> 
     };
     let from = Requester {
         client: Some(call.connection.id),
-        text: format!(
-            "id={} addr={}",
-            call.connection.id, call.connection.socket.peer
-        ),
+        text: call.connection.identity().logged(),
     };
     crate::replication::restart::role_ordered(&mut call.core.context, wanted.is_none());
     change_role(&mut call.core.context, wanted, from, call.waiting);

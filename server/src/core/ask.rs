@@ -303,10 +303,10 @@ fn record_answer(context: &mut CoreContext, waiting: Waiting, replied: usize) {
         let took = meter.now().wrapping_sub(since);
         meter.record(command, took);
         context.statistics.called(command);
-        if let Some(connection) = context.connections.take(conn) {
+        if let Some(mut connection) = context.connections.take(conn) {
             note_time(
                 context,
-                &connection,
+                &mut connection,
                 command,
                 took,
                 replied,

@@ -10,6 +10,7 @@ use super::output::Output;
 use super::process::Process;
 use super::tasks::Tasks;
 use super::tick_time::TickTime;
+use crate::monitoring::departed::Departed;
 use crate::scripting::declared::Declarations;
 use crate::sessions::Connection;
 use crate::sessions::registry::Registry;
@@ -26,6 +27,7 @@ use engine::shard::meter::Meter;
 use engine::shard::stats::ShardStats;
 use engine::time::{SteadyMillis, UnixMillis};
 use reports::info::statistics::Statistics;
+use reports::records::slow_log::LogKind;
 use runtime::allocator::Retention;
 use runtime::net::ConnId;
 use runtime::stopwatch::clock;
@@ -38,6 +40,8 @@ pub struct CoreContext {
     pub engine: Core,
     /// This core's clients.
     pub connections: Registry,
+    /// Clients that have left while their commands still ran.
+    pub(crate) departed: Departed,
     /// State shared by all cores.
     pub process: Arc<Process>,
     /// The current configuration.
@@ -73,6 +77,7 @@ impl CoreContext {
         CoreContext {
             engine: Core::new(me, layout.placement, shard, links).among(layout.active),
             connections: Registry::default(),
+            departed: Departed::default(),
             users: process.acl.users(&settings).newest(),
             declarations: RefCell::default(),
             process,
@@ -147,6 +152,7 @@ impl CoreContext {
         if self.me() == ShardId(0) {
             self.process.replication.primary().counts = Default::default();
             self.process.defrag.reset_time();
+            self.process.records.command_log(LogKind::Slow).totals = Default::default();
             self.process.scripting.cache.reset_evicted();
         }
         let shard = self.engine.shard();

@@ -9,7 +9,7 @@ use super::context::CoreContext;
 use crate::aof::rewrite::switch_log;
 use crate::cluster::core_state::configure_bus;
 use crate::listeners::{KnownSockets, Listeners};
-use crate::monitoring::set_slow_threshold;
+use crate::monitoring;
 use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::update_membership;
 use crate::replication::primary::admission::count_good_replicas;
@@ -203,7 +203,7 @@ impl ServerCore {
         if self.context.settings.replication.read_only != was_read_only {
             self.check_waits_again();
         }
-        set_slow_threshold(&mut self.context);
+        monitoring::follow_settings(self);
     }
 
     /// Applies the configuration and the users of core 0, whose changes a parked core has missed.

@@ -2,6 +2,7 @@
 
 mod requests;
 mod vitals;
+mod waits;
 mod walk;
 
 use crate::core::modules::Module;
@@ -19,7 +20,6 @@ pub(crate) const MODULE: Module = Module {
     background: walk::background,
     short_deadline: walk::deadline,
     reassigned: walk::reassigned,
-    park: requests::leave_counts,
     ..Module::IDLE
 };
 

@@ -3,20 +3,13 @@
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::info::collect::{core_metrics, info_report};
-use crate::monitoring::set_slow_threshold;
 use acl::log::Reason;
 use bus::emulated;
 use bus::exchange::ToBus;
 use engine::order::ShardId;
-use reports::http::{
-    Answer, Answers, ClientTraffic, CoreReading, CoreTraffic, Exchange, Figures, Readings,
-};
+use reports::http::{Answer, Answers, CoreReading, Exchange, Figures, Readings};
 use reports::info::metrics::Metrics;
 use runtime::net::PeerAddr;
-use std::time::Duration;
-
-/// Clients that have been idle for this time are not described: they have no part in the result.
-const IDLE: Duration = Duration::from_secs(3);
 
 /// Passes a new configuration to the HTTP thread, if there is one.
 pub(crate) fn configure(context: &CoreContext) {
@@ -52,7 +45,13 @@ fn collect(exchange: &Exchange, context: &mut CoreContext) {
     if is_end || is_requested(Figures::Traffic) {
         let answers = exchange.answers.clone();
         context.ask_each(
-            move |core| take_traffic(&mut core.context, is_end),
+            move |core| {
+                if is_end {
+                    core.monitoring.end_analysis(&mut core.context)
+                } else {
+                    core.monitoring.begin_analysis(&mut core.context)
+                }
+            },
             move |_, cores| answers.send(Answer::Traffic(cores)),
         );
     }
@@ -60,9 +59,10 @@ fn collect(exchange: &Exchange, context: &mut CoreContext) {
         let answers = exchange.answers.clone();
         context.ask_each(
             |core| {
+                let waits = super::waits::of_core(core);
                 let context = &mut core.context;
                 core.balance.meter.read_times(context);
-                CoreReading::new(context.engine.shard_ref(), &context.statistics)
+                CoreReading::new(context.engine.shard_ref(), &context.statistics, waits)
             },
             move |core, cores| {
                 let process = &core.context.process;
@@ -90,45 +90,5 @@ fn send_report(core: &ServerCore, cores: Vec<Metrics>, answers: Answers) {
         let offset = process.replication.history().offset();
         let description = emulated::describe(&process.instance.run_id, offset.0, settings, &local);
         answers.send_cluster(description.overview);
-    }
-}
-
-/// Reads the counts of the clients. Begins to count the uses of keys, or ends that.
-fn take_traffic(context: &mut CoreContext, is_end: bool) -> CoreTraffic {
-    let keys = std::mem::replace(
-        &mut context.engine.profile.key_uses,
-        (!is_end).then(Box::default),
-    );
-    set_slow_threshold(context);
-    let clients = context.connections.iter().map(|client| ClientTraffic {
-        id: client.id,
-        commands: client.socket.traffic.commands,
-        bytes: client.socket.traffic.received + client.socket.traffic.sent,
-        description: (is_end && client.idle(context.steady) < IDLE).then(|| {
-            Box::new((
-                client.options.name().to_vec(),
-                client.socket.peer.clone(),
-                client.last_command,
-            ))
-        }),
-    });
-    CoreTraffic {
-        keys,
-        clients: clients.collect(),
-    }
-}
-
-/// Leaves the counts of a core that is being parked to core 0, if that has fewer.
-pub(super) fn leave_counts(core: &mut ServerCore, first: &mut ServerCore) {
-    if let Some((own, kept)) = core
-        .context
-        .engine
-        .profile
-        .key_uses
-        .take()
-        .zip(first.context.engine.profile.key_uses.as_mut())
-        && own.total > kept.total
-    {
-        *kept = own;
     }
 }

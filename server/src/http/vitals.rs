@@ -25,6 +25,7 @@ pub(super) fn vitals(process: &Process, settings: &Settings) -> Vitals {
         is_shutting_down: process.shutdown.state() != shutdown::State::Running,
         is_loading,
         busy: process.scripting.busy.origin().map(|script| script.busy()),
+        slow_scripts: Vec::new(),
         awaits_cluster: process
             .cluster
             .as_ref()

@@ -3,6 +3,7 @@
 use super::process_figures::Moment;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::monitoring::loads::count_clients;
 use crate::sessions::census::ClientCounts;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
@@ -88,10 +89,13 @@ fn partition_keys(shard: &Shard) -> Vec<u64> {
     keys
 }
 
-/// Collects the current figures of this core. Those of single commands are copied only if `with_commands` is true.
+/// Collects the current figures of this core. Those of single commands and clients are copied only if `with_commands` is true.
 pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metrics {
     core.context.engine.shard().publish_memory();
     core.balance.meter.update_totals(&core.context);
+    if with_commands {
+        count_clients(&mut core.context, |_| true);
+    }
     core.context
         .process
         .threads

@@ -163,6 +163,12 @@ impl CoreLog {
         !self.held.ticks.is_empty() && waits_for_disk(context)
     }
 
+    /// The connections whose output waits for the journal or for a sync, some of them repeatedly.
+    pub(crate) fn held_for_disk(&self) -> impl Iterator<Item = ConnId> {
+        let held = self.held.ticks.iter().flat_map(|tick| &tick.outputs);
+        held.map(|output| output.conn())
+    }
+
     /// True if output of `conn` waits for the journal or for a sync.
     pub(crate) fn holds_for_disk(&self, conn: ConnId) -> bool {
         self.held.holds(conn)

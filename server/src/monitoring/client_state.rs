@@ -1,16 +1,48 @@
-//! State of MONITOR for one client.
+//! State of MONITOR and of the counters for one client.
 
-/// Mode of a client that MONITOR changes.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ClientMonitoring {
-    /// True after MONITOR.
-    pub(super) is_on: bool,
+use reports::records::client_stats::ClientLoad;
+use reports::records::monitor_filter::MonitorFilter;
+use std::sync::Arc;
+
+/// Empty unless the client runs MONITOR or its load is counted.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClientMonitoring(Option<Box<Details>>);
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Details {
+    /// Set by MONITOR.
+    pub(super) filter: Option<Arc<MonitorFilter>>,
+    /// Duration of its commands while clients were timed, in the meter's unit.
+    time: u64,
+    /// The part of its load that the tables of `client-stats` have, or must not get.
+    pub(super) counted: ClientLoad,
 }
 
 impl ClientMonitoring {
     /// True after MONITOR.
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
-        self.is_on
+        self.filter().is_some()
+    }
+
+    /// The options of its MONITOR.
+    #[inline]
+    pub(crate) fn filter(&self) -> Option<&Arc<MonitorFilter>> {
+        self.0.as_ref()?.filter.as_ref()
+    }
+
+    pub(super) fn time(&self) -> u64 {
+        self.0.as_ref().map_or(0, |details| details.time)
+    }
+
+    #[inline(never)]
+    pub(crate) fn add_time(&mut self, took: u64) {
+        let details = self.details();
+        details.time = details.time.wrapping_add(took);
+    }
+
+    #[inline]
+    pub(super) fn details(&mut self) -> &mut Details {
+        self.0.get_or_insert_default()
     }
 }

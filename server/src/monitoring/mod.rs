@@ -1,8 +1,11 @@
-//! Monitoring for operators: the slow log, LATENCY and MONITOR.
+//! Monitoring for operators: the slow log, LATENCY, MONITOR, the audit log, and the loads of clients.
 
+pub(crate) mod audit;
 pub(crate) mod client_state;
 pub(crate) mod core_state;
+pub(crate) mod departed;
 pub(crate) mod gates;
+pub(crate) mod loads;
 
 pub(crate) mod hot_keys;
 pub mod latency;
@@ -22,35 +25,81 @@ use engine::order::ShardId;
 use engine::order::slow::Measured;
 use engine::profile::{Costs, request_len};
 use latency::note_latency_of;
-use reports::records::slow_log::{Entry, LogKind, LoggedClient, Words, kept};
+use reports::records::identity::ClientIdentity;
+use reports::records::slow_log::{Entry, LogKind, Words, kept};
 use runtime::net::ConnId;
 
 /// Keeps the threshold of slow commands current.
 pub(crate) const MODULE: Module = Module {
-    start: |core| set_slow_threshold(&mut core.context),
+    start: follow_settings,
     periodic: |core| {
         core.monitoring.hot_keys.follow(&mut core.context);
+        if core.context.process.scripting.busy.origin().is_none() && core.checks.hanging().is_none()
+        {
+            core.context.departed.age();
+        }
         if core.context.me() == ShardId(0) {
             core.monitoring.progress.run(&core.context.process.storage);
         }
     },
-    client_closed: |core, client| core.monitoring.end_monitoring(&mut core.context, client),
-    activate: |core, _| core.monitoring.hot_keys.follow(&mut core.context),
-    park: leave_profile,
+    client_closed: |core, client| {
+        core.monitoring.end_monitoring(&mut core.context, client);
+        core.monitoring.count_closed(&core.context, client);
+        if !client.pipeline.is_idle() {
+            core.context
+                .departed
+                .add(client.conn.bits(), client.identity());
+        }
+    },
+    activate: |core, first| {
+        core.monitoring.hot_keys.follow(&mut core.context);
+        loads::join_analysis(core, first);
+    },
+    park: |core, first| {
+        leave_profile(core, first);
+        loads::leave_analysis(core, first);
+    },
     ..Module::IDLE
 };
+
+/// Applies the configuration to all that this module records.
+pub(crate) fn follow_settings(core: &mut ServerCore) {
+    set_slow_threshold(&mut core.context);
+    core.monitoring.follow_loads(&mut core.context);
+    monitor::update_observers(core);
+}
+
+/// The client with this connection on this core, also if it has left. `current` is the client that is being served.
+pub(crate) fn identify(
+    context: &CoreContext,
+    current: Option<&Connection>,
+    connection: u64,
+) -> ClientIdentity {
+    let current = current.filter(|client| client.conn.bits() == connection);
+    match current.or_else(|| context.connections.get(ConnId::from_bits(connection))) {
+        Some(client) => client.identity(),
+        None => context
+            .departed
+            .get(connection)
+            .cloned()
+            .unwrap_or_default(),
+    }
+}
 
 /// Records a command of `connection` that ran on its own core, if it was slow. `took` is in units of the meter's clock.
 #[inline]
 pub(crate) fn note_time(
     context: &mut CoreContext,
-    connection: &Connection,
+    connection: &mut Connection,
     command: CommandId,
     took: u64,
     replied: usize,
     args: &Args<'_>,
 ) {
     let meter = &context.engine.shard_ref().meter;
+    if meter.times_clients {
+        connection.monitoring.add_time(took);
+    }
     if meter.is_reported(took, replied) {
         let ended = meter.ended();
         report(
@@ -80,7 +129,7 @@ fn report(
     if context.engine.shard_ref().meter.is_logged(took, replied) {
         note_slow(
             context,
-            &logged_client(connection),
+            &connection.identity(),
             command,
             measured,
             (args, &[]),
@@ -91,12 +140,16 @@ fn report(
 /// Counts requests of `connection`, and records the large ones. None has more than `most` bytes, which usually spares a look at each.
 #[inline]
 pub(crate) fn note_requests<'a>(
-    context: &CoreContext,
+    core: &mut ServerCore,
     connection: &mut Connection,
     most: usize,
-    requests: impl ExactSizeIterator<Item = Args<'a>>,
+    requests: impl ExactSizeIterator<Item = Args<'a>> + Clone,
 ) {
+    let context = &core.context;
     connection.socket.traffic.commands += requests.len() as u64;
+    if let Some(analysis) = &mut core.monitoring.analysis {
+        analysis.sample(connection, requests.clone());
+    }
     if most as u64 >= LogKind::LargeRequest.threshold(&context.settings) {
         requests.for_each(|args| note_request(context, connection, &args));
     }
@@ -113,7 +166,7 @@ fn note_request(context: &CoreContext, connection: &Connection, args: &Args<'_>)
         note_in_log(
             context,
             kind,
-            &logged_client(connection),
+            &connection.identity(),
             command,
             [bytes, now],
             (args, &[]),
@@ -121,11 +174,14 @@ fn note_request(context: &CoreContext, connection: &Connection, args: &Args<'_>)
     }
 }
 
-/// Records the slow commands that shards report. `current` is the client that is being served, and so is not in the registry.
+/// Records the times and slow commands that shards report. `current` is the client that is being served, and so is not in the registry.
 #[inline]
-pub(crate) fn note_slow_on_shards(context: &mut CoreContext, current: Option<&Connection>) {
+pub(crate) fn note_slow_on_shards(context: &mut CoreContext, mut current: Option<&mut Connection>) {
+    while let Some(time) = context.engine.next_client_time() {
+        loads::add_time(context, current.as_deref_mut(), time);
+    }
     if context.engine.has_slow() {
-        take_slow(context, current);
+        take_slow(context, current.as_deref());
     }
 }
 
@@ -133,11 +189,7 @@ pub(crate) fn note_slow_on_shards(context: &mut CoreContext, current: Option<&Co
 fn take_slow(context: &mut CoreContext, current: Option<&Connection>) {
     let slow = context.engine.take_slow().into_iter();
     for slow in slow.filter(|slow| !is_own(slow.client)) {
-        let connection = context
-            .connections
-            .get(ConnId::from_bits(slow.client.connection))
-            .or(current.filter(|client| client.conn.bits() == slow.client.connection));
-        let who = connection.map(logged_client).unwrap_or_default();
+        let who = identify(context, current, slow.client.connection);
 
         let words = (&slow.args.as_args(), slow.cut.as_slice());
         note_slow(context, &who, slow.command, slow.measured, words);
@@ -147,7 +199,7 @@ fn take_slow(context: &mut CoreContext, current: Option<&Connection>) {
 #[cold]
 fn note_slow(
     context: &CoreContext,
-    who: &LoggedClient,
+    who: &ClientIdentity,
     command: CommandId,
     Measured {
         took,
@@ -170,7 +222,7 @@ fn note_slow(
 fn note_in_log(
     context: &CoreContext,
     kind: LogKind,
-    who: &LoggedClient,
+    who: &ClientIdentity,
     command: CommandId,
     [amount, ended]: [u64; 2],
     words: Words<'_, '_>,
@@ -197,20 +249,13 @@ fn note_in_log(
         .push(entry, kind.most_entries(&context.settings));
 }
 
-fn logged_client(connection: &Connection) -> LoggedClient {
-    LoggedClient {
-        peer: connection.socket.peer.to_string(),
-        name: connection.options.name().to_vec(),
-    }
-}
-
 pub(crate) fn to_micros(context: &CoreContext, units: u64) -> u64 {
     context.process.instance.micros(units)
 }
 
 /// Sets the duration and size from which the meter reports commands. Called repeatedly, because the length of the meter's
 /// unit is calibrated during the first second.
-pub(crate) fn set_slow_threshold(context: &mut CoreContext) {
+fn set_slow_threshold(context: &mut CoreContext) {
     let slow_log = &context.settings.slow_log;
     let slow = u64::try_from(slow_log.log_slower_than).ok();
     let latency = u64::try_from(slow_log.latency_monitor_threshold).ok();

@@ -1,24 +1,94 @@
-//! MONITOR: streams every command of all cores to the clients that asked for it.
+//! MONITOR: streams the commands of all cores to the clients that asked for it.
 //!
 //! The core of a client reports its command when the command starts, so the commands of one client appear in the order in which
 //! it sent them. The commands of a transaction are reported when EXEC has ended, followed by EXEC itself. Lines for monitoring
 //! clients on other cores are sent as messages in the global order.
 //!
-//! Invariant: a core adds a monitoring client to the shared count before that client gets its `OK`. Each core reads the count
+//! Filters apply on the core of the command, before a line is formatted. So a command that no monitoring client wants costs little.
+//!
+//! Invariant: a core adds a monitoring client to the shared list before that client gets its `OK`. Each core reads the list's revision
 //! at the start of a tick, after the requests of that tick have arrived. A command sent because of that `OK` is therefore
-//! always reported. Without monitoring clients, reading the count is the only cost.
+//! always reported. Without monitoring clients, reading the revision is the only cost.
 
 use super::core_state::CoreMonitoring;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
-use engine::command::args::Args;
-use engine::command::flags::Flags;
-use engine::command::listing::is_script;
-use engine::command::table::{CommandId, table};
+use engine::command::args::{Args, OwnedArgs};
+use engine::command::table::CommandId;
 use engine::order::Stamp;
-use reports::records::monitor::line_of_client;
+use engine::shard::DbIndex;
+use reports::records::identity::ClientIdentity;
+use reports::records::monitor::{self, is_shown};
+use reports::records::monitor_filter::MonitorFilter;
+use runtime::clock::since_epoch;
 use runtime::mesh::{Clock, MonotonicClock};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Those who want to know of commands.
+#[derive(Default)]
+pub(crate) struct Observers {
+    /// The filters of the monitoring clients of all cores.
+    pub(crate) filters: Vec<Arc<MonitorFilter>>,
+    /// True with `audit-log`.
+    pub(crate) audits: bool,
+}
+
+/// A command that a script has called, until the script has ended.
+pub(crate) struct ScriptCommand {
+    pub(crate) command: CommandId,
+    pub(crate) db: DbIndex,
+    pub(crate) args: OwnedArgs,
+    /// Time of the call since 1970.
+    pub(crate) at: Duration,
+}
+
+/// A command on its way to the monitoring clients that have selected it.
+#[derive(Clone)]
+struct Lines {
+    /// The filters of these clients.
+    selected: Vec<Arc<MonitorFilter>>,
+    /// The line in Redis's form; empty if none of them needs it.
+    usual: Vec<u8>,
+    /// The line for WITHCLIENTS; empty if none of them needs it.
+    with_client: Vec<u8>,
+}
+
+impl Lines {
+    fn new(
+        selected: Vec<Arc<MonitorFilter>>,
+        usual: impl Fn() -> Vec<u8>,
+        with_client: impl Fn() -> Vec<u8>,
+    ) -> Self {
+        let with_clients = selected.iter().filter(|filter| filter.with_clients).count();
+        Lines {
+            usual: if with_clients < selected.len() {
+                usual()
+            } else {
+                Vec::new()
+            },
+            with_client: if with_clients > 0 {
+                with_client()
+            } else {
+                Vec::new()
+            },
+            selected,
+        }
+    }
+
+    fn for_client(&self, filter: &Arc<MonitorFilter>) -> Option<&[u8]> {
+        let line = if filter.with_clients {
+            &self.with_client
+        } else {
+            &self.usual
+        };
+        self.selected
+            .iter()
+            .any(|other| Arc::ptr_eq(other, filter))
+            .then_some(line)
+    }
+}
 
 impl CoreMonitoring {
     /// Ends MONITOR for a connection, if it was active.
@@ -27,16 +97,20 @@ impl CoreMonitoring {
         context: &mut CoreContext,
         connection: &mut Connection,
     ) {
-        if std::mem::take(&mut connection.monitoring.is_on) {
+        if let Some(filter) = connection.monitoring.filter() {
+            context
+                .process
+                .records
+                .monitors
+                .remove(context.me(), filter);
+            connection.monitoring.details().filter = None;
             connection.update_gates();
             self.clients.retain(|conn| *conn != connection.conn);
-            let before = context.process.records.monitors.remove(context.me());
-            debug_assert!(before > 0, "each monitoring client is counted");
         }
     }
 
-    /// Reports a command of `connection` to all monitoring clients. Administrative commands are never reported.
-    #[cold]
+    /// Reports a command of `connection` to the monitoring clients that select it.
+    #[inline(never)]
     pub(crate) fn show_command(
         &mut self,
         context: &mut CoreContext,
@@ -44,45 +118,93 @@ impl CoreMonitoring {
         command: CommandId,
         args: &Args<'_>,
     ) {
-        let hidden = Flags::ADMIN.union(Flags::SKIP_MONITOR);
-        let is_hidden = table().row(command).flags.intersects(hidden) && !is_script(command);
-        if args.is_empty() || is_hidden {
+        let selected = self.select(context, |filter| {
+            filter.admits_client(connection.login.user().name(), connection.options.name())
+                && filter.admits_command(command, args)
+        });
+        if selected.is_empty() || args.is_empty() || !is_shown(command) {
             return;
         }
-        let line = line_of_client(connection.db, &connection.socket.peer, args);
-        self.show_line(context, Some(connection), line);
+        let now = since_epoch();
+        let line = |from: String| monitor::line(now, connection.db, &from, args);
+        let lines = Lines::new(
+            selected,
+            || line(monitor::address(&connection.socket.peer)),
+            || line(connection.identity().to_string()),
+        );
+        self.show_lines(context, Some(connection), lines);
     }
 
-    /// Sends a line to the monitoring clients of all cores. `served` is the connection whose command is running, if any.
-    pub(crate) fn show_line(
+    /// Reports a command that a script of `client` has called. `served` is the connection whose command is running, if any.
+    pub(crate) fn show_script_command(
         &mut self,
         context: &mut CoreContext,
         served: Option<&mut Connection>,
-        line: Vec<u8>,
+        client: &ClientIdentity,
+        call: &ScriptCommand,
+    ) {
+        let args = &call.args.as_args();
+        let selected = self.select(context, |filter| {
+            filter.admits_client(&client.user, &client.name)
+                && filter.admits_command(call.command, args)
+        });
+        if !selected.is_empty() {
+            let line = |from: &str| monitor::line(call.at, call.db, from, args);
+            let lines = Lines::new(selected, || line("lua"), || line(&format!("lua {client}")));
+            self.show_lines(context, served, lines);
+        }
+    }
+
+    #[inline(always)]
+    fn select(
+        &self,
+        context: &mut CoreContext,
+        admits: impl Fn(&MonitorFilter) -> bool,
+    ) -> Vec<Arc<MonitorFilter>> {
+        let mut selected = Vec::new();
+        for filter in &self.observers.filters {
+            if filter.samples(context.engine.shard().random()) && admits(filter) {
+                selected.push(filter.clone());
+            }
+        }
+        selected
+    }
+
+    /// Sends lines to the monitoring clients of all cores.
+    fn show_lines(
+        &mut self,
+        context: &mut CoreContext,
+        served: Option<&mut Connection>,
+        lines: Lines,
     ) {
         let time = MonotonicClock.now();
         let elsewhere = context.process.records.monitors.elsewhere(context.me());
-        self.show_here(context, served, &line, time);
+        self.show_here(context, served, &lines, time);
         if !elsewhere.is_empty() {
             let task = move |core: &mut ServerCore| {
                 core.monitoring
-                    .show_here(&mut core.context, None, &line, time)
+                    .show_here(&mut core.context, None, &lines, time)
             };
             context.tell(elsewhere.into_iter(), task);
         }
     }
 
-    /// Sends a line to the monitoring clients of this core. `served` is the connection whose command is running, if any.
+    /// Sends lines to the monitoring clients of this core.
     fn show_here(
         &mut self,
         context: &mut CoreContext,
         mut served: Option<&mut Connection>,
-        line: &[u8],
+        lines: &Lines,
         time: Stamp,
     ) {
         for conn in &self.clients {
             context.with_connection(*conn, served.as_deref_mut(), |client| {
-                if client.takes_pushes_of(time) {
+                if let Some(line) = client
+                    .monitoring
+                    .filter()
+                    .and_then(|filter| lines.for_client(filter))
+                    && client.takes_pushes_of(time)
+                {
                     client.push_message(line);
                 }
             });
@@ -91,19 +213,42 @@ impl CoreMonitoring {
 }
 
 /// Starts MONITOR for a connection.
-pub(crate) fn begin_monitoring(core: &mut ServerCore, connection: &mut Connection) {
-    connection.monitoring.is_on = true;
+pub(crate) fn begin_monitoring(
+    core: &mut ServerCore,
+    connection: &mut Connection,
+    filter: Arc<MonitorFilter>,
+) {
+    connection.monitoring.details().filter = Some(filter.clone());
     connection.update_gates();
     core.monitoring.clients.push(connection.conn);
-    core.context.process.records.monitors.add(core.context.me());
+    core.context
+        .process
+        .records
+        .monitors
+        .add(core.context.me(), filter);
     refresh_monitored(core);
 }
 
-/// Updates this core's copy of `Monitors::any`.
+/// Updates this core's copy of the filters, if they have changed.
+#[inline]
 pub(crate) fn refresh_monitored(core: &mut ServerCore) {
-    let is_monitored = core.context.process.records.monitors.any();
-    if is_monitored != core.monitoring.is_active {
-        core.monitoring.is_active = is_monitored;
-        core.scripting.pool.borrow_mut().set_monitored(is_monitored);
+    if core.context.process.records.monitors.revision() != core.monitoring.revision {
+        update_observers(core);
     }
+}
+
+#[cold]
+pub(super) fn update_observers(core: &mut ServerCore) {
+    let monitors = &core.context.process.records.monitors;
+    let monitoring = &mut core.monitoring;
+    monitoring.revision = monitors.revision();
+    monitoring.audits = core.context.settings.security.audit_log;
+    monitoring.observers = Arc::new(Observers {
+        filters: monitors.filters(),
+        audits: monitoring.audits,
+    });
+    monitoring.is_active = !monitoring.observers.filters.is_empty();
+    let observers =
+        (monitoring.is_active || monitoring.audits).then(|| monitoring.observers.clone());
+    core.scripting.pool.borrow_mut().set_observers(observers);
 }

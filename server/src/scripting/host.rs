@@ -9,6 +9,7 @@ use super::permissions::Permissions;
 use super::restrictions::Restrictions;
 use super::traces::Traces;
 use crate::commands::about::time::write_time;
+use crate::monitoring::monitor::Observers;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::pass_script_gates;
 use config::identity::redis_version;
@@ -76,8 +77,8 @@ pub(super) struct RunContext {
     pub began: Duration,
     /// Statistics, ACL denials and MONITOR lines of the script, published when it has ended.
     pub traces: Traces,
-    /// True if at least one client runs MONITOR.
-    pub is_monitored: bool,
+    /// Set if a client runs MONITOR, or with `audit-log`.
+    pub observers: Option<Arc<Observers>>,
 }
 
 impl RunContext {
@@ -166,8 +167,11 @@ impl ScriptHost<'_, '_> {
     /// Runs a permitted command on this shard, if it can run here.
     fn run(&mut self, command: CommandId, call: &Call, reply: &mut Vec<u8>) -> Answer {
         let (db, args) = (self.context.db, call.words.as_args());
-        if self.context.is_monitored {
-            self.context.traces.show(command, db, &args);
+        if let Some(observers) = &self.context.observers {
+            let client = self.context.caller.origin();
+            self.context
+                .traces
+                .show(observers, client, command, db, &args);
         }
         if !self.answer_here(command, &args, &mut ReplyWriter::new(reply, call.protocol)) {
             if let Some(key_recorder) = &mut self.context.key_recorder {

@@ -14,6 +14,7 @@ use super::permissions::Permissions;
 use super::restrictions::Restrictions;
 use super::traces::Traces;
 use crate::core::process::Process;
+use crate::monitoring::monitor::Observers;
 use crate::scripting::busy::Origin;
 use acl::users::Users;
 use cluster::routing::LocalView;
@@ -74,7 +75,7 @@ pub struct Pool {
     traces: Traces,
     /// Users with their ACL rules.
     users: Arc<Users>,
-    is_monitored: bool,
+    observers: Option<Arc<Observers>>,
     /// This core's view of the cluster, on a node of one.
     view: Option<LocalView>,
 }
@@ -128,7 +129,7 @@ impl Pool {
             settings,
             traces: Traces::default(),
             users,
-            is_monitored: false,
+            observers: None,
         }
     }
 
@@ -205,9 +206,9 @@ impl Pool {
         self.users = users;
     }
 
-    /// Sets whether scripts that start afterwards record their commands for MONITOR.
-    pub fn set_monitored(&mut self, is_monitored: bool) {
-        self.is_monitored = is_monitored;
+    /// Sets for whom scripts that start afterwards record their commands.
+    pub(crate) fn set_observers(&mut self, observers: Option<Arc<Observers>>) {
+        self.observers = observers;
     }
 
     /// The statistics, ACL denials and MONITOR lines of finished scripts. The caller removes what it publishes.
@@ -359,7 +360,7 @@ impl Pool {
             sampled_runs,
             began,
             traces,
-            is_monitored: self.is_monitored,
+            observers: self.observers.clone(),
         });
         let invocation = Invocation {
             code: kept,

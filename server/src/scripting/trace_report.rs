@@ -1,12 +1,15 @@
 //! Publishes the side effects of this core's scripts: in the statistics, to monitoring clients, and in the ACL log.
 
-use super::traces::{Calls, CountedBy, DeniedTo, Outcome};
+use super::traces::{Calls, CountedBy, DeniedTo, Observed, Outcome};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::monitoring::identify;
 use crate::sessions::Connection;
 use crate::sessions::users::note_denied;
 use engine::order::ShardId;
 use reports::info::statistics::Statistics;
+use reports::records::audit;
+use reports::records::identity::ClientIdentity;
 use runtime::net::ConnId;
 
 /// Publishes the side effects of scripts that have ended. `served` is the connection whose command is running, if any.
@@ -28,12 +31,41 @@ fn publish(core: &mut ServerCore, mut served: Option<&mut Connection>) {
     }
     let traces = std::mem::take(pool.traces());
     drop(pool);
-    for line in traces.lines {
-        core.monitoring
-            .show_line(&mut core.context, served.as_deref_mut(), line);
+    for observed in traces.observed {
+        publish_calls(core, served.as_deref_mut(), observed);
     }
     for (denied, times) in traces.denied {
         record_denial(&mut core.context, served.as_deref(), denied, times);
+    }
+}
+
+/// Passes the calls of a script to MONITOR and the audit log. If one of them names the client, its core has to do that.
+fn publish_calls(core: &mut ServerCore, mut served: Option<&mut Connection>, observed: Observed) {
+    let needs_client = !observed.audited.is_empty()
+        || core
+            .monitoring
+            .observers
+            .filters
+            .iter()
+            .any(|filter| filter.needs_client());
+    let client = match observed.client.filter(|_| needs_client) {
+        Some(origin) if ShardId(origin.core) != core.context.me() => {
+            let task = move |core: &mut ServerCore| publish_calls(core, None, observed);
+            return core.context.tell_one(ShardId(origin.core), task);
+        }
+        Some(origin) => identify(&core.context, served.as_deref(), origin.connection),
+        None => ClientIdentity::default(),
+    };
+    for call in &observed.monitored {
+        core.monitoring.show_script_command(
+            &mut core.context,
+            served.as_deref_mut(),
+            &client,
+            call,
+        );
+    }
+    for command in &observed.audited {
+        audit::log(command, &client);
     }
 }
 

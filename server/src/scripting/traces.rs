@@ -3,15 +3,17 @@
 //! Invariant: a run that is rolled back leaves none of them. Each script therefore collects its own, which are published when
 //! it has ended.
 
+use crate::monitoring::monitor::{Observers, ScriptCommand};
 use acl::log::Denied;
-use engine::command::args::Args;
+use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
-use engine::command::flags::Flags;
-use engine::command::table::{CommandId, table};
+use engine::command::table::CommandId;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::tracking::Origin;
-use reports::records::monitor::line_of_script;
+use reports::records::{audit, monitor};
+use runtime::clock::since_epoch;
+use std::collections::BTreeSet;
 
 /// Maximum number of distinct ACL denials recorded per script.
 const MOST_DENIED: usize = 128;
@@ -56,6 +58,16 @@ pub struct Calls {
     pub times: u64,
 }
 
+/// The calls of one script that MONITOR or the audit log may want.
+#[derive(Default)]
+pub(super) struct Observed {
+    /// The client that runs the script, if there is one.
+    pub(super) client: Option<Origin>,
+    pub(super) monitored: Vec<ScriptCommand>,
+    /// Descriptions of the audited calls, without repetitions.
+    pub(super) audited: BTreeSet<String>,
+}
+
 /// Side effects that are still to be published.
 #[derive(Default)]
 pub struct Traces {
@@ -63,28 +75,28 @@ pub struct Traces {
     pub calls: Vec<Calls>,
     /// ACL denials with their number.
     pub denied: Vec<(DeniedTo, u64)>,
-    /// Lines for MONITOR.
-    pub lines: Vec<Vec<u8>>,
+    /// Calls for MONITOR and the audit log.
+    pub(super) observed: Vec<Observed>,
 }
 
 impl Traces {
     /// True if nothing is recorded.
     pub fn is_empty(&self) -> bool {
-        self.calls.is_empty() && self.denied.is_empty() && self.lines.is_empty()
+        self.calls.is_empty() && self.denied.is_empty() && self.observed.is_empty()
     }
 
     /// Discards everything.
     pub fn clear(&mut self) {
         self.calls.clear();
         self.denied.clear();
-        self.lines.clear();
+        self.observed.clear();
     }
 
     /// Moves everything from `other` to the end of this record.
     pub fn append(&mut self, other: &mut Traces) {
         self.calls.append(&mut other.calls);
         self.denied.append(&mut other.denied);
-        self.lines.append(&mut other.lines);
+        self.observed.append(&mut other.observed);
     }
 
     /// Records a command that has run and its reply.
@@ -151,12 +163,44 @@ impl Traces {
         }
     }
 
-    /// Records a line for MONITOR, unless the command is hidden from it.
-    pub fn show(&mut self, command: CommandId, db: DbIndex, args: &Args<'_>) {
-        let hidden = Flags::ADMIN.union(Flags::SKIP_MONITOR);
-        if !table().row(command).flags.intersects(hidden) {
-            self.lines.push(line_of_script(db, args));
+    /// Records a call of the script of `client`, if one of the `observers` may want it.
+    #[cold]
+    pub(super) fn show(
+        &mut self,
+        observers: &Observers,
+        client: Option<Origin>,
+        command: CommandId,
+        db: DbIndex,
+        args: &Args<'_>,
+    ) {
+        if monitor::is_shown(command)
+            && observers
+                .filters
+                .iter()
+                .any(|filter| filter.admits_command(command, args))
+        {
+            let call = ScriptCommand {
+                command,
+                db,
+                args: OwnedArgs::copy(args),
+                at: since_epoch(),
+            };
+            self.own_calls(client).monitored.push(call);
         }
+        if observers.audits && client.is_some() && audit::is_audited(command) {
+            self.own_calls(client)
+                .audited
+                .insert(audit::describe(command, db, args) + " in a script");
+        }
+    }
+
+    /// The record of the running script, whose traces have no other.
+    fn own_calls(&mut self, client: Option<Origin>) -> &mut Observed {
+        self.observed.resize_with(1, || Observed {
+            client,
+            ..Observed::default()
+        });
+        &mut self.observed[0]
     }
 }
 

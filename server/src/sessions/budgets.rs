@@ -150,9 +150,8 @@ impl Connection {
             && (unread > budget || unread > LARGE as u64 && self.idle(now) >= STUCK_AFTER);
         if hoards {
             tracing::warn!(
-                client = self.id, peer = %self.socket.peer, "Client id={} addr={} closed, as the unread output of subscribers and monitors exceeds maxmemory",
-                self.id,
-                self.socket.peer
+                client = self.id, peer = %self.socket.peer, "Client {} closed, as the unread output of subscribers and monitors exceeds maxmemory",
+                self.identity().logged()
             );
         }
         hoards

@@ -251,10 +251,8 @@ impl ServerCore {
     fn evict_client(&mut self, conn: ConnId) {
         if let Some(connection) = self.context.connections.get(conn) {
             tracing::info!(
-                client = connection.id, peer = %connection.socket.peer, "Evicting client: id={} addr={} name={} tot-mem={}",
-                connection.id,
-                connection.socket.peer,
-                String::from_utf8_lossy(connection.options.name()),
+                client = connection.id, peer = %connection.socket.peer, "Evicting client: {} tot-mem={}",
+                connection.identity().logged(),
                 connection.client_size.bytes
             );
         }

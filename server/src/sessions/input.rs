@@ -382,6 +382,9 @@ impl CoreContext {
             connection.hold = Hold::None;
             if let Some(held) = connection.input.held_back.take() {
                 connection.input.bytes.prepend(held.bytes);
+                // The request will be counted again.
+                let commands = &mut connection.socket.traffic.commands;
+                *commands = commands.saturating_sub(1);
             }
             connection.input.is_ready = true;
             self.make_ready(conn);
@@ -531,7 +534,7 @@ impl ServerCore {
                 .iter()
                 .map(|request| batch.args(request, parsed));
             let size = if has_large { usize::MAX } else { done - at };
-            note_requests(&self.context, connection, size, requests);
+            note_requests(self, connection, size, requests);
             batch.release_words();
             at = done;
             if let Some(ran) = held {
@@ -628,7 +631,7 @@ impl ServerCore {
         self.context.update_time();
         self.dispatch(connection, &args, prepared.as_ref());
         self.context.mark(connection);
-        note_requests(&self.context, connection, len, [args].into_iter());
+        note_requests(self, connection, len, [args].into_iter());
     }
 
     /// As [`CoreContext::release`], but runs the commands of the connection before it returns. Only after the messages of a tick.
@@ -748,6 +751,7 @@ fn parse_ahead(
 }
 
 fn refuse_bytes(context: &mut CoreContext, connection: &mut Connection, error: &ProtocolError) {
+    tracing::debug!(client = connection.id, peer = %connection.socket.peer, "Protocol error from client: {}", connection.identity().logged());
     let mut reply = b"-ERR Protocol error: ".to_vec();
     reply.extend_from_slice(&error.text());
     reply.extend_from_slice(b"\r\n");
@@ -776,8 +780,8 @@ fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
     if waiting.saturating_sub(of_others) as u64 > context.settings.memory.client_query_buffer_limit
     {
         tracing::warn!(
-            client = connection.id, peer = %connection.socket.peer, "Closing client that reached max query buffer length: id={} qbuf={waiting}",
-            connection.id
+            client = connection.id, peer = %connection.socket.peer, "Closing client that reached max query buffer length: {} qbuf={waiting}",
+            connection.identity().logged()
         );
         context.statistics.counts.query_buffer_limit_disconnections += 1;
         connection.hold = Hold::Closing;

@@ -117,6 +117,7 @@ impl CoreSessions {
                 .longest_silence_since
                 .min(connection.socket.last_active);
             if connection.idle(context.steady) > limit {
+                tracing::debug!(client = connection.id, peer = %connection.socket.peer, "Closing idle client: {}", connection.identity().logged());
                 // Redis would have run the commands that wait here until their client reads.
                 timed_out.push(if connection.has_to_read() {
                     Output::ShutDown(connection.conn)
@@ -186,9 +187,8 @@ impl ServerCore {
         if let Some(mut connection) = self.context.connections.take(conn) {
             if connection.has_to_read() && !connection.input.is_empty() {
                 tracing::warn!(
-                    client = connection.id, peer = %connection.socket.peer, "Client id={} addr={} is closed with {} bytes of commands that have not run, as it has not read its replies",
-                    connection.id,
-                    connection.socket.peer,
+                    client = connection.id, peer = %connection.socket.peer, "Client {} is closed with {} bytes of commands that have not run, as it has not read its replies",
+                    connection.identity().logged(),
                     connection.input.waiting()
                 );
             }

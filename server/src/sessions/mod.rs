@@ -36,6 +36,7 @@ use crate::core::context::CoreContext;
 use crate::core::modules::{Module, earlier};
 use crate::forwarding::client_state::ClientForwarding;
 use crate::monitoring::client_state::ClientMonitoring;
+use crate::monitoring::loads::count_clients;
 use crate::pubsub::client_state::ClientPubsub;
 use crate::replication::client_state::ClientReplication;
 use crate::tracking::addresses::Listing;
@@ -63,6 +64,7 @@ use input::ClientInput;
 use output::ClientOutput;
 use pending::PendingCommand;
 use relocation::Relocation;
+use reports::records::identity::ClientIdentity;
 use runtime::net::{ConnId, PeerAddr};
 use socket::ClientSocket;
 use std::borrow::Cow;
@@ -79,7 +81,9 @@ pub(crate) const MODULE: Module = Module {
         core.close_slow_readers();
         core.drop_abandoned_waits();
         core.review_clients(Review::Periodic);
-        core.context.connections.forget_dormant(core.context.steady);
+        let now = core.context.steady;
+        count_clients(&mut core.context, |client| client.is_dormant(now));
+        core.context.connections.forget_dormant(now);
     },
     before_clients: |core| {
         core.end_waits_in_time();
@@ -242,7 +246,7 @@ pub struct Connection {
     pub(crate) listing: Listing,
     /// Acknowledgement of the client's writes, and its link if it is a replica.
     pub(crate) replication: ClientReplication,
-    /// Mode set by MONITOR.
+    /// Mode set by MONITOR, and the counts for `client-stats`.
     pub(crate) monitoring: ClientMonitoring,
     /// Modes set by READONLY and ASKING.
     pub(crate) cluster: ClientCluster,
@@ -331,6 +335,17 @@ impl Connection {
         }
     }
 
+    /// The facts by which reports name the client.
+    #[cold]
+    pub(crate) fn identity(&self) -> ClientIdentity {
+        ClientIdentity::new(
+            self.id,
+            &self.socket.peer,
+            self.login.user().name(),
+            &self.options,
+        )
+    }
+
     /// Keeps the client on this core for good, as its [`Connection::origin`] is stored elsewhere.
     pub(crate) fn pin(&mut self) {
         self.mobility.is_pinned = true;
@@ -416,7 +431,7 @@ impl Connection {
     }
 
     /// True if the client's next reply depends on the server alone, for example on another client's slow command.
-    fn awaits_server(&self) -> bool {
+    pub(crate) fn awaits_server(&self) -> bool {
         let is_held = !matches!(self.hold, Hold::None | Hold::Closing);
         self.output.unsent == 0
             && (is_held

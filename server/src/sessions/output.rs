@@ -194,9 +194,8 @@ impl Connection {
             && !std::mem::replace(&mut self.output.is_reported, true)
         {
             tracing::warn!(
-                client = self.id, peer = %self.socket.peer, "Client id={} addr={} does not read its {} bytes of replies. Its further commands wait until it reads or disconnects",
-                self.id,
-                self.socket.peer,
+                client = self.id, peer = %self.socket.peer, "Client {} does not read its {} bytes of replies. Its further commands wait until it reads or disconnects",
+                self.identity().logged(),
                 self.owed()
             );
         }
@@ -223,9 +222,8 @@ impl Connection {
         let too_much = self.exceeds(limit, owed, now);
         if too_much {
             tracing::warn!(
-                client = self.id, peer = %self.socket.peer, "Client id={} addr={} closed for overcoming of output buffer limits.",
-                self.id,
-                self.socket.peer
+                client = self.id, peer = %self.socket.peer, "Client {} closed for overcoming of output buffer limits.",
+                self.identity().logged()
             );
             self.hold = Hold::Closing;
         }

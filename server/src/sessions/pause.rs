@@ -56,6 +56,11 @@ impl Pause {
         self.current(now).map(|period| period.until).min()
     }
 
+    /// True if the pause for this reason is active at `now`.
+    pub fn is_for(&self, reason: Reason, now: SteadyMillis) -> bool {
+        now < self.periods[reason as usize].until
+    }
+
     /// Returns the commands that are held at `now`. If several pauses are active, `Paused::All` takes precedence.
     pub fn what(&self, now: SteadyMillis) -> Option<Paused> {
         let kinds = self.current(now).map(|period| period.what);

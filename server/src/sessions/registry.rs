@@ -203,14 +203,19 @@ impl Registry {
         here.chain(self.listed_stand_ins())
     }
 
-    /// Visits the connections of [`Registry::active`].
-    pub(super) fn for_each_active(&mut self, mut visit: impl FnMut(&mut Connection)) {
+    /// As [`Registry::for_each_active`], without stand-ins.
+    pub(crate) fn for_each_present(&mut self, mut visit: impl FnMut(&mut Connection)) {
         for rank in 0..self.lists.active.len() {
             let index = self.lists.active[rank];
             if let Some(connection) = self.lists.open(index, &mut self.places[index]) {
                 visit(connection);
             }
         }
+    }
+
+    /// Visits the connections of [`Registry::active`].
+    pub(super) fn for_each_active(&mut self, mut visit: impl FnMut(&mut Connection)) {
+        self.for_each_present(&mut visit);
         for stand_in in self
             .stand_ins
             .values_mut()

@@ -74,7 +74,7 @@ impl Connection {
         stand_in.output.late = std::mem::take(&mut self.output.late);
         stand_in.pubsub = self.pubsub.stand_in();
         stand_in.tracked.clone_from(&self.tracked);
-        stand_in.monitoring = self.monitoring;
+        stand_in.monitoring = self.monitoring.clone();
     }
 }
 
@@ -85,8 +85,8 @@ impl ServerCore {
             return;
         };
         let cutoff = cutoff.clone();
-        if client.monitoring.is_on() {
-            begin_monitoring(self, client);
+        if let Some(filter) = client.monitoring.filter().cloned() {
+            begin_monitoring(self, client, filter);
         }
         self.tracking
             .take_over(&self.context, client, stand_in, cutoff.clone());

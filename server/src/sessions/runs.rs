@@ -33,7 +33,6 @@ impl ServerCore {
             .as_ref()
             .is_some_and(|tracked| tracked.is_after_caching());
         if !connection.options.gets_replies()
-            || self.monitoring.is_active
             || is_after_caching
             || !self.active_gates(connection).are_usual()
         {
@@ -74,12 +73,26 @@ impl ServerCore {
             ),
             _ => run_at_once(&mut self.context, connection, client, commands),
         };
+        if self.monitoring.is_active {
+            self.show_run(connection, commands, taken);
+        }
         let called = entries[..taken].iter().map(|entry| entry.command);
         connection.last_command = called.clone().next_back().or(connection.last_command);
         self.context.statistics.called_all(called);
         entries.clear();
         self.sessions.entries = entries;
         taken
+    }
+
+    /// Reports the first `count` commands to MONITOR.
+    #[cold]
+    fn show_run(&mut self, connection: &mut Connection, commands: Commands<'_>, count: usize) {
+        for (entry, args) in commands.take(count) {
+            self.monitoring
+                .show_command(&mut self.context, connection, entry.command, &args);
+        }
+        // The next command has not caused this work.
+        self.context.engine.shard().meter.start();
     }
 
     /// Adds the entries of `requests`, up to the first one that needs a closer look.
@@ -161,11 +174,18 @@ fn run_at_once(
     let sealed = connection.out.len() - connection.out.tail.len();
     let (mut rest, mut ran) = (all, 0);
     loop {
+        let time_before = context.engine.shard_ref().meter.total();
         let unusual =
             context
                 .engine
                 .run_at_once(&client, &mut rest, &mut connection.out.tail, full_at);
         let before = std::mem::replace(&mut ran, all.entries.len() - rest.entries.len());
+        let meter = &context.engine.shard_ref().meter;
+        if meter.times_clients {
+            connection
+                .monitoring
+                .add_time(meter.time_of_usual(time_before, unusual.is_some()));
+        }
         if let Some(last) = unusual {
             count_reply(
                 context,

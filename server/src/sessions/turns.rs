@@ -89,6 +89,8 @@ impl ServerCore {
             _ if matches!(row.route(), Route::Subscription) && has_earlier() => {
                 return Some(Hold::Earlier);
             }
+            // Reports on the earlier commands have to name the client as it was when it sent them.
+            _ if row.has(Traits::IDENTIFIES) && has_earlier() => return Some(Hold::Earlier),
             _ if !concerns_server(row) => return None,
             _ if has_earlier() => return Some(Hold::Earlier),
             _ => {}

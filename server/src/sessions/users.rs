@@ -18,6 +18,7 @@ use engine::command::flags::Flags;
 use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
 use engine::shard::DbIndex;
+use reports::records::audit;
 use runtime::net::ConnId;
 use std::sync::Arc;
 
@@ -98,7 +99,10 @@ impl ServerCore {
         for connection in self.context.connections.iter_mut() {
             match user_change(connection, &version.users) {
                 UserChange::Unchanged => {}
-                UserChange::Disconnect => out.push((connection.conn, connection.id)),
+                UserChange::Disconnect => {
+                    tracing::info!(client = connection.id, peer = %connection.socket.peer, "Client {} is closed, as its user is deleted or has lost a channel", connection.identity().logged());
+                    out.push((connection.conn, connection.id));
+                }
                 UserChange::Changed => has_changed = true,
             }
         }
@@ -253,6 +257,12 @@ pub(crate) fn note_denied(
     times: u64,
 ) {
     context.statistics.denied(what.reason, times);
+    if context.settings.security.audit_log
+        && matches!(what.reason, Reason::Auth | Reason::Certificate)
+    {
+        let user = context.users.users.find(&what.user);
+        audit::log_failed_login(user.map(|user| user.name()), &connection.identity());
+    }
     let client = describe(connection, context.steady, true);
     let most = context.settings.security.acllog_max_len;
     context

@@ -5,8 +5,13 @@ use std::collections::BTreeMap;
 use darter_tests::command_table::{Value, ask_ours};
 
 const DOCUMENTS: &str = include_str!("../../data/command_table/documents.tsv");
-/// Arguments that newer versions of Redis or Valkey have added.
+/// Arguments that newer versions of Redis or Valkey have added, or Darter.
 const ADDED: &[&str] = &[
+    ", withclients pure-token token=WITHCLIENTS flags=[optional]",
+    ", key-pattern pattern token=KEY flags=[multiple multiple_token optional]",
+    ", user-pattern pattern token=USER flags=[multiple multiple_token optional]",
+    ", name-pattern pattern token=NAME flags=[multiple multiple_token optional]",
+    " arguments=(command string token=COMMAND flags=[multiple multiple_token optional], ratio integer token=SAMPLE flags=[optional])",
     ", maxage integer token=MAXAGE since=7.4.0 flags=[optional]",
     ", novalues pure-token token=NOVALUES flags=[optional]",
     ", diff pure-token token=DIFF since=8.2.0",

@@ -57,6 +57,8 @@ const WITHOUT_CASE: &[&str] = &[
     "_ft.adopt",
     // An index has at most 1,024 fields.
     "ft.alter",
+    // It takes at most 255 arguments.
+    "monitor",
     // DEBUG is off by default.
     "debug|digest-value",
     // There are no modules, and only other servers may forward.

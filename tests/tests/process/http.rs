@@ -236,8 +236,11 @@ fn no_request_waits_forever() {
     server.until_ready();
     let silent = TcpStream::connect(server.http).expect("the server listens");
     let _sleeper = server.begin(&["DEBUG", "SLEEP", "1000"]);
-    until("a scrape fails", || {
-        server.get("/metrics", "").status == 503
+    until("a scrape reports the problem", || {
+        let metrics = server.read("/metrics", "");
+        metrics.contains("\nredis_up 0")
+            && metrics
+                .contains(r#"darter_problem{name="clients_unanswered",severity="critical"} 1"#)
     });
     server.until_unready("HANGING Core");
     assert!(read_response(silent).is_none());

@@ -7,6 +7,7 @@ use crate::command::error::CommandError;
 use crate::command::head::{Head, Route};
 use crate::command::row::ON_ALL_NODES;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use crate::command::traits::Traits;
 use crate::resp::reply::ReplyWriter;
 use crate::session::Done;
 use crate::session::hello::{is_plain, valid_name};
@@ -15,7 +16,7 @@ use crate::session::hello::{is_plain, valid_name};
 pub const SETNAME: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        Head::server("setname", Route::Local),
+        Head::server("setname", Route::Local).with(Traits::IDENTIFIES),
         &OnOptions(set_name),
         Arity::Exactly(3),
         OWN,
@@ -47,7 +48,7 @@ pub const GETNAME: Command = row(
 pub const SETINFO: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        Head::server("setinfo", Route::Local),
+        Head::server("setinfo", Route::Local).with(Traits::IDENTIFIES),
         &OnOptions(set_info),
         Arity::Exactly(4),
         OWN,

@@ -45,6 +45,8 @@ topic! {
         aclfile: Text = Text::default(), "aclfile", Kind::Text, [IMMUTABLE];
         /// Largest number of entries in ACL LOG.
         acllog_max_len: u64 = 128, "acllog-max-len", WIDE_NATURAL;
+        /// Logs each administrative or destructive command and each failed login, with its client.
+        audit_log: bool = false, "audit-log", Kind::Switch, [DARTER];
         /// Channels that a new ACL user may access.
         acl_pubsub_default: ChannelsOfNewUsers = ChannelsOfNewUsers::Reset, "acl-pubsub-default",
             Kind::Choice(ChannelsOfNewUsers::WORDS);

@@ -26,6 +26,8 @@ topic! {
         large_reply_max_len: u64 = 128, "commandlog-large-reply-max-len", WIDE_NATURAL, [OWN];
         /// Figures that CLUSTER SLOT-STATS reports besides the number of keys. `mem` adds none.
         slot_stats: SlotFigures = SlotFigures::default(), "cluster-slot-stats-enabled", Kind::Choice(SlotFigures::WORDS), [MULTI | OWN];
+        /// Counts commands, time and bytes for each user, client name and host, for `INFO clientstats`.
+        client_stats: bool = false, "client-stats", Kind::Switch, [DARTER];
         /// Time in milliseconds above which LATENCY records an event; 0 disables it.
         latency_monitor_threshold: i64 = 0, "latency-monitor-threshold", WIDE_NATURAL;
         /// Records the latency distribution of every command.

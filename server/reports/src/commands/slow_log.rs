@@ -50,7 +50,10 @@ const GET: Command = row(
         "O(N) for N entries returned",
         "Returns the latest entries of the slow log",
     )
-    .arguments(&[Argument::new("count", ArgumentKind::Integer).optional()])
+    .arguments(&[
+        Argument::new("count", ArgumentKind::Integer).optional(),
+        WITH_CLIENTS,
+    ])
     .history(&[("4.0.0", "Entries include the client's address and name.")]),
 );
 const LEN: Command = row(
@@ -85,10 +88,10 @@ const HELP: Command = session_help_row(
     "server",
     "6.2.0",
     &Help(&[
-        "GET [<count>]",
+        "GET [<count>] [WITHCLIENTS]",
         "    Shows the newest entries, 10 if no count is given, all for -1. Each has",
         "    number, Unix time, microseconds, the words of the command, the client's address",
-        "    and its name.",
+        "    and its name. WITHCLIENTS adds a text with its user and library.",
         "LEN",
         "    Counts the entries.",
         "RESET",
@@ -108,10 +111,8 @@ pub const COMMANDLOG: Command = container(
     &[
         &row(
             Head::server("get", Route::Local),
-            &OnRecords(|call, args, reply| {
-                list(call, count(args.at(2))?, kind(args.at(3))?, reply)
-            }),
-            Arity::Exactly(4),
+            &OnRecords(get_of_kind),
+            Arity::AtLeast(4),
             GET.tips,
             Docs::new(
                 "server",
@@ -119,11 +120,15 @@ pub const COMMANDLOG: Command = container(
                 "O(N) for N entries returned",
                 "Returns the latest entries of a log",
             )
-            .arguments(&[Argument::new("count", ArgumentKind::Integer), KIND]),
+            .arguments(&[
+                Argument::new("count", ArgumentKind::Integer),
+                KIND,
+                WITH_CLIENTS,
+            ]),
         ),
         &Command {
             run: Run::Session(&Help(&[
-                "GET <count> <type>",
+                "GET <count> <type> [WITHCLIENTS]",
                 "    Shows the newest entries, all for -1. The type is SLOW, LARGE-REQUEST or LARGE-REPLY.",
                 "LEN <type>",
                 "    Counts the entries.",
@@ -160,6 +165,24 @@ const KIND: Argument = Argument::new(
     ]),
 );
 
+const WITH_CLIENTS: Argument = Argument::word("withclients", "WITHCLIENTS").optional();
+
+/// The fields of an entry. Some libraries refuse more than Redis has, so the further one is an option.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fields {
+    Usual,
+    WithClient,
+}
+
+/// Splits the option WITHCLIENTS off the end of a command.
+fn split_fields<'a>(args: &Args<'a>) -> (Args<'a>, Fields) {
+    let last = args.len() - 1;
+    if args.is(last, "withclients") {
+        return (args.few(0, last), Fields::WithClient);
+    }
+    (*args, Fields::Usual)
+}
+
 /// Default number of entries returned.
 const SHOWN: usize = 10;
 
@@ -185,6 +208,7 @@ fn count(word: &[u8]) -> Result<usize, CommandError> {
 }
 
 fn get(call: &RecordsCall<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let (args, fields) = split_fields(args);
     if args.len() > 3 {
         return Err(CommandError::subcommand_syntax("SLOWLOG", args.at(1)));
     }
@@ -192,21 +216,36 @@ fn get(call: &RecordsCall<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
         call,
         args.get(2).map_or(Ok(SHOWN), count)?,
         LogKind::Slow,
+        fields,
         reply,
     )
 }
 
-fn list(call: &RecordsCall<'_>, count: usize, kind: LogKind, reply: &mut ReplyWriter<'_>) -> Done {
+fn get_of_kind(call: &RecordsCall<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let (args, fields) = split_fields(args);
+    if args.len() != 4 {
+        return Err(CommandError::arity("commandlog|get"));
+    }
+    list(call, count(args.at(2))?, kind(args.at(3))?, fields, reply)
+}
+
+fn list(
+    call: &RecordsCall<'_>,
+    count: usize,
+    kind: LogKind,
+    fields: Fields,
+    reply: &mut ReplyWriter<'_>,
+) -> Done {
     let log = call.records.command_log(kind);
     reply.array(count.min(log.len()));
     log.newest()
         .take(count)
-        .for_each(|entry| show(entry, reply));
+        .for_each(|entry| show(entry, fields, reply));
     Ok(())
 }
 
-fn show(entry: &Entry, reply: &mut ReplyWriter<'_>) {
-    reply.array(6);
+fn show(entry: &Entry, fields: Fields, reply: &mut ReplyWriter<'_>) {
+    reply.array(if fields == Fields::WithClient { 7 } else { 6 });
     reply.integer(entry.id as i64);
     reply.integer(entry.time);
     reply.integer(entry.amount as i64);
@@ -214,6 +253,9 @@ fn show(entry: &Entry, reply: &mut ReplyWriter<'_>) {
     entry.words.iter().for_each(|word| reply.bulk(word));
     reply.bulk(entry.who.peer.as_bytes());
     reply.bulk(&entry.who.name);
+    if fields == Fields::WithClient {
+        reply.bulk(entry.who.to_string().as_bytes());
+    }
 }
 
 fn len(call: &RecordsCall<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {

@@ -3,6 +3,8 @@
 use super::Exchange;
 use super::request::Request;
 use super::response::{Response, Status};
+use crate::records::audit;
+use crate::records::identity::ClientIdentity;
 use acl::check::may_run;
 use acl::log::{Context, Denied, Reason};
 use acl::shared::SharedAcl;
@@ -77,6 +79,14 @@ impl Access<'_> {
         };
         let Some(user) = users.find(&name).filter(|user| user.admits(&password)) else {
             self.note_denied_login(&name);
+            if self.settings.security.audit_log {
+                let client = ClientIdentity {
+                    peer: self.peer.to_string(),
+                    lib_name: b"HTTP"[..].into(),
+                    ..ClientIdentity::default()
+                };
+                audit::log_failed_login(users.find(&name).map(|user| user.name()), &client);
+            }
             return ask_for_login("The password is wrong, or the user is disabled");
         };
         if is_guarded && user.needs_no_password() {

@@ -20,7 +20,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 pub enum Figures {
     /// All that INFO shows.
     Report = 1,
-    /// The few counters behind the charts. Their cost does not grow with the number of clients.
+    /// The few counters behind the charts. Their cost does not grow with the number of idle clients.
     Readings = 2,
     /// The counts of all clients, at the start of an analysis.
     Traffic = 4,

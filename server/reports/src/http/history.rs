@@ -1,6 +1,7 @@
 //! The last minutes for the charts. The server keeps them, so that a page shows an incident that began before it was opened.
 
 use super::incidents::{Incidents, Refusals};
+use super::stalls::{CoreWaits, Stalls};
 use super::{Exchange, Sources};
 use crate::info::metrics::CoreTotals;
 use crate::info::statistics::Statistics;
@@ -34,6 +35,7 @@ pub struct CoreReading {
     commands: u64,
     errors: u64,
     refusals: Refusals,
+    waits: CoreWaits,
     /// Time of all commands, in units of the meter's clock.
     command_time: u64,
     /// Histogram of all commands: upper limits in those units, and numbers of calls.
@@ -42,7 +44,7 @@ pub struct CoreReading {
 
 impl CoreReading {
     /// Reads the counters, on the core's own thread.
-    pub fn new(shard: &Shard, statistics: &Statistics) -> Self {
+    pub fn new(shard: &Shard, statistics: &Statistics, waits: CoreWaits) -> Self {
         let commands = shard.meter.times();
         let mut all = Spread::default();
         for spread in commands.iter().filter_map(|time| time.spread.as_ref()) {
@@ -54,6 +56,7 @@ impl CoreReading {
             refusals: Refusals::of(&statistics.counts, &statistics.errors),
             command_time: commands.iter().map(|time| time.total).sum(),
             durations: all.values().collect(),
+            waits,
         }
     }
 }
@@ -91,6 +94,7 @@ pub(super) struct History {
     pub(super) totals: Vec<CoreTotals>,
     pub(super) loads: Vec<Load>,
     pub(super) incidents: Incidents,
+    pub(super) stalls: Stalls,
     /// Oldest first.
     pub(super) points: VecDeque<Point>,
 }
@@ -110,6 +114,12 @@ impl History {
             .for_each(|core| refusals.add(core.refusals));
         self.incidents
             .note(exchange, &sources.storage.replication, refusals, at);
+        let waits = Vec::from_iter(readings.cores.iter().map(|core| &core.waits));
+        let delay = self.read_at.map(|then| (at - then).saturating_sub(PERIOD));
+        self.stalls.note(&waits, at, delay.unwrap_or_default());
+        self.incidents
+            .dropped
+            .note(waits.iter().map(|core| core.dropped).sum(), at);
         let before = std::mem::replace(&mut self.readings, readings.cores);
         let totals = std::mem::replace(&mut self.totals, readings.totals);
         let Some(then) = self.read_at.replace(at) else {

@@ -42,7 +42,7 @@ pub(super) struct Incident {
 }
 
 impl Incident {
-    fn note(&mut self, count: u64, now: Instant) {
+    pub(super) fn note(&mut self, count: u64, now: Instant) {
         if std::mem::replace(&mut self.count, count) != count {
             self.at = Some(now);
         }
@@ -59,6 +59,8 @@ pub(super) struct Incidents {
     pub(super) memory: Incident,
     pub(super) unconfirmed: Incident,
     pub(super) connections: Incident,
+    /// Attempts to connect that the kernel has dropped.
+    pub(super) dropped: Incident,
     /// The greatest number of replicas that this primary has had, and the last time with as many.
     replicas: Option<(usize, Instant)>,
     pub(super) lacks_replica: bool,

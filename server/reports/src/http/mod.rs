@@ -22,11 +22,13 @@ mod request;
 mod response;
 mod routes;
 mod service;
+mod stalls;
 mod status;
 mod warnings;
 
-pub use analysis::traffic::{ClientTraffic, CoreTraffic, Description};
+pub use analysis::traffic::{ClientTraffic, CoreTraffic, KeySampler};
 pub use exchange::{Answer, Answers, Exchange, Figures};
 pub use history::{CoreReading, Readings};
 pub use probes::{Turn, Vitals};
 pub use service::{Sources, start};
+pub use stalls::{CoreWaits, Stall, WaitingClient};

@@ -31,6 +31,8 @@ pub struct Vitals {
     pub is_loading: bool,
     /// The error that clients get because of a slow script.
     pub busy: Option<&'static str>,
+    /// A sentence on each slow script, with its client and the way to end it.
+    pub slow_scripts: Vec<String>,
     /// True on a node that has not been in a working cluster yet.
     pub awaits_cluster: bool,
     /// The error that clients get because of the disk or a lost primary.

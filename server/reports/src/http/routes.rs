@@ -6,10 +6,11 @@ use super::history::History;
 use super::probes::{Probes, Vitals};
 use super::response::{Response, Status};
 use super::service::Sources;
-use super::warnings::{Severity, WARNINGS};
+use super::warnings::{Severity, UNANSWERED, WARNINGS};
 use super::{page, status};
 use crate::info::Report;
-use crate::info::families::{Family, counter, gauge};
+use crate::info::families::{Families, Family, counter, gauge};
+use crate::info::other_sources::UP;
 use cluster::describe::Overview;
 
 const READY: Family = gauge("darter_ready", "1 if /readyz succeeds.");
@@ -82,10 +83,35 @@ pub(super) fn route(
     }
 }
 
+const METRICS_TYPE: &str = "text/plain; version=0.0.4";
+
 impl Document {
+    /// The response if the cores give no report. Prometheus drops the body of an error, so the metrics succeed, and tell the problem.
+    pub(super) fn without_report(self) -> Response {
+        if self == Document::Status {
+            return Response::text(
+                Status::Unavailable,
+                "A core does not answer. It runs a slow command, or hangs",
+            );
+        }
+        let mut families = Families::default();
+        families.add(UP, &[], 0);
+        families.add(READY, &[], 0);
+        families.add(WARNING, &[("name", &UNANSWERED)], 1);
+        families.add(
+            PROBLEM,
+            &[
+                ("name", &UNANSWERED),
+                ("severity", &Severity::Critical.name()),
+            ],
+            1,
+        );
+        Response::document(METRICS_TYPE, families.into_text())
+    }
+
     pub(super) fn write(self, facts: &Facts<'_>) -> Response {
         match self {
-            Document::Metrics => Response::document("text/plain; version=0.0.4", metrics(facts)),
+            Document::Metrics => Response::document(METRICS_TYPE, metrics(facts)),
             Document::Status => Response::document("application/json", status::write(facts)),
         }
     }

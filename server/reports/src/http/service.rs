@@ -224,9 +224,8 @@ impl Service {
         self.connections
             .retain_mut(|connection| match connection.stage {
                 _ if now < connection.deadline => true,
-                Stage::Waiting(..) => {
-                    let why = "A core does not answer. It runs a slow command, or hangs";
-                    connection.respond(ops, &Response::text(Status::Unavailable, why));
+                Stage::Waiting(document, _) => {
+                    connection.respond(ops, &document.without_report());
                     true
                 }
                 Stage::Analysing => {
@@ -359,7 +358,7 @@ impl Service {
             Answer::Walk(walk) => self.analysis.iter_mut().for_each(|it| it.take_walk(&walk)),
             Answer::Traffic(cores) => {
                 if let Some(analysis) = &mut self.analysis {
-                    analysis.take_traffic(cores)
+                    analysis.take_traffic(cores, &self.sources.instance)
                 }
             }
             Answer::Cluster(overview) => {

@@ -5,6 +5,8 @@ use super::routes::Facts;
 use super::warnings::WARNINGS;
 use crate::info::Report;
 use crate::info::metrics::CoreFigures;
+use crate::records::client_stats::{ClientLoad, GroupedBy};
+use crate::records::identity::ClientIdentity;
 use crate::records::slow_log::{Entry, LogKind};
 use cluster::describe::Overview;
 use cluster::nodes::{NodeFlags, NodeId, NodeInfo};
@@ -55,6 +57,7 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
         "commands": costly_commands(report),
         "slow": slow_commands(report),
         "errors": errors(report),
+        "loads": client_loads(report),
         "primary": primary(facts),
         "replicas": replicas,
         "nodes": facts.cluster.map(nodes),
@@ -157,10 +160,39 @@ fn slow_commands(report: &Report) -> Value {
             "age": report.now.seconds() - entry.time,
             "micros": entry.amount,
             "words": Value::from_iter(entry.words.iter().map(|word| readable(word))),
-            "client": entry.who.peer,
-            "name": readable(&entry.who.name),
+            "client": client_fields(&entry.who),
         })
     }))
+}
+
+/// The facts by which the page names a client.
+pub(super) fn client_fields(client: &ClientIdentity) -> Value {
+    json!({
+        "address": client.peer,
+        "name": readable(&client.name),
+        "user": readable(&client.user),
+        "library": format!("{} {}", readable(&client.lib_name), readable(&client.lib_version)).trim(),
+    })
+}
+
+fn client_loads(report: &Report) -> Option<Value> {
+    let stats = report.client_stats()?;
+    let row = |(name, load): (&[u8], ClientLoad)| {
+        json!({
+            "name": readable(name),
+            "commands": load.commands,
+            "micros": report.instance.micros(load.time),
+            "bytes": load.received + load.sent,
+            "disconnections": load.disconnections,
+        })
+    };
+    let rows = |by: GroupedBy| {
+        (
+            by.word(),
+            Value::from_iter(stats.ranked(by).into_iter().map(row)),
+        )
+    };
+    Some(Value::from_iter(GroupedBy::ALL.map(rows)))
 }
 
 fn errors(report: &Report) -> Value {

@@ -2,6 +2,7 @@
 
 use super::access::has_open_port;
 use super::routes::Facts;
+use super::stalls::Stall;
 use crate::info::budgets::container_minimum;
 use cluster::nodes::NodeFlags;
 use config::resources::available_memory;
@@ -49,16 +50,30 @@ pub(super) struct Warning {
 /// Name of the warning whose remedy depends on the state of the group.
 const MEMBERS_MISSING: &str = "members_missing";
 
+/// Name of the warning that also applies if the cores give no report.
+pub(super) const UNANSWERED: &str = "clients_unanswered";
+
 impl Warning {
     /// The remedy in the present state of the server.
     pub(super) fn present_remedy(&self, facts: &Facts<'_>) -> String {
-        let obstacle = obstacle(facts).filter(|_| self.name == MEMBERS_MISSING);
-        obstacle.unwrap_or_else(|| self.remedy.to_owned())
+        let present = match self.name {
+            MEMBERS_MISSING => obstacle(facts),
+            UNANSWERED => why_unanswered(facts),
+            _ => None,
+        };
+        present.unwrap_or_else(|| self.remedy.to_owned())
     }
 }
 
 /// All warnings.
 pub(super) const WARNINGS: &[Warning] = &[
+    Warning {
+        name: UNANSWERED,
+        severity: Severity::Critical,
+        problem: "Clients get no answers",
+        remedy: "The status page names the cause, and the client behind it.",
+        applies: |facts| why_unanswered(facts).is_some(),
+    },
     Warning {
         name: "append_only_failed",
         severity: Severity::Critical,
@@ -133,6 +148,13 @@ pub(super) const WARNINGS: &[Warning] = &[
         problem: "Connections are refused",
         remedy: "Raise maxclients, or set a password if protected mode refuses them.",
         applies: |facts| facts.history.incidents.connections.is_recent(),
+    },
+    Warning {
+        name: "connections_dropped",
+        severity: Severity::Warning,
+        problem: "The queue of new connections has overflowed",
+        remedy: "Analyse shows who connects so often. Give that program a pool, or raise tcp-backlog and net.core.somaxconn.",
+        applies: |facts| facts.history.incidents.dropped.is_recent(),
     },
     Warning {
         name: "redundancy_lost",
@@ -277,6 +299,22 @@ pub(super) const WARNINGS: &[Warning] = &[
         },
     },
 ];
+
+/// The cause and its remedy, if clients wait in vain or all their commands are refused.
+fn why_unanswered(facts: &Facts<'_>) -> Option<String> {
+    if facts.vitals.busy.is_some() {
+        return Some(facts.vitals.slow_scripts.join(" "));
+    }
+    if facts.vitals.is_loading {
+        return Some("The server loads its data. The log says how long that will take.".to_owned());
+    }
+    let stall = facts.history.stalls.current?;
+    if stall == Stall::ClientPause {
+        let client = facts.report.records.paused_by.lock();
+        return Some(format!("{} It came from {client}", stall.advice()));
+    }
+    Some(stall.advice().to_owned())
+}
 
 fn obstacle(facts: &Facts<'_>) -> Option<String> {
     facts.report.storage.replication.members.obstacle()

@@ -4,6 +4,7 @@
 
 pub mod account;
 pub mod budgets;
+mod client_stats;
 pub mod clients;
 mod commands;
 mod cores;
@@ -15,7 +16,7 @@ mod memcached;
 pub mod memory;
 pub mod metrics;
 mod modules;
-mod other_sources;
+pub(crate) mod other_sources;
 mod persistence;
 pub mod progress;
 pub(crate) mod ratio;
@@ -32,6 +33,7 @@ pub mod usage;
 
 use crate::instance::Instance;
 use crate::records::Records;
+use crate::records::client_stats::ClientStats;
 use cluster::describe::Overview;
 use config::Settings;
 use engine::command::table::CommandId;
@@ -94,6 +96,14 @@ impl Report {
             .iter()
             .map(|(id, metrics)| (*id, metrics))
             .filter(|(_, metrics)| metrics.is_used())
+    }
+
+    /// A copy of the loads, as cores wait for their lock. None without `client-stats`.
+    pub(crate) fn client_stats(&self) -> Option<ClientStats> {
+        self.settings
+            .slow_log
+            .client_stats
+            .then(|| self.records.client_stats.lock().clone())
     }
 
     /// Nanoseconds per unit of the meter's clock, in which times are recorded.

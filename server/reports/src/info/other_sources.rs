@@ -7,9 +7,9 @@ use crate::records::slow_log::LogKind;
 use cluster::describe::{self, Overview};
 use std::fmt::Display;
 
-const UP: Family = gauge(
+pub(crate) const UP: Family = gauge(
     "redis_up",
-    "Always 1: a server that is down fails the scrape.",
+    "0 if a core does not answer. A server that is down fails the scrape.",
 );
 const SCRAPE_ERROR: Family = gauge("redis_exporter_last_scrape_error", "Always 0.");
 const INSTANCE: Family = gauge("redis_instance_info", "Role and identity of the server.");

@@ -1,8 +1,8 @@
 //! The sections of INFO and the selection of them by a client.
 
 use super::{
-    Report, Text, clients, commands, cores, cpu, key_sizes, keyspace, memcached, memory, modules,
-    persistence, replication, search, sentinel, server, stats, tiering,
+    Report, Text, client_stats, clients, commands, cores, cpu, key_sizes, keyspace, memcached,
+    memory, modules, persistence, replication, search, sentinel, server, stats, tiering,
 };
 use engine::command::args::Args;
 
@@ -64,6 +64,7 @@ pub(super) const SECTIONS: &[Section] = &[
     section("Keysizes", Shown::SinceRedis8, key_sizes::write),
     section("Memcached", Shown::ByName, memcached::write),
     section("Search", Shown::Everything, search::write),
+    section("Clientstats", Shown::Everything, client_stats::write),
     section("Cores", Shown::Everything, cores::write),
 ];
 
@@ -128,9 +129,9 @@ impl Wanted {
         self.holds_any(&["Replication"])
     }
 
-    /// True if statistics by command are selected. They are copied from the cores only then.
+    /// True if statistics by command or client are selected. They are copied from the cores only then.
     pub fn holds_commands(&self) -> bool {
-        self.holds_any(&["Commandstats", "Latencystats"])
+        self.holds_any(&["Commandstats", "Latencystats", "Clientstats"])
     }
 
     fn holds_any(&self, titles: &[&str]) -> bool {

@@ -14,6 +14,7 @@
 //! Event loop figures are sums over the cores: two busy cores add two seconds of loop time per second.
 
 use super::{Report, Text};
+use crate::records::slow_log::{LogKind, Totals};
 use engine::resp::fixed_point::FixedPoint;
 
 /// Figures of the section that belong to no core.
@@ -176,6 +177,17 @@ stats! {
     denied_databases: "acl_access_denied_db",
     /// Certificates that have named no enabled user.
     denied_certificates: "acl_access_denied_tls_cert",
+    "slowlog_commands_count" = slow_commands(report).count,
+    "slowlog_commands_time_ms_max" = millis(slow_commands(report).max),
+    "slowlog_commands_time_ms_sum" = millis(slow_commands(report).sum),
+}
+
+fn slow_commands(report: &Report) -> Totals {
+    report.records.command_log(LogKind::Slow).totals
+}
+
+fn millis(micros: u64) -> FixedPoint {
+    FixedPoint::new(micros as f64 / 1000.0, 2)
 }
 
 /// Bytes received from clients and from the primary.

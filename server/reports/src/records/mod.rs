@@ -1,12 +1,18 @@
 //! Records that the cores keep for operators while they run commands.
 
+pub mod audit;
+pub mod client_stats;
 pub mod hot_keys;
+pub mod identity;
 pub mod monitor;
+pub mod monitor_filter;
 pub mod secrets;
 pub mod slow_log;
 
 use crate::info::usage::MemoryMarks;
+use client_stats::ClientStats;
 use hot_keys::Searches;
+use identity::ClientIdentity;
 use monitor::Monitors;
 use parking_lot::{Mutex, MutexGuard};
 use slow_log::{LogKind, SlowLog};
@@ -15,7 +21,11 @@ use slow_log::{LogKind, SlowLog};
 pub struct Records {
     /// Memory use after the start, and its peak.
     pub memory: MemoryMarks,
-    /// Number of monitoring clients (MONITOR) on each core.
+    /// The loads by user, client name and host.
+    pub client_stats: Mutex<ClientStats>,
+    /// The client of the last CLIENT PAUSE.
+    pub paused_by: Mutex<ClientIdentity>,
+    /// The monitoring clients (MONITOR).
     pub monitors: Monitors,
     /// The last search of HOTKEYS.
     pub hot_keys: Mutex<Searches>,
@@ -29,6 +39,8 @@ impl Records {
             memory: MemoryMarks::default(),
             monitors: Monitors::new(cores),
             hot_keys: Mutex::default(),
+            client_stats: Mutex::default(),
+            paused_by: Mutex::default(),
             command_logs: Default::default(),
         }
     }

@@ -1,47 +1,72 @@
-//! The lines of MONITOR, and the number of clients that get them.
+//! The lines of MONITOR, and the clients that get them.
 
+use super::monitor_filter::MonitorFilter;
 use super::secrets::shown;
 use engine::command::args::Args;
+use engine::command::flags::Flags;
+use engine::command::listing::is_script;
+use engine::command::table::{CommandId, table};
 use engine::order::ShardId;
 use engine::shard::DbIndex;
-use runtime::clock::since_epoch;
+use parking_lot::Mutex;
 use runtime::net::PeerAddr;
-use std::fmt::{self, Write};
+use std::collections::HashSet;
+use std::fmt::Write;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
-/// Number of monitoring clients on each core.
+/// The monitoring clients of all cores.
 #[derive(Debug)]
 pub struct Monitors {
+    /// Their number on each core.
     by_core: Box<[AtomicUsize]>,
-    /// Their sum, which each tick reads.
-    all: AtomicUsize,
+    /// Their filters. A client that moves between cores is listed twice for a while.
+    filters: Mutex<Vec<Arc<MonitorFilter>>>,
+    /// Number of changes, which each tick reads.
+    revision: AtomicUsize,
 }
 
 impl Monitors {
-    /// Creates counts of 0 for this number of cores.
+    /// Creates an empty list for this number of cores.
     pub fn new(cores: u16) -> Self {
         Monitors {
             by_core: (0..cores).map(|_| AtomicUsize::new(0)).collect(),
-            all: AtomicUsize::new(0),
+            filters: Mutex::default(),
+            revision: AtomicUsize::new(0),
         }
     }
 
-    /// Counts a new monitoring client of `core`.
-    pub fn add(&self, core: ShardId) {
+    /// Adds a monitoring client of `core`.
+    pub fn add(&self, core: ShardId, filter: Arc<MonitorFilter>) {
         self.by_core[core.index()].fetch_add(1, Ordering::SeqCst);
-        self.all.fetch_add(1, Ordering::SeqCst);
+        self.filters.lock().push(filter);
+        self.revision.fetch_add(1, Ordering::SeqCst);
     }
 
-    /// Returns the former count of `core`.
-    pub fn remove(&self, core: ShardId) -> usize {
-        self.all.fetch_sub(1, Ordering::SeqCst);
-        self.by_core[core.index()].fetch_sub(1, Ordering::SeqCst)
+    /// Removes the client that was added with `filter`.
+    pub fn remove(&self, core: ShardId, filter: &Arc<MonitorFilter>) {
+        let mut filters = self.filters.lock();
+        let removed = filters
+            .extract_if(.., |other| Arc::ptr_eq(other, filter))
+            .next();
+        debug_assert!(removed.is_some(), "each monitoring client is listed");
+        self.revision.fetch_add(1, Ordering::SeqCst);
+        self.by_core[core.index()].fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// True if any core has a monitoring client.
+    /// A number that changes with [`Monitors::filters`].
     #[inline]
-    pub fn any(&self) -> bool {
-        self.all.load(Ordering::SeqCst) > 0
+    pub fn revision(&self) -> usize {
+        self.revision.load(Ordering::SeqCst)
+    }
+
+    /// The filter of each monitoring client, once.
+    pub fn filters(&self) -> Vec<Arc<MonitorFilter>> {
+        let mut distinct = self.filters.lock().clone();
+        let mut seen = HashSet::new();
+        distinct.retain(|filter| seen.insert(Arc::as_ptr(filter)));
+        distinct
     }
 
     /// Cores other than `me` that have monitoring clients.
@@ -54,14 +79,15 @@ impl Monitors {
     }
 }
 
-/// Formats the line for a command that a script calls.
-pub fn line_of_script(db: DbIndex, args: &Args<'_>) -> Vec<u8> {
-    line_of(db, format_args!("lua"), args)
+/// False for the commands that no monitoring client gets, such as administrative ones.
+#[inline]
+pub fn is_shown(command: CommandId) -> bool {
+    let hidden = Flags::ADMIN.union(Flags::SKIP_MONITOR);
+    !table().row(command).flags.intersects(hidden) || is_script(command)
 }
 
-/// Formats a line like Redis: `+time [db address] "argument" ..`.
-fn line_of(DbIndex(db): DbIndex, from: fmt::Arguments<'_>, args: &Args<'_>) -> Vec<u8> {
-    let now = since_epoch();
+/// Formats a line like Redis: `+time [db from] "argument" ..`. `now` is the time since 1970.
+pub fn line(now: Duration, DbIndex(db): DbIndex, from: &str, args: &Args<'_>) -> Vec<u8> {
     let mut line =
         String::with_capacity(64 + args.iter().map(|word| word.len() + 3).sum::<usize>());
     // Writing to a `String` can't fail.
@@ -79,11 +105,11 @@ fn line_of(DbIndex(db): DbIndex, from: fmt::Arguments<'_>, args: &Args<'_>) -> V
     line.into_bytes()
 }
 
-/// Formats the line for a command of the client at `peer`.
-pub fn line_of_client(db: DbIndex, peer: &PeerAddr, args: &Args<'_>) -> Vec<u8> {
+/// The address of a client, as a line has it.
+pub fn address(peer: &PeerAddr) -> String {
     match peer {
-        PeerAddr::Unix(path) => line_of(db, format_args!("unix:{}", path.display()), args),
-        peer => line_of(db, format_args!("{peer}"), args),
+        PeerAddr::Unix(path) => format!("unix:{}", path.display()),
+        peer => peer.to_string(),
     }
 }
 
@@ -92,11 +118,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_are_counted_by_core() {
+    fn a_client_that_moves_keeps_one_filter() {
         let monitors = Monitors::new(3);
-        assert!(!monitors.any());
-        monitors.add(ShardId(1));
-        assert!(monitors.any());
+        let filter = Arc::new(MonitorFilter::default());
+        monitors.add(ShardId(2), filter.clone());
+        monitors.add(ShardId(1), filter.clone());
+        assert_eq!(monitors.filters().len(), 1);
+        monitors.remove(ShardId(2), &filter);
+        assert_eq!(monitors.filters().len(), 1);
         assert_eq!(monitors.elsewhere(ShardId(0)), [ShardId(1)]);
         assert!(monitors.elsewhere(ShardId(1)).is_empty());
     }

@@ -5,6 +5,7 @@
 //! before it sends the reply, so a client that has its reply finds the entry. Entries are sorted by the end of their commands,
 //! even if cores log them in another order.
 
+use super::identity::ClientIdentity;
 use super::secrets::{REDACTED, shown};
 use config::Settings;
 use engine::command::args::Args;
@@ -48,13 +49,15 @@ impl LogKind {
     }
 }
 
-/// The client of a slow command.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LoggedClient {
-    /// Address and port.
-    pub peer: String,
-    /// Name set with CLIENT SETNAME.
-    pub name: Vec<u8>,
+/// The amounts of all entries since the start or CONFIG RESETSTAT, also of those that the log has dropped.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Totals {
+    /// Number of entries.
+    pub count: u64,
+    /// Sum of their amounts.
+    pub sum: u64,
+    /// The largest amount.
+    pub max: u64,
 }
 
 /// One slow command.
@@ -71,7 +74,7 @@ pub struct Entry {
     /// Arguments, truncated to the limits of `slowlog-entry-max-*`.
     pub words: Vec<Vec<u8>>,
     /// The client that sent the command.
-    pub who: LoggedClient,
+    pub who: ClientIdentity,
 }
 
 /// All entries, oldest first.
@@ -79,6 +82,8 @@ pub struct Entry {
 pub struct SlowLog {
     entries: VecDeque<Entry>,
     next: u64,
+    /// For INFO.
+    pub totals: Totals,
 }
 
 impl SlowLog {
@@ -92,6 +97,9 @@ impl SlowLog {
             later.id += 1;
         }
         self.next += 1;
+        self.totals.count += 1;
+        self.totals.sum = self.totals.sum.saturating_add(entry.amount);
+        self.totals.max = self.totals.max.max(entry.amount);
         self.entries.insert(at, entry);
         debug_assert!(
             self.entries.iter().is_sorted_by_key(|entry| entry.ended),
@@ -215,7 +223,7 @@ mod tests {
                 amount: 1,
                 ended,
                 words: Vec::new(),
-                who: LoggedClient::default(),
+                who: ClientIdentity::default(),
             }
         }
         (0..3).for_each(|_| log.push(entry(), 2));

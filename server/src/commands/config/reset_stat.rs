@@ -24,6 +24,7 @@ fn reset_stat(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Don
     Ok(call.on_all_cores(|core| {
         core.context.reset_statistics();
         crate::balance::reset_totals(core);
+        crate::monitoring::loads::reset(&mut core.context);
         core.context
             .process
             .http

@@ -10,12 +10,15 @@ use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::row;
 
 /// `AUTH [username] password`
 pub(super) const AUTH: Command = row(
-    Head::server("auth", Route::Local).secrets(Secrets::From(1)),
+    Head::server("auth", Route::Local)
+        .with(Traits::IDENTIFIES)
+        .secrets(Secrets::From(1)),
     &Handler(auth),
     Arity::AtLeast(2),
     ANYTIME.union(Flags::SENTINEL),

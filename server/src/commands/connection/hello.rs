@@ -10,6 +10,7 @@ use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Secrets;
+use engine::command::traits::Traits;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::session::client::row;
 use engine::session::hello::read;
@@ -17,7 +18,9 @@ use reports::records::secrets;
 
 /// HELLO [protover [AUTH username password] [SETNAME name]]
 pub(super) const HELLO: Command = row(
-    Head::server("hello", Route::Local).secrets(Secrets::InOptions(2, secrets::hello_option)),
+    Head::server("hello", Route::Local)
+        .with(Traits::IDENTIFIES)
+        .secrets(Secrets::InOptions(2, secrets::hello_option)),
     &Handler(hello),
     Arity::AtLeast(1),
     ANYTIME.union(Flags::SENTINEL),

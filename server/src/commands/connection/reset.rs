@@ -16,6 +16,7 @@ use engine::shard::DbIndex;
 /// RESET
 pub(super) const RESET: Command = row(
     Head::server("reset", Route::Subscription)
+        .with(Traits::IDENTIFIES)
         .with(Traits::ENDS_MULTI)
         .with(Traits::WHILE_SUBSCRIBED),
     &Handler(reset),

@@ -123,6 +123,9 @@ impl CoreReplication {
         let failed = self.release_confirmed(context, outputs);
         for conn in &failed {
             context.statistics.counts.unconfirmed_disconnections += 1;
+            if let Some(client) = context.connections.get(*conn) {
+                tracing::info!(client = client.id, peer = %client.socket.peer, "Client {} is closed, as no replica has confirmed its write", client.identity().logged());
+            }
             // On a link of `plain-port` the error could reach another client, which has only read.
             if !context
                 .connections

@@ -50,7 +50,7 @@ fn refuse_replica(candidate: &mut Candidate<'_>) {
     }
     tracing::warn!(
         client = candidate.connection.id, peer = %candidate.connection.socket.peer, "Replica generated a reply to command '{command}', disconnecting it: {}",
-        candidate.connection.socket.peer
+        candidate.connection.identity().logged()
     );
     candidate.connection.hold = Hold::Closing;
     candidate

@@ -14,6 +14,7 @@ pub(super) mod walk;
 use super::access::first_denied;
 use super::exchange::{Exchange, Figures};
 use super::response::Response;
+use crate::instance::Instance;
 use acl::check::may_run;
 use acl::user::User;
 use engine::command::args::OwnedArgs;
@@ -24,7 +25,7 @@ use runtime::net::ConnId;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use traffic::CoreTraffic;
+use traffic::{Clients, CoreTraffic};
 use walk::Walk;
 
 /// Number of rows in each ranking.
@@ -59,8 +60,8 @@ impl Viewer {
 /// Progress of the counting of commands.
 enum Traffic {
     Beginning,
-    Counting(Instant, Vec<CoreTraffic>),
-    Ending(Instant, Vec<CoreTraffic>),
+    Counting(Instant, CoreTraffic),
+    Ending(Instant, CoreTraffic),
     Counted(Value),
 }
 
@@ -111,7 +112,14 @@ impl Analysis {
         self.memory = Some(walk.result());
     }
 
-    pub(super) fn take_traffic(&mut self, cores: Vec<CoreTraffic>) {
+    pub(super) fn take_traffic(&mut self, cores: Vec<CoreTraffic>, instance: &Instance) {
+        let mut all = CoreTraffic::default();
+        cores.into_iter().for_each(|core| all.add(core));
+        let clients = if self.viewer.may_run("CLIENT LIST") {
+            Clients::Shown
+        } else {
+            Clients::Hidden
+        };
         self.traffic = match &self.traffic {
             Traffic::Ending(since, before) => {
                 // The counts don't know the database of a key.
@@ -119,11 +127,11 @@ impl Analysis {
                     (0..self.databases).all(|db| self.viewer.may_see(DbIndex(db), key))
                 };
                 Traffic::Counted(json!({
-                    "keys": self.viewer.may_run("HOTKEYS GET").then(|| traffic::hottest_keys(&cores, may_see)),
-                    "clients": self.viewer.may_run("CLIENT LIST").then(|| traffic::busiest_clients(before, &cores, since.elapsed())),
+                    "keys": self.viewer.may_run("HOTKEYS GET").then(|| traffic::hottest_keys(&all.keys, may_see, clients)),
+                    "clients": (clients == Clients::Shown).then(|| traffic::busiest_clients(before, &all, since.elapsed(), instance)),
                 }))
             }
-            _ => Traffic::Counting(Instant::now(), cores),
+            _ => Traffic::Counting(Instant::now(), all),
         };
     }
 

@@ -39,13 +39,15 @@ function prefixes(root) {
 
 function showAnalysis({ memory, traffic, micros: time }) {
   const large = it => [[code(it.key), small(it.db ? ` database ${it.db}` : "")], dot(typeTint(it.type), typeName(it.type)), bytes(it.bytes)];
-  const hot = it => [code(it.key), meter([it.share, "amber"])];
-  const busy = it => [named(it), code((it.command ?? "").toUpperCase().replace("|", " ")), count(it.commands), bytes(it.bytes)];
+  const hot = hottest => [[code(hottest.key), small(hottest.client ? `mostly ${whoIs(hottest.client)}` : "")], meter([hottest.share, "amber"])];
+  const lastCommand = ({ command }) => (command ? `last ${command.toUpperCase().replace("|", " ")}` : "");
+  const busy = client => [whoIs(client), small(lastCommand(client))];
   const made = small(`Analysed at ${new Date().toLocaleTimeString()}, in ${micros(time)}. Sums are estimates.`);
   show("prefixes", [memory ? prefixes(memory.prefixes) : forbidden("SCAN and MEMORY USAGE"), made].flat());
   show("largest", memory && table(["Key", "Type", "Memory"], memory.largest.map(large)));
   show("hottest", traffic.keys ? table(["Key", "Uses"], traffic.keys.map(hot), "No key was used twice.") : forbidden("HOTKEYS GET"));
-  show("busiest", traffic.clients ? table(["Client", "Last", "Commands", "Traffic"], traffic.clients.map(busy)) : forbidden("CLIENT LIST"));
+  if (traffic.clients) showRanking("busiest", "Client", traffic.clients, busy);
+  else show("busiest", forbidden("CLIENT LIST"));
 }
 
 document.querySelector("#analysis button").addEventListener("click", async ({ target: button }) => {

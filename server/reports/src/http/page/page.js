@@ -7,6 +7,7 @@ const main = document.querySelector("main");
 // The address is relative for proxies, and omits a login in the page's URL, which `fetch` would reject.
 const urlOf = path => new URL(path, location.origin + location.pathname);
 const named = ({ name, address }) => (name ? [name, small(` ${address}`)] : [address]);
+const whoIs = ({ name, address, user, library }) => [name, address, user && `user ${user}`, library].filter(Boolean).join(" · ");
 const state = name => dot({ online: "teal", down: "red" }[name] ?? "amber", name);
 const warning = (tint, problem, remedy) => element("p", { class: "warning", tint }, element("b", {}, problem), remedy);
 
@@ -29,6 +30,25 @@ function table(heads, rows, ifEmpty = "None") {
 function meter(...parts) {
   const bar = element("span", { class: "bar" }, ...parts.map(([share, tint]) => element("i", { share, tint })));
   return element("span", { class: "meter" }, bar, percent(parts[0][0]));
+}
+
+const MEASURES = { micros: ["Time", micros], commands: ["Commands", count], bytes: ["Traffic", bytes], disconnections: ["Closed", count] };
+const rankings = {};
+
+// Shows the ten clients that lead in the measure whose heading was clicked last.
+function showRanking(id, head, clients, describe) {
+  const ranking = Object.assign((rankings[id] ??= { by: "micros" }), { clients });
+  const heading = ([measure, [title]]) => {
+    const button = element("button", { "aria-pressed": measure === ranking.by, title: `Rank by ${title.toLowerCase()}` }, title);
+    button.addEventListener("click", () => {
+      ranking.by = measure;
+      showRanking(id, head, ranking.clients, describe);
+    });
+    return button;
+  };
+  const row = client => [describe(client), ...Object.entries(MEASURES).map(([measure, [, format]]) => format(client[measure]))];
+  const leaders = clients && [...clients].sort((one, other) => other[ranking.by] - one[ranking.by]).slice(0, 10);
+  show(id, leaders && table([head, ...Object.entries(MEASURES).map(heading)], leaders.map(row)));
 }
 
 function totals(status) {
@@ -119,7 +139,7 @@ function errors({ errors }) {
 
 function slowCommands({ slow }) {
   const quoted = word => (/^[^ "]+$/.test(word) ? word : `"${word.replaceAll('"', '\\"')}"`);
-  const command = entry => [element("code", {}, entry.words.map(quoted).join(" ")), small(`${entry.name} ${entry.client}`)];
+  const command = entry => [element("code", {}, entry.words.map(quoted).join(" ")), small(whoIs(entry.client))];
   const row = entry => [command(entry), micros(entry.micros), `${span(entry.age)} ago`];
   return table(["Command and client", "Took", "When"], slow.map(row), "No command has exceeded slowlog-log-slower-than.");
 }
@@ -146,6 +166,9 @@ function showStatus(status) {
   show("cluster", status.nodes && cluster(status));
   show("commands", commands(status));
   show("errors", errors(status));
+  for (const [by, head] of Object.entries({ user: "User", name: "Name", host: "Host" })) {
+    showRanking(`by-${by}`, head, status.loads?.[by], client => client.name || small("no name"));
+  }
   document.getElementById("analysis").hidden = !hasData;
   show("slow", status.slow && slowCommands(status));
   showHistory(status.history);

@@ -1,0 +1,109 @@
+//! `audit-log`: the commands that it records, and its lines.
+//!
+//! Invariant: a line has no password and no stored value. So arguments are left out unless their command is known to have neither.
+
+use super::identity::{ClientIdentity, shortened};
+use super::secrets::shown;
+use engine::command::args::Args;
+use engine::command::flags::{Acl, Flags};
+use engine::command::id::Known;
+use engine::command::table::{CommandId, table};
+use engine::command::traits::{Secrets, Traits};
+use engine::resp::words::push_quoted;
+use engine::shard::DbIndex;
+use engine::user_data::UserData;
+
+/// Number of words of a command that a line has at most.
+const MAX_WORDS: usize = 32;
+
+/// True for administrative commands, and for writes that name no keys, such as FLUSHALL.
+pub fn is_audited(command: CommandId) -> bool {
+    let row = table().row(command);
+    let is_wanted = row.flags.contains(Flags::ADMIN)
+        || row.flags.contains(Flags::WRITE) && row.keys.is_empty()
+        || row.flags.contains(Flags::DEFINES_INDEX)
+        || row.has(Traits::AUDITED);
+    // Servers send these to each other all the time.
+    let is_routine = || {
+        command.is(Known::Replconf)
+            || command.is(Known::Forward)
+            || row.has(Traits::FROM_NODES) && !row.flags.contains(Flags::WRITE)
+    };
+    is_wanted && !is_routine()
+}
+
+/// The text of an audited command: its name, the arguments that may be shown, and its database.
+pub fn describe(command: CommandId, db: DbIndex, args: &Args<'_>) -> String {
+    let mut text = table()
+        .full_name(command)
+        .to_string()
+        .replace('|', " ")
+        .to_uppercase();
+    let first = if table().parent(command).is_some() {
+        2
+    } else {
+        1
+    };
+    let end = (first + public_arguments(command))
+        .min(MAX_WORDS)
+        .min(args.len());
+    // Other reports hide all of ACL SETUSER, but an audit has to name the user. A rule in that place may be a password.
+    let names_user = matches!(table().row(command).secrets(), Some(Secrets::From(2)))
+        && !args.at(2).iter().any(|byte| b"><#!".contains(byte));
+    for (index, word) in shown(*args).enumerate().take(end).skip(first) {
+        let word = if names_user && index == 2 {
+            args.at(2)
+        } else {
+            word
+        };
+        let mut quoted = String::new();
+        push_quoted(&mut quoted, shortened(word));
+        text += &format!(" {}", UserData(quoted));
+    }
+    if end < args.len() {
+        text += &format!(" ({} more)", args.len() - end);
+    }
+    format!("{text} in database {}", db.0)
+}
+
+/// Number of a command's first arguments that can't be stored values or code.
+fn public_arguments(command: CommandId) -> usize {
+    let row = table().row(command);
+    match row.secrets() {
+        Some(Secrets::InCommand(_)) => 1,
+        _ if row.flags.contains(Flags::PROTECTED) || row.has(Traits::FROM_NODES) => 0,
+        _ if row.flags.contains(Flags::ADMIN)
+            || row.has(Traits::AUDITED)
+            || row.acl.contains(Acl::KEYSPACE) =>
+        {
+            MAX_WORDS
+        }
+        // The name of an index or a library.
+        _ if row.acl.contains(Acl::SEARCH) || command.is(Known::FunctionDelete) => 1,
+        _ => 0,
+    }
+}
+
+/// Logs an event with its client. It is a warning, so that no usual `loglevel` hides it.
+pub fn log(event: &str, client: &ClientIdentity) {
+    tracing::warn!(
+        client = client.id,
+        peer = client.peer,
+        "Audit: {event}, by {}",
+        client.logged()
+    );
+}
+
+/// Logs a failed login. `user` is None unless it exists: people type their password in the place of the name.
+pub fn log_failed_login(user: Option<&[u8]>, client: &ClientIdentity) {
+    match user {
+        Some(name) => log(
+            &format!(
+                "failed login as {}",
+                UserData(shortened(name).escape_ascii())
+            ),
+            client,
+        ),
+        None => log("failed login as an unknown user", client),
+    }
+}
