@@ -1,7 +1,7 @@
 //! An array in the leaves of a radix tree, whose clones share all nodes but the root.
 //!
 //! Elements that a node lacks are blank. So an array of any length is created at once, and a page is allocated by its first write.
-//! An array of one page is a single allocation, and a write to it needs no atomic instruction.
+//! An array of one page is a single allocation.
 //!
 //! Invariant: no node holds elements beyond the length of the array.
 
@@ -36,6 +36,10 @@ impl Element for u8 {
     }
 }
 
+/// This `Arc` has no weak references, so a plain load tells that a node has one owner. The standard `Arc` takes a locked
+/// instruction for that, on each level of each write.
+type SharedNode<T> = triomphe::Arc<Node<T>>;
+
 #[derive(Clone, Debug)]
 enum Node<T> {
     Page(Box<[T]>),
@@ -44,7 +48,7 @@ enum Node<T> {
     Inner {
         /// Each child covers 2 to the power of this many elements.
         shift: u32,
-        children: Box<[Option<Arc<Node<T>>>]>,
+        children: Box<[Option<SharedNode<T>>]>,
     },
 }
 
@@ -74,6 +78,15 @@ impl<T: Element> Node<T> {
         }
     }
 
+    /// The next node on the way to an element.
+    #[inline]
+    fn child(&self, at: usize) -> Option<&Node<T>> {
+        match self {
+            Node::Inner { shift, children } => children.get(child_index(at, *shift))?.as_deref(),
+            Node::Page(_) | Node::Cold(_) => None,
+        }
+    }
+
     fn covered_bits(&self) -> u32 {
         match self {
             Node::Page(_) | Node::Cold(_) => T::PER_PAGE.ilog2(),
@@ -88,7 +101,7 @@ impl<T: Element> Node<T> {
             return true;
         };
         for child in children {
-            if let Some(own) = child.as_mut().and_then(Arc::get_mut)
+            if let Some(own) = child.as_mut().and_then(SharedNode::get_mut)
                 && (*pages == 0 || !own.release(pages))
             {
                 return false;
@@ -106,7 +119,7 @@ impl<T: Element> Node<T> {
                 let span = 1 << *shift;
                 set_len(children, len.div_ceil(span).min(children.len()));
                 if let Some(Some(last)) = children.get_mut(len / span) {
-                    Arc::make_mut(last).truncate(len % span);
+                    SharedNode::make_mut(last).truncate(len % span);
                 }
             }
         }
@@ -164,7 +177,7 @@ impl<T: Element> Pages<T> {
         while len > 1 << self.root.covered_bits() {
             self.root = Node::Inner {
                 shift: self.root.covered_bits(),
-                children: Box::new([Some(Arc::new(std::mem::take(&mut self.root)))]),
+                children: Box::new([Some(SharedNode::new(std::mem::take(&mut self.root)))]),
             };
         }
         self.len = len;
@@ -179,9 +192,7 @@ impl<T: Element> Pages<T> {
     #[inline]
     fn node(&self, at: usize) -> &Node<T> {
         let mut node = &self.root;
-        while let Node::Inner { shift, children } = node
-            && let Some(Some(child)) = children.get(child_index(at, *shift))
-        {
+        while let Some(child) = node.child(at) {
             node = child;
         }
         node
@@ -190,9 +201,27 @@ impl<T: Element> Pages<T> {
     /// The elements from `at` on that are adjacent in their page: at least one. Blank ones may reach beyond the array.
     #[inline]
     pub fn run(&self, at: usize) -> &[T] {
+        self.run_in(self.node(at), at)
+    }
+
+    /// The elements at these indices. It descends level by level, so that the processor waits for the cache misses of a level at once.
+    #[inline]
+    pub fn gather<const N: usize>(&self, indices: [usize; N]) -> [&T; N] {
+        let mut nodes = [&self.root; N];
+        for _ in 0..(self.root.covered_bits() - T::PER_PAGE.ilog2()) / CHILD_BITS {
+            for (node, at) in nodes.iter_mut().zip(&indices) {
+                *node = node.child(*at).unwrap_or(node);
+            }
+        }
+        std::array::from_fn(|number| &self.run_in(nodes[number], indices[number])[0])
+    }
+
+    /// As [`Pages::run`], given the lowest node on the way.
+    #[inline(always)]
+    fn run_in<'a>(&self, node: &'a Node<T>, at: usize) -> &'a [T] {
         debug_assert!(at < self.len);
         let offset = at % T::PER_PAGE;
-        match self.node(at) {
+        match node {
             Node::Page(page) if offset < page.len() => &page[offset..],
             Node::Cold(block) => self.cold_run(block, at),
             _ => &T::blank_page()[offset..],
@@ -200,6 +229,7 @@ impl<T: Element> Pages<T> {
     }
 
     /// The elements from `at` to the end of their page, which is allocated or copied if necessary.
+    #[inline]
     pub fn run_mut(&mut self, at: usize) -> &mut [T] {
         assert!(at < self.len);
         if self.cold.is_some() {
@@ -222,9 +252,9 @@ impl<T: Element> Pages<T> {
                     if children.len() <= index {
                         set_len(children, index + 1);
                     }
-                    let child =
-                        children[index].get_or_insert_with(|| Arc::new(Node::covering(*shift)));
-                    node = Arc::make_mut(child);
+                    let child = children[index]
+                        .get_or_insert_with(|| SharedNode::new(Node::covering(*shift)));
+                    node = SharedNode::make_mut(child);
                 }
             }
         }
@@ -297,7 +327,7 @@ impl Pages<u8> {
                 Node::Cold(_) => return None,
                 Node::Inner { shift, children } => {
                     let child = children.get_mut(child_index(number * u8::PER_PAGE, *shift))?;
-                    node = Arc::get_mut(child.as_mut()?)?;
+                    node = SharedNode::get_mut(child.as_mut()?)?;
                 }
             }
         }

@@ -11,7 +11,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::{Element, Node, Pages, child_index, set_len};
+use super::{Element, Node, Pages, SharedNode, child_index, set_len};
 
 /// Pages of a block. A command holds a block for each cell that it touches, but smaller blocks need a larger index.
 const BLOCK_PAGES: usize = 4;
@@ -70,7 +70,7 @@ impl<T: Element> Pages<T> {
             self.cold.get_or_insert_default().blocks += 1;
         }
         self.pages_of(number)
-            .fill(Some(Arc::new(Node::Cold(block))));
+            .fill(Some(SharedNode::new(Node::Cold(block))));
     }
 
     /// Begins to note the cold blocks that are touched. Those that are not loaded seem blank from now on, so this is only for a clone.
@@ -108,7 +108,7 @@ impl<T: Element> Pages<T> {
     }
 
     /// The places of the pages of a complete block in their parent.
-    fn pages_of(&mut self, number: usize) -> &mut [Option<Arc<Node<T>>>] {
+    fn pages_of(&mut self, number: usize) -> &mut [Option<SharedNode<T>>] {
         let mut node = &mut self.root;
         loop {
             let Node::Inner { shift, children } = node else {
@@ -123,8 +123,8 @@ impl<T: Element> Pages<T> {
             if is_parent {
                 return &mut children[index..end];
             }
-            node = Arc::make_mut(
-                children[index].get_or_insert_with(|| Arc::new(Node::covering(*shift))),
+            node = SharedNode::make_mut(
+                children[index].get_or_insert_with(|| SharedNode::new(Node::covering(*shift))),
             );
         }
     }
@@ -140,7 +140,9 @@ impl<T: Element> Pages<T> {
             .unwrap_or_default()
             .chunks(T::PER_PAGE);
         for place in self.pages_of(number) {
-            *place = pages.next().map(|page| Arc::new(Node::Page(page.into())));
+            *place = pages
+                .next()
+                .map(|page| SharedNode::new(Node::Page(page.into())));
         }
         self.cold.get_or_insert_default().blocks -= 1;
     }

@@ -22,6 +22,13 @@ impl Hashes {
     }
 }
 
+/// The place of a bit among the cells of a chain.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Bit {
+    pub cell: usize,
+    pub mask: u8,
+}
+
 /// Everything about a filter except its bitmap.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Shape {
@@ -89,10 +96,14 @@ impl Filter {
         self.start..self.start + self.shape.bytes()
     }
 
-    /// The bits of an item, each as the index of a cell and a mask.
-    pub(super) fn places(self, Hashes(first, step): Hashes) -> impl Iterator<Item = (usize, u8)> {
-        let bits = (0..self.shape.hashes)
-            .map(move |count| first.wrapping_add(step.wrapping_mul(count)) % self.shape.bits);
-        bits.map(move |bit| (self.start + (bit / 8) as usize, 1 << (bit % 8)))
+    /// The bits of an item.
+    pub(super) fn places(self, Hashes(first, step): Hashes) -> impl ExactSizeIterator<Item = Bit> {
+        (0..self.shape.hashes as usize).map(move |count| {
+            let bit = first.wrapping_add(step.wrapping_mul(count as u64)) % self.shape.bits;
+            Bit {
+                cell: self.start + (bit / 8) as usize,
+                mask: 1 << (bit % 8),
+            }
+        })
     }
 }

@@ -10,14 +10,17 @@ pub use chunks::ChunkError;
 pub use filter::{Filter, Shape};
 
 use super::piece::Wants;
-use arrayvec::ArrayVec;
-use filter::Hashes;
+use filter::{Bit, Hashes};
 use sketches::{Pages, Sketch};
 
 /// Maximum number of bytes that one command allocates for bitmaps.
 const MOST_BYTES: usize = 8 << 30;
-/// An addition reads this many bits before it sets them.
-const BITS_AT_ONCE: usize = 16;
+/// Number of bits that are read together.
+const BITS_AT_ONCE: usize = 8;
+/// A lookup reads this many bits one by one, as most absent items lack one of them.
+const SINGLE_BITS: usize = 2;
+/// A filter of up to this many bytes is likely in the processor's cache, so a lookup reads all its bits one by one.
+const MAX_CACHED_BYTES: usize = 2 << 20;
 /// RedisBloom's options for hashes of 64 bits and for sizes that are not rounded to powers of two. Only its first versions
 /// created other filters.
 const SCALING: u64 = 5;
@@ -146,53 +149,84 @@ impl Bloom {
 
     /// False if the item was certainly never added.
     pub fn contains(&self, item: &[u8]) -> bool {
-        self.has(Hashes::of(item))
+        self.any_has(&self.filters, Hashes::of(item))
     }
 
-    fn has(&self, item: Hashes) -> bool {
-        self.filters.iter().rev().any(|filter| {
-            filter
-                .places(item)
-                .all(|(at, mask)| self.cells.run(at)[0] & mask != 0)
+    fn any_has(&self, filters: &[Filter], item: Hashes) -> bool {
+        let is_set = |bit: Bit| self.cells.run(bit.cell)[0] & bit.mask != 0;
+        filters.iter().rev().any(|filter| {
+            let mut bits = filter.places(item);
+            // In a cold filter, each needless bit would cost a read from the disk.
+            if filter.shape.bytes() <= MAX_CACHED_BYTES || !self.is_hot() {
+                return bits.all(is_set);
+            }
+            bits.by_ref().take(SINGLE_BITS).all(is_set)
+                && self.next_unset(&mut bits, &mut Default::default()) == 0
         })
+    }
+
+    /// Reads batches of `bits` until a batch has unset bits. Returns a mask of their places in `batch`, or 0 at the end.
+    #[inline]
+    fn next_unset(
+        &self,
+        bits: &mut impl ExactSizeIterator<Item = Bit>,
+        batch: &mut [Bit; BITS_AT_ONCE],
+    ) -> u32 {
+        let mut unset = 0;
+        while unset == 0 && bits.len() > 0 {
+            // An empty mask in a cell that is read anyway fills a short batch.
+            let mut filler = Bit::default();
+            for slot in &mut *batch {
+                *slot = bits.next().unwrap_or(filler);
+                filler.cell = slot.cell;
+            }
+            let cells = self.cells.gather(batch.map(|bit| bit.cell));
+            for (at, (cell, bit)) in cells.into_iter().zip(&*batch).enumerate() {
+                // A branch on the bit would be mispredicted half of the time.
+                unset |= u32::from(bit.mask & !cell != 0) << at;
+            }
+        }
+        unset
     }
 
     /// Adds an item. Returns false if it seems to be there already.
     pub fn add(&mut self, item: &[u8]) -> Result<bool, AddError> {
         let item = Hashes::of(item);
-        if self.has(item) {
+        let (&last, older) = self.filters.split_last().ok_or(AddError::Full)?;
+        let mut batch = Default::default();
+        let mut bits = last.places(item);
+        let mut unset = self.next_unset(&mut bits, &mut batch);
+        if unset == 0 || self.any_has(older, item) {
             return Ok(false);
         }
-        let filter = self.filter_with_room()?;
-        filter.shape.items += 1;
-        let mut places = filter.places(item).peekable();
-        while places.peek().is_some() {
-            // A write takes atomic instructions, which would make the cache misses of the bits follow each other.
-            let unset = |(at, mask): (usize, u8)| (at, mask & !self.cells.run(at)[0]);
-            let batch = ArrayVec::<_, BITS_AT_ONCE>::from_iter(
-                places.by_ref().take(BITS_AT_ONCE).map(unset),
-            );
-            for (at, mask) in batch.into_iter().filter(|(_, mask)| *mask != 0) {
-                self.cells.run_mut(at)[0] |= mask;
+        if last.shape.items >= last.shape.capacity {
+            bits = self.add_successor(last.shape)?.places(item);
+            unset = self.next_unset(&mut bits, &mut batch);
+        }
+        while unset != 0 {
+            let bit = batch[unset.trailing_zeros() as usize];
+            self.cells.run_mut(bit.cell)[0] |= bit.mask;
+            unset &= unset - 1;
+            if unset == 0 {
+                unset = self.next_unset(&mut bits, &mut batch);
             }
         }
+        self.filters[self.filters.len() - 1].shape.items += 1;
         self.summary.items = self.summary.items.saturating_add(1);
         Ok(true)
     }
 
-    fn filter_with_room(&mut self) -> Result<&mut Filter, AddError> {
-        let last = self.filters.last().ok_or(AddError::Full)?.shape;
-        if last.items >= last.capacity {
-            if !self.summary.scales() {
-                return Err(AddError::Full);
-            }
-            let capacity = last.capacity.saturating_mul(self.summary.expansion.into());
-            let next = new_shape(capacity, last.error / 2.0)
-                .and_then(|shape| self.add_bitmap(shape))
-                .ok_or(AddError::TooLarge)?;
-            self.filters = [&self.filters[..], &[next]].concat().into();
+    #[cold]
+    fn add_successor(&mut self, full: Shape) -> Result<Filter, AddError> {
+        if !self.summary.scales() {
+            return Err(AddError::Full);
         }
-        self.filters.last_mut().ok_or(AddError::Full)
+        let capacity = full.capacity.saturating_mul(self.summary.expansion.into());
+        let next = new_shape(capacity, full.error / 2.0)
+            .and_then(|shape| self.add_bitmap(shape))
+            .ok_or(AddError::TooLarge)?;
+        self.filters = [&self.filters[..], &[next]].concat().into();
+        Ok(next)
     }
 
     /// True if no block is cold.
@@ -208,7 +242,9 @@ impl Bloom {
             items: self.summary.items,
             filters: self.filters.len(),
             last,
-            bytes: places.map(|(at, _)| (at, self.cells.run(at)[0])).collect(),
+            bytes: places
+                .map(|bit| (bit.cell, self.cells.run(bit.cell)[0]))
+                .collect(),
         }))
     }
 
@@ -227,8 +263,8 @@ impl Bloom {
     /// Names the pieces in which an addition sets bits.
     pub fn want_bits(&self, item: &[u8], wants: &mut Wants) {
         if let Some(last) = self.filters.last() {
-            for (at, _) in last.places(Hashes::of(item)) {
-                wants.need_cells(&self.cells, at..at + 1);
+            for bit in last.places(Hashes::of(item)) {
+                wants.need_cells(&self.cells, bit.cell..bit.cell + 1);
             }
         }
     }
