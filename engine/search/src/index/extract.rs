@@ -41,13 +41,12 @@ pub(crate) struct Extract {
     /// None unless the index has a SCORE_FIELD.
     pub(super) score: Option<f32>,
     pub(super) language: Language,
+    /// The last late synonym that applies to it.
+    pub(super) last_synonym: Option<LateSynonym>,
     /// A hash of all the above. While a document keeps it, the document matches the same queries.
     pub fingerprint: u64,
     /// An estimate of the work of indexing it.
     pub work: usize,
-    /// The last late synonym that applies to it. The fingerprint leaves this out, so a document gets late synonyms only
-    /// when an indexed value changes.
-    pub(super) last_synonym: Option<LateSynonym>,
 }
 
 pub(super) fn wrong_type(field: &Field) -> Error {
@@ -107,7 +106,11 @@ impl Extract {
                 extract.add_field(number, field, document)?;
             }
         }
-        let properties = (extract.score.map(f32::to_bits), extract.language.number());
+        let properties = (
+            extract.score.map(f32::to_bits),
+            extract.language.number(),
+            extract.last_synonym,
+        );
         extract.fingerprint = hasher.hash_one((&extract.pieces, &extract.bytes, properties));
         Ok(Some(extract))
     }
