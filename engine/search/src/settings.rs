@@ -28,7 +28,7 @@ pub struct Settings {
     pub min_prefix: usize,
     /// Longest time between the reads of a cursor, in milliseconds.
     pub cursor_idle_ms: u64,
-    /// Most memory of all cursors, in bytes.
+    /// Most memory of all cursors, in bytes. A query over time series may keep as much of deleted samples.
     pub cursor_bytes: usize,
 }
 

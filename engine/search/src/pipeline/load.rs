@@ -3,10 +3,10 @@
 use crate::document::{Document, Found};
 use crate::error::Result;
 use crate::expression::{Matches, Value, number_text, of_ordered_bits};
-use crate::filter::{Filter, Mentions};
+use crate::filter::Filter;
 use crate::index::{Contents, EXACT_TAG, FOLDED_TAG};
 use crate::schema::{Definition, Flag, Kind};
-use crate::text::{fold_case, is_derived};
+use crate::text::fold_case;
 
 /// The source of a column.
 #[derive(Clone, PartialEq)]
@@ -17,6 +17,7 @@ pub(crate) enum Load {
     Score,
     /// The distance from one of [`Filter::targets`].
     Distance(usize),
+    /// The scan adds it to the row, as listing the terms may take several steps.
     MatchedTerms,
     Field(usize, Form),
     /// A field or path outside the schema.
@@ -118,14 +119,13 @@ impl Loader<'_> {
         }
         let Hit { contents, id, .. } = *hit;
         match load {
-            Load::Nothing => Some(Value::Missing),
+            Load::Nothing | Load::MatchedTerms => Some(Value::Missing),
             Load::Key => Some(Value::Text(contents.documents.keys.get(id).into())),
             Load::Distance(target) => Some(
                 self.filter.targets[*target]
                     .distance(contents, id, f64::INFINITY, work)
                     .map_or(Value::Missing, Value::Number),
             ),
-            Load::MatchedTerms => Some(self.matched_terms(hit, work)),
             Load::Field(field, _) => {
                 let tag = self.tag(load, hit)?;
                 Some(Value::Text(
@@ -134,25 +134,6 @@ impl Loader<'_> {
             }
             Load::Score | Load::Path(..) | Load::All => None,
         }
-    }
-
-    fn matched_terms(&self, hit: &Hit<'_>, work: &mut usize) -> Value {
-        let words = &hit.contents.texts.words;
-        let mut ids = Vec::from_iter(words.occurrences(hit.id).map(|word| word.term));
-        ids.sort_unstable();
-        ids.dedup();
-        let mut mentions = Mentions::new(self.filter, self.definition.language);
-        let terms = ids.iter().map(|id| words.terms.get(*id));
-        let mut matched =
-            Vec::from_iter(terms.filter(|term| !is_derived(term) && mentions.includes(term)));
-        matched.sort_unstable();
-        *work += 20 * words.length(hit.id) + mentions.work;
-        Value::List(
-            matched
-                .into_iter()
-                .map(|term| Value::Text(term.into()))
-                .collect(),
-        )
     }
 
     pub(crate) fn of_document(&self, load: &Load, document: Document<'_>) -> Result<Value> {

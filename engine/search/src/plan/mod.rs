@@ -161,6 +161,13 @@ impl Leg {
             _ => None,
         }
     }
+
+    /// The column of [`Load::MatchedTerms`].
+    pub(crate) fn terms_column(&self) -> Option<usize> {
+        self.loads
+            .iter()
+            .position(|load| matches!(load, Load::MatchedTerms))
+    }
 }
 
 impl Plan {

@@ -2,6 +2,8 @@
 //! connections may continue a cursor on any of its connections.
 
 use data::ordered::OrderedMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use data::random::Random;
@@ -21,10 +23,37 @@ struct Idle {
     until: Duration,
 }
 
+/// A cursor's part of the memory of all cursors. It lasts through a read, so that new cursors can't take its room.
+pub(super) struct Reservation {
+    total: Arc<AtomicUsize>,
+    bytes: usize,
+}
+
+impl Reservation {
+    /// Fails if it would grow, and take the total beyond `limit`.
+    fn resize(&mut self, bytes: usize, limit: usize) -> Result {
+        let resized =
+            |total: usize| Some(total - self.bytes + bytes).filter(|new| *new <= limit.max(total));
+        self.total
+            .fetch_update(Relaxed, Relaxed, resized)
+            .map_err(|_| error!("ERR All cursors together may hold {} MiB", limit >> 20))?;
+        self.bytes = bytes;
+        Ok(())
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Relaxed);
+    }
+}
+
 /// The idle cursors of a server.
 #[derive(Debug, Default)]
 pub struct Cursors {
     table: Mutex<OrderedMap<u64, Idle>>,
+    /// The sum of all reservations.
+    bytes: Arc<AtomicUsize>,
 }
 
 impl Cursors {
@@ -47,11 +76,7 @@ impl Cursors {
 
     /// Memory of their rows in bytes.
     pub fn bytes(&self) -> usize {
-        self.table
-            .lock()
-            .values()
-            .map(|idle| idle.query.bytes())
-            .sum()
+        self.bytes.load(Relaxed)
     }
 
     pub(super) fn park(&self, mut query: Box<Query>, until: Duration) -> Result<u64> {
@@ -60,14 +85,13 @@ impl Cursors {
                 "INDEX_CURSOR_LIMIT of {MAX_OF_INDEX} has been reached for an index"
             ));
         }
-        if query.cursor.is_none()
-            && self.bytes() + query.bytes() > query.plan().settings.cursor_bytes
-        {
-            return Err(error!(
-                "ERR All cursors together may hold {} MiB",
-                query.plan().settings.cursor_bytes >> 20
-            ));
-        }
+        let bytes = query.bytes();
+        let limit = query.plan().settings.cursor_bytes;
+        let reservation = query.reservation.get_or_insert_with(|| Reservation {
+            total: self.bytes.clone(),
+            bytes: 0,
+        });
+        reservation.resize(bytes, limit)?;
         let (mut table, mut random) = (self.table.lock(), Random::new(until.as_nanos() as u64));
         loop {
             // An id has to survive a double, and Lua's `tostring`.

@@ -14,7 +14,7 @@ use super::{Content, Fetch, Job, Progress, Source};
 use crate::document::Document;
 use crate::error::Result;
 use crate::expression::Value;
-use crate::filter::{Matcher, MatcherState};
+use crate::filter::{MatchedTerms, Matcher, MatcherState};
 use crate::index::{Contents, Extract, KeyState, Scratch, Update};
 use crate::pipeline::{Hit, Load, Nearness, Row, check_size};
 use crate::shared::{Original, ReadView};
@@ -397,5 +397,11 @@ fn revise(job: &Job, row: &mut Row, extract: Extract, budget: &mut Budget) -> Op
         });
     }
     fill_from_index(job, &hit, row, budget);
+    if let Some(column) = leg.terms_column() {
+        let unlimited = &mut Budget::new(usize::MAX);
+        row.values[column] =
+            MatchedTerms::default().advance(&leg.filter, &contents, hit.id, unlimited)?;
+        budget.spend(usize::MAX - unlimited.left());
+    }
     Some(())
 }

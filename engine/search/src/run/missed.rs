@@ -1,16 +1,25 @@
 //! The documents of a read view that have changed before the scan reached them. They are searched after the index, a few at a time.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::Budget;
+use crate::error::Result;
 use crate::index::{Contents, FormerDocument, Scratch, UsedParts};
 use crate::schema::Definition;
+use crate::shared::ReadView;
 
 /// The work of entering one batch of documents. A batch is freed at once, and the query is prepared anew for each.
 const BATCH_WORK: usize = 2_000_000;
+/// The work of looking at one change of a view.
+const CHANGE_WORK: usize = 200;
 
 #[derive(Default)]
 pub(super) struct Missed {
+    /// The numbers of the view's changes that it has yet to look at.
+    changes: Range<usize>,
+    /// The ids that it wants of these changes.
+    ids: Range<u32>,
     documents: Vec<Arc<FormerDocument>>,
     /// Their memory.
     bytes: usize,
@@ -20,12 +29,26 @@ pub(super) struct Missed {
 }
 
 impl Missed {
-    pub(super) fn add(&mut self, documents: Vec<Arc<FormerDocument>>) {
-        self.bytes += documents
-            .iter()
-            .map(|document| document.bytes())
-            .sum::<usize>();
-        self.documents.extend(documents);
+    /// Begins to collect the missed documents among `ids`, which the scan has passed.
+    pub(super) fn begin_collecting(&mut self, view: &ReadView, ids: Range<u32>) -> Result {
+        debug_assert!(self.changes.is_empty());
+        self.changes = 0..view.changes()?;
+        self.ids = ids;
+        Ok(())
+    }
+
+    /// Collects until the budget is spent. Returns true once it no longer needs the view.
+    pub(super) fn collect(&mut self, view: &ReadView, leg: usize, budget: &mut Budget) -> bool {
+        if let count @ 1.. = self.changes.len().min(1 + budget.left() / CHANGE_WORK) {
+            let first = self.changes.start;
+            self.changes.start += count;
+            budget.spend(count * CHANGE_WORK);
+            for document in view.missed(leg, &self.ids, first..first + count) {
+                self.bytes += document.bytes();
+                self.documents.push(document);
+            }
+        }
+        self.changes.is_empty()
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -33,7 +56,7 @@ impl Missed {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.documents.is_empty() && self.batch.is_none()
+        self.changes.is_empty() && self.documents.is_empty() && self.batch.is_none()
     }
 
     /// Fills the batch until the budget is spent. Returns it once it is complete.

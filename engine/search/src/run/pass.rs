@@ -130,20 +130,20 @@ impl Pass {
     }
 
     /// Prepares a cursor for the end of its read view. The next view has the documents that the scan has not reached.
-    pub(super) fn leave_view(&mut self) -> Result {
+    /// Returns false if the budget is spent first.
+    pub(super) fn leave_view(&mut self, budget: &mut Budget) -> Result<bool> {
         self.batch.demand.revises = true;
-        if let Some(view) = self
-            .batch
-            .demand
-            .view
-            .as_ref()
-            .filter(|_| !self.has_passed_index)
-        {
+        let Some(view) = &self.batch.demand.view else {
+            return Ok(true);
+        };
+        if !self.has_passed_index {
             let passed =
                 std::mem::replace(&mut self.first_of_view, self.position.id)..self.position.id;
-            self.missed.add(view.missed(self.job.round.leg, passed)?);
+            if !passed.is_empty() {
+                self.missed.begin_collecting(view, passed)?;
+            }
         }
-        Ok(())
+        Ok(self.missed.collect(view, self.job.round.leg, budget))
     }
 
     /// Does a small piece of work. A cursor has `room` for that many further rows.
@@ -277,6 +277,7 @@ impl Pass {
             .as_ref()
             .and_then(|view| view.beginning());
         if former_view.is_some_and(|former| former.revision != beginning.revision) {
+            job.shared.discard_nodes(&mut self.position.matching);
             self.position.matching.renew();
         }
         let leg = job.round.leg;
@@ -284,7 +285,8 @@ impl Pass {
         view.note_scan(leg, if has_ended { END } else { self.position.id });
         drop(reading);
         if has_ended {
-            self.missed.add(view.missed(leg, self.first_of_view..END)?);
+            self.missed
+                .begin_collecting(&view, self.first_of_view..END)?;
         }
         self.batch.demand.view = Some(view);
         Ok(has_ended)
@@ -298,7 +300,11 @@ impl Pass {
             .view
             .clone()
             .expect("it has read the index");
+        if !self.missed.collect(&view, self.job.round.leg, budget) || self.missed.is_empty() {
+            return Ok(());
+        }
         if self.missed.batch.is_none() {
+            self.job.shared.discard_nodes(&mut self.position.matching);
             self.position = Position::default();
             self.listing = TermListing::default();
         }
@@ -434,6 +440,7 @@ impl Pass {
 impl Drop for Pass {
     fn drop(&mut self) {
         self.job.shared.discard_rows(&mut self.pipeline);
+        self.job.shared.discard_nodes(&mut self.position.matching);
     }
 }
 

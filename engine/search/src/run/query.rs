@@ -10,6 +10,7 @@ use data::resp::reply::{Protocol, ReplyWriter};
 use data::time::UnixMillis;
 
 use super::admission::Admission;
+use super::cursors::Reservation;
 use super::loading::{Columns, NOT_KEPT};
 use super::pass::Pass;
 use super::reply::Reply;
@@ -119,6 +120,7 @@ pub struct Query {
     tail: Pipeline,
     pub(super) reply: Reply,
     pub(super) cursor: Option<u64>,
+    pub(super) reservation: Option<Reservation>,
 }
 
 impl Drop for Query {
@@ -193,6 +195,7 @@ impl Query {
             bounded_rows: 0,
             fused: BTreeMap::new(),
             cursor: None,
+            reservation: None,
         });
         query.begin_round();
         query
@@ -232,13 +235,14 @@ impl Query {
         self.reply = Reply::new(start, count.or(self.reply.room));
     }
 
-    /// Ends the read view of a cursor, so that writes copy nothing while it is idle.
-    fn leave_view(&mut self) -> Result {
-        if let Stage::Passing(pass) = &mut self.stage {
-            pass.leave_view()?;
+    /// Ends a read of a cursor, once the pass has taken all that it needs from the read view.
+    fn end_read(&mut self, budget: &mut Budget) -> Result<Option<Next>> {
+        if let Stage::Passing(pass) = &mut self.stage
+            && !pass.leave_view(budget)?
+        {
+            return Ok(None);
         }
-        self.admission = Admission::default();
-        Ok(())
+        Ok(Some(Next::Finish))
     }
 
     /// Begins again with a view that keeps all originals.
@@ -440,7 +444,7 @@ impl Query {
             Stage::Failed(_) | Stage::Ended => return Ok(Some(Next::Finish)),
             Stage::Asking => return ask(&self.job.round),
             Stage::Completing(strays) if strays.questions_left > 0 => return ask(&strays.round),
-            _ if self.reply.room_left() == Some(0) => return Ok(Some(Next::Finish)),
+            _ if self.reply.room_left() == Some(0) => return self.end_read(budget),
             _ => {}
         }
         if let Some(row) = self.reply.unfinished.take().or_else(|| self.tail.pop()) {
@@ -663,9 +667,9 @@ impl Query {
                 match if has_ended {
                     Ok(0)
                 } else {
-                    self.leave_view().and_then(|()| {
-                        cursors.park(self, now + Duration::from_millis(paging.idle_ms))
-                    })
+                    // Without a read view, writes copy nothing while the cursor is idle.
+                    self.admission = Admission::default();
+                    cursors.park(self, now + Duration::from_millis(paging.idle_ms))
                 } {
                     Ok(id) => writer.integer(id as i64),
                     Err(Error(line)) => {

@@ -110,7 +110,7 @@ fn find_marks(plan: &Plan, row: &Row, marks: &mut Vec<Marks>, budget: &mut Budge
     texts.all(|(number, ToDecorate { field, text, .. })| {
         marks.resize_with(marks.len().max(number + 1), Marks::default);
         let mut mentions =
-            Mentions::new(&plan.legs[0].filter, plan.index.definition.language).in_field(field);
+            Mentions::new(&plan.legs[0].filter, plan.index.definition.language, field);
         marks[number].find(text, budget, |word, budget| {
             let is_wanted = mentions.includes(word);
             budget.spend(std::mem::take(&mut mentions.work));

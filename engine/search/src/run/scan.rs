@@ -14,7 +14,7 @@ use super::{Job, Partial};
 use crate::Budget;
 use crate::error::Result;
 use crate::expression::{of_ordered_bits, ordered_bits};
-use crate::filter::{Clause, END, Match, Matcher, MatcherState};
+use crate::filter::{Clause, END, Match, MatchedTerms, Matcher, MatcherState};
 use crate::index::Contents;
 use crate::pipeline::{Hit, Load, Loader, Nearness, Pipeline, Row, Sort};
 use crate::plan::Leg;
@@ -34,6 +34,8 @@ pub(super) struct Position {
     /// Holds only for one read view.
     pub matching: MatcherState,
     candidates: Candidates,
+    /// Set if the last step has paused within the row of the document `id`.
+    paused_terms: Option<Box<MatchedTerms>>,
 }
 
 /// Passes rows to the steps of a leg, and counts them.
@@ -118,6 +120,11 @@ pub(super) struct Scan<'a> {
     /// The same for hits that rank by their scores or by their distances.
     lowest_score: f64,
     highest_distance: f64,
+    /// See [`Leg::terms_column`].
+    terms_column: Option<usize>,
+    /// The unfinished row of the previous step, and the row in which this step pauses.
+    resumed_terms: Option<Box<MatchedTerms>>,
+    paused_terms: Option<Box<MatchedTerms>>,
     /// Buffers.
     rank: Vec<u8>,
     row: Row,
@@ -151,6 +158,9 @@ impl<'a> Scan<'a> {
             hits: Vec::new(),
             lowest_score: f64::NEG_INFINITY,
             highest_distance: f64::INFINITY,
+            terms_column: job.leg().terms_column(),
+            resumed_terms: None,
+            paused_terms: None,
             rank: Vec::new(),
             row: Row::default(),
         };
@@ -160,7 +170,9 @@ impl<'a> Scan<'a> {
 
     /// Searches from `position` on. Returns true at the end.
     pub(super) fn step(mut self, position: &mut Position, budget: &mut Budget) -> Result<bool> {
+        self.resumed_terms = position.paused_terms.take();
         let has_ended = self.search(position, budget)?;
+        position.paused_terms = self.paused_terms.take().or(self.resumed_terms.take());
         let prepaid = &mut Budget::new(0);
         for hit in std::mem::take(&mut self.hits) {
             self.make_row(&hit, prepaid)?;
@@ -174,6 +186,7 @@ impl<'a> Scan<'a> {
             id,
             matching,
             candidates,
+            ..
         } = position;
         let statistics = &self.collector.job.round.statistics;
         if self.room == 0
@@ -235,6 +248,7 @@ impl<'a> Scan<'a> {
                 .count();
             self.collector.result.total += losers as u64;
             batch = &batch[losers..];
+            let with_current = batch;
             let Some(&Match { id, score }) = batch.split_off_first() else {
                 return Ok(batch);
             };
@@ -269,24 +283,37 @@ impl<'a> Scan<'a> {
             if score > self.collector.result.best_score {
                 self.collector.result.best_score = score;
             }
-            match (&mut *facets, self.sort) {
-                _ if hit
-                    .nearness
-                    .is_some_and(|near| near.distance > self.highest_distance) =>
-                {
-                    self.collector.result.total += 1
-                }
-                (Some(facets), _) => facets.add(self, &hit, budget)?,
-                (None, None) => self.make_row(&hit, budget)?,
-                (None, Some(sort)) if self.loses_by_first_key(&hit, sort) => {
-                    self.collector.result.total += 1
-                }
-                (None, Some(sort)) => self.choose(hit, sort, budget)?,
-            }
+            self.take_hit(hit, facets, budget)?;
             if budget.is_spent() {
-                return Ok(batch);
+                return Ok(if self.paused_terms.is_some() {
+                    with_current
+                } else {
+                    batch
+                });
             }
         }
+    }
+
+    #[inline(always)]
+    fn take_hit(
+        &mut self,
+        hit: Hit<'a>,
+        facets: &mut Option<Facets<'a>>,
+        budget: &mut Budget,
+    ) -> Result {
+        let is_too_far = hit
+            .nearness
+            .is_some_and(|near| near.distance > self.highest_distance);
+        match (facets, self.sort) {
+            _ if is_too_far => self.collector.result.total += 1,
+            (Some(facets), _) => facets.add(self, &hit, budget)?,
+            (None, None) => self.make_row(&hit, budget)?,
+            (None, Some(sort)) if self.loses_by_first_key(&hit, sort) => {
+                self.collector.result.total += 1
+            }
+            (None, Some(sort)) => self.choose(hit, sort, budget)?,
+        }
+        Ok(())
     }
 
     /// Derives the limits of scores and distances from the cutoff.
@@ -337,6 +364,7 @@ impl<'a> Scan<'a> {
             let Some(value) = self
                 .loader
                 .of_index(&self.leg.loads[key.column], &hit, &mut work)
+                .filter(|_| Some(key.column) != self.terms_column)
             else {
                 return self.make_row(&hit, budget);
             };
@@ -350,6 +378,10 @@ impl<'a> Scan<'a> {
         {
             self.collector.result.total += 1;
             return Ok(());
+        }
+        // The rows at the end of the step could not pause.
+        if self.terms_column.is_some() {
+            return self.make_row(&hit, budget);
         }
         if self.chosen.len() < self.room {
             self.chosen.push(Chosen {
@@ -376,7 +408,17 @@ impl<'a> Scan<'a> {
     }
 
     fn make_row(&mut self, hit: &Hit<'a>, budget: &mut Budget) -> Result {
-        if fill_from_index(self.collector.job, hit, &mut self.row, budget) {
+        let has_early = fill_from_index(self.collector.job, hit, &mut self.row, budget);
+        if let Some(column) = self.terms_column {
+            let mut progress = self.resumed_terms.take().unwrap_or_default();
+            let Some(terms) = progress.advance(&self.leg.filter, self.contents, hit.id, budget)
+            else {
+                self.paused_terms = Some(progress);
+                return Ok(());
+            };
+            self.row.values[column] = terms;
+        }
+        if has_early {
             return self.collector.push(&mut self.row, budget);
         }
         budget.spend(100);

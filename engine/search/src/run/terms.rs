@@ -18,6 +18,9 @@ use crate::text::Pattern;
 
 /// The work of making a row.
 const ROW_WORK: usize = 600;
+/// The work of testing a posting, and the number of postings that even the smallest step tests.
+const POSTING_WORK: usize = 4;
+const MIN_POSTINGS: usize = 64;
 
 /// The progress of a pass.
 #[derive(Default)]
@@ -28,6 +31,9 @@ pub(super) struct TermListing {
     list: usize,
     from: Vec<u8>,
     bookmark: Bookmark,
+    /// True once it is known that no document has the word itself.
+    is_misspelled: bool,
+    postings: PostingSearch,
 }
 
 impl TermListing {
@@ -59,7 +65,10 @@ impl TermListing {
                     budget,
                     &mut |id, budget| {
                         budget.spend(ROW_WORK);
-                        if any_posting(tags, id, budget, |posting| is_shown(posting.id)) {
+                        if self
+                            .postings
+                            .any(tags, id, budget, |posting| is_shown(posting.id))?
+                        {
                             rows.push(vec![Value::Text(tags.terms.get(id).into())]);
                         }
                         ControlFlow::Continue(())
@@ -101,9 +110,16 @@ impl TermListing {
             };
             if budget.is_spent() {
                 return false;
-            } else if let Some(id) = words.terms.find(checked.typos.word())
-                && any_posting(words, id, budget, |posting| is_shown(posting.id))
+            } else if !self.is_misspelled
+                && let Some(id) = words.terms.find(checked.typos.word())
             {
+                let is_used = self
+                    .postings
+                    .any(words, id, budget, |posting| is_shown(posting.id));
+                if is_used != ControlFlow::Continue(true) {
+                    self.is_misspelled = is_used.is_continue();
+                    continue;
+                }
                 add(checked.typos.word(), words.postings[id].len(), budget);
             } else if let Some(list) = spelling.included.get(self.list) {
                 if search_list(
@@ -121,20 +137,18 @@ impl TermListing {
                 let labels = checked.fields as u16
                     | u16::from(checked.fields >> DISTINCT_LABELS != 0) << DISTINCT_LABELS;
                 let mut visit = |id: u32, budget: &mut Budget| {
-                    if any_posting(words, id, budget, |posting| {
+                    if self.postings.any(words, id, budget, |posting| {
                         posting.labels() & labels != 0 && is_shown(posting.id)
-                    }) {
+                    })? {
                         add(words.terms.get(id), words.postings[id].len(), budget);
                     }
                     ControlFlow::Continue(())
                 };
-                if !words.terms.search(
-                    &Pattern::Fuzzy(checked.typos.clone()),
-                    false,
-                    &mut self.bookmark,
-                    budget,
-                    &mut visit,
-                ) {
+                let pattern = Pattern::Fuzzy(checked.typos.clone());
+                if !words
+                    .terms
+                    .search(&pattern, false, &mut self.bookmark, budget, &mut visit)
+                {
                     return false;
                 }
             }
@@ -147,16 +161,43 @@ impl TermListing {
     }
 }
 
-fn any_posting(
-    dictionary: &Dictionary,
+/// The place at which a search through the postings of a term has paused.
+#[derive(Default)]
+struct PostingSearch {
     term: u32,
-    budget: &mut Budget,
-    is_wanted: impl Fn(Posting) -> bool,
-) -> bool {
-    dictionary.postings[term]
-        .reader()
-        .inspect(|_| budget.spend(2))
-        .any(is_wanted)
+    /// The first document that it has not tested.
+    from: u32,
+}
+
+impl PostingSearch {
+    /// Tells whether a posting of the term is wanted. Breaks if the budget is spent first.
+    fn any(
+        &mut self,
+        dictionary: &Dictionary,
+        term: u32,
+        budget: &mut Budget,
+        is_wanted: impl Fn(Posting) -> bool,
+    ) -> ControlFlow<(), bool> {
+        let paused = std::mem::take(self);
+        let mut postings = dictionary.reader(term);
+        if paused.term == term {
+            postings.seek(paused.from);
+        }
+        for (tested, posting) in postings.enumerate() {
+            if tested >= MIN_POSTINGS && budget.is_spent() {
+                *self = PostingSearch {
+                    term,
+                    from: posting.id,
+                };
+                return ControlFlow::Break(());
+            }
+            budget.spend(POSTING_WORK);
+            if is_wanted(posting) {
+                return ControlFlow::Continue(true);
+            }
+        }
+        ControlFlow::Continue(false)
+    }
 }
 
 /// Visits the similar words of a dictionary, from the text `from` on. Returns true at their end.

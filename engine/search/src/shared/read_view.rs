@@ -221,22 +221,30 @@ impl ReadView {
         self.copies.lock().scan = ScanPlace { leg, id };
     }
 
-    /// The documents among `ids` that have changed before the scan of a leg reached them.
-    pub(crate) fn missed(&self, leg: usize, ids: Range<u32>) -> Result<Vec<Arc<FormerDocument>>> {
+    /// Number of the documents that have changed so far. Fails if there was no room for one.
+    pub(crate) fn changes(&self) -> Result<usize> {
         if self.has_overflowed.load(Relaxed) {
             return Err(TOO_MANY_CHANGES.into());
         }
+        Ok(self.copies.lock().changed.len())
+    }
+
+    /// Of these `changes`, the documents among `ids` that have changed before the scan of a leg reached them. The view must be open.
+    pub(crate) fn missed(
+        &self,
+        leg: usize,
+        ids: &Range<u32>,
+        changes: Range<usize>,
+    ) -> Vec<Arc<FormerDocument>> {
         let is_missed = |changed: &&Changed| {
             let id = changed.document.copy.id;
             ids.contains(&id) && ScanPlace { leg, id } >= changed.scan
         };
-        let copies = self.copies.lock();
-        Ok(copies
-            .changed
+        self.copies.lock().changed[changes]
             .iter()
             .filter(is_missed)
             .map(|changed| changed.document.copy.clone())
-            .collect())
+            .collect()
     }
 
     pub(crate) fn original(&self, version: KeyVersion) -> Option<Arc<Counted<Original>>> {

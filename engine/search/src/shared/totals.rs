@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use super::feed::Member;
 use super::read_view::Copies;
 use super::{Access, Patience, SharedIndex};
+use crate::filter::UnusedNodes;
 use crate::index::{Contents, Sorted};
 use crate::pipeline::Pipeline;
 
@@ -41,6 +42,7 @@ pub(super) enum Garbage {
     Members(Sorted<Member>),
     Copies(Copies),
     Rows(Pipeline),
+    Nodes(UnusedNodes),
 }
 
 /// A queue whose length can be read without its lock.
@@ -213,6 +215,7 @@ impl Totals {
         let is_gone = match &mut garbage {
             Garbage::Contents(contents) => contents.release_some(count),
             Garbage::Members(members) => members.release_some(count),
+            Garbage::Nodes(nodes) => nodes.release_some(count),
             Garbage::Rows(pipeline) => pipeline.release_some(count),
             Garbage::Copies(copies) => copies.release_some(count),
         };

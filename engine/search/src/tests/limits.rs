@@ -224,3 +224,116 @@ fn a_long_text_gets_the_fragments_with_the_most_matches() {
         "{reply}"
     );
 }
+
+#[test]
+fn matched_terms_pauses_within_a_document_and_shows_its_former_words() {
+    let patterns = joined(MAX_PATTERNS, "|", |number| format!("%other{number}%"));
+    for order in ["", "SORTBY 1 @n"] {
+        let mut data = Data::with(0);
+        data.write(0, &joined(2000, " ", |number| format!("word{number}")));
+        data.write(1, "other7");
+        data.apply();
+        let query = format!("word1|word1999|{patterns} {order}");
+        let plain = ask(&mut data, Request::Aggregate, &query);
+        let line = format!("{query} APPLY matched_terms() AS m");
+        let Outcome { reply, steps } = ask(&mut data, Request::Aggregate, &line);
+        assert!(steps > plain.steps + 80, "{steps}");
+
+        let plan = data
+            .plan(Request::Aggregate, &format!("FT i {line} DIALECT 2"))
+            .unwrap();
+        let beside_write = data.run(data.query(plan, Protocol::Resp2), STEP, |data, step| {
+            if step == steps - 40 {
+                data.write(0, "other8");
+            }
+        });
+        for reply in [reply.as_bytes(), &beside_write] {
+            let rows = array_elements(reply);
+            let mut lists = Vec::from_iter(
+                rows[1..]
+                    .iter()
+                    .map(|row| keys(array_elements(row).last().unwrap()).join(" ")),
+            );
+            lists.sort();
+            assert_eq!(lists, ["other7", "word1 word1999"]);
+        }
+    }
+}
+
+#[test]
+fn a_spelling_check_pauses_within_the_documents_of_a_word() {
+    let mut data = Data::default();
+    data.define(
+        Verb::Create,
+        "FT.CREATE i ON JSON SCHEMA $.a AS a TEXT $.b AS b TEXT",
+    )
+    .unwrap();
+    (0..3200).for_each(|number| data.set(number, Some(r#"{"a":"house horse"}"#)));
+    data.apply();
+    data.set(3200, Some(r#"{"b":"house"}"#));
+    data.apply();
+    let plan = data.plan(Request::SpellCheck, "FT i @b:hoyse").unwrap();
+    let mut steps = 0;
+    let reply = data.run(data.query(plan, Protocol::Resp2), 1, |_, step| steps = step);
+    let reply = String::from_utf8(reply).unwrap();
+    assert!(
+        reply.contains("house") && !reply.contains("horse"),
+        "{reply}"
+    );
+    assert!(steps >= 100, "{steps}");
+}
+
+#[test]
+fn the_nodes_of_a_large_query_are_freed_in_slices() {
+    let mut data = Data::with(10);
+    while data.registry.free_some(100) {}
+    let query = joined(2000, "|", |number| format!("(running -@n=={number})"));
+    ask(&mut data, Request::Search, &format!("`-({query})`"));
+    let slices = (0..1000)
+        .take_while(|_| data.registry.free_some(100))
+        .count();
+    assert!((60..1000).contains(&slices), "{slices}");
+}
+
+/// A cursor whose first read has one row.
+fn cursor_query(data: &Data, cursor_bytes: usize) -> Box<Query> {
+    let mut plan = data
+        .plan(Request::Aggregate, "FT i running WITHCURSOR COUNT 1")
+        .unwrap();
+    plan.settings.cursor_bytes = cursor_bytes;
+    data.query(plan, Protocol::Resp2)
+}
+
+#[test]
+fn a_cursor_looks_at_the_changes_of_its_view_in_steps() {
+    let mut data = Data::with(600);
+    let mut steps = 0;
+    let reply = data.run(cursor_query(&data, usize::MAX), 1, |data, step| {
+        steps = step;
+        if step == 1 {
+            (100..600).for_each(|number| data.set(number, None));
+        }
+    });
+    assert!(reply.starts_with(b"*2") && steps > 500, "{steps}");
+}
+
+#[test]
+fn a_cursor_that_grows_beyond_the_limit_in_a_later_read_fails() {
+    const LIMIT: usize = 50_000;
+    let mut data = Data::with(2000);
+    let index = data.plan(Request::Info, "FT.INFO i").unwrap().index;
+    let mut reply = data.run(cursor_query(&data, LIMIT), 1, |_, _| ());
+    let id = data::resp::elements::integer(array_elements(&reply)[1]).unwrap() as u64;
+    let query = data
+        .cursors
+        .take(&index, id, Some(100), start(Protocol::Resp2))
+        .unwrap();
+    assert!(data.cursors.bytes() > 0, "it keeps its room during a read");
+    reply = data.run(query, 1, |data, step| {
+        if step == 10 {
+            (0..2000).for_each(|number| data.set(number, None));
+        }
+    });
+    assert!(reply.starts_with(b"-ERR All cursors together"));
+    assert_eq!(data.cursors.bytes(), 0);
+}

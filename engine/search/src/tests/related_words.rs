@@ -181,3 +181,40 @@ fn shards_share_the_words_that_a_command_adds() {
     assert!(std::ptr::eq(first, second));
     assert_eq!(other, b"b");
 }
+
+#[test]
+fn a_late_synonym_applies_to_a_document_that_is_written_again_with_the_same_values() {
+    let mut data = index("SCHEMA $ AS t TEXT", &[r#""sofa""#; 3]);
+    data.apply();
+    data.define(
+        Verb::AddSynonyms,
+        "FT.SYNUPDATE i seats SKIPINITIALSCAN sofa couch",
+    )
+    .unwrap();
+    data.set(0, None);
+    data.set(0, Some(r#""sofa""#));
+    data.set(1, Some(r#""sofa""#));
+    assert_eq!(found(&mut data, "couch"), "0 1");
+}
+
+#[test]
+fn sounds_and_stems_are_shown_only_for_fields_that_have_them() {
+    let mut data = index(
+        "SCHEMA $.a AS a TEXT PHONETIC dm:en $.b AS b TEXT NOSTEM",
+        &[r#"{"a":"John walks","b":"Jon walked jan"}"#],
+    );
+    let plan = data
+        .plan(
+            Request::Aggregate,
+            "FT i jan|walking APPLY matched_terms() AS m",
+        )
+        .unwrap();
+    let reply = data.run(data.query(plan, Protocol::Resp2), 1, |_, _| ());
+    let row = array_elements(array_elements(&reply)[1]);
+    assert_eq!(keys(row[1]), ["jan", "john", "walks"]);
+    let reply = data.search("jan|walking RETURN 1 b HIGHLIGHT", |_, _| ());
+    assert_eq!(
+        keys(array_elements(&reply)[2]),
+        ["b", "Jon walked <b>jan</b>"]
+    );
+}
