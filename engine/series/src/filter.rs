@@ -124,11 +124,27 @@ impl Mentions {
         self.first.hasher().hash_one(label)
     }
 
-    fn admit(&self, conditions: &[Condition], labels: &Labels) -> bool {
-        let mut has_label = vec![false; conditions.len()];
-        // A series may repeat a label, and each repetition would follow the same chain.
-        let mut is_chain_done = vec![false; self.all.len()];
-        for label in labels.iter() {
+    /// Reads labels for about `work` nanoseconds. Returns the verdict after the last label.
+    fn admit(
+        &self,
+        conditions: &[Condition],
+        labels: &Labels,
+        check: &mut Check,
+        work: &mut usize,
+    ) -> Option<bool> {
+        let Check {
+            offset,
+            has_label,
+            is_chain_done,
+        } = check;
+        has_label.resize(conditions.len(), false);
+        is_chain_done.resize(self.all.len(), false);
+        for label in labels.iter_from(*offset) {
+            if *work == 0 {
+                return None;
+            }
+            *offset += label.packed_len();
+            *work = work.saturating_sub(2 * label.packed_len());
             for form in [
                 label,
                 Label {
@@ -149,11 +165,25 @@ impl Mentions {
                 }
             }
         }
-        conditions
-            .iter()
-            .map(|condition| condition.is_wanted)
-            .eq(has_label)
+        *work = work.saturating_sub(20 * conditions.len() + self.all.len() / 8);
+        Some(
+            conditions
+                .iter()
+                .map(|condition| &condition.is_wanted)
+                .eq(&*has_label),
+        )
     }
+}
+
+/// The progress of comparing the labels of one series with many conditions.
+#[derive(Debug, Default)]
+pub(crate) struct Check {
+    /// Bytes of the labels that are read.
+    offset: usize,
+    /// For each condition.
+    has_label: Vec<bool>,
+    /// A series may repeat a label, and each repetition would follow the same chain.
+    is_chain_done: Vec<bool>,
 }
 
 /// Conditions that all have to hold.
@@ -212,13 +242,25 @@ impl Filter {
 
     /// True if a series with these labels meets all conditions.
     pub fn admits(&self, labels: &Labels) -> bool {
+        let mut unlimited = usize::MAX;
+        self.check(labels, &mut Check::default(), &mut unlimited) == Some(true)
+    }
+
+    /// As [`Filter::admits`], for about `work` nanoseconds. None if it needs more.
+    pub(crate) fn check(
+        &self,
+        labels: &Labels,
+        check: &mut Check,
+        work: &mut usize,
+    ) -> Option<bool> {
         if !self.compares_all_pairs(labels) {
             let mentions = self.mentions.get_or_init(|| Mentions::new(self));
-            return mentions.admit(&self.conditions, labels);
+            return mentions.admit(&self.conditions, labels, check, work);
         }
-        self.conditions.iter().all(|condition| {
+        *work = work.saturating_sub(self.work(labels));
+        Some(self.conditions.iter().all(|condition| {
             condition.is_wanted == labels.iter().any(|label| condition.concerns(label))
-        })
+        }))
     }
 
     /// About the nanoseconds of [`Filter::admits`].

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::Name;
 use crate::directory::{Directory, Registration};
-use crate::filter::{Filter, hash};
+use crate::filter::{Check, Filter, hash};
 use crate::label_bloom::LabelBloom;
 use crate::settings::Settings;
 
@@ -69,6 +69,9 @@ pub struct Search {
     /// The list that is being filled, and the number of the labels that were looked up for it.
     new_list: BinaryHeap<Reverse<Next>>,
     looked_up: usize,
+    /// The series with the first of the `ids`, while its labels are checked.
+    candidate: Option<Arc<Settings>>,
+    check: Check,
 }
 
 /// The index.
@@ -189,6 +192,8 @@ impl Index {
                 lists: Vec::new(),
                 new_list: BinaryHeap::new(),
                 looked_up: 0,
+                candidate: None,
+                check: Check::default(),
             })
         })
     }
@@ -202,9 +207,17 @@ impl Index {
         found: &mut Vec<Arc<Settings>>,
     ) {
         while *work > 0 && !search.ids.is_empty() {
+            if let Some(candidate) = &search.candidate {
+                if let Some(is_match) = filter.check(&candidate.labels, &mut search.check, work) {
+                    found.extend(search.candidate.take().filter(|_| is_match));
+                    search.check = Check::default();
+                    search.ids.start += 1;
+                }
+                continue;
+            }
             let spent = match filter.wanted.get(search.lists.len()) {
                 Some(labels) => self.fill_list(labels, search),
-                None => self.advance(filter, search, found),
+                None => self.advance(search),
             };
             match spent {
                 Some(spent) => *work = work.saturating_sub(spent),
@@ -229,13 +242,8 @@ impl Index {
         Some(work)
     }
 
-    /// Moves one list on, or checks the series that all lists have next. Returns the work, or None if a list has ended.
-    fn advance(
-        &self,
-        filter: &Filter,
-        search: &mut Search,
-        found: &mut Vec<Arc<Settings>>,
-    ) -> Option<usize> {
+    /// Moves one list on, or takes the series that all lists have next as the candidate. Returns the work, or None if a list has ended.
+    fn advance(&self, search: &mut Search) -> Option<usize> {
         let mut candidate = Posting {
             label: 0,
             id: search.ids.start,
@@ -256,14 +264,12 @@ impl Index {
                 return Some(SEEK_WORK);
             }
         }
-        search.ids.start += 1;
         // The series may have gone during a pause.
         let Some(settings) = self.postings.get(&candidate) else {
+            search.ids.start += 1;
             return Some(SEEK_WORK);
         };
-        if filter.admits(&settings.labels) {
-            found.push(settings.clone());
-        }
-        Some(2 * SEEK_WORK + filter.work(&settings.labels) + settings.key.len())
+        search.candidate = Some(settings.clone());
+        Some(2 * SEEK_WORK + settings.key.len())
     }
 }

@@ -2,6 +2,7 @@
 
 use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
+use tikv_jemalloc_ctl::thread::{allocatedp, deallocatedp};
 
 const ELEMENTS: usize = 3000;
 
@@ -367,4 +368,75 @@ fn a_reply_of_many_parts_is_joined_in_order() {
     scene.ask("TS.ADD s 0 0\r\nTS.ADD s 299999 0");
     let samples = String::from_iter((0..300_000).map(|time| format!("*2\r\n:{time}\r\n+0\r\n")));
     assert!(scene.ask("TS.RANGE s - + AGGREGATION sum 1 EMPTY") == format!("*300000\r\n{samples}"));
+}
+
+#[test]
+fn many_conditions_pause_within_the_labels_of_one_series() {
+    let mut scene = Scene::new(1, Settings::default());
+    scene.ask(&format!(
+        "TS.CREATE s LABELS id 7 {} last 1",
+        elements().join(" ")
+    ));
+    assert_eq!(scene.ask("TS.QUERYINDEX id=7 a= b= last="), "*0\r\n");
+    assert_eq!(
+        scene.ask("TS.QUERYINDEX id=7 a= b= last!="),
+        "*1\r\n$1\r\ns\r\n"
+    );
+    scene.begin("TS.QUERYINDEX id=7 a= b= last!=");
+    (0..10).for_each(|_| scene.tick());
+    assert_eq!(scene.ask_meanwhile("TS.ALTER s LABELS a b"), "+OK\r\n");
+    assert_eq!(scene.finish(), "*1\r\n$1\r\ns\r\n");
+}
+
+#[test]
+fn a_query_begins_again_instead_of_keeping_too_many_deleted_series() {
+    let mut scene = Scene::new(1, Settings::default());
+    scene.ask("CONFIG SET maxmemory 200mb");
+    let for_keys = |last: usize, call: &str| {
+        format!(
+            "EVAL \"local long = ('x'):rep(1e6) for key = 1, {last} do redis.call({call}) end\" 0"
+        )
+    };
+    // A label makes a series large in far less time than samples.
+    let add = for_keys(
+        60,
+        "'ts.add', key, '*', 1, 'on_duplicate', 'last', 'labels', 'a', 'b', 'c', long",
+    );
+    let all = String::from_iter((1..=60).map(|key| format!(" {key}")));
+    for (change, expected) in [
+        (format!("{add}\r\nDEL 60"), "*60\r\n"),
+        (for_keys(20, "'del', key"), "*60\r\n"),
+        (for_keys(60, "'del', key"), "*0\r\n"),
+        (format!("{add}\r\nDEL{all}"), "*0\r\n"),
+    ] {
+        scene.ask(&add);
+        scene.begin("TS.MRANGE - + FILTER a=b");
+        scene.server.ask(scene.other, &change);
+        assert_eq!(&scene.finish()[..expected.len()], expected, "{change}");
+    }
+}
+
+#[test]
+fn a_query_with_latest_keeps_only_the_open_buckets_of_deleted_sources() {
+    let mut scene = Scene::new(1, Settings::default());
+    let long = "x".repeat(50_000);
+    for key in 0..50 {
+        scene.ask(&format!(
+            "TS.CREATE source{key} LABELS long {long}\r\nTS.CREATE target{key} LABELS a b"
+        ));
+        scene.ask(&format!(
+            "TS.CREATERULE source{key} target{key} AGGREGATION sum 100\r\nTS.ADD source{key} 1 777"
+        ));
+    }
+    let expected = scene.ask("TS.MGET LATEST FILTER a=b");
+    assert_eq!(expected.matches("777").count(), 50);
+    scene.begin("TS.MGET LATEST FILTER a=b");
+    let in_use =
+        || allocatedp::read().unwrap().get() as i64 - deallocatedp::read().unwrap().get() as i64;
+    let before = in_use();
+    let sources = String::from_iter((0..50).map(|key| format!(" source{key}")));
+    assert_eq!(scene.ask_meanwhile(&format!("DEL{sources}")), ":50\r\n");
+    let freed = before - in_use();
+    assert!(freed > 2_000_000, "{freed}");
+    assert_eq!(scene.finish(), expected);
 }

@@ -11,16 +11,18 @@ use engine::keyspace::key::Key;
 use engine::search::Fetch;
 use engine::series::Name;
 use engine::series::options::Request;
+use engine::series::settings::{Labels, Settings};
 use engine::shard::indexes::Observer;
 use engine::shard::{DbIndex, Shard};
 use engine::time::UnixMillis;
 use engine::value::Type;
 use engine::value::collection::Variant;
+use engine::value::paged::PagedType;
 use engine::value::series::Series;
 
 use super::shard_search::{Match, examine};
 
-/// Most bytes of deleted cold series that a query reads into memory. Other originals share nearly all memory with their keys.
+/// Most bytes of deleted cold series that a query reads into memory.
 const MAX_COLD_BYTES: usize = 16 << 20;
 
 /// The value that a key had at the view's position.
@@ -28,6 +30,12 @@ const MAX_COLD_BYTES: usize = 16 << 20;
 pub(super) enum Original {
     Hot(Series),
     Cold(Fetch),
+}
+
+/// A held series before its latest change.
+struct Change {
+    settings: Arc<Settings>,
+    bytes: usize,
 }
 
 #[derive(Default)]
@@ -44,8 +52,53 @@ pub(super) struct ViewState {
     cold_bytes: usize,
     /// Changed series that a match may still [await](Match::awaited).
     pub originals: BTreeMap<Name, Original>,
+    /// The changed matches whose hot samples the query has yet to read, each with the bytes that its key has dropped since.
+    /// The other bytes are shared with the key, except for rewritten chunks.
+    held: BTreeMap<Name, usize>,
+    /// The sum of these bytes.
+    dropped_bytes: usize,
+    /// An observer is only called before a change. So it measures the effect before the next change in the same partition.
+    unmeasured: BTreeMap<Partition, Change>,
     /// True if the whole database was replaced, or too much has changed, so that the query has to begin again.
     pub is_lost: bool,
+}
+
+impl ViewState {
+    /// Counts the bytes that a change has left to the view alone.
+    fn measure(&mut self, change: &Change, shard: &Shard, db: DbIndex) {
+        let name = &change.settings.key;
+        let Some(dropped) = self.held.get_mut(name) else {
+            return;
+        };
+        let entry = shard.database(db).get(Key::new(name, shard.seed()));
+        let shared = entry
+            .and_then(|entry| Series::of(entry.hot_value()?))
+            // With other settings it may be another series, as after RENAME.
+            .filter(|series| Arc::ptr_eq(series.settings(), &change.settings))
+            .map_or(0, Series::heap_bytes);
+        let bytes = change.bytes.saturating_sub(shared);
+        *dropped += bytes;
+        self.dropped_bytes += bytes;
+        self.is_lost |= self.dropped_bytes > shard.limits.search.cursor_bytes;
+    }
+
+    /// Lets go of the samples of a match that the query reads now.
+    pub(super) fn release(&mut self, key: &[u8]) {
+        self.dropped_bytes -= self.held.remove(key).unwrap_or(0);
+        if let Some(Original::Hot(series)) = self.originals.get_mut(key) {
+            *series = without_samples(series);
+        }
+    }
+}
+
+/// The rules of a series with their open buckets. LATEST needs no more of a source.
+fn without_samples(series: &Series) -> Series {
+    let settings = series.settings();
+    let mut copy = Series::new(&settings.key, settings.tuning, Labels::default());
+    for (rule, bucket) in settings.rules().iter().zip(series.buckets()) {
+        copy.add_rule(rule.clone(), *bucket);
+    }
+    copy
 }
 
 pub(super) struct ReadView {
@@ -93,6 +146,13 @@ impl Observer for ReadView {
         };
         let request = &self.request;
         let state = &mut *self.state();
+        if let Some(change) = state.unmeasured.remove(&partition) {
+            state.measure(&change, shard, db);
+        }
+        if state.is_lost {
+            return;
+        }
+        let mut is_cloned = false;
         if state
             .unsearched
             .get(&partition)
@@ -104,14 +164,27 @@ impl Observer for ReadView {
             if found.awaited().is_some() {
                 state.unread.insert(settings.key.clone());
             }
+            is_cloned = matches!(found, Match::Cloned(_));
             state.matches.push(found);
         }
-        let may_be_awaited = request.is_latest && settings.related().next().is_some()
-            || state.unread.contains(&settings.key);
-        if may_be_awaited && !state.is_lost && !state.originals.contains_key(&settings.key) {
+        let is_unread = state.unread.contains(&settings.key);
+        let hot = entry.hot_value().and_then(Series::of);
+        if let Some(series) = hot
+            && (is_cloned || is_unread || state.held.contains_key(&settings.key))
+        {
+            state.held.entry(settings.key.clone()).or_default();
+            let change = Change {
+                settings: series.settings().clone(),
+                bytes: series.heap_bytes(),
+            };
+            state.unmeasured.insert(partition, change);
+        }
+        let may_be_awaited = is_unread || request.is_latest && settings.related().next().is_some();
+        if may_be_awaited && !state.originals.contains_key(&settings.key) {
             let name = settings.key.clone();
-            let original = match entry.hot_value().and_then(Series::of) {
-                Some(series) => Original::Hot(series.clone()),
+            let original = match hot {
+                Some(series) if is_unread => Original::Hot(series.clone()),
+                Some(series) => Original::Hot(without_samples(series)),
                 None => {
                     state.cold_bytes += entry
                         .cold()

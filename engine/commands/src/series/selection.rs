@@ -342,7 +342,11 @@ impl Collecting {
             return Ok(());
         }
         budget.spend(ROW_WORK);
-        match (self.complete.pop(), &request.wanted) {
+        let next = self.complete.pop();
+        if let (Some(Match::Cloned(series)), Some(view)) = (&next, &self.view) {
+            view.state().release(&series.settings().key);
+        }
+        match (next, &request.wanted) {
             (Some(Match::Cloned(series)), Wanted::Range(range)) => {
                 let mut reader = Reader::new(range, &series, MAX_EMPTY_VALUES - self.empty_values);
                 reader.cold_reads().defers = true;
