@@ -10,7 +10,6 @@ use std::io;
 use std::path::Path;
 
 use crate::rdb::values::{parts, version_for};
-use engine::command::args::OwnedArgs;
 use engine::effect::stream::encode;
 use engine::resp::double::precise_text;
 use engine::search::schema;
@@ -26,7 +25,7 @@ use crate::rdb::format::{ValueType, Version};
 use crate::rdb::reader::Reader;
 use crate::rdb::{Fault, FaultKind, payload};
 use crate::snapshot::LoadFault;
-use crate::snapshot::commands::{Commands, add_entries, set_counters, without_entries};
+use crate::snapshot::commands::{self, Commands, add_entries, set_counters, without_entries};
 use crate::snapshot::reader::{Portion, RawKey, Record, SnapshotReader};
 
 /// Maximum number of elements that one command adds, as in Redis.
@@ -173,8 +172,7 @@ impl Script {
     }
 
     fn command(&mut self, words: &[&[u8]]) {
-        let words: OwnedArgs = words.iter().copied().collect();
-        encode(&words.as_args(), &mut self.bytes);
+        commands::encode(words, &mut self.bytes);
     }
 
     fn key<R: io::Read>(

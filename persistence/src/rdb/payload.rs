@@ -10,7 +10,7 @@ use super::writer::Writer;
 use engine::value::{Value, ValueRef};
 
 /// Size of the version and the checksum in bytes.
-const FOOTER: usize = 10;
+pub(crate) const FOOTER: usize = 10;
 
 /// Encodes a value, in `version` or the first later one that can represent it.
 pub fn dump(value: ValueRef<'_>, version: Version, compresses: bool) -> Vec<u8> {

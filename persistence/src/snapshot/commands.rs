@@ -80,7 +80,7 @@ fn whole_entries(bytes: &[u8], out: &mut impl Commands) -> Result<(), Fault> {
         skip_appendices(head.layout, &mut reader)?;
         match &bytes[start..reader.offset()] {
             _ if !out.wants(&head.key) => {}
-            value if value.len() < LONG => head.restore(value, out),
+            value if value.len() < LONG => head.restore(value.to_vec(), out),
             value => LongValue::new(head).take(value, true, out)?,
         }
     }
@@ -129,14 +129,14 @@ impl Head {
         }
     }
 
-    fn restore(&self, value: &[u8], out: &mut impl Commands) {
+    /// The payload takes over the buffer, as the value may be very large.
+    fn restore(&self, mut value: Vec<u8>, out: &mut impl Commands) {
         let code = self.layout.code();
+        value.reserve_exact(1 + payload::FOOTER);
+        value.insert(0, code);
         // RESTORE logs a payload of a newer version in a form that all servers read.
         let is_newer = code > ValueType::StreamListpacks2.code();
-        let payload = payload::seal(
-            [&[code], value].concat(),
-            if is_newer { Version::V14 } else { Version::V10 },
-        );
+        let payload = payload::seal(value, if is_newer { Version::V14 } else { Version::V10 });
         let expiry = self.expiry.as_deref().unwrap_or("0").as_bytes();
         match &self.usage {
             None => out.put(&[b"RESTORE", &self.key, expiry, &payload, b"ABSTTL"]),
@@ -314,7 +314,7 @@ impl LongValue {
         self.size = 0;
     }
 
-    fn convert_whole(&self, out: &mut impl Commands) -> Result<(), Fault> {
+    fn convert_whole(&mut self, out: &mut impl Commands) -> Result<(), Fault> {
         match self.head.layout {
             // A compressed one, as it comes from the tier.
             ValueType::String => {
@@ -324,7 +324,7 @@ impl LongValue {
                     .for_each(|piece| out.put(&[b"APPEND", &self.head.key, piece]));
                 self.head.expire(out);
             }
-            _ => self.head.restore(&self.rest, out),
+            _ => self.head.restore(std::mem::take(&mut self.rest), out),
         }
         Ok(())
     }
@@ -338,7 +338,7 @@ impl LongValue {
             (None, None) if !is_last => return Ok(()),
             (None, empty) => {
                 let empty = empty.map_or_else(|| without_entries(&self.rest), Ok)?;
-                self.head.restore(&empty, out);
+                self.head.restore(empty, out);
                 reader.number()?
             }
         };

@@ -20,6 +20,8 @@ use tls::Certificates;
 
 /// Bytes in one request. The target's other clients wait while it runs.
 const REQUEST: usize = 32 << 10;
+/// Longest word that is copied before it is sent.
+const MAX_COPIED_BYTES: usize = 256 << 10;
 /// Bytes after which the thread offers its processor. A core that wakes there might otherwise wait for a whole chunk.
 const TURN: usize = 4 << 10;
 /// A processor that returns later than this is busy. The thread would hardly advance if it went on offering it.
@@ -105,6 +107,23 @@ impl Link {
         }
     }
 
+    /// Sends a command from the buffers of its words. A copy of a RESTORE would double the memory that its value takes.
+    fn send_uncopied(&mut self, words: &[&[u8]]) {
+        let mut framing = std::mem::take(&mut self.unsent);
+        framing.extend(format!("*{}\r\n", words.len()).as_bytes());
+        for word in words {
+            framing.extend(format!("${}\r\n", word.len()).as_bytes());
+            if word.len() > MAX_COPIED_BYTES {
+                self.send(&std::mem::take(&mut framing), WINDOW);
+                self.send(word, WINDOW);
+            } else {
+                framing.extend_from_slice(word);
+            }
+            framing.extend(b"\r\n");
+        }
+        self.unsent = framing;
+    }
+
     fn offer_processor(&mut self) {
         let now = Instant::now();
         if now >= self.next_offer {
@@ -169,6 +188,9 @@ impl Commands for Link {
     }
 
     fn put(&mut self, words: &[&[u8]]) {
+        if words.iter().any(|word| word.len() > MAX_COPIED_BYTES) {
+            return self.send_uncopied(words);
+        }
         let before = self.unsent.len();
         encode(words, &mut self.unsent);
         if before / TURN != self.unsent.len() / TURN {
