@@ -17,6 +17,10 @@ use engine::command::spec::{Argument, ArgumentKind};
 use engine::command::table::{CommandId, table};
 use engine::effect::stream::encode;
 use engine::value::Type;
+use persistence::rdb::format::ValueType;
+use persistence::snapshot::chunk::{Chunk, Part, Source};
+use persistence::snapshot::commands::{CommandMaker, Commands};
+use runtime::allocator::thread_allocated;
 
 const CASES: &str = include_str!("../../data/growth.txt");
 const STATE_CASES: &str = include_str!("../../data/growth_of_state.txt");
@@ -603,4 +607,66 @@ fn the_payload_of_a_nearly_empty_sketch_is_small_and_restores_it() {
             assert_eq!(original, copy);
         }
     }
+}
+
+#[test]
+fn a_script_that_adds_to_a_large_bloom_filter_copies_no_pages_for_undo() {
+    const ITEMS: u64 = 1000;
+    let mut server = HandDriven::new(2, Settings::default());
+    let client = server.connect();
+    server.ask(client, "BF.RESERVE k 0.01 3000000");
+    let mut run = |command: &str, prefix: &str| {
+        let before = Meter::Bytes.read();
+        let script = format!(
+            "local sum = 0 for n = 1, {ITEMS} do sum = sum + redis.call('{command}', 'k', '{prefix}' .. n) end return sum"
+        );
+        assert_eq!(
+            server.ask(client, &format!("EVAL \"{script}\" 1 k")),
+            format!(":{ITEMS}\r\n")
+        );
+        Meter::Bytes.read() - before
+    };
+    assert!(
+        run("bf.add", "first") > 4_000_000,
+        "all pages are allocated"
+    );
+    let bytes = run("bf.add", "second").saturating_sub(run("bf.exists", "second"));
+    assert!((100..1000).contains(&(bytes / ITEMS)), "{bytes}");
+}
+
+#[test]
+fn a_slot_move_holds_the_value_of_a_module_once() {
+    struct MemoryAtCommand(i64);
+
+    impl Commands for MemoryAtCommand {
+        fn wants(&self, _: &[u8]) -> bool {
+            true
+        }
+
+        fn put(&mut self, _: &[&[u8]]) {
+            self.0 = thread_allocated();
+        }
+    }
+
+    const BYTES: i64 = 1_000_000;
+    let chunk = |part, bytes| Chunk {
+        bytes,
+        keys: 0,
+        source: Source {
+            shard: 0,
+            number: 0,
+        },
+        part,
+    };
+    let chunks = [
+        chunk(Part::First, vec![ValueType::Module.code(), 1, b'k']),
+        chunk(Part::Last, vec![1; BYTES as usize]),
+    ];
+    let before = thread_allocated();
+    let mut memory = MemoryAtCommand(before);
+    let mut maker = CommandMaker::default();
+    for chunk in &chunks {
+        maker.take(chunk, &mut memory).unwrap();
+    }
+    assert_eq!((memory.0 - before) / BYTES, 1);
 }
