@@ -6,7 +6,7 @@
 //! Adaptive:   see eviction/adaptive.rs
 //! ```
 
-use super::eviction::adaptive::{self, Evidence};
+use super::eviction::adaptive;
 use crate::limits::{AccessPolicy, Limits};
 use crate::random::Random;
 use crate::time::UnixMillis;
@@ -25,19 +25,19 @@ pub fn fresh(limits: &Limits, now: UnixMillis) -> u32 {
     }
 }
 
-/// The bits after one more access.
+/// The bits after one more access. Under `allkeys-adaptive`, `count_hit` makes them of the old bits and the turnover clock.
 #[inline(always)]
 pub(super) fn touched(
     old: u32,
     limits: &Limits,
     now: UnixMillis,
     random: &mut Random,
-    evidence: &mut Evidence,
+    count_hit: impl FnOnce(u32, u16) -> u32,
 ) -> u32 {
     match limits.access {
         AccessPolicy::Recency => seconds(now),
         AccessPolicy::Modification => old,
-        AccessPolicy::Adaptive => evidence.count_hit(old, limits.turnover_clock),
+        AccessPolicy::Adaptive => count_hit(old, limits.turnover_clock),
         AccessPolicy::Frequency => counted(old, limits, now, random),
     }
 }

@@ -352,7 +352,13 @@ impl<'a> ShardContext<'a> {
                 if no_touch {
                     return old;
                 }
-                let new = access::touched(old, limits, now, random, &mut eviction.evidence);
+                let new = access::touched(
+                    old,
+                    limits,
+                    now,
+                    random,
+                    eviction.hit_counter(db, key.bytes()),
+                );
                 if let Some(record) = undo
                     && new != old
                 {
@@ -441,7 +447,13 @@ impl<'a> ShardContext<'a> {
             ..
         } = &mut *self.shard;
         if let Some(mut entry) = databases[db].get_to_touch(key) {
-            let bits = access::touched(entry.access(), limits, now, random, &mut eviction.evidence);
+            let bits = access::touched(
+                entry.access(),
+                limits,
+                now,
+                random,
+                eviction.hit_counter(self.db, key.bytes()),
+            );
             if let Some(record) = undo
                 && bits != entry.access()
             {
@@ -542,7 +554,7 @@ impl<'a> ShardContext<'a> {
         }
         self.shard.keep_whole(self.db, key);
         let access = access::fresh(&self.shard.limits, self.now);
-        self.shard.eviction.note_created(key);
+        self.shard.eviction.note_created(self.db, key);
         let empty = Box::new(T::default()).into_value();
         if matches!(empty, Value::List(_) | Value::SortedSet(_)) {
             self.shard.refills.note(key, self.now, self.caller);
@@ -605,7 +617,7 @@ impl<'a> ShardContext<'a> {
                     limits,
                     self.now,
                     random,
-                    &mut eviction.evidence,
+                    eviction.hit_counter(self.db, key.bytes()),
                 ),
             );
             if old != new {
@@ -748,12 +760,18 @@ impl<'a> ShardContext<'a> {
         };
         let access = |old| match (own_access, old) {
             (Some(own), _) => own,
-            (None, Some(old)) => access::touched(old, limits, now, random, &mut eviction.evidence),
+            (None, Some(old)) => access::touched(
+                old,
+                limits,
+                now,
+                random,
+                eviction.hit_counter(self.db, key.bytes()),
+            ),
             (None, None) => access::fresh(limits, now),
         };
         let was_there = databases[db].put_with(key, value, expiry, access);
         if !was_there {
-            eviction.note_created(key);
+            eviction.note_created(self.db, key);
             self.shard.notify(self.db, key, Event::NEW);
         }
         self.shard.collect_discarded(self.db);

@@ -127,5 +127,6 @@ impl Shard {
         first.changes += take(changes);
         first.more_elements += take(more_elements);
         first.changes_at_flush = first.changes_at_flush.wrapping_add(take(changes_at_flush));
+        self.set_protection(&first.eviction.protection.clone().unwrap_or_default());
     }
 }

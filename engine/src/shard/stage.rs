@@ -11,9 +11,11 @@ use crate::time::UnixMillis;
 impl Shard {
     pub(super) fn empty_databases(&self) -> Databases {
         let partitioning = self.owned_slots.placement().partitioning();
-        Databases::new(
-            (0..self.databases.len()).map(|_| Database::partitioned(self.seed, partitioning)),
-        )
+        Databases::new((0..self.databases.len()).map(|_| {
+            let mut database = Database::partitioned(self.seed, partitioning);
+            drop(database.set_census_rule(self.eviction.census_rule.as_ref()));
+            database
+        }))
     }
 
     /// Runs `work` on the data being loaded, which `work` sees as the shard's databases. It must only load keys.

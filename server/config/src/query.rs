@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn patterns_ignore_case_and_find_each_name_once() {
         assert_eq!(
-            names(&["MAXMEMORY-P*", "maxmemory-policy"]),
+            names(&["MAXMEMORY-PO*", "maxmemory-policy"]),
             ["maxmemory-policy"]
         );
         assert_eq!(names(&["*of"]), ["replicaof", "slaveof"]);

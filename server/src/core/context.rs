@@ -70,6 +70,7 @@ impl CoreContext {
         let seed = process.seed.0 ^ u64::from(me.0).wrapping_mul(0x9e37);
         let mut shard = Shard::new(process.seed, seed, limits(&settings));
         shard.join_ledger(process.ledger.clone(), me);
+        shard.set_protection(&settings.memory.protect);
         shard.meter = Meter::new(clock(), settings.slow_log.latency_tracking);
         let layout = process.balance.layout().clone();
         let no_links = || LinkDirectory::new(layout.placement.partitioning());

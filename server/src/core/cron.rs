@@ -73,7 +73,7 @@ impl Cron {
         }
     }
 
-    /// Expires keys and frees memory until everything is done or the time slice is over.
+    /// Expires keys, counts protected ones and frees memory until everything is done or the time slice is over.
     fn run_slice(&mut self, context: &mut CoreContext) {
         // Freeing is slower while pages return to the kernel at once, so the clock is read after fewer elements.
         let (slice, batch) = match context.retention == Retention::None {
@@ -99,7 +99,8 @@ impl Cron {
                 false => expired = context.engine.expire_some(now, BATCH),
             }
             let shard = context.engine.shard();
-            if !shard.free_some(batch) && !shard.is_expiry_behind() {
+            let is_counting = shard.advance_census();
+            if !shard.free_some(batch) && !shard.is_expiry_behind() && !is_counting {
                 shard.report_dead_keys(false);
                 break false;
             }

@@ -6,16 +6,11 @@ use super::context::CoreContext;
 use crate::monitoring::latency::{end_timing, start_timing};
 use crate::search::SliceTimer;
 use crate::sessions::Hold;
-use engine::command::error::CommandError;
 use engine::order::ShardId;
 use engine::shard::compression::STEP_BYTES;
 use engine::shard::eviction::Room;
 use engine::time::SteadyMillis;
 use std::time::Duration;
-
-/// The command may need memory, and eviction could not free enough.
-pub(crate) const OUT_OF_MEMORY: CommandError =
-    CommandError::new("OOM command not allowed when used memory > 'maxmemory'.");
 
 /// Time for which a tick evicts, and the longest if it needs more to make up for its writes. Victims that are compressed
 /// don't get that long.

@@ -165,6 +165,7 @@ impl ServerCore {
             skips_checksums: shard.limits.skips_checksums,
             ..limits
         };
+        shard.set_protection(&change.settings.memory.protect);
         shard.accept_excess();
         self.residency = Default::default();
         let was_on = context.settings.append_only.appendonly;

@@ -159,6 +159,7 @@ fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
         ),
         _ => Default::default(),
     };
+    let protected = shard.protected_figures();
     Gauges {
         indexes,
         index_bytes: shard.indexes.bytes() as u64 + search.bytes,
@@ -197,6 +198,9 @@ fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
         client_bytes: clients.bytes,
         spare_bytes: clients.spare_bytes + spare_bytes(&core.context) as u64,
         database_bytes: shard.database_overhead() as u64,
+        protected_keys: protected.keys,
+        protected_bytes: protected.bytes,
+        counting_protected: protected.is_counting.into(),
         lua_bytes: core.scripting.pool.borrow().used_memory() as u64,
         token_bytes: shard.watch.token_bytes() as u64,
         tracked_keys: shard.tracking.keys() as u64,

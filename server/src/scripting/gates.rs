@@ -1,7 +1,6 @@
 //! Gate that refuses commands while a slow script runs, and the gates for commands that scripts call.
 
 use super::host::RunContext;
-use crate::core::eviction::OUT_OF_MEMORY;
 use crate::replication::refusals::NO_WRITES;
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Gate, Stop, When};
@@ -147,12 +146,14 @@ pub(crate) fn durable(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
 /// Refuses the first write if it needs memory and there is none.
 #[inline]
 pub(crate) fn memory(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
-    let is_refused = call.context.restrictions.is_out_of_memory
-        && call.is_first_write()
+    let Some(error) = call.context.restrictions.out_of_memory else {
+        return Ok(());
+    };
+    let is_refused = call.is_first_write()
         && call.row.flags.contains(Flags::DENYOOM)
         && !call.context.flags.contains(ScriptFlags::ALLOW_OOM);
     match is_refused {
-        true => refuse(OUT_OF_MEMORY),
+        true => refuse(error.clone()),
         false => Ok(()),
     }
 }

@@ -332,8 +332,11 @@ impl Pool {
             }
         };
         let mut restrictions = self.restrictions(start, flags);
-        restrictions.is_out_of_memory = script_shard.shard().room() == Room::Exhausted
-            && !self.process.storage.loading.is_under_way();
+        if script_shard.shard().room() == Room::Exhausted
+            && !self.process.storage.loading.is_under_way()
+        {
+            restrictions.out_of_memory = Some(script_shard.shard().out_of_memory());
+        }
         if let Err(error) = restrictions.admit(flags, wanted.is_read_only) {
             self.keep(machine, traces);
             return Err(error);

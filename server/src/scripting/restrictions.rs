@@ -1,6 +1,5 @@
 //! State of the server that restricts a script. It is determined when the script begins, and applies until it ends.
 
-use crate::core::eviction::OUT_OF_MEMORY;
 use crate::core::process::Process;
 use crate::replication::refusals::{
     MASTERDOWN, is_read_only, is_stale, lacks_replicas, no_replicas,
@@ -21,8 +20,8 @@ pub struct Restrictions {
     pub is_stale: bool,
     /// Error for each write while writes are refused, for example after a failed snapshot.
     pub no_writes: Option<CommandError>,
-    /// True if the server was out of memory.
-    pub is_out_of_memory: bool,
+    /// Error for writes that need memory, if the server had none.
+    pub out_of_memory: Option<&'static CommandError>,
     /// Slots that the script may access, on a node of a cluster.
     pub(super) slots: Option<ScriptSlots>,
 }
@@ -34,7 +33,7 @@ impl Restrictions {
             is_on_replica: is_read_only(process, settings),
             is_stale: is_stale(process, settings),
             no_writes: refusal_of_writes(process, settings, caller),
-            is_out_of_memory: false,
+            out_of_memory: None,
             slots: None,
         }
     }
@@ -70,8 +69,10 @@ impl Restrictions {
                 "ERR Can not execute a script with write flag using *_ro command.",
             ));
         }
-        if self.is_out_of_memory && !flags.contains(ScriptFlags::ALLOW_OOM) {
-            return Err(OUT_OF_MEMORY);
+        if let Some(error) = self.out_of_memory
+            && !flags.contains(ScriptFlags::ALLOW_OOM)
+        {
+            return Err(error.clone());
         }
         Ok(())
     }

@@ -402,6 +402,12 @@ fn warnings_follow_their_causes() {
         server.run(&format!("CONFIG SET {parameter} {good}"));
         server.until_warning(name, 0);
     }
+    server.run("SET job 1");
+    server.run("CONFIG SET maxmemory-protect db:0 maxmemory 1");
+    server.until_warning("memory_protected", 1);
+    server.until_metric("darter_protected_keys 1");
+    server.run("DEL job");
+    server.until_warning("memory_protected", 0);
     let scene = Scene::new("http-epoll");
     let confined = Monitored::by(|port| {
         let options = ["--io-backend", "auto", "--http-port", &port.to_string()];

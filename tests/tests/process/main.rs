@@ -40,6 +40,7 @@ mod migrate;
 mod newer_differential;
 mod newer_places;
 mod order;
+mod protected_keys;
 mod recorded_commands;
 mod recovery;
 mod releases;

@@ -8,6 +8,7 @@
 //! - For an entry with mark `Exact`, the wheel has a position at its expiry; for one with mark `Early`, an earlier
 //!   position.
 
+mod census;
 mod cold;
 mod defrag;
 mod memory;
@@ -17,6 +18,8 @@ mod sample;
 mod scan;
 mod snapshot;
 
+pub(super) use census::CandidateList;
+pub use census::{CensusRule, ProtectedKeys, SPARSEST};
 pub use cold::Offloaded;
 pub use defrag::Pass;
 pub use prefetch::{Lookups, MOST_PREFETCHED};
@@ -313,6 +316,7 @@ impl Database {
                 self.discarded.push(Discarded::Value(entry.take_value()));
                 bytes.add(key.slot(), entry.entry());
             }
+            bytes.note_expiry(key.slot(), entry.entry(), expiry);
             let class = SizeClass::of(entry.entry());
             let growth = entry.replace(value, expiry, mark, &share.slabs);
             if growth != 0 {
@@ -430,6 +434,7 @@ impl Database {
             return false;
         };
         let mut entry = self.bytes.lend(key.slot(), entry);
+        self.bytes.note_expiry(key.slot(), entry.entry(), expiry);
         let share = self.shares.at_slot(key.slot());
         share.count_expiry(&mut self.expiring, entry.expiry(), expiry);
         let mark = reschedule(&mut self.wheel, &key, entry.entry(), expiry);
@@ -692,6 +697,11 @@ impl Database {
         let bytes = self.allocated();
         let mut count = self.take_count();
         let large_keys = count.settled().large.take_records();
+        let lists = count
+            .settled()
+            .census
+            .as_mut()
+            .map(|census| census.take_lists());
         let series = count
             .settled()
             .series
@@ -711,6 +721,7 @@ impl Database {
             series,
             bytes,
         )
+        .with_lists(lists.unwrap_or_default())
     }
 
     #[cfg(test)]

@@ -15,6 +15,7 @@ pub mod key;
 mod large_keys;
 #[cfg(test)]
 mod model;
+pub mod protection;
 pub mod retired;
 pub mod sizes;
 pub mod slabs;

@@ -3,6 +3,7 @@
 
 use super::chunk::{Chunk, SlotTable};
 use super::cold::Extent;
+use super::database::CandidateList;
 use super::large_keys::Records;
 use super::wheels::Wheels;
 use crate::value::Value;
@@ -19,6 +20,7 @@ pub struct Retired {
     wheel: Wheels,
     large_keys: Vec<Records>,
     series: Vec<series::index::Index>,
+    lists: Vec<CandidateList>,
     /// Large values, which are freed first.
     values: Vec<LargeValue>,
     /// Estimate of the memory that is left, in bytes.
@@ -65,10 +67,23 @@ impl Retired {
             wheel,
             large_keys,
             series,
+            lists: Vec::new(),
             values: Vec::new(),
             freed: 0,
             extents: Vec::new(),
         }
+    }
+
+    pub(super) fn with_lists(self, lists: Vec<CandidateList>) -> Retired {
+        Retired { lists, ..self }
+    }
+
+    /// Wraps the lists that a census has dropped, unless they are empty.
+    pub(super) fn of_lists(lists: Vec<CandidateList>) -> Option<Retired> {
+        let has_keys = lists.iter().any(|list| !list.is_empty());
+        has_keys.then(|| {
+            Retired::new(Vec::new(), Wheels::default(), Vec::new(), Vec::new(), 0).with_lists(lists)
+        })
     }
 
     /// Wraps a large value that was removed from its key.
@@ -150,6 +165,11 @@ impl Retired {
                 match records.pop_last() {
                     Some(_) => freed += 1,
                     None => _ = self.large_keys.pop(),
+                }
+            } else if let Some(list) = self.lists.last_mut() {
+                freed += 1;
+                if list.pop_last().is_none() {
+                    self.lists.pop();
                 }
             } else if let Some(index) = self.series.last_mut() {
                 freed += 1;

@@ -84,12 +84,11 @@ pub(in crate::shard) struct Evidence {
 }
 
 impl Evidence {
-    /// Counts the use of a key, and returns its new access bits.
+    /// Counts the use of a key with these access bits.
     #[inline]
-    pub(in crate::shard) fn count_hit(&mut self, old: u32, clock: u16) -> u32 {
+    pub(super) fn count_hit(&mut self, old: u32, clock: u16) {
         let (uses, age) = class_of(old, clock);
         self.hits[uses][age] += 1.0;
-        bits((old as u8).saturating_add(1), clock)
     }
 
     /// Counts a sampled key.

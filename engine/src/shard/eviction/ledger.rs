@@ -23,6 +23,8 @@ const WEIGHT_PRECISION: u64 = 128;
 pub(super) struct Figures<T> {
     /// Memory of keys, values and their tables.
     pub bytes: T,
+    /// The part of `bytes` that belongs to protected keys.
+    pub protected_bytes: T,
     /// Number of keys that may be evicted, with [`Among`] as the index.
     pub candidates: [T; 2],
 }
@@ -96,6 +98,17 @@ impl Ledger {
         self.totals.sums.bytes.load(Relaxed) + self.indexes.bytes()
     }
 
+    pub(super) fn protected_bytes(&self) -> u64 {
+        self.totals.sums.protected_bytes.load(Relaxed)
+    }
+
+    /// [`Ledger::data_bytes`] without the protected keys, and without as large a share of the search indexes.
+    pub(super) fn unprotected_bytes(&self) -> u64 {
+        let share =
+            self.protected_bytes() as f64 / self.totals.sums.bytes.load(Relaxed).max(1) as f64;
+        (self.data_bytes() as f64 * (1.0 - share)) as u64
+    }
+
     /// Bytes that count towards `maxmemory`: the data and the reserve.
     #[inline]
     pub fn used(&self) -> u64 {
@@ -160,6 +173,10 @@ impl Ledger {
                 .sums
                 .bytes
                 .fetch_add(now.bytes.wrapping_sub(before.bytes), Relaxed);
+        }
+        if now.protected_bytes != before.protected_bytes {
+            let growth = now.protected_bytes.wrapping_sub(before.protected_bytes);
+            self.totals.sums.protected_bytes.fetch_add(growth, Relaxed);
         }
         for (among, (before, now)) in before
             .candidates
@@ -243,6 +260,7 @@ mod tests {
         for (keys, weight) in [(1000, 1000), (1005, 1000), (1010, 1010), (1, 1), (0, 0)] {
             let now = Figures {
                 bytes: 0,
+                protected_bytes: 0,
                 candidates: [keys; 2],
             };
             ledger.publish(ShardId(0), std::mem::replace(&mut before, now), now);

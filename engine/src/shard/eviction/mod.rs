@@ -16,6 +16,7 @@
 pub(super) mod adaptive;
 mod ledger;
 mod offers;
+mod protection;
 mod ranking;
 pub(super) mod sample;
 #[cfg(test)]
@@ -26,12 +27,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 pub use ledger::Ledger;
+pub use protection::{OUT_OF_MEMORY, ProtectedFigures};
 
 use super::Shard;
 use super::compression::Backlog;
-use crate::keyspace::Entry;
-use crate::keyspace::database::Database;
+use crate::keyspace::database::{CensusRule, Database};
 use crate::keyspace::key::Key;
+use crate::keyspace::protection::Protection;
+use crate::keyspace::{DbIndex, Entry};
 use crate::limits::Limits;
 pub use crate::limits::{Among, Policy};
 use crate::memory::Allocated;
@@ -96,7 +99,11 @@ pub(super) struct Eviction {
     /// The latest results of the shared ranking, for turns that find it locked.
     cutoff: Option<u64>,
     worth: Box<Worth>,
-    pub(super) evidence: Box<Evidence>,
+    evidence: Box<Evidence>,
+    /// None if no key is protected.
+    pub(super) protection: Option<Box<Protection>>,
+    /// The rule of the census of all databases. None if no prefix is protected.
+    pub(super) census_rule: Option<CensusRule>,
 }
 
 impl Eviction {
@@ -118,6 +125,8 @@ impl Eviction {
             cutoff: None,
             worth: Box::default(),
             evidence: Box::default(),
+            protection: None,
+            census_rule: None,
         }
     }
 
@@ -164,10 +173,24 @@ impl Eviction {
         }
     }
 
+    /// Counts the use of a key for [`super::access::touched`]. The hits of protected keys would mislead the policy about the others.
+    #[inline(always)]
+    pub(super) fn hit_counter(&mut self, db: DbIndex, key: &[u8]) -> impl FnOnce(u32, u16) -> u32 {
+        #[inline(always)]
+        move |old, clock| {
+            if !self.protects(db, key) {
+                self.evidence.count_hit(old, clock);
+            }
+            adaptive::bits((old as u8).saturating_add(1), clock)
+        }
+    }
+
     #[inline]
-    pub(super) fn note_created(&mut self, key: Key<'_>) {
-        self.created += 1;
-        self.newest = Some(key.hash());
+    pub(super) fn note_created(&mut self, db: DbIndex, key: Key<'_>) {
+        if !self.protects(db, key.bytes()) {
+            self.created += 1;
+            self.newest = Some(key.hash());
+        }
     }
 }
 
@@ -329,7 +352,10 @@ impl Shard {
         self.read_ledger();
         let is_step = change >= LARGEST_STEP
             || change * 1024 * u64::from(self.owned_slots.placement().shards()) >= limit;
-        if is_step || change > 0 && self.eviction.others + published + change > limit {
+        if is_step
+            || change > 0 && self.eviction.others + published + change > limit
+            || self.eviction.protection.is_some() && self.has_first_candidates()
+        {
             self.publish();
         }
         self.eviction.reached = self.eviction.reached.min(self.used_memory()).max(limit);
@@ -372,30 +398,37 @@ impl Shard {
 
     fn figures(&self) -> Figures<u64> {
         let mut candidates = [0; 2];
-        if self.eviction.empty_turns < MOST_EMPTY_TURNS {
-            for (_, database) in self.databases.filled() {
+        let mut protected_bytes = 0;
+        for (db, database) in self.databases.filled() {
+            protected_bytes += self.eviction.max_protected_bytes(db, database) as u64;
+            if self.eviction.empty_turns < MOST_EMPTY_TURNS {
                 for among in [Among::All, Among::Volatile] {
-                    candidates[among as usize] += self.candidates_in(database, among) as u64;
+                    candidates[among as usize] += self.candidates_in(db, database, among) as u64;
                 }
             }
         }
         Figures {
             bytes: self.data_bytes(),
+            protected_bytes,
             candidates,
         }
     }
 
     /// Number of keys that may be evicted, or more.
-    fn candidates_in(&self, database: &Database, among: Among) -> usize {
+    fn candidates_in(&self, db: DbIndex, database: &Database, among: Among) -> usize {
+        if self.eviction.protects_database(db) {
+            return 0;
+        }
         let spared = if self.spares_cold {
             database.cold_len()
         } else {
             0
         };
-        match among {
-            Among::All => database.len() - spared,
-            Among::Volatile => database.expiring_len().min(database.len() - spared),
-        }
+        let unprotected = match among {
+            Among::All => database.len() - database.protected().keys,
+            Among::Volatile => database.expiring_len() - database.protected().expiring,
+        };
+        unprotected.min(database.len() - spared)
     }
 
     /// Requests as many turns as should bring memory down to the limit, counting those that are owed already. Adds the shards
@@ -414,7 +447,7 @@ impl Shard {
             ..
         } = &mut self.eviction;
         let size = sample_size(ledger.candidates(among));
-        let key_bytes = ledger.data_bytes() / ledger.candidates(Among::All).max(1);
+        let key_bytes = ledger.unprotected_bytes() / ledger.candidates(Among::All).max(1);
         let turn_bytes = (key_bytes * size / ranking::samples_per_victim(&self.limits)).max(1);
         let missing = excess
             .div_ceil(turn_bytes)

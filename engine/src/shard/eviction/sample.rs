@@ -2,7 +2,8 @@
 //! keys, and the keys of a small database that is worse than the others.
 
 use super::offers::{Lot, Offer};
-use super::{Among, ranking};
+use super::{Among, Eviction, ranking};
+use crate::keyspace::database::SPARSEST;
 use crate::keyspace::{Database, Entry, Key};
 use crate::memory::Allocated;
 use crate::random::Random;
@@ -10,8 +11,6 @@ use crate::resp::args::OwnedArgs;
 use crate::shard::{DbIndex, Shard};
 use crate::time::UnixMillis;
 
-/// Largest number of keys that are read for each candidate, if only some keys are candidates.
-const SPARSEST: usize = 16;
 /// Number of keys by which a small database is judged.
 const PROBE: usize = 8;
 /// Number of keys whose sizes tell the usual one.
@@ -65,13 +64,36 @@ pub(in crate::shard) fn sort_by_score(keys: &mut [Scored<'_>]) {
 /// The keys that are drawn from a database's indexes. Drawing changes these, so only names can be kept.
 #[derive(Default)]
 pub(super) struct Drawn {
-    /// Keys with an expiry, of databases in which they are few.
+    /// The candidates of databases in which they are few.
     sparse: Names,
     large: Names,
 }
 
-fn is_sparse(database: &Database, among: Among) -> bool {
-    among == Among::Volatile && database.expiring_len() * SPARSEST < database.len()
+/// The place from which the candidates of a database are sampled.
+#[derive(PartialEq, Eq)]
+enum SampleSource {
+    Tables,
+    ExpiryWheel,
+    CensusList,
+    /// The whole database is protected.
+    Nowhere,
+}
+
+impl Eviction {
+    fn sample_source(&self, db: DbIndex, database: &Database, among: Among) -> SampleSource {
+        if self.protects_database(db) {
+            SampleSource::Nowhere
+        } else if database.lists_candidates() {
+            SampleSource::CensusList
+        } else if among == Among::Volatile
+            && database.expiring_len() * SPARSEST < database.len()
+            && database.protected().expiring == 0
+        {
+            SampleSource::ExpiryWheel
+        } else {
+            SampleSource::Tables
+        }
+    }
 }
 
 impl Shard {
@@ -86,17 +108,29 @@ impl Shard {
         let has_extra = self.looks_for_extra_keys();
         for (database, db) in self.databases.numbered_mut(0) {
             let db = DbIndex(db);
-            if is_sparse(database, self.limits.eviction.among()) {
-                let count = database.expiring_len() as f64 * share + self.random.unit();
-                for _ in 0..count as usize {
-                    database.random_expiring(
-                        || self.random.next_u64(),
-                        |entry| drawn.sparse.push(db, entry.key()),
-                    );
+            match self
+                .eviction
+                .sample_source(db, database, self.limits.eviction.among())
+            {
+                SampleSource::Nowhere => continue,
+                SampleSource::Tables => {}
+                SampleSource::CensusList => {
+                    database.sample_listed(share, self.random.next_u64(), &mut |entry| {
+                        drawn.sparse.push(db, entry.key())
+                    })
+                }
+                SampleSource::ExpiryWheel => {
+                    let count = database.expiring_len() as f64 * share + self.random.unit();
+                    for _ in 0..count as usize {
+                        database.random_expiring(
+                            || self.random.next_u64(),
+                            |entry| drawn.sparse.push(db, entry.key()),
+                        );
+                    }
                 }
             }
             let least_age = if self.limits.access.counts_uses() {
-                database.allocated() / GRACE_PARTS
+                (database.allocated() - database.protected_bytes()) / GRACE_PARTS
             } else {
                 0
             };
@@ -132,7 +166,9 @@ impl<'a> Sampler<'a> {
             spares_cold,
             ..
         } = self.shard;
-        let is_spared = *spares_cold && entry.is_cold() || hidden.hides(entry.key());
+        let is_spared = *spares_cold && entry.is_cold()
+            || hidden.hides(entry.key())
+            || eviction.protects(db, entry.key());
         if is_spared || limits.eviction.among() == Among::Volatile && entry.expiry().is_none() {
             return None;
         }
@@ -170,12 +206,20 @@ impl<'a> Sampler<'a> {
         );
     }
 
+    /// As [`Sampler::add_sample`], but reads further keys in place of the protected ones.
+    fn add_unprotected(&mut self, db: DbIndex, count: usize, keys: &mut Vec<Scored<'a>>) {
+        let database = self.shard.database(db);
+        let factor = database.len() as f64 / (database.len() - database.protected().keys) as f64;
+        self.add_sample(db, count as f64 * factor.min(SPARSEST as f64), keys);
+    }
+
     /// A sample in which all candidates are equally likely.
     pub(super) fn uniform(&mut self, drawn: &Drawn) -> Vec<Scored<'a>> {
         let mut keys = Vec::with_capacity(2 * self.size);
         self.add_named(&drawn.sparse, &mut keys);
         for (db, database) in self.shard.databases.filled() {
-            if !is_sparse(database, self.shard.limits.eviction.among()) {
+            let among = self.shard.limits.eviction.among();
+            if self.shard.eviction.sample_source(db, database, among) == SampleSource::Tables {
                 let count = (self.share * database.len() as f64).min((SPARSEST * self.size) as f64);
                 self.add_sample(db, count, &mut keys);
             }
@@ -201,7 +245,7 @@ impl<'a> Sampler<'a> {
         let (_, &mut cutoff, _) = scores.select_nth_unstable(count - 1);
         self.add_named(&drawn.large, &mut extra);
         if let Some(db) = self.bad_database(cutoff) {
-            self.add_sample(db, self.size as f64, &mut extra);
+            self.add_unprotected(db, self.size, &mut extra);
         }
         // An extra key is seen far more often than others, and would soon lose a tie.
         extra.retain_mut(|key| {
@@ -246,15 +290,15 @@ impl<'a> Sampler<'a> {
         let first = self.random.below(distance as u64) as usize;
         let mut probe = Vec::new();
         for (db, database) in databases.filled().skip(first).step_by(distance) {
-            let candidates = self
-                .shard
-                .candidates_in(database, self.shard.limits.eviction.among());
+            let candidates =
+                self.shard
+                    .candidates_in(db, database, self.shard.limits.eviction.among());
             if candidates > 0
                 && self.share < 1.0
                 && candidates as f64 * self.share < self.size as f64 / 4.0
             {
                 probe.clear();
-                self.add_sample(db, PROBE as f64, &mut probe);
+                self.add_unprotected(db, PROBE, &mut probe);
                 let bad = probe
                     .iter()
                     .filter(|key| ranking::last_of_ties(key.score) <= cutoff)

@@ -1,5 +1,7 @@
 //! Eviction on whole servers, whose shards take their turns at once.
 
+mod protected;
+
 use super::*;
 use crate::effect::event::Event;
 use crate::key::placement::Placement;

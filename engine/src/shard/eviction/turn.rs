@@ -13,7 +13,7 @@ use crate::time::UnixMillis;
 
 /// Number of scores that a turn adds to the ranking. They are few, so that it has those of many shards.
 const RANKED: u64 = 16;
-/// Turns go on until memory is below the limit by this part of the data. Otherwise each write would need a sample of its own.
+/// Turns go on until memory is below the limit by this part of the unprotected data. Otherwise each write would need a sample of its own.
 const AHEAD: u64 = 256;
 /// Number of elements of deleted values that a turn frees.
 const FREED: usize = 512;
@@ -34,11 +34,15 @@ impl Shard {
         if self.free_some(FREED) {
             return;
         }
+        if self.advance_census() {
+            // Samples may miss the candidates until the census has found them.
+            self.eviction.empty_turns = 0;
+        }
         self.read_ledger();
         let target = self
             .limits
             .max_memory
-            .saturating_sub(self.eviction.ledger.data_bytes() / AHEAD);
+            .saturating_sub(self.eviction.ledger.unprotected_bytes() / AHEAD);
         if self.has_memory_limit()
             && self.limits.eviction != Policy::Never
             && self.used_memory() > target

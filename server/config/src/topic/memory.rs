@@ -4,6 +4,7 @@ use super::{NATURAL, POSITIVE, WIDE_NATURAL};
 use crate::memory_size;
 use crate::resources::available_memory;
 use crate::value::{Kind, MemoryShare, Reason, Value, ValueLine, choice, single};
+use data::keyspace::protection::Protection;
 
 choice! {
     /// Choice of the keys that are evicted when memory is full.
@@ -75,6 +76,9 @@ topic! {
         /// Choice of the keys that are evicted when memory is full.
         maxmemory_policy: EvictionPolicy = EvictionPolicy::Noeviction, "maxmemory-policy",
             Kind::Choice(EvictionPolicy::WORDS);
+        /// Databases and key prefixes that are never evicted, such as `db:1 prefix:bull:`. In a prefix, `%` and two hexadecimal
+        /// digits stand for any byte.
+        protect: Protection = Protection::default(), "maxmemory-protect", Kind::Special("db:number prefix:text .."), [MULTI | DARTER];
         /// Compresses the least used values in memory when `maxmemory` is nearly reached, before any key is evicted.
         compression: bool = false, "maxmemory-compression", Kind::Switch, [DARTER];
         /// Suspends eviction and active expiry while a tool imports data. A change of the role turns it off.

@@ -72,6 +72,7 @@ pub mod memory;
 pub mod network;
 pub mod newer;
 pub mod plain;
+mod protection;
 pub mod replication;
 pub mod scripting;
 pub mod search;

@@ -225,6 +225,21 @@ pub(super) const WARNINGS: &[Warning] = &[
         },
     },
     Warning {
+        name: "memory_protected",
+        severity: Severity::Warning,
+        problem: "Protected keys take over 90 % of maxmemory",
+        remedy: "Writes fail at the limit. Raise maxmemory, delete such keys, or shorten maxmemory-protect.",
+        applies: |Facts {
+                      report, sources, ..
+                  }| {
+            let protected = report.sum.gauges.protected_bytes;
+            let limit = report.settings.memory.maxmemory.bytes();
+            protected > 0
+                && report.settings.tier.dir.is_none()
+                && is_near(protected + sources.ledger.reserve(), limit)
+        },
+    },
+    Warning {
         name: "memory_limit_low",
         severity: Severity::Warning,
         problem: "The container or machine has too little memory for maxmemory and the buffers",

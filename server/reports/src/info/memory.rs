@@ -102,8 +102,22 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         .gauge("redis_lazyfree_pending_objects");
     text.line("lazyfreed_objects", report.sum.shard.lazy_freed)
         .gauge("redis_lazyfreed_objects");
+    protection(report, text);
     compression(report, text);
     budgets(report, text);
+}
+
+fn protection(report: &Report, text: &mut Text) {
+    let gauges = &report.sum.gauges;
+    text.line("protected_keys", gauges.protected_keys)
+        .gauge("darter_protected_keys");
+    text.line("protected_bytes", gauges.protected_bytes)
+        .gauge("darter_protected_bytes");
+    text.line(
+        "protected_count_in_progress",
+        gauges.counting_protected.min(1),
+    )
+    .gauge("darter_protected_count_in_progress");
 }
 
 fn compression(report: &Report, text: &mut Text) {

@@ -106,6 +106,12 @@ counters! {
         spare_bytes,
         /// Bytes that the databases in use need beside their data.
         database_bytes,
+        /// Keys that `maxmemory-protect` names.
+        protected_keys,
+        /// Their bytes.
+        protected_bytes,
+        /// Shards that have yet to count some of these keys.
+        counting_protected,
         /// Bytes of requests that have not run.
         input_bytes,
         /// Bytes of unread and expected replies.

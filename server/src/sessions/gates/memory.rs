@@ -3,12 +3,12 @@
 use super::flags::may_write;
 use super::{Candidate, Gate, Stop, When};
 use crate::core::context::CoreContext;
-use crate::core::eviction::{OUT_OF_MEMORY, reserve};
+use crate::core::eviction::reserve;
 use crate::sessions::Hold;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::traits::Traits;
-use engine::shard::eviction::Room;
+use engine::shard::eviction::{OUT_OF_MEMORY, Room};
 
 /// Refuses commands that need memory if nothing can be evicted, and holds writers that outrun eviction.
 pub(super) const MEMORY: Gate = Gate {
@@ -33,7 +33,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
             if needs_memory(candidate) && !context.process.storage.loading.is_under_way() =>
         {
             match candidate.connection.pipeline.is_idle() {
-                true => Err(OUT_OF_MEMORY.into()),
+                true => Err(context.engine.shard_ref().out_of_memory().clone().into()),
                 // An earlier command of this client may free memory.
                 false => Err(Stop::Hold(Hold::Earlier)),
             }
@@ -45,7 +45,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
             candidate.core.evictor.has_waiting_writers = true;
             Err(Stop::Hold(Hold::Memory))
         }
-        _ if can_never_fit(candidate) => Err(OUT_OF_MEMORY.into()),
+        _ if can_never_fit(candidate) => Err(OUT_OF_MEMORY.clone().into()),
         _ => Ok(()),
     }
 }

@@ -3,6 +3,7 @@
 use series::index::Index;
 
 use super::Database;
+use super::census::Census;
 use crate::key::partition::{ByPartition, Partition, Partitioning};
 use crate::key::slot::Slot;
 use crate::keyspace::chunk::Chunk;
@@ -11,6 +12,7 @@ use crate::keyspace::key::{HashSeed, Key};
 use crate::keyspace::large_keys::{LARGE_ENTRY, LargeKeys};
 use crate::keyspace::sizes::{SizeClass, SizeCounts};
 use crate::memory::Allocated;
+use crate::time::UnixMillis;
 
 /// Size of a position in an expiry wheel in bytes.
 const POSITION_BYTES: usize = 8;
@@ -39,6 +41,7 @@ pub(super) struct Sums {
     pub(super) large: LargeKeys,
     /// The labels and rules of time series. Their bytes are a part of `tables`.
     pub(super) series: ByPartition<Index>,
+    pub(super) census: Option<Box<Census>>,
 }
 
 impl Sums {
@@ -63,6 +66,17 @@ impl Sums {
             (false, true) => self.large.insert(entry),
             (true, false) => self.large.remove(entry),
             _ => {}
+        }
+        if let Some(census) = &mut self.census {
+            census.note_size(slot, entry, before, growth);
+        }
+    }
+
+    /// Notes the expiry that an entry is about to get.
+    #[inline(always)]
+    pub(super) fn note_expiry(&mut self, slot: Slot, entry: Entry<'_>, expiry: Option<UnixMillis>) {
+        if let Some(census) = &mut self.census {
+            census.note_expiry(slot, entry, expiry.is_some());
         }
     }
 
@@ -104,6 +118,11 @@ impl Sums {
 
     /// Moves the bytes of a partition's entries.
     pub(super) fn move_to(&mut self, partition: Partition, other: &mut Sums) {
+        Census::move_share(
+            partition,
+            self.census.as_deref_mut(),
+            other.census.as_deref_mut(),
+        );
         self.large.move_to(partition, &mut other.large);
         if let Some(index) = self.series.move_to(partition, &mut other.series) {
             self.tables -= index.bytes();
@@ -134,6 +153,7 @@ impl ByteCount {
         let sums = Sums {
             large: LargeKeys::new(seed, partitioning),
             series: ByPartition::new(partitioning),
+            census: None,
             tables: 0,
             entries: 0,
             by_partition: ByPartition::new(partitioning),
@@ -144,6 +164,18 @@ impl ByteCount {
             sums,
             borrowed: None,
         }
+    }
+
+    /// The census, which lacks the growth of the borrowed entry.
+    #[inline]
+    pub(super) fn census(&self) -> Option<&Census> {
+        self.sums.census.as_deref()
+    }
+
+    /// See [`Sums::note_expiry`].
+    #[inline(always)]
+    pub(super) fn note_expiry(&mut self, slot: Slot, entry: Entry<'_>, expiry: Option<UnixMillis>) {
+        self.sums.note_expiry(slot, entry, expiry);
     }
 
     /// Bytes by which the borrowed entry has grown.
@@ -228,7 +260,24 @@ impl Database {
             + (self.wheel.len() + self.field_wheel.len()) * POSITION_BYTES
     }
 
-    /// Bytes of the lists that a database needs however few its keys are. They don't count as [`Allocated`].
+    /// Memory in bytes of the [protected keys](Database::protected), with their share of the tables by number.
+    pub fn protected_bytes(&self) -> usize {
+        let protected = self.protected();
+        if protected.keys == 0 {
+            return 0;
+        }
+        let entries = self
+            .bytes
+            .sums
+            .entries
+            .wrapping_add_signed(self.bytes.growth());
+        let share = protected.keys as f64 / self.len as f64;
+        let tables = ((self.allocated() - entries) as f64 * share) as usize;
+        // The borrowed entry may have shrunk since it was counted.
+        (protected.bytes + tables).min(self.allocated())
+    }
+
+    /// Bytes of the census, and of the lists that a database needs however few its keys are. They don't count as [`Allocated`].
     pub fn overhead(&self) -> usize {
         let sums = &self.bytes.sums;
         let shares = self.shares.values();
@@ -245,6 +294,7 @@ impl Database {
             + size_of_val(sums.series.values())
             + sums.sizes.overhead()
             + sums.large.overhead()
+            + self.bytes.census().map_or(0, Census::overhead)
             + self.wheel.overhead()
             + self.field_wheel.overhead()
     }
@@ -308,11 +358,11 @@ impl Database {
             let mut sizes = self.sizes().clone();
             self.for_each(&mut |entry| sizes.change(SizeClass::of(entry), -1));
             assert!(sizes.is_zero(), "every key is counted in its class");
+            self.check_census();
         }
-        std::mem::replace(
-            &mut self.bytes,
-            ByteCount::new(self.seed, self.shares.partitioning()),
-        )
+        let mut empty = ByteCount::new(self.seed, self.shares.partitioning());
+        empty.sums.census = self.bytes.census().map(Census::emptied);
+        std::mem::replace(&mut self.bytes, empty)
     }
 }
 

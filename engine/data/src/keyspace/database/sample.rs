@@ -4,7 +4,7 @@
 //! even distances instead: one pass finds all of them, and their misses overlap. Neighbours in hash order are unrelated, unless
 //! they have one hash tag, and the distances give each slot its share.
 
-use super::{Database, for_each_match};
+use super::{Database, SPARSEST, for_each_match};
 use crate::keyspace::entry::Entry;
 use crate::keyspace::large_keys::LARGE_ENTRY;
 use crate::random::Random;
@@ -28,9 +28,12 @@ impl Database {
     /// Visits the next few large entries, if a sample of this `share` has fewer of them. Skips those after which less than
     /// `least_age` bytes were added.
     pub fn sample_large(&mut self, share: f64, least_age: usize, visit: &mut dyn FnMut(Entry<'_>)) {
-        let count = self.large_len().min(RUN);
-        if (self.large_len() as f64 * share) < count as f64 {
-            self.visit_large(count, least_age, visit);
+        let all = self.large_len();
+        let unprotected = all - self.protected().large;
+        let count = unprotected.min(RUN);
+        if (unprotected as f64 * share) < count as f64 {
+            let with_protected = (count * all / unprotected).min(SPARSEST * RUN);
+            self.visit_large(with_protected, least_age, visit);
         }
     }
 
