@@ -240,13 +240,21 @@ impl Allocated for Database {
         if self.len == 0 {
             return 0;
         }
-        let positions =
-            self.wheel.len().min(2 * self.expiring) + self.field_wheel.len().min(2 * self.len);
+        let positions = self.counted_positions() + self.field_wheel.len().min(2 * self.len);
         self.bytes.total() + positions * POSITION_BYTES
     }
 }
 
 impl Database {
+    /// Number of positions in the expiry wheel that count as data. Only unprotected keys allow for stale ones: the positions of
+    /// evicted keys would otherwise displace a small cache beside many protected keys.
+    #[inline]
+    fn counted_positions(&self) -> usize {
+        self.wheel
+            .len()
+            .min(2 * self.expiring - self.protected().expiring)
+    }
+
     /// Returns the entry of a key for changes of its size that keep its contents, and that a snapshot therefore ignores.
     #[inline(never)]
     pub fn get_to_resize(&mut self, key: Key<'_>) -> Option<EntryMut<'_>> {
@@ -295,6 +303,7 @@ impl Database {
             + sums.sizes.overhead()
             + sums.large.overhead()
             + self.bytes.census().map_or(0, Census::overhead)
+            + (self.wheel.len().min(2 * self.expiring) - self.counted_positions()) * POSITION_BYTES
             + self.wheel.overhead()
             + self.field_wheel.overhead()
     }

@@ -142,7 +142,6 @@ fn misses_beside(shards: u16, policy: Policy, jobs: u64, name: fn(u64) -> String
 
 fn assert_as_few_misses(shards: u16, policy: Policy, jobs: u64, name: fn(u64) -> String) {
     let ratio = misses_beside(shards, policy, jobs, name) / misses_beside(shards, policy, 0, name);
-    eprintln!("RATIO {policy:?} {shards} {jobs} {ratio}");
     assert!(ratio < 1.02, "{policy:?} on {shards}: {ratio}");
 }
 
