@@ -91,6 +91,10 @@ pub struct Limits {
     pub is_importing: bool,
     /// `slowlog-entry-max-string-len`: the bytes that are kept of each word of a slow command.
     pub slow_word_bytes: usize,
+    /// `script-undo-memory-limit` in bytes.
+    pub script_undo_bytes: usize,
+    /// `script-undo-always`, or a `script-time-limit`.
+    pub undoes_all_scripts: bool,
     /// `lazyfree-lazy-expire`: a deletion by expiry is logged as UNLINK instead of DEL.
     pub lazy_expire: bool,
     /// `lazyfree-lazy-eviction`: a deletion by eviction is logged as UNLINK instead of DEL.
@@ -176,6 +180,8 @@ impl Default for Limits {
             lfu_decay_minutes: 1,
             is_importing: false,
             slow_word_bytes: 128,
+            script_undo_bytes: 1 << 30,
+            undoes_all_scripts: false,
             lazy_expire: false,
             lazy_eviction: false,
             lazy_server_del: false,

@@ -67,6 +67,8 @@ pub enum Payload {
     Subtask(Box<dyn Subtask>),
     /// A task of the server, see [`crate::order::block::OpKind::ShardTask`].
     ShardTask(ShardTask),
+    /// The budget of a script, see [`crate::order::block::OpKind::Record`].
+    UndoBudget(Arc<crate::order::UndoBudget>),
     /// The link of a blocked command, see [`crate::order::block::OpKind::Unlink`].
     Link(Arc<Registration>),
     /// A shard's turn to serve blocked clients, before or after it is taken.

@@ -121,6 +121,11 @@ impl LogStream {
         self.bytes.len()
     }
 
+    /// Memory of the commands and their entries, in bytes.
+    pub(crate) fn used_bytes(&self) -> usize {
+        self.len() + size_of_val(self.entries.as_slice())
+    }
+
     /// Adds a command. Words with allocations of their own are shared instead of copied.
     pub fn push(&mut self, place: LogPosition, part: Part, db: DbIndex, words: &Args<'_>) {
         let start = self.bytes.len();

@@ -337,6 +337,8 @@ impl Participant {
             | OpKind::LinkBarrier(_)
             | OpKind::ServeBlocked(_)
             | OpKind::Served(_)
+            | OpKind::Record(_)
+            | OpKind::Commit(_)
             | OpKind::Undo(_)
             | OpKind::Ready => self.run_ops(block, first, count, turn),
             // While it waits for a lock or for the disk, later requests arrive that will find it blocked.
@@ -655,6 +657,10 @@ impl Participant {
                     block.set_payload(index, Payload::Turn(turn));
                 }
             }
+            OpKind::Record(transaction) => {
+                self.record_script(Holder(transaction.0), block.take_payload(index))
+            }
+            OpKind::Commit(transaction) => self.end_script(Holder(transaction.0), true),
             OpKind::Undo(transaction) => self.end_script(Holder(transaction.0), false),
             OpKind::Served(waiter) => {
                 let reply = block.args(&block.ops[index]).get(0).unwrap_or_default();

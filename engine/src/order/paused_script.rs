@@ -79,7 +79,7 @@ impl Participant {
                 self.fetch_for_script(from, block(), missed);
                 return ScriptResult::Pauses;
             }
-            ScriptResult::NeedsAllLocks | ScriptResult::NeedsOwnThread => {
+            ScriptResult::NeedsAllLocks | ScriptResult::NeedsOwnThread | ScriptResult::Aborted => {
                 uncommitted.undo(&mut self.shard)
             }
             ScriptResult::Pauses => {
@@ -138,7 +138,7 @@ impl Participant {
         let mut script_shard = ScriptShard::new(&mut self.shard, &self.locks, reach, paused.now);
         let mut reply = Vec::new();
         let ran = script_runner.go_on(&mut script_shard, &mut reply);
-        if !script_shard.missed.is_empty() {
+        if ran != ScriptResult::Aborted && !script_shard.missed.is_empty() {
             reply = MANY_VALUES.to_vec();
         }
         paused.uncommitted.end(&mut self.shard);
@@ -160,12 +160,16 @@ impl Participant {
             ..
         } = *paused;
         match ran {
-            ScriptResult::NeedsAllLocks => uncommitted.undo(&mut self.shard),
+            ScriptResult::NeedsAllLocks | ScriptResult::Aborted => {
+                uncommitted.undo(&mut self.shard)
+            }
             _ => uncommitted.commit(&mut self.shard),
         }
         block.replies = reply;
         block.set_answer(0, 0);
-        if let (OpKind::Script(command), ScriptResult::Ended) = (block.ops[0].kind, ran) {
+        if let (OpKind::Script(command), ScriptResult::Ended | ScriptResult::Aborted) =
+            (block.ops[0].kind, ran)
+        {
             let took = self.shard.meter.record_since(command, began);
             (block.done_mut(0).took, block.ended) = (took, self.shard.meter.ended());
         }
@@ -201,7 +205,9 @@ impl Participant {
             block.done_mut(index).answer = super::block::Answer::Deferred;
         }
         match ran {
-            ScriptResult::Ended => block.done_mut(index).took = self.shard.meter.lap(command),
+            ScriptResult::Ended | ScriptResult::Aborted => {
+                block.done_mut(index).took = self.shard.meter.lap(command)
+            }
             // The script is timed when it ends.
             _ => self.shard.meter.start(),
         }
@@ -250,7 +256,7 @@ impl Core {
                 Submitted::PendingAlone
             }
             ScriptResult::NeedsOwnThread => unreachable!("a lender serves no clients"),
-            ScriptResult::Ended => {
+            ScriptResult::Ended | ScriptResult::Aborted => {
                 self.serve_touched(request.now);
                 Submitted::Done
             }

@@ -53,6 +53,8 @@ pub enum ScriptResult {
     Pauses,
     /// It had to pause on a lender. It was stopped, and has to run again on its shard's own thread.
     NeedsOwnThread,
+    /// It was ended as a runaway, and its error is written. Its writes have to be undone.
+    Aborted,
 }
 
 /// The command that starts a script.
@@ -112,7 +114,7 @@ pub enum Called {
 pub(super) enum Reach<'a> {
     /// Keys of this shard without earlier lock requests. The writes can be undone.
     Here(QueuePosition, &'a mut Uncommitted, &'a Links),
-    /// Keys that the script has locked. The writes can be undone. The other fields are the log position and the number of
+    /// Keys that the script has locked, which may be all. The writes are recorded. The other fields are the log position and the number of
     /// commands run so far.
     Declared(
         Holder,
@@ -177,7 +179,16 @@ impl<'a> ScriptShard<'a> {
 
     /// True if the script holds all locks.
     pub fn is_everything(&self) -> bool {
-        matches!(self.reach, Reach::Everything(..))
+        match &self.reach {
+            Reach::Here(..) => false,
+            Reach::Declared(_, uncommitted, ..) => uncommitted.holds_all(),
+            Reach::Everything(..) => true,
+        }
+    }
+
+    /// True if the script's writes are recorded for an undo.
+    pub fn is_recorded(&self) -> bool {
+        !matches!(self.reach, Reach::Everything(..))
     }
 
     /// The shard, read-only.
@@ -315,7 +326,9 @@ impl<'a> ScriptShard<'a> {
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) {
-        if let Reach::Declared(_, uncommitted, ..) = &mut self.reach {
+        if let Reach::Declared(_, uncommitted, ..) = &mut self.reach
+            && uncommitted.is_open()
+        {
             uncommitted.begin(self.shard);
         }
         let changes = self.shard.changes;
@@ -329,7 +342,9 @@ impl<'a> ScriptShard<'a> {
             let changes = self.shard.changes - changes;
             self.shard.log.record(changes, db, args);
         }
-        if let Reach::Declared(_, uncommitted, ..) = &mut self.reach {
+        if let Reach::Declared(_, uncommitted, ..) = &mut self.reach
+            && uncommitted.is_open()
+        {
             uncommitted.end(self.shard);
         }
     }
@@ -351,6 +366,7 @@ impl<'a> ScriptShard<'a> {
     fn may_touch(&self, row: &Command, args: &Args<'_>) -> bool {
         match &self.reach {
             Reach::Everything(..) => return true,
+            Reach::Declared(_, uncommitted, ..) if uncommitted.holds_all() => return true,
             Reach::Here(..) if self.locks.is_empty() => return true,
             _ => {}
         }
@@ -374,6 +390,10 @@ impl<'a> ScriptShard<'a> {
     fn keep_former(&mut self, row: &Command, db: DbIndex, args: &Args<'_>) -> bool {
         match &mut self.reach {
             Reach::Everything(..) => true,
+            // The refusal suspends the script, so that its runner can end it.
+            Reach::Declared(_, uncommitted, ..) if uncommitted.holds_all() => {
+                !uncommitted.is_exhausted() && uncommitted.keep(self.shard, row, db, args, None)
+            }
             Reach::Here(_, uncommitted, _) | Reach::Declared(_, uncommitted, ..) => {
                 !meets_other_databases(row, args)
                     && uncommitted.keep(self.shard, row, db, args, None)

@@ -1,5 +1,5 @@
 //! Uncommitted writes of a script on one shard, committed or rolled back as a whole. A rollback is necessary if the
-//! script turns out to need more keys than it has locked.
+//! script turns out to need more keys than it has locked, or if it is ended as a runaway.
 //!
 //! ```text
 //!   begin ──> commands ──> end, begin ──> commands ──> end, ..     other operations may run between end and begin
@@ -10,21 +10,30 @@
 //! locked, or the script runs without interruption.
 
 use super::block::{Block, Op, OpKind, ReplyTo};
+use super::core::Core;
+use super::exclusive::Exclusive;
+use super::hops::APPLIED;
 use super::lock_table::Holder;
 use super::participant::Participant;
+use super::transaction::Stage;
+use super::undo_budget::UndoBudget;
 use crate::command::args::Args;
 use crate::command::flags::Flags;
+use crate::command::number::integer;
+use crate::command::payload::Payload;
 use crate::command::spec::Command;
 use crate::command::table::table;
 use crate::command::traits::Databases;
 use crate::effect::log_position::LogPosition;
 use crate::effect::notice::Notice;
 use crate::effect::stream::LogStream;
+use crate::keyspace::key::Key;
 use crate::shard::stats::ShardStats;
-use crate::shard::undo_record::UndoRecord;
+use crate::shard::undo_record::{CopyLimit, UndoRecord};
 use crate::shard::waiting::KeyName;
 use crate::shard::{DbIndex, Shard};
 use crate::time::UnixMillis;
+use std::sync::Arc;
 
 /// The answer of an operation that could not be undone, because a key holds too much to be copied. No reply looks like
 /// it.
@@ -45,6 +54,27 @@ pub(super) struct Uncommitted {
     stats: ShardStats,
     /// Counters of the shard at the last `begin`.
     before: Before,
+    /// Set if the script holds all locks.
+    account: Option<Box<Account>>,
+}
+
+/// One shard's part of an [`UndoBudget`].
+struct Account {
+    budget: Arc<UndoBudget>,
+    /// Bytes that this shard has charged.
+    charged: usize,
+    /// True if the script is irreversible, and this shard has committed its writes and records no more.
+    is_closed: bool,
+}
+
+/// A change of the recording of a script that keeps its locks.
+pub enum UndoStep {
+    /// Begin to record. Only for a script under all locks, as others are always recorded.
+    Record(Arc<UndoBudget>),
+    /// Keep the recorded writes.
+    Commit,
+    /// Undo the recorded writes.
+    Undo,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -90,6 +120,42 @@ impl Uncommitted {
         self.stats.add(shard.stats.since(self.before.stats));
     }
 
+    /// True if the script holds all locks.
+    pub(super) fn holds_all(&self) -> bool {
+        self.account.is_some()
+    }
+
+    /// True if the script has to be ended for the memory of its records.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.account
+            .as_ref()
+            .is_some_and(|account| account.budget.is_exhausted())
+    }
+
+    /// False if the script's operations need no `begin` and `end` any more.
+    pub(super) fn is_open(&self) -> bool {
+        self.account
+            .as_ref()
+            .is_none_or(|account| !account.is_closed)
+    }
+
+    /// True if a script under all locks may have changed this key. A rollback needs its value in memory.
+    pub(super) fn pins(&self, key: Key<'_>) -> bool {
+        self.record.as_ref().is_some_and(|record| record.pins(key))
+    }
+
+    /// Memory of the log entries and notifications that wait for the commit, in bytes.
+    #[cold]
+    fn held_bytes(&self, shard: &Shard) -> usize {
+        let mut notices = self.notices.len();
+        let mut log = &self.log;
+        if shard.is_recording() {
+            notices += shard.notices_len().saturating_sub(self.before.notices);
+            log = shard.log.stream();
+        }
+        log.used_bytes() + notices * size_of::<Notice>()
+    }
+
     /// True if the script has caused messages or notifications.
     pub(super) fn has_notices(&self) -> bool {
         !self.notices.is_empty()
@@ -108,7 +174,8 @@ impl Uncommitted {
         self.log = shard.log.exchange_stream(own);
     }
 
-    /// Prepares the record for a command, see [`Shard::keep_for_command`]. Returns false if the command can't be undone.
+    /// Prepares the record for a command, see [`Shard::keep_for_command`]. Returns false if the command must not run, as it
+    /// can't be undone.
     pub(super) fn keep(
         &mut self,
         shard: &mut Shard,
@@ -120,6 +187,15 @@ impl Uncommitted {
         if !row.flags.contains(Flags::WRITE) {
             return true;
         }
+        if self.holds_all() {
+            self.keep_under_all_locks(shard, row, db, args, key);
+            return true;
+        }
+        if shard.limits.undoes_all_scripts
+            && self.held_bytes(shard) > shard.limits.script_undo_bytes
+        {
+            return false;
+        }
         if shard.is_recording() {
             return shard.keep_for_command(row, db, args, key);
         }
@@ -127,6 +203,46 @@ impl Uncommitted {
         let is_kept = shard.keep_for_command(row, db, args, key);
         self.record = shard.end_recording();
         is_kept
+    }
+
+    /// Prepares the record for a write that runs in any case.
+    #[inline(never)]
+    fn keep_under_all_locks(
+        &mut self,
+        shard: &mut Shard,
+        row: &Command,
+        db: DbIndex,
+        args: &Args<'_>,
+        key: Option<usize>,
+    ) {
+        let Some(mut account) = self.account.take_if(|account| !account.is_closed) else {
+            return;
+        };
+        let budget = &account.budget;
+        if budget.irreversible().is_none() {
+            let limit = CopyLimit {
+                room: budget.room(),
+                copies_large_values: budget.is_strict,
+            };
+            let mut databases = std::iter::once(db).chain(target_database(shard, row, args));
+            shard.begin_recording(self.record.take());
+            if !databases.all(|db| shard.keep_within(limit, row, db, args, key)) {
+                budget.give_up_for_value();
+            }
+            self.record = shard.end_recording();
+            let mut bytes = self.record.as_ref().map_or(0, |record| record.used_bytes());
+            // These bytes wait for the end of any script, so making it irreversible would not free them.
+            if budget.is_strict {
+                bytes += self.held_bytes(shard);
+            }
+            budget.charge(bytes.saturating_sub(account.charged));
+            account.charged = bytes;
+        }
+        if budget.irreversible().is_some() {
+            std::mem::take(self).commit(shard);
+            account.is_closed = true;
+        }
+        self.account = Some(account);
     }
 
     /// Saves the old values for an operation of a block, see [`Uncommitted::keep`].
@@ -177,7 +293,7 @@ impl Uncommitted {
 }
 
 impl Participant {
-    /// Runs an operation of a block. It can be undone if a script requested it that has locked only its own keys.
+    /// Runs an operation of a block. It can be undone if a script requested it whose writes are recorded.
     pub(super) fn run_undoable(
         &mut self,
         block: &mut Block,
@@ -186,26 +302,48 @@ impl Participant {
         now: UnixMillis,
     ) -> bool {
         let op = &block.ops[index];
-        let Some(holder) = holder_of(op) else {
+        let holder = match (op.kind, op.reply_to) {
+            // A lookup deletes the expired keys and fields that it meets.
+            (OpKind::LookUp(_), ReplyTo::Transaction { id, .. }) => Some(Holder(id.0)),
+            _ => holder_of(op),
+        };
+        let Some(holder) = holder else {
             return self.run_and_record(block, index, changes, now);
         };
         let Some(mut uncommitted) = self.script_states.remove(&holder) else {
             return self.run_and_record(block, index, changes, now);
         };
-        let goes_on = match uncommitted.keep_for(&mut self.shard, block, op) {
-            true => {
-                uncommitted.begin(&mut self.shard);
-                let goes_on = self.run_and_record(block, index, changes, now);
-                uncommitted.end(&mut self.shard);
-                goes_on
-            }
-            false => {
-                block.replies.extend_from_slice(REFUSED);
-                true
-            }
+        let goes_on = if !uncommitted.keep_for(&mut self.shard, block, op) {
+            block.replies.extend_from_slice(REFUSED);
+            true
+        } else if uncommitted.is_open() {
+            uncommitted.begin(&mut self.shard);
+            let goes_on = self.run_and_record(block, index, changes, now);
+            uncommitted.end(&mut self.shard);
+            goes_on
+        } else {
+            self.run_and_record(block, index, changes, now)
         };
         self.script_states.insert(holder, uncommitted);
         goes_on
+    }
+
+    /// Begins to record the writes of `holder`, which holds all locks.
+    pub(super) fn record_script(&mut self, holder: Holder, payload: Payload) {
+        let Payload::UndoBudget(budget) = payload else {
+            unreachable!("a recording begins with its budget")
+        };
+        let uncommitted = Uncommitted {
+            record: self.shard.tier.is_some().then(UndoRecord::with_pins),
+            account: Some(Box::new(Account {
+                budget,
+                charged: 0,
+                is_closed: false,
+            })),
+            ..Uncommitted::default()
+        };
+        let twice = self.script_states.insert(holder, Box::new(uncommitted));
+        debug_assert!(twice.is_none(), "the previous script has ended");
     }
 
     /// Commits or undoes the writes of `holder`, if there are any.
@@ -216,6 +354,59 @@ impl Participant {
             None => {}
         }
     }
+}
+
+impl Core {
+    /// Lets all locked shards take this step. [`super::Outcome::Granted`] follows without replies.
+    ///
+    /// Invariant: no command submitted under the locks is unfinished.
+    pub fn take_undo_step(&mut self, exclusive: Exclusive, step: &UndoStep) {
+        let id = exclusive.id();
+        let Some(mut transaction) = self.transactions.remove(&id) else {
+            debug_assert!(false, "a script ends before its locks");
+            return;
+        };
+        debug_assert_eq!(transaction.remaining, 0, "no operation is in progress");
+        let kind = match step {
+            UndoStep::Record(_) => OpKind::Record(id),
+            UndoStep::Commit => OpKind::Commit(id),
+            UndoStep::Undo => OpKind::Undo(id),
+        };
+        self.requests.begin();
+        for shard in &transaction.locked {
+            let block = &mut self.requests[*shard];
+            block.push(
+                kind,
+                DbIndex(0),
+                transaction.caller,
+                id.part(0, APPLIED),
+                std::iter::empty(),
+            );
+            if let UndoStep::Record(budget) = step {
+                block.attach(Payload::UndoBudget(budget.clone()));
+            }
+        }
+        transaction.remaining = transaction.locked.len();
+        transaction.own = 0;
+        transaction.stage = Stage::Running {
+            next: 0,
+            gathering: false,
+        };
+        self.keep_or_finish(transaction);
+    }
+}
+
+/// The database that MOVE or COPY names, if it exists.
+fn target_database(shard: &Shard, row: &Command, args: &Args<'_>) -> Option<DbIndex> {
+    let at = match row.databases()? {
+        Databases::Target(at) => usize::from(at),
+        Databases::TargetOption(first) => {
+            (usize::from(first)..args.len()).rfind(|at| args.is(*at, "db"))? + 1
+        }
+        Databases::Arguments | Databases::All => return None,
+    };
+    let number = u32::try_from(integer(args.get(at)?).ok()?).ok()?;
+    (number < shard.limits.databases).then_some(DbIndex(number))
 }
 
 /// The transaction that holds the locks for an operation on keys.
@@ -232,7 +423,7 @@ pub(super) fn holder_of(op: &Op) -> Option<Holder> {
     }
 }
 
-/// True if a command may write to a database that is not the selected one. The record does not cover those writes.
+/// True if a command may write to a database that is not the selected one. Only a record under all locks covers those writes.
 pub(super) fn meets_other_databases(row: &Command, args: &Args<'_>) -> bool {
     match row.databases() {
         Some(Databases::Target(_)) => true,

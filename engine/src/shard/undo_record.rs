@@ -22,7 +22,8 @@ mod observers;
 
 use std::ops::Range;
 
-use hashbrown::HashTable;
+use foldhash::fast::RandomState;
+use hashbrown::{HashSet, HashTable};
 
 use super::parcel::Parcel;
 use super::tiering::tier_of;
@@ -32,6 +33,7 @@ use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
 use crate::value::ValueRef;
 use crate::value::hash::Hash;
+pub(crate) use commands::CopyLimit;
 pub use commands::is_too_large;
 pub(super) use former::Former;
 
@@ -54,6 +56,12 @@ pub struct UndoRecord {
     uses: Vec<observers::HeldUse>,
     /// Memory of all other steps and of `uses`, without `bytes`.
     part_bytes: usize,
+    /// Memory of the steps that restore a whole entry, with their copies.
+    whole_bytes: usize,
+    /// The writes that have joined `uses` since the record is full.
+    late_writes: HashSet<observers::LateWrite, RandomState>,
+    /// Hashes of the changed keys, if no lock keeps their values from going cold.
+    pinned: Option<HashSet<u64, RandomState>>,
 }
 
 struct Step {
@@ -63,6 +71,26 @@ struct Step {
 }
 
 impl UndoRecord {
+    /// A record that answers [`UndoRecord::pins`].
+    pub(crate) fn with_pins() -> Box<Self> {
+        Box::new(UndoRecord {
+            pinned: Some(HashSet::default()),
+            ..UndoRecord::default()
+        })
+    }
+
+    /// True if the value of `key` has to stay in memory for a rollback.
+    pub(crate) fn pins(&self, key: Key<'_>) -> bool {
+        self.pinned
+            .as_ref()
+            .is_some_and(|pinned| pinned.contains(&key.hash()))
+    }
+
+    /// Its memory in bytes, without deleted values, which took as much before.
+    pub(crate) fn used_bytes(&self) -> usize {
+        self.whole_bytes + self.part_bytes + self.bytes.len()
+    }
+
     /// The saved state of each undo step, in printable form. Tests check with it that all kinds of steps occur.
     pub fn steps(&self) -> impl Iterator<Item = impl std::fmt::Debug> {
         self.steps.iter().map(|step| &step.former)
@@ -94,9 +122,15 @@ impl UndoRecord {
 
     /// Adds a step. Invariant: the entry of `key` is not saved whole.
     pub(super) fn push(&mut self, db: DbIndex, key: Key<'_>, former: Former) {
+        if let Some(pinned) = &mut self.pinned
+            && !matches!(former, Former::Access(_))
+        {
+            pinned.insert(key.hash());
+        }
         match former {
             Former::Entry(_) | Former::Cold(..) => {
                 let place = (key.hash(), self.steps.len());
+                self.whole_bytes += size_of::<Step>() + size_of_val(&place);
                 self.whole
                     .insert_unique(key.hash(), place, |(hash, _)| *hash);
             }
@@ -109,7 +143,9 @@ impl UndoRecord {
     /// Copies the entry of `key`, unless it is saved already.
     fn keep_whole(&mut self, database: &Database, db: DbIndex, key: Key<'_>) {
         if !self.has_whole(db, key) {
-            self.push(db, key, Former::Entry(database.get(key).map(Parcel::copy)));
+            let entry = database.get(key);
+            self.whole_bytes += entry.map_or(0, |entry| entry.allocated());
+            self.push(db, key, Former::Entry(entry.map(Parcel::copy)));
         }
     }
 
@@ -269,11 +305,16 @@ impl Shard {
             }
         }
         let steps = record.steps.capacity().max(record.uses.capacity());
-        if steps <= REUSED_STEPS && record.bytes.capacity() <= REUSED_BYTES {
+        if steps <= REUSED_STEPS
+            && record.bytes.capacity() <= REUSED_BYTES
+            && record.pinned.is_none()
+            && record.late_writes.is_empty()
+        {
             record.bytes.clear();
             record.whole.clear();
             record.uses.clear();
             record.part_bytes = 0;
+            record.whole_bytes = 0;
             self.spare_undo = Some(record);
         }
     }

@@ -35,6 +35,8 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         lfu_decay_minutes: settings.memory.lfu_decay_time,
         is_importing: settings.memory.import_mode,
         slow_word_bytes: settings.slow_log.entry_max_string_len as usize,
+        script_undo_bytes: settings.scripting.undo_memory_limit,
+        undoes_all_scripts: settings.scripting.undo_always || settings.scripting.time_limit > 0,
         lazy_expire: settings.lazy_free.expire,
         lazy_eviction: settings.lazy_free.eviction,
         lazy_server_del: settings.lazy_free.server_del,

@@ -8,15 +8,18 @@ use crate::peers::SharedLinks;
 use crate::pubsub::shared::SharedPubsub;
 use crate::scripting::SharedScripting;
 use crate::sessions::client_memory::SharedClientSizes;
+use crate::sessions::socket::Admission;
 use crate::tracking::shared::SharedTracking;
 use acl::shared::SharedAcl;
 use bus::exchange::Exchange;
 use config::load::Source;
+use config::topic::network::Network;
 use engine::key::partition::Partitioning;
 use engine::keyspace::key::HashSeed;
 use engine::order::{LinkDirectory, ShardId};
 use engine::shard::eviction::Ledger;
 use launch::shutdown_signals::Signal;
+use reports::info::clients::max_ordinary_clients;
 use reports::instance::Instance;
 use reports::records::Records;
 use runtime::counted::{AtomicU64, AtomicUsize};
@@ -86,6 +89,8 @@ pub struct Process {
 struct ClientCounts {
     last_id: AtomicU64,
     connected: AtomicUsize,
+    /// The connected clients that are not from `priority-subnets`.
+    ordinary: AtomicUsize,
 }
 
 impl Process {
@@ -116,7 +121,7 @@ impl Process {
             client_sizes: SharedClientSizes::new(cores),
             balance: Balance::new(cores),
             storage,
-            scripting: SharedScripting::new(cores),
+            scripting: SharedScripting::new(),
             link_directory: OnceLock::new(),
             search: Default::default(),
             clients: ClientCounts::default(),
@@ -134,18 +139,45 @@ impl Process {
         self.clients.connected.load(Ordering::Relaxed)
     }
 
-    /// Counts a new client, unless `most` clients are connected already. Returns true if it was counted.
-    pub fn admit_client(&self, most: usize) -> bool {
-        let step = |count: usize| (count < most).then_some(count + 1);
-        self.clients
-            .connected
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, step)
-            .is_ok()
+    /// Number of clients that are not from `priority-subnets`.
+    pub(crate) fn ordinary_clients(&self) -> usize {
+        self.clients.ordinary.load(Ordering::Relaxed)
+    }
+
+    /// Counts a new client if there is room for it. Returns true if it was counted.
+    pub(crate) fn admit_client(&self, admission: Admission, network: &Network) -> bool {
+        let claim = |counter: &AtomicUsize, limit: u32| {
+            let step = |count: usize| (count < limit as usize).then_some(count + 1);
+            counter
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, step)
+                .is_ok()
+        };
+        // In this order, a client that is refused never takes a reserved place, not even for a moment.
+        let is_ordinary = admission == Admission::Ordinary;
+        if is_ordinary && !claim(&self.clients.ordinary, max_ordinary_clients(network)) {
+            return false;
+        }
+        let is_admitted = claim(&self.clients.connected, network.maxclients);
+        if is_ordinary && !is_admitted {
+            self.clients.ordinary.fetch_sub(1, Ordering::Relaxed);
+        }
+        is_admitted
+    }
+
+    /// Counts a client that had the other kind of admission until now.
+    pub(crate) fn change_admission(&self, admission: Admission) {
+        match admission {
+            Admission::Ordinary => self.clients.ordinary.fetch_add(1, Ordering::Relaxed),
+            Admission::Priority => self.clients.ordinary.fetch_sub(1, Ordering::Relaxed),
+        };
     }
 
     /// Removes a disconnected client from the count.
-    pub fn client_gone(&self) {
+    pub(crate) fn client_gone(&self, admission: Admission) {
         self.clients.connected.fetch_sub(1, Ordering::Relaxed);
+        if admission == Admission::Ordinary {
+            self.clients.ordinary.fetch_sub(1, Ordering::Relaxed);
+        }
     }
 
     /// Passes a signal to core 0, which begins or continues the shutdown.

@@ -171,7 +171,10 @@ impl ServerCore {
         let was_on = context.settings.append_only.appendonly;
         let was_read_only = context.settings.replication.read_only;
         let was_member = waits_for_replicas(context);
-        context.settings = change.settings.clone();
+        let former = std::mem::replace(&mut context.settings, change.settings.clone());
+        if former.network.priority_subnets != context.settings.network.priority_subnets {
+            context.update_admissions();
+        }
         if context.settings.tls.replication {
             self.peers.close_plain(context);
         }

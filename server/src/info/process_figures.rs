@@ -67,6 +67,7 @@ impl Moment {
         let process = &self.process;
         ClientFigures {
             connected: process.clients(),
+            ordinary: process.ordinary_clients(),
             tracking: process.tracking.clients(),
             cluster_links: process.cluster.as_ref().map_or(0, |bus| bus.links()),
         }

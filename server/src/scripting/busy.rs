@@ -1,12 +1,14 @@
 //! Scripts that have run for longer than `busy-reply-threshold`, as all cores see them.
 //!
-//! Each core publishes the state of its slow script in an atomic byte. Any core can set the flag there that asks for its
+//! A slow script has an entry in a shared list, and updates it whenever it is suspended. Any core can ask there for its
 //! termination.
 
 use engine::command::args::OwnedArgs;
+use engine::order::Irreversible;
+use engine::shard::tracking;
 use parking_lot::Mutex;
 use runtime::clock::Instant;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// Kind of command that runs Lua code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,15 +33,13 @@ impl Origin {
     }
 }
 
-/// Bits of a core's published state.
-mod shown {
-    pub(super) const NOTHING: u8 = 0;
-    pub(super) const SCRIPT: u8 = 1;
-    pub(super) const FUNCTION: u8 = 2;
-    /// The script has written, so SCRIPT KILL can't terminate it.
-    pub(super) const WRITTEN: u8 = 4;
-    /// A client has requested the script's termination.
-    pub(super) const TO_END: u8 = 8;
+/// A request to end a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kill {
+    /// End it unless it has written.
+    Plain,
+    /// End it, and undo its writes.
+    Undo,
 }
 
 /// Result of SCRIPT KILL or FUNCTION KILL.
@@ -51,6 +51,8 @@ pub enum Killed {
     NotBusy,
     /// The script has written, so it can't be terminated.
     Unkillable,
+    /// The script has written, and that can't be undone.
+    Irreversible(Irreversible),
     /// The running script is a function and SCRIPT KILL was called, or the reverse.
     Other,
 }
@@ -66,38 +68,67 @@ pub struct RunningFunction {
     pub began: Instant,
 }
 
+/// A script or function that has run for long.
+#[derive(Clone, Debug)]
+pub struct SlowScript {
+    /// Script or function.
+    pub origin: Origin,
+    /// The script's digest, or the function's name.
+    pub name: String,
+    /// Start of its run.
+    pub began: Instant,
+    /// True once it has called a command that writes.
+    pub has_written: bool,
+    /// Reason why its writes can't be undone; None if they can, or if there are none.
+    pub irreversible: Option<Irreversible>,
+    /// Its client; None for a script from a primary or an AOF.
+    pub client: Option<tracking::Origin>,
+}
+
+/// Identifies an entry of [`Busy`]. A core can have several suspended scripts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct SlowId(u64);
+
+struct Entry {
+    id: SlowId,
+    script: SlowScript,
+    function: Option<RunningFunction>,
+    kill: Option<Kill>,
+}
+
 /// Slow scripts of all cores.
+#[derive(Default)]
 pub struct Busy {
-    running: Mutex<Option<RunningFunction>>,
+    /// In the order in which they became slow, which is the order of their ids.
+    entries: Mutex<Vec<Entry>>,
+    /// Number of entries, so that no lock is needed while there are none.
     count: AtomicUsize,
-    cores: Box<[AtomicU8]>,
     /// True if the process ends, and waits for the locks of all keys.
     is_ending: AtomicBool,
 }
 
 impl Busy {
-    /// Creates the state for a number of cores.
-    pub fn new(cores: u16) -> Busy {
-        Busy {
-            running: Mutex::new(None),
-            count: AtomicUsize::new(0),
-            is_ending: AtomicBool::new(false),
-            cores: (0..cores).map(|_| AtomicU8::new(shown::NOTHING)).collect(),
-        }
-    }
-
     /// Kind of the slow script that keeps the server busy; None if there is none.
+    #[inline]
     pub fn origin(&self) -> Option<Origin> {
         if self.count.load(Ordering::Relaxed) == 0 {
             return None;
         }
-        let mut shown = self.cores.iter().map(|core| core.load(Ordering::Acquire));
-        shown
-            .find(|state| *state != shown::NOTHING)
-            .map(|state| match state & shown::FUNCTION {
-                0 => Origin::Script,
-                _ => Origin::Function,
-            })
+        self.first_origin()
+    }
+
+    #[cold]
+    fn first_origin(&self) -> Option<Origin> {
+        self.entries.lock().first().map(|entry| entry.script.origin)
+    }
+
+    /// The scripts that have exceeded `busy-reply-threshold`, in that order. Any thread may call this.
+    pub fn slow_scripts(&self) -> Vec<SlowScript> {
+        self.entries
+            .lock()
+            .iter()
+            .map(|entry| entry.script.clone())
+            .collect()
     }
 
     /// Records that the process ends. It does not wait for slow scripts.
@@ -107,76 +138,68 @@ impl Busy {
 
     /// True if suspended scripts must not continue, as the process ends while one is slow. None of their writes is logged.
     pub fn is_abandoned(&self) -> bool {
-        self.origin().is_some() && self.is_ending.load(Ordering::Acquire)
+        self.is_ending.load(Ordering::Acquire) && self.origin().is_some()
     }
 
-    /// Publishes that a script of `core` is slow. Returns true the first time for each script.
-    pub fn show(&self, core: u16, origin: Origin, has_written: bool) -> bool {
-        let state = match origin {
-            Origin::Script => shown::SCRIPT,
-            Origin::Function => shown::FUNCTION,
-        };
-        let written = if has_written { shown::WRITTEN } else { 0 };
-        let former = self.cores[usize::from(core)].fetch_or(state | written, Ordering::AcqRel);
-        let begins = former == shown::NOTHING;
-        if begins {
-            self.count.fetch_add(1, Ordering::AcqRel);
-        }
-        begins
+    /// Publishes that a script is slow, until [`Busy::remove`].
+    pub(super) fn add(&self, script: SlowScript, function: Option<RunningFunction>) -> SlowId {
+        let mut entries = self.entries.lock();
+        let id = SlowId(entries.last().map_or(0, |last| last.id.0 + 1));
+        entries.push(Entry {
+            id,
+            script,
+            function,
+            kill: None,
+        });
+        self.count.store(entries.len(), Ordering::Release);
+        id
     }
 
-    /// The slow function, if one is running.
+    /// Lets a slow script update its entry. Returns the request to end it, if there is one.
+    pub(super) fn update(&self, id: SlowId, update: impl FnOnce(&mut SlowScript)) -> Option<Kill> {
+        let mut entries = self.entries.lock();
+        let entry = entries.iter_mut().find(|entry| entry.id == id)?;
+        update(&mut entry.script);
+        entry.kill
+    }
+
+    /// A slow function, if one is running.
     pub fn running(&self) -> Option<RunningFunction> {
-        let running = self.running.lock();
-        running.clone()
+        self.entries
+            .lock()
+            .iter()
+            .find_map(|entry| entry.function.clone())
     }
 
-    /// Sets the function that FUNCTION STATS reports.
-    pub fn set_running(&self, running: Option<RunningFunction>) {
-        *self.running.lock() = running;
+    /// Removes a script that has ended.
+    #[cold]
+    pub(super) fn remove(&self, id: SlowId) {
+        let mut entries = self.entries.lock();
+        entries.retain(|entry| entry.id != id);
+        self.count.store(entries.len(), Ordering::Release);
     }
 
-    /// Clears the state of `core` when its script has ended.
-    pub fn clear(&self, core: u16) {
-        let shown = &self.cores[usize::from(core)];
-        // Only this core leaves that state. A write after each script would move the cache line between the cores.
-        if shown.load(Ordering::Acquire) == shown::NOTHING {
-            return;
-        }
-        shown.store(shown::NOTHING, Ordering::Release);
-        self.set_running(None);
-        self.count.fetch_sub(1, Ordering::AcqRel);
-    }
-
-    /// True if a client has requested the termination of the script on `core`.
-    pub fn is_to_end(&self, core: u16) -> bool {
-        self.cores[usize::from(core)].load(Ordering::Acquire) & shown::TO_END != 0
-    }
-
-    /// Requests the termination of a slow script of this kind.
-    pub fn kill(&self, origin: Origin) -> Killed {
-        let wanted = match origin {
-            Origin::Script => shown::SCRIPT,
-            Origin::Function => shown::FUNCTION,
+    /// Requests the termination of the first slow script of this kind that allows it.
+    pub fn kill(&self, origin: Origin, kill: Kill) -> Killed {
+        let mut entries = self.entries.lock();
+        let mut refusal = if entries.is_empty() {
+            Killed::NotBusy
+        } else {
+            Killed::Other
         };
-        let mut came = Killed::NotBusy;
-        for core in &self.cores {
-            let state = core.load(Ordering::Acquire);
-            if state == shown::NOTHING {
-                continue;
-            }
-            came = match state {
-                state if state & wanted == 0 => Killed::Other,
-                state if state & shown::WRITTEN != 0 => Killed::Unkillable,
-                state => {
-                    let asked = state | shown::TO_END;
-                    // The exchange fails if the script has ended or written meanwhile; then it is left alone.
-                    let _ =
-                        core.compare_exchange(state, asked, Ordering::AcqRel, Ordering::Acquire);
+        for entry in entries
+            .iter_mut()
+            .filter(|entry| entry.script.origin == origin)
+        {
+            refusal = match (kill, entry.script.irreversible) {
+                (Kill::Plain, _) if entry.script.has_written => Killed::Unkillable,
+                (Kill::Undo, Some(reason)) => Killed::Irreversible(reason),
+                _ => {
+                    entry.kill = Some(kill);
                     return Killed::Yes;
                 }
             };
         }
-        came
+        refusal
     }
 }

@@ -18,7 +18,7 @@ impl CoreScripts {
     /// Creates the Lua machines of a core, and lets its shard run scripts on them.
     pub(crate) fn new(context: &mut CoreContext) -> Self {
         let (settings, users) = (context.settings.clone(), context.users.users.clone());
-        let pool = Pool::new(context.process.clone(), context.me().0, settings, users);
+        let pool = Pool::new(context.process.clone(), settings, users);
         let pool = Rc::new(RefCell::new(pool));
         let runner = Box::new(Shared(pool.clone()));
         context.engine.set_script_runner(runner);

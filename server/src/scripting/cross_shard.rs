@@ -28,7 +28,7 @@ use engine::order::block::Client;
 use engine::order::borrowing::{Borrowed, NoShards};
 use engine::order::core::{Core, Queued, Request, Watching};
 use engine::order::script::Start;
-use engine::order::{Exclusive, ExecReply};
+use engine::order::{Exclusive, ExecReply, UndoBudget, UndoStep};
 use engine::resp::reply::ReplyWriter;
 use engine::resp::reply_bound::ReplyBound;
 use engine::shard::context::Caller;
@@ -39,6 +39,7 @@ use runtime::clock::Instant;
 use runtime::net::ConnId;
 use runtime::waiting::Waiting;
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 use storage::log::replay::is_session;
 
@@ -63,6 +64,10 @@ pub(super) struct CrossShardRun {
     is_undoable: bool,
     /// The script that has begun, and its start on the clock of the meter.
     begun: Option<(Queued, u64)>,
+    /// True if its scripts are recorded although they hold all locks, so that a runaway can be undone.
+    records_scripts: bool,
+    /// The budget of the current script, if it is recorded for that reason.
+    budget: Option<Arc<UndoBudget>>,
 }
 
 /// The kind of request that a cross-shard run executes.
@@ -79,6 +84,8 @@ enum State {
     Between,
     /// The script of this command is suspended.
     Script(CommandId, SuspendedScript),
+    /// A script has ended, and the shards have to commit or undo its writes.
+    Ended(UndoStep),
 }
 
 impl CrossShardRun {
@@ -93,12 +100,22 @@ impl CrossShardRun {
             now: request.now,
             is_undoable: false,
             begun: None,
+            records_scripts: false,
+            budget: None,
         })
     }
 
     fn take(&mut self, command: CommandId, step: Step, engine: &mut Core) {
+        let is_aborted = matches!(step, Step::Aborted(_));
         match step {
-            Step::Ended(reply) => {
+            Step::Ended(reply) | Step::Aborted(reply) => {
+                let has_budget = self.budget.take().is_some();
+                if is_aborted {
+                    self.state = State::Ended(UndoStep::Undo);
+                } else if has_budget && self.purpose != Purpose::Script {
+                    // A single script needs no such step, as the release of its locks commits it.
+                    self.state = State::Ended(UndoStep::Commit);
+                }
                 if let Some((unit, began)) = self.begun.take() {
                     engine.note_script(
                         self.client,
@@ -114,11 +131,19 @@ impl CrossShardRun {
         }
     }
 
+    /// True if the shards have to begin a record before the next script begins.
+    fn needs_record(&self, context: &CoreContext) -> bool {
+        (self.records_scripts || context.engine.shard_ref().limits.undoes_all_scripts)
+            && !self.is_undoable
+            && self.budget.is_none()
+            && !self.caller.applies()
+    }
+
     /// The command whose script is suspended.
     fn command(&self) -> Option<CommandId> {
         match self.state {
             State::Script(command, _) => Some(command),
-            State::Between => None,
+            State::Between | State::Ended(_) => None,
         }
     }
 }
@@ -226,10 +251,8 @@ impl CoreScripts {
         caller: Caller,
         unit: Queued,
     ) {
-        if let Some(command) = unit.command {
-            self.pool.borrow_mut().watch(command, &unit.args.as_args());
-        }
-        self.run_again_for_values(context, client, caller, unit);
+        let request = repeated_request(context, client, caller, &unit);
+        self.run_script_under_all_locks(context, request, unit);
     }
 
     /// Runs a script again under all locks, where it can wait for cold values. Its next run tries fewer locks again.
@@ -240,14 +263,7 @@ impl CoreScripts {
         caller: Caller,
         unit: Queued,
     ) {
-        let request = Request {
-            client,
-            caller,
-            db: unit.db,
-            socket: Descriptor::NONE,
-            must_travel: true,
-            now: context.now,
-        };
+        let request = repeated_request(context, client, caller, &unit);
         self.run_under_all_locks(context, request, vec![unit], false, None);
     }
 
@@ -258,11 +274,14 @@ impl CoreScripts {
         request: Request,
         unit: Queued,
     ) {
-        if let Some(command) = unit.command {
-            let args = unit.args.as_args();
-            self.pool.borrow_mut().watch(command, &args);
-        }
-        self.run_under_all_locks(context, request, vec![unit], false, None);
+        let is_learning = unit
+            .command
+            .is_some_and(|command| self.pool.borrow_mut().watch(command, &unit.args.as_args()));
+        let exclusive = context.engine.submit_exclusive(request, None);
+        let mut run = CrossShardRun::new(request, vec![unit], Purpose::Script);
+        // Such runs are rare, so their records cost nothing to speak of. But they would keep a tier from offloading.
+        run.records_scripts = is_learning && context.engine.shard_ref().tier.is_none();
+        self.cross_shard.put(exclusive, run);
     }
 
     /// Drops a transaction that was aborted before it got its locks.
@@ -320,7 +339,9 @@ impl CoreScripts {
         else {
             return;
         };
-        let step = scripting.borrow_mut().begin(start, &mut script_shard);
+        let step = scripting
+            .borrow_mut()
+            .begin(start, run.budget.as_ref(), &mut script_shard);
         run.begun = Some((unit, began));
         run.take(command, step, &mut context.engine);
     }
@@ -386,6 +407,7 @@ fn resume_cross_shard_run(
         };
     }
     match std::mem::replace(&mut run.state, State::Between) {
+        State::Ended(_) => unreachable!("the step is sent as soon as its script ends"),
         State::Between => {
             let ran = run.pieces.len();
             run.pieces
@@ -423,7 +445,11 @@ fn run_units(
     loop {
         let (command, mut waits) = match std::mem::replace(&mut run.state, State::Between) {
             State::Script(command, waits) => (command, waits),
+            State::Ended(step) => return take_undo_step(core, exclusive, run, &step),
             State::Between => match run.units.front().and_then(|unit| unit.command) {
+                Some(command) if is_script(command) && run.needs_record(&core.context) => {
+                    return begin_record(core, exclusive, run);
+                }
                 Some(command) if is_script(command) => {
                     core.scripting.begin_script(
                         &mut core.context,
@@ -473,6 +499,40 @@ fn run_units(
             borrowed,
         );
         run.take(command, step, &mut core.context.engine);
+    }
+}
+
+fn begin_record(core: &mut ServerCore, exclusive: Exclusive, mut run: Box<CrossShardRun>) {
+    let budget = Arc::new(UndoBudget::new(&core.context.engine.shard_ref().limits));
+    run.budget = Some(budget.clone());
+    take_undo_step(core, exclusive, run, &UndoStep::Record(budget));
+}
+
+/// The run goes on when all its shards have taken the step.
+fn take_undo_step(
+    core: &mut ServerCore,
+    exclusive: Exclusive,
+    run: Box<CrossShardRun>,
+    step: &UndoStep,
+) {
+    core.scripting.cross_shard.put(exclusive, run);
+    core.context.engine.take_undo_step(exclusive, step);
+}
+
+/// The request for the locks of a script that runs again.
+fn repeated_request(
+    context: &CoreContext,
+    client: Client,
+    caller: Caller,
+    unit: &Queued,
+) -> Request {
+    Request {
+        client,
+        caller,
+        db: unit.db,
+        socket: Descriptor::NONE,
+        must_travel: true,
+        now: context.now,
     }
 }
 

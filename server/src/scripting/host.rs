@@ -2,7 +2,7 @@
 //!
 //! Invariant: commands that scripts may not run are refused before they have any effect.
 
-use super::busy::{Origin, RunningFunction};
+use super::busy::{Origin, RunningFunction, SlowId};
 use super::gates::ScriptCall;
 use super::learned_keys::KeyRecorder;
 use super::permissions::Permissions;
@@ -15,9 +15,11 @@ use crate::sessions::gates::pass_script_gates;
 use config::identity::redis_version;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::Undo;
 use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
 use engine::order::script::{Called, ScriptShard};
+use engine::order::{Irreversible, UndoBudget};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
@@ -65,6 +67,12 @@ pub(super) struct RunContext {
     pub restrictions: Restrictions,
     /// True once the script has called a command that writes.
     pub has_written: bool,
+    /// True if the shards record its writes for an undo.
+    pub is_recorded: bool,
+    /// The budget of these records, if the script holds all locks.
+    pub budget: Option<Arc<UndoBudget>>,
+    /// Its entry among the slow scripts.
+    pub slow: Option<SlowId>,
     /// Time since 1970 that the script read first. TIME returns the same value until the script ends or is slow.
     pub time: Option<Duration>,
     /// Records which arguments the script uses as keys; None if that is not needed.
@@ -161,6 +169,13 @@ impl ScriptHost<'_, '_> {
             return Err(refusal.error);
         }
         context.has_written |= writes;
+        if let Some(budget) = &context.budget
+            && row
+                .effect()
+                .is_some_and(|effect| effect.undo == Undo::Impossible)
+        {
+            budget.give_up(Irreversible::Command(command));
+        }
         Ok(command)
     }
 

@@ -23,6 +23,7 @@ pub(crate) mod library_changes;
 mod permissions;
 pub mod pool;
 pub mod restrictions;
+pub(crate) mod runaway;
 mod serial_time;
 pub(crate) mod trace_report;
 pub mod traces;
@@ -47,13 +48,13 @@ pub struct SharedScripting {
 }
 
 impl SharedScripting {
-    pub(crate) fn new(cores: u16) -> Self {
+    pub(crate) fn new() -> Self {
         SharedScripting {
             cache: Default::default(),
             libraries: Libraries::default(),
             random: Arc::default(),
             may_call_all: AtomicBool::new(false),
-            busy: busy::Busy::new(cores),
+            busy: busy::Busy::default(),
         }
     }
 }

@@ -4,7 +4,7 @@
 //! shards, see `crate::scripting::cross_shard`. Both take machines from the same pool; a machine is missing there while a script runs or
 //! is suspended on it.
 
-use super::busy::RunningFunction;
+use super::busy::{Kill, RunningFunction};
 use super::cache::Retention;
 use super::declared::{names_function, names_script};
 use super::digests::Digests;
@@ -12,6 +12,7 @@ use super::host::{RunContext, environment, uptime};
 use super::learned_keys::{KeyRecorder, LearnedKeys};
 use super::permissions::Permissions;
 use super::restrictions::Restrictions;
+use super::runaway::{Ending, TimeLimits, log_ended_script};
 use super::traces::Traces;
 use crate::core::process::Process;
 use crate::monitoring::monitor::Observers;
@@ -25,6 +26,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
 use engine::effect::readers::Readers;
+use engine::order::UndoBudget;
 use engine::order::script::{Needs, ScriptResult, ScriptRunner, ScriptShard, Start};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
@@ -52,13 +54,11 @@ const SIMULATED_FIRST_SLICE: Duration = Duration::from_micros(20);
 
 /// Error raised in a script that is rolled back, to run again under more locks.
 const UNDONE: &str = "ERR this run is undone";
-/// Error raised in a script that SCRIPT KILL or FUNCTION KILL terminates.
-const KILLED: &str = "ERR Script killed by user with SCRIPT KILL...";
 
 /// Lua machines of one core, with what scripts need from the server.
 pub struct Pool {
     process: Arc<Process>,
-    core: u16,
+    time_limits: TimeLimits,
     /// Each machine has an empty record, whose buffers its next run reuses.
     idle: Vec<(Box<Machine>, Traces)>,
     /// Minimum number of idle machines since the last call of `release_unused`.
@@ -94,6 +94,8 @@ struct Wanted {
 pub enum Step {
     /// The script has ended with this reply.
     Ended(Vec<u8>),
+    /// The script was ended with this error. The caller has to undo its writes.
+    Aborted(Vec<u8>),
     /// The script is suspended: it waits for a command that runs elsewhere, or its time slice is over.
     Suspended(SuspendedScript),
 }
@@ -109,15 +111,10 @@ pub struct SuspendedScript {
 
 impl Pool {
     /// Creates the pool of this core.
-    pub fn new(
-        process: Arc<Process>,
-        core: u16,
-        settings: Arc<Settings>,
-        users: Arc<Users>,
-    ) -> Pool {
+    pub fn new(process: Arc<Process>, settings: Arc<Settings>, users: Arc<Users>) -> Pool {
         Pool {
             process,
-            core,
+            time_limits: TimeLimits::of(&settings.scripting),
             idle: Vec::new(),
             least_idle: 0,
             paused: None,
@@ -138,6 +135,7 @@ impl Pool {
         if settings.scripting.deprecated_api != self.settings.scripting.deprecated_api {
             self.forget_machines();
         }
+        self.time_limits = TimeLimits::of(&settings.scripting);
         self.settings = settings;
     }
 
@@ -167,13 +165,6 @@ impl Pool {
             slots: self.view.clone().map(slots),
             ..Restrictions::now(&self.process, &self.settings, start.caller)
         }
-    }
-
-    /// Time after which a script counts as slow and yields its core (`busy-reply-threshold`). None means never.
-    fn busy_threshold(&self) -> Option<Duration> {
-        let threshold = u64::try_from(self.settings.scripting.busy_reply_threshold);
-        let millis = threshold.ok().filter(|millis| *millis > 0);
-        millis.map(Duration::from_millis)
     }
 
     /// Drops all idle machines and the scripts they have compiled.
@@ -216,9 +207,14 @@ impl Pool {
         &mut self.traces
     }
 
-    /// Starts a script with access to this shard.
-    pub fn begin(&mut self, start: Start<'_>, script_shard: &mut ScriptShard<'_>) -> Step {
-        self.try_begin(start, script_shard)
+    /// Starts a script with access to this shard. It has a budget if it is recorded under all locks.
+    pub fn begin(
+        &mut self,
+        start: Start<'_>,
+        budget: Option<&Arc<UndoBudget>>,
+        script_shard: &mut ScriptShard<'_>,
+    ) -> Step {
+        self.try_begin(start, budget, script_shard)
             .unwrap_or_else(|error| Step::Ended(error_reply(&error)))
     }
 
@@ -229,11 +225,11 @@ impl Pool {
         reply: Option<&[u8]>,
         script_shard: &mut ScriptShard<'_>,
     ) -> Step {
-        let (mut context, reply) = (waits.context, reply.unwrap_or_default());
-        if self.process.scripting.busy.is_to_end(self.core) && !context.has_written {
-            let machine = waits.running.end(KILLED, &mut context.host(None));
-            return self.end(machine, context.traces);
+        if let Some(ending) = waits.context.requested_ending(&self.process.scripting.busy) {
+            return self.end_early(waits, ending);
         }
+        let mut context = waits.context;
+        let reply = reply.unwrap_or_default();
         if let Pause::Command(command) = waits.pause {
             context.traces.called(command, reply);
         }
@@ -247,6 +243,7 @@ impl Pool {
         match turn {
             Turn::Ended(machine) => {
                 runtime::thread::count_script();
+                self.forget_slow(&context);
                 if let Some(seen) = context.key_recorder.take() {
                     if seen.needs_all_locks() {
                         self.serial_time
@@ -259,30 +256,42 @@ impl Pool {
                 self.end(machine, context.traces)
             }
             Turn::Paused(running, pause) => {
-                // A script yields for several reasons. It counts as slow when its total time exceeds the threshold.
-                let threshold = self.busy_threshold();
-                if threshold.is_some_and(|threshold| context.elapsed() >= threshold) {
-                    context.time = None;
-                    let busy = &self.process.scripting.busy;
-                    if busy.show(self.core, context.origin, context.has_written) {
-                        log_slow_script(&context, sha);
-                    }
-                    if let Some(running) = context.command.take() {
-                        busy.set_running(Some(running));
-                    }
-                }
-                Step::Suspended(SuspendedScript {
+                let ending =
+                    context.supervise(sha, &self.time_limits, &self.process.scripting.busy);
+                let waits = SuspendedScript {
                     running,
                     context,
                     sha,
                     pause,
-                })
+                };
+                match ending {
+                    Some(ending) => self.end_early(waits, ending),
+                    None => Step::Suspended(waits),
+                }
             }
         }
     }
 
+    /// Ends a script on request or at a limit.
+    #[cold]
+    fn end_early(&mut self, mut waits: SuspendedScript, ending: Ending) -> Step {
+        log_ended_script(&waits.context.describe(waits.sha), ending);
+        if ending == Ending::Killed(Kill::Plain) {
+            return self.terminate(waits, ending.error());
+        }
+        // No second run will report its ACL denials.
+        self.traces.denied.append(&mut waits.context.traces.denied);
+        self.undo(waits);
+        Step::Aborted(error_reply(&CommandError::new(ending.error())))
+    }
+
+    fn forget_slow(&self, context: &RunContext) {
+        if let Some(id) = context.slow {
+            self.process.scripting.busy.remove(id);
+        }
+    }
+
     fn end(&mut self, mut machine: Box<Machine>, mut traces: Traces) -> Step {
-        self.process.scripting.busy.clear(self.core);
         machine.commit();
         let reply = machine.take_reply();
         self.traces.append(&mut traces);
@@ -301,14 +310,19 @@ impl Pool {
 
     /// Terminates a script that has lost its access to the shard.
     pub fn abandon(&mut self, waits: SuspendedScript) -> Step {
+        self.terminate(waits, UNDONE)
+    }
+
+    fn terminate(&mut self, waits: SuspendedScript, error: &'static str) -> Step {
+        self.forget_slow(&waits.context);
         let mut context = waits.context;
-        let machine = waits.running.end(UNDONE, &mut context.host(None));
+        let machine = waits.running.end(error, &mut context.host(None));
         self.end(machine, context.traces)
     }
 
-    /// Rolls back a script that needs more than its declared keys. It runs again under all locks.
+    /// Stops a script whose writes the engine undoes.
     pub fn undo(&mut self, waits: SuspendedScript) {
-        self.process.scripting.busy.clear(self.core);
+        self.forget_slow(&waits.context);
         let mut context = waits.context;
         let machine = waits.running.undo(UNDONE, &mut context.host(None));
         context.traces.clear();
@@ -318,6 +332,7 @@ impl Pool {
     fn try_begin(
         &mut self,
         start: Start<'_>,
+        budget: Option<&Arc<UndoBudget>>,
         script_shard: &mut ScriptShard<'_>,
     ) -> Result<Step, CommandError> {
         let wanted = Wanted::of(start, &mut self.digests)?;
@@ -356,6 +371,9 @@ impl Pool {
             is_read_only: wanted.is_read_only || flags.contains(ScriptFlags::NO_WRITES),
             restrictions,
             has_written: false,
+            is_recorded: script_shard.is_recorded(),
+            budget: budget.cloned(),
+            slow: None,
             time: None,
             key_recorder: (learns || sampled_runs > 0)
                 .then(|| KeyRecorder::of(&OwnedArgs::copy(&words))),
@@ -377,7 +395,7 @@ impl Pool {
             time_slice: match script_shard.delays_other_cores() {
                 true if runtime::clock::is_simulated() => Some(SIMULATED_FIRST_SLICE),
                 true => Some(FIRST_SLICE),
-                false => self.busy_threshold(),
+                false => self.time_limits.first,
             },
         };
         let turn = Running::begin(machine, invocation, &mut context.host(Some(script_shard)));
@@ -461,11 +479,10 @@ impl Pool {
     }
 
     /// Records that this command's script needs more than its declared keys. Its next run under all locks shows which keys
-    /// these are.
-    pub fn watch(&mut self, command: CommandId, args: &Args<'_>) {
-        if let Some(sha) = name_of(command, args, &mut self.digests) {
-            self.learned.entry(sha).or_default();
-        }
+    /// these are. Returns false if earlier runs have shown that it always needs all locks.
+    pub fn watch(&mut self, command: CommandId, args: &Args<'_>) -> bool {
+        name_of(command, args, &mut self.digests)
+            .is_some_and(|sha| self.learned.entry(sha).or_default().is_open())
     }
 
     /// True if the next run of this script should record its keys.
@@ -488,19 +505,6 @@ impl Pool {
     pub(super) fn forget_learned_keys(&mut self) {
         self.learned.clear();
     }
-}
-
-/// Logs a warning about a slow script.
-fn log_slow_script(context: &RunContext, sha: Sha) {
-    let (name, command) = match &context.command {
-        Some(function) => (String::from_utf8_lossy(&function.name), "FUNCTION KILL"),
-        None => (String::from_utf8_lossy(sha.as_bytes()), "SCRIPT KILL"),
-    };
-    let millis = context.elapsed().as_millis();
-    tracing::warn!(
-        script = %name,
-        "Slow script detected: {name} runs for {millis} milliseconds; {command} ends it"
-    );
 }
 
 fn compile(machine: &mut Machine, sha: Sha, script: &Script) -> Result<LuaRef, CommandError> {
@@ -595,7 +599,7 @@ impl ScriptRunner for Shared {
         out: &mut Vec<u8>,
     ) -> ScriptResult {
         let mut pool = self.0.borrow_mut();
-        let step = pool.begin(start, script_shard);
+        let step = pool.begin(start, None, script_shard);
         pool.settle(step, out)
     }
 
@@ -628,6 +632,10 @@ impl Pool {
             Step::Ended(reply) => {
                 out.extend_from_slice(&reply);
                 ScriptResult::Ended
+            }
+            Step::Aborted(reply) => {
+                out.extend_from_slice(&reply);
+                ScriptResult::Aborted
             }
             Step::Suspended(waits) if waits.pause == Pause::Long => {
                 debug_assert!(self.paused.is_none(), "a shard runs one script at a time");

@@ -157,7 +157,10 @@ impl Connection {
             cluster: self.cluster,
             transaction: self.transaction.stand_in(),
             forwarding: self.forwarding.stand_in(),
-            socket,
+            socket: super::socket::ClientSocket {
+                admission: None,
+                ..socket
+            },
             ..Connection::new(conn, core, id, peer, local, self.socket.since, user)
         }
     }

@@ -3,9 +3,11 @@
 use super::budgets::Buffer;
 use super::core_state::CoreSessions;
 use super::handover::kill_departed;
+use super::socket::Admission;
 use super::{Connection, Hold};
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
+use crate::core::process::Process;
 use crate::core::{ServerCore, modules};
 use crate::peers::links::link_ended;
 use crate::replication::primary::delivery::{awaits_room, replica_has_room};
@@ -35,6 +37,13 @@ impl Connection {
 }
 
 impl CoreContext {
+    /// Applies a change of `priority-subnets`. The periodic work finds the clients that are being served or handed over just now.
+    pub(crate) fn update_admissions(&mut self) {
+        for connection in self.connections.iter_mut() {
+            connection.update_admission(&self.process, &self.settings);
+        }
+    }
+
     /// Sends a new connection this reply, and closes it.
     pub(crate) fn refuse_connection(&mut self, conn: ConnId, reply: String) {
         self.act(Output::Send(conn, reply.into_bytes()));
@@ -69,6 +78,18 @@ impl Connection {
     }
 }
 
+impl Connection {
+    /// Counts the client by the current `priority-subnets`.
+    fn update_admission(&mut self, process: &Process, settings: &config::Settings) {
+        let admission = Admission::of(&self.socket.peer, settings);
+        if let Some(counted) = &mut self.socket.admission
+            && std::mem::replace(counted, admission) != admission
+        {
+            process.change_admission(admission);
+        }
+    }
+}
+
 impl CoreSessions {
     /// Closes idle clients, and frees input buffers that are not in use.
     pub(super) fn run_client_tasks(&mut self, context: &mut CoreContext) {
@@ -83,6 +104,7 @@ impl CoreSessions {
                 connection.free_spares();
             }
             connection.check_reading();
+            connection.update_admission(&context.process, &context.settings);
             if idle >= READS_LAST_AFTER
                 && output > 0
                 && connection.has_to_read()
@@ -156,24 +178,29 @@ impl ServerCore {
         descriptor: Option<i32>,
     ) -> Result<Box<Connection>, &'static str> {
         let context = &mut self.context;
-        context.statistics.counts.connections_received += 1;
+        let admission = Admission::of(&peer, &context.settings);
         if !context
             .process
-            .admit_client(context.settings.network.maxclients as usize)
+            .admit_client(admission, &context.settings.network)
         {
+            if admission == Admission::Priority {
+                context.statistics.counts.rejected_priority_connections += 1;
+            }
             context.statistics.counts.rejected_connections += 1;
             return Err("ERR max number of clients reached");
         }
         if is_protected_from(context, &peer) {
-            context.process.client_gone();
+            context.process.client_gone(admission);
             context.statistics.counts.rejected_connections += 1;
             return Err(PROTECTED);
         }
+        context.statistics.counts.connections_received += 1;
         let id = context.process.next_client_id();
         let user = context.users.users.default_user().clone();
         let mut connection =
             Connection::new(conn, context.me(), id, peer, local, context.steady, user);
         connection.socket.descriptor = descriptor.unwrap_or(-1);
+        connection.socket.admission = Some(admission);
 
         self.sessions.measure_memory(context, &mut connection);
         if descriptor.is_some() {

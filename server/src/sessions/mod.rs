@@ -110,7 +110,9 @@ pub(crate) const MODULE: Module = Module {
     client_closed: |core, client| {
         core.forget_wait(client);
         core.sessions.forget_memory(&core.context, client);
-        core.context.process.client_gone();
+        if let Some(admission) = client.socket.admission {
+            core.context.process.client_gone(admission);
+        }
         client.mobility.end(&core.context.process.balance.seats);
         transaction::watch::end_watch(&mut core.context, client);
     },
@@ -278,6 +280,7 @@ impl Connection {
                 traffic: socket::Traffic::default(),
                 descriptor: -1,
                 is_tls: false,
+                admission: None,
                 peer,
                 local,
                 since: now,

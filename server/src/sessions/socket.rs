@@ -3,6 +3,25 @@
 use engine::time::SteadyMillis;
 use runtime::net::PeerAddr;
 
+/// The part of `maxclients` that a client may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Admission {
+    /// All but `maxclients-reserved`.
+    Ordinary,
+    /// All of it, as the client is from `priority-subnets`.
+    Priority,
+}
+
+impl Admission {
+    pub(crate) fn of(peer: &PeerAddr, settings: &config::Settings) -> Self {
+        if settings.network.priority_subnets.contains(peer.ip()) {
+            Admission::Priority
+        } else {
+            Admission::Ordinary
+        }
+    }
+}
+
 /// Addresses and times of a client's socket.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientSocket {
@@ -10,6 +29,8 @@ pub(crate) struct ClientSocket {
     pub(crate) descriptor: i32,
     /// True if the connection is encrypted.
     pub(crate) is_tls: bool,
+    /// The way in which the client is counted for `maxclients`; None for a stand-in, which is not counted.
+    pub(crate) admission: Option<Admission>,
     /// Address of the client.
     pub(crate) peer: PeerAddr,
     /// Local address to which the client connected.

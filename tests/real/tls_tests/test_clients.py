@@ -157,6 +157,10 @@ class Ports(TlsTest):
         self.assertRaisesRegex(ReplyError, "Unable to listen", link.ask, "CONFIG", "SET", "tls-port", self.spare + 1)
         link.ask("CONFIG", "SET", "maxclients", 1)
         self.assertRaisesRegex(ReplyError, "max number of clients", self.connect(self.spare).read)
+        link.ask("CONFIG", "SET", "maxclients", 9, "maxclients-reserved", 9, "priority-subnets", "unix")
+        self.assertRaisesRegex(ReplyError, "max number of clients", self.connect(self.spare).read)
+        link.ask("CONFIG", "SET", "priority-subnets", "127.0.0.1 ::1")
+        self.assertEqual(ask(self.spare, "INCR", 0), 4)
 
     def test_silent_and_slow_handshakes_keep_no_one_waiting_and_end(self) -> None:
         most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]

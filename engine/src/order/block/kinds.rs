@@ -170,6 +170,10 @@ pub enum OpKind {
     },
     /// Run the server's task that is the payload. It runs even if keys are locked.
     ShardTask,
+    /// Record the further writes of this transaction, which holds all locks. The payload is its budget.
+    Record(TransactionId),
+    /// Commit the recorded writes of this transaction's script.
+    Commit(TransactionId),
     /// Undo the uncommitted writes of this transaction's script.
     Undo(TransactionId),
     /// Release the locks of this transaction.

@@ -472,6 +472,7 @@ impl Core {
             locks,
             cold,
             paused,
+            script_states,
             ..
         } = &mut self.participant;
         if paused.is_some() {
@@ -480,7 +481,13 @@ impl Core {
         }
         cold.gathered
             .take_if(|(holder, ..)| locks.position_of(*holder).is_none());
+        let under_all_locks = locks
+            .holder_of_everything()
+            .and_then(|holder| script_states.get(&holder));
         shard.offload_some(now, |key| {
+            if under_all_locks.is_some_and(|script| script.pins(key)) {
+                return false;
+            }
             let key = LockKey::of(key);
             !locks.is_named(key)
                 && !cold.pins.contains_key(&key)

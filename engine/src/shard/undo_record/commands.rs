@@ -24,6 +24,15 @@ pub fn is_too_large(value: ValueRef<'_>) -> bool {
     }
 }
 
+/// The copies that a script under all locks may make for one command.
+#[derive(Clone, Copy)]
+pub(crate) struct CopyLimit {
+    /// Bytes for large values.
+    pub room: usize,
+    /// True if a command that replaces or moves a large value copies it.
+    pub copies_large_values: bool,
+}
+
 impl Shard {
     /// Prepares the record for a command: for all its keys, or for the one with the index `key` among the words. Returns
     /// false if the command can't be undone, or only by a large copy.
@@ -37,7 +46,13 @@ impl Shard {
         let Some(undo) = row.effect().map(|effect| effect.undo) else {
             return true;
         };
-        if undo == Undo::Impossible || self.undo.as_ref().is_some_and(|record| record.is_full()) {
+        let limit = self.limits.script_undo_bytes;
+        if undo == Undo::Impossible
+            || self
+                .undo
+                .as_ref()
+                .is_some_and(|record| record.is_full() || record.used_bytes() > limit)
+        {
             return false;
         }
         if undo == Undo::InPlace || (undo == Undo::Deletion && !self.is_walking()) {
@@ -53,6 +68,50 @@ impl Shard {
                     is_kept &= self.keep_key(undo, db, args.at(at));
                 });
             }
+        }
+        is_kept
+    }
+
+    /// As [`Shard::keep_for_command`], for a script under all locks. A full record refuses nothing: it copies the value, whose
+    /// further changes then need no steps.
+    pub(crate) fn keep_within(
+        &mut self,
+        mut limit: CopyLimit,
+        row: &Command,
+        db: DbIndex,
+        args: &Args<'_>,
+        only: Option<usize>,
+    ) -> bool {
+        let Some(undo) = row.effect().map(|effect| effect.undo) else {
+            return true;
+        };
+        let is_in_place = undo == Undo::InPlace;
+        if is_in_place && !self.undo.as_ref().is_some_and(|record| record.is_full()) {
+            return true;
+        }
+        let mut is_kept = undo != Undo::Impossible;
+        for spec in row
+            .keys
+            .iter()
+            .filter(|spec| !spec.flags.contains(KeyFlags::RO))
+        {
+            spec.each(args, &mut |at| {
+                if only.is_some_and(|only| only != at) || self.keep_key(undo, db, args.at(at)) {
+                    return;
+                }
+                let key = Key::new(args.at(at), self.seed);
+                let bytes = self
+                    .database(db)
+                    .get(key)
+                    .map_or(0, |entry| entry.allocated());
+                if (is_in_place || limit.copies_large_values) && bytes < limit.room {
+                    limit.room -= bytes;
+                    self.keep_whole(db, key);
+                } else {
+                    // Without the copy, a change in place still saves its parts.
+                    is_kept &= is_in_place;
+                }
+            });
         }
         is_kept
     }

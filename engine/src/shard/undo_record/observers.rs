@@ -14,7 +14,14 @@ pub(super) struct HeldUse {
     kind: Use,
 }
 
-#[derive(Clone, Copy)]
+/// A write that a full record holds only once, so that an endless script does not fill the memory.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct LateWrite {
+    key: Box<[u8]>,
+    kind: Use,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Use {
     Read(Origin),
     Write {
@@ -83,6 +90,15 @@ impl Shard {
 
 impl UndoRecord {
     fn hold(&mut self, key: &[u8], kind: Use) {
+        if self.is_full() {
+            if !self.late_writes.insert(LateWrite {
+                key: key.into(),
+                kind,
+            }) {
+                return;
+            }
+            self.part_bytes += size_of::<LateWrite>() + key.len();
+        }
         let key = self.store(key);
         self.part_bytes += size_of::<HeldUse>();
         self.uses.push(HeldUse { key, kind });

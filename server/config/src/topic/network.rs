@@ -2,6 +2,7 @@
 
 use super::{NATURAL, PORT};
 use crate::value::{FileMode, Kind, Reason, Text, Value, ValueLine};
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// Largest number of addresses in `bind`.
@@ -42,6 +43,11 @@ topic! {
         socket_mark_id: u32 = 0, "socket-mark-id", Kind::Integer(0, u32::MAX as i128), [IMMUTABLE];
         /// Largest number of connected clients.
         maxclients: u32 = 10_000, "maxclients", Kind::Integer(1, u32::MAX as i128);
+        /// Part of `maxclients` that only clients from `priority-subnets` may use.
+        maxclients_reserved: u32 = 0, "maxclients-reserved", Kind::Integer(0, u32::MAX as i128), [OWN];
+        /// Addresses and subnets of operators, replicas, Sentinels and health checks, which may use `maxclients-reserved`. The
+        /// word `unix` stands for the unix socket.
+        priority_subnets: Subnets = Subnets::default(), "priority-subnets", Kind::Special("address/bits .."), [MULTI | OWN];
     }
 }
 
@@ -104,5 +110,87 @@ impl Value for Addresses {
             self.show()
         };
         vec![ValueLine::needed(text)]
+    }
+}
+
+/// The value of `priority-subnets`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Subnets {
+    /// The list as it was given.
+    text: Text,
+    sources: Vec<Source>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Source {
+    UnixSocket,
+    Subnet { address: IpAddr, prefix_bits: u32 },
+}
+
+impl Source {
+    fn parse(word: &str) -> Option<Source> {
+        if word.eq_ignore_ascii_case("unix") {
+            return Some(Source::UnixSocket);
+        }
+        let mut parts = word.splitn(2, '/');
+        let address: IpAddr = parts.next()?.parse().ok()?;
+        let all_bits = if address.is_ipv4() { 32 } else { 128 };
+        let prefix_bits = parts.next().map_or(Ok(all_bits), str::parse).ok()?;
+        (prefix_bits <= all_bits).then_some(Source::Subnet {
+            address,
+            prefix_bits,
+        })
+    }
+
+    fn contains(self, peer: Option<IpAddr>) -> bool {
+        let Source::Subnet {
+            address,
+            prefix_bits,
+        } = self
+        else {
+            return peer.is_none();
+        };
+        let equal_bits = match (address, peer.map(|peer| peer.to_canonical())) {
+            (IpAddr::V4(own), Some(IpAddr::V4(peer))) => {
+                (own.to_bits() ^ peer.to_bits()).leading_zeros()
+            }
+            (IpAddr::V6(own), Some(IpAddr::V6(peer))) => {
+                (own.to_bits() ^ peer.to_bits()).leading_zeros()
+            }
+            _ => return false,
+        };
+        equal_bits >= prefix_bits
+    }
+}
+
+impl Subnets {
+    /// True if the list covers no client.
+    pub fn is_empty(&self) -> bool {
+        self.sources.is_empty()
+    }
+
+    /// True if the list covers a client with this address. A client of the unix socket has none.
+    pub fn contains(&self, peer: Option<IpAddr>) -> bool {
+        self.sources.iter().any(|source| source.contains(peer))
+    }
+}
+
+impl Value for Subnets {
+    fn assign(&mut self, words: &[&[u8]], _kind: &Kind) -> Result<(), Reason> {
+        let text = words.join(&b' ');
+        let text = String::from_utf8_lossy(&text);
+        let words = text.split([' ', ',']).filter(|word| !word.is_empty());
+        let sources: Option<Vec<Source>> = words.map(Source::parse).collect();
+        self.sources = sources.ok_or("Invalid IP address or CIDR subnet in priority-subnets")?;
+        self.text = Text::from(&*text);
+        Ok(())
+    }
+
+    fn show(&self) -> Vec<u8> {
+        self.text.show()
+    }
+
+    fn lines(&self, default: &Self, kind: &Kind) -> Vec<ValueLine> {
+        self.text.lines(&default.text, kind)
     }
 }

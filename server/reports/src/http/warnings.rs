@@ -269,7 +269,9 @@ pub(super) const WARNINGS: &[Warning] = &[
         remedy: "Raise maxclients and the limit of open files, or close idle clients with timeout.",
         applies: |Facts { report, .. }| {
             let most = report.settings.network.maxclients;
+            let max_ordinary = crate::info::clients::max_ordinary_clients(&report.settings.network);
             is_near(report.clients.connected as u64, most.into())
+                || is_near(report.clients.ordinary as u64, max_ordinary.into())
         },
     },
     Warning {

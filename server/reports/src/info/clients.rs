@@ -1,15 +1,28 @@
 //! `# Clients`.
 
 use super::{Report, Text};
+use config::topic::network::Network;
 
 /// Connections of the whole process.
 pub struct ClientFigures {
     /// Number of clients, including replicas.
     pub connected: usize,
+    /// Number of clients that are not from `priority-subnets`.
+    pub ordinary: usize,
     /// Number of clients that track keys.
     pub tracking: usize,
     /// Number of connections of the cluster bus.
     pub cluster_links: usize,
+}
+
+/// Largest number of clients that are not from `priority-subnets`. Without such subnets nothing is reserved.
+pub fn max_ordinary_clients(network: &Network) -> u32 {
+    if network.priority_subnets.is_empty() {
+        return network.maxclients;
+    }
+    network
+        .maxclients
+        .saturating_sub(network.maxclients_reserved)
 }
 
 pub(super) fn write(report: &Report, text: &mut Text) {
@@ -18,6 +31,10 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let clients = figures.connected.saturating_sub(replicas);
     text.line("connected_clients", clients)
         .gauge("redis_connected_clients");
+    text.line(
+        "connected_priority_clients",
+        figures.connected.saturating_sub(figures.ordinary),
+    );
     text.line("cluster_connections", figures.cluster_links)
         .gauge("redis_cluster_connections");
     text.line("maxclients", report.settings.network.maxclients)

@@ -76,6 +76,8 @@ stats! {
     "instantaneous_output_repl_kbps" = kib(report.sum.rates.replica_bytes_sent),
     /// Connections refused.
     rejected_connections: "rejected_connections" => counter "redis_rejected_connections_total",
+    /// Connections from `priority-subnets` that were refused at `maxclients`.
+    rejected_priority_connections: "rejected_priority_connections",
     "sync_full" = report.storage.replication.primary().counts.full => gauge "redis_replica_resyncs_full",
     "sync_partial_ok" = report.storage.replication.primary().counts.partial
         => gauge "redis_replica_partial_resync_accepted",

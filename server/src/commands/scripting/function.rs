@@ -1,7 +1,7 @@
 //! FUNCTION: manages libraries of functions.
 
 use super::FLUSH_MODE;
-use super::script::end_busy;
+use super::script::{KILL_ARGUMENTS, end_busy};
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::scripting::busy::Origin;
 use crate::scripting::library_changes::{change_libraries, change_under, write_reply};
@@ -88,15 +88,19 @@ const FLUSH: Command = Command {
     )
 };
 
-/// FUNCTION KILL
+/// `FUNCTION KILL [UNDO]`
 const KILL: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
     ..row(
         Head::server("kill", Route::Everywhere(Merge::Success)),
         &Handler(kill),
-        Arity::Exactly(2),
+        Arity::AtLeast(2),
         Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),
-        docs("O(1)", "Stops the running function"),
+        docs(
+            "O(1)",
+            "Stops the running function, and with UNDO undoes its writes",
+        )
+        .arguments(KILL_ARGUMENTS),
     )
 };
 
@@ -232,8 +236,8 @@ fn dump(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done 
     Ok(Answered::Now)
 }
 
-fn kill(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    end_busy(call, Origin::Function, reply)
+fn kill(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    end_busy(call, args, Origin::Function, reply)
 }
 
 fn stats(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {

@@ -4,8 +4,9 @@ use super::{FLUSH_MODE, check_flush_mode};
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::core::exclusive::NO_CLIENT;
-use crate::scripting::busy::{Killed, Origin};
+use crate::scripting::busy::{Kill, Killed, Origin};
 use crate::scripting::cache::Retention;
+use crate::scripting::runaway::explain;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -73,15 +74,23 @@ const FLUSH: Command = Command {
     )
 };
 
-/// SCRIPT KILL
+pub(super) const KILL_ARGUMENTS: &[Argument] = &[Argument::word("undo", "UNDO").optional()];
+
+/// `SCRIPT KILL [UNDO]`
 const KILL: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
     ..row(
         Head::server("kill", Route::Everywhere(Merge::Success)),
         &Handler(kill),
-        Arity::Exactly(2),
+        Arity::AtLeast(2),
         Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),
-        Docs::new("scripting", "2.6.0", "O(1)", "Stops the running script"),
+        Docs::new(
+            "scripting",
+            "2.6.0",
+            "O(1)",
+            "Stops the running script, and with UNDO undoes its writes",
+        )
+        .arguments(KILL_ARGUMENTS),
     )
 };
 
@@ -211,15 +220,27 @@ fn between_scripts(call: &mut Call<'_>, change: impl FnOnce(&mut ServerCore, Wai
         });
 }
 
-fn kill(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    end_busy(call, Origin::Script, reply)
+fn kill(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    end_busy(call, args, Origin::Script, reply)
 }
 
 /// Terminates a slow script or function (SCRIPT KILL, FUNCTION KILL).
-pub(super) fn end_busy(call: &mut Call<'_>, origin: Origin, reply: &mut ReplyWriter<'_>) -> Done {
+pub(super) fn end_busy(
+    call: &mut Call<'_>,
+    args: &Args<'_>,
+    origin: Origin,
+    reply: &mut ReplyWriter<'_>,
+) -> Done {
     const UNKILLABLE: &str = "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either \
         wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.";
-    match call.core.context.process.scripting.busy.kill(origin) {
+    let kill = match args.len() {
+        2 => Kill::Plain,
+        3 if args.is(2, "undo") => Kill::Undo,
+        // Redis has no option here, and gives this error for any.
+        _ if origin == Origin::Script => return Err(CommandError::arity("script|kill")),
+        _ => return Err(CommandError::arity("function|kill")),
+    };
+    match call.core.context.process.scripting.busy.kill(origin, kill) {
         Killed::Yes => {
             reply.ok();
             Ok(Answered::Now)
@@ -228,6 +249,10 @@ pub(super) fn end_busy(call: &mut Call<'_>, origin: Origin, reply: &mut ReplyWri
             "NOTBUSY No scripts in execution right now.",
         )),
         Killed::Unkillable => Err(CommandError::new(UNKILLABLE)),
+        Killed::Irreversible(reason) => Err(CommandError::with(format!(
+            "UNKILLABLE {}",
+            explain(reason)
+        ))),
         Killed::Other => Err(CommandError::new(match origin {
             Origin::Script => Origin::Function.busy(),
             Origin::Function => Origin::Script.busy(),

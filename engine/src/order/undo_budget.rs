@@ -1,0 +1,81 @@
+//! The memory that all shards together use to keep a script under all locks undoable.
+//!
+//! A script with fewer locks is undone and repeated when a write can't be recorded. Under all locks the write has to run, so the
+//! script becomes irreversible instead.
+
+use crate::command::table::CommandId;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+/// Reason why the writes of a script can't be undone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Irreversible {
+    /// It runs under all locks without a record.
+    Unrecorded,
+    /// It comes from a primary or an AOF, so its writes have happened already.
+    Replayed,
+    /// It has called this command, which no record covers.
+    Command(CommandId),
+    /// It has replaced or moved a large value, which is copied only on request.
+    LargeValue,
+    /// Its records would exceed this many bytes.
+    Memory(usize),
+}
+
+/// The state that a script shares with the shards that record its writes.
+#[derive(Debug)]
+pub struct UndoBudget {
+    limit: usize,
+    /// True if large values are copied, and the script is ended at the limit instead of becoming irreversible.
+    pub(super) is_strict: bool,
+    used: AtomicUsize,
+    irreversible: OnceLock<Irreversible>,
+}
+
+impl UndoBudget {
+    /// The budget of a script that begins under these limits.
+    pub fn new(limits: &crate::limits::Limits) -> Self {
+        UndoBudget {
+            limit: limits.script_undo_bytes,
+            is_strict: limits.undoes_all_scripts,
+            used: AtomicUsize::new(0),
+            irreversible: OnceLock::new(),
+        }
+    }
+
+    /// The first reason why the script can't be undone.
+    pub fn irreversible(&self) -> Option<Irreversible> {
+        self.irreversible.get().copied()
+    }
+
+    /// Makes the script irreversible. Each shard drops its record at the script's next write there.
+    pub fn give_up(&self, reason: Irreversible) {
+        self.irreversible.get_or_init(|| reason);
+    }
+
+    /// True if the script has to be ended and undone for its memory.
+    pub fn is_exhausted(&self) -> bool {
+        self.is_strict && self.room() == 0 && self.irreversible().is_none()
+    }
+
+    /// Bytes that are left.
+    pub(super) fn room(&self) -> usize {
+        self.limit.saturating_sub(self.used.load(Relaxed))
+    }
+
+    pub(super) fn charge(&self, bytes: usize) {
+        self.used.fetch_add(bytes, Relaxed);
+        if !self.is_strict && self.room() == 0 {
+            self.give_up(Irreversible::Memory(self.limit));
+        }
+    }
+
+    /// Makes the script irreversible because a value was not copied.
+    pub(super) fn give_up_for_value(&self) {
+        self.give_up(if self.is_strict {
+            Irreversible::Memory(self.limit)
+        } else {
+            Irreversible::LargeValue
+        });
+    }
+}

@@ -1,0 +1,188 @@
+//! Decides whether a suspended script is slow or has to end, and tells the operator.
+
+use super::busy::{Busy, Kill, Origin, SlowScript};
+use super::host::RunContext;
+use config::topic::scripting::Scripting;
+use engine::command::table::table;
+use engine::order::Irreversible;
+use lua::Sha;
+use runtime::clock::Instant;
+use std::time::Duration;
+
+/// Reason why a script is ended before its time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    Killed(Kill),
+    TimeLimit,
+    MemoryLimit,
+}
+
+impl Ending {
+    /// The error that the script's client gets.
+    pub(super) fn error(self) -> &'static str {
+        match self {
+            Ending::Killed(Kill::Plain) => "ERR Script killed by user with SCRIPT KILL...",
+            Ending::Killed(Kill::Undo) => {
+                "ERR Script killed by user with KILL UNDO. Its writes are undone."
+            }
+            Ending::TimeLimit => {
+                "ERR Script killed as it exceeded script-time-limit. Its writes are undone."
+            }
+            Ending::MemoryLimit => {
+                "ERR Script killed as it exceeded script-undo-memory-limit. Its writes are undone."
+            }
+        }
+    }
+}
+
+/// The times after which a script needs attention. None means never.
+#[derive(Clone, Copy)]
+pub(super) struct TimeLimits {
+    /// `busy-reply-threshold`.
+    busy: Option<Duration>,
+    /// `script-time-limit`.
+    end: Option<Duration>,
+    /// The earlier of the two.
+    pub(super) first: Option<Duration>,
+}
+
+impl TimeLimits {
+    pub(super) fn of(settings: &Scripting) -> Self {
+        let time = |millis: i64| (millis > 0).then(|| Duration::from_millis(millis.unsigned_abs()));
+        let busy = time(settings.busy_reply_threshold);
+        let end = time(settings.time_limit.into());
+        TimeLimits {
+            busy,
+            end,
+            first: busy.into_iter().chain(end).min(),
+        }
+    }
+}
+
+impl RunContext {
+    /// Publishes a script that has just been suspended, if it is slow. Returns the reason to end it now.
+    pub(super) fn supervise(
+        &mut self,
+        sha: Sha,
+        limits: &TimeLimits,
+        busy: &Busy,
+    ) -> Option<Ending> {
+        if self
+            .budget
+            .as_ref()
+            .is_some_and(|budget| budget.is_exhausted())
+        {
+            return Some(Ending::MemoryLimit);
+        }
+        let elapsed = self.elapsed();
+        let is_past = |limit: Option<Duration>| limit.is_some_and(|limit| elapsed >= limit);
+        if !is_past(limits.first) {
+            return None;
+        }
+        if is_past(limits.end) && !self.caller.applies() && self.irreversible().is_none() {
+            return Some(Ending::TimeLimit);
+        }
+        if self.slow.is_none() && is_past(limits.busy) {
+            let script = self.describe(sha);
+            log_slow_script(&script);
+            self.slow = Some(busy.add(script, self.command.clone()));
+        }
+        if self.slow.is_some() {
+            self.time = None;
+        }
+        self.requested_ending(busy)
+    }
+
+    /// Updates the entry of a slow script. Returns a client's request to end it, if the script still allows that.
+    pub(super) fn requested_ending(&self, busy: &Busy) -> Option<Ending> {
+        let id = self.slow?;
+        let irreversible = self.irreversible();
+        let mut changed = None;
+        let kill = busy.update(id, |script| {
+            if script.has_written != self.has_written || script.irreversible != irreversible {
+                script.has_written = self.has_written;
+                script.irreversible = irreversible;
+                changed = Some(script.clone());
+            }
+        });
+        // The advice of the earlier line no longer works.
+        if let Some(script) = changed {
+            log_slow_script(&script);
+        }
+        let is_allowed = match kill? {
+            Kill::Plain => !self.has_written,
+            Kill::Undo => irreversible.is_none(),
+        };
+        kill.filter(|_| is_allowed).map(Ending::Killed)
+    }
+
+    fn irreversible(&self) -> Option<Irreversible> {
+        if !self.has_written {
+            None
+        } else if self.caller.applies() {
+            Some(Irreversible::Replayed)
+        } else if !self.is_recorded {
+            Some(Irreversible::Unrecorded)
+        } else {
+            self.budget.as_ref()?.irreversible()
+        }
+    }
+
+    pub(super) fn describe(&self, sha: Sha) -> SlowScript {
+        let name = match &self.command {
+            Some(function) => String::from_utf8_lossy(&function.name),
+            None => String::from_utf8_lossy(sha.as_bytes()),
+        };
+        SlowScript {
+            origin: self.origin,
+            name: name.into_owned(),
+            began: Instant::now() - self.elapsed(),
+            has_written: self.has_written,
+            irreversible: self.irreversible(),
+            client: self.caller.origin(),
+        }
+    }
+}
+
+/// Tells an operator why a script can't be undone, and what is left to do.
+pub(crate) fn explain(reason: Irreversible) -> String {
+    let reason = match reason {
+        Irreversible::Unrecorded => "it has locked all keys, and script-undo-always is off".into(),
+        Irreversible::Replayed => "it comes from the primary or the AOF".into(),
+        Irreversible::Command(command) => format!(
+            "it has called {}",
+            table().full_name(command).to_string().to_uppercase()
+        ),
+        Irreversible::LargeValue => {
+            "that needs a copy of a large value, and script-undo-always is off".into()
+        }
+        Irreversible::Memory(limit) => {
+            format!("that needs more than script-undo-memory-limit ({limit} bytes)")
+        }
+    };
+    format!("The script can't be undone: {reason}. Wait for its end, or use SHUTDOWN NOSAVE.")
+}
+
+/// Logs a warning about a slow script, with the way to end it.
+fn log_slow_script(script: &SlowScript) {
+    let command = match script.origin {
+        Origin::Script => "SCRIPT KILL",
+        Origin::Function => "FUNCTION KILL",
+    };
+    let advice = match script.irreversible {
+        Some(reason) => explain(reason),
+        None if script.has_written => format!("{command} UNDO ends it and undoes its writes."),
+        None => format!("{command} ends it."),
+    };
+    let name = &script.name;
+    let millis = script.began.elapsed().as_millis();
+    tracing::warn!(script = %name, "Slow script detected: {name} runs for {millis} milliseconds. {advice}");
+}
+
+/// Logs that a script was ended before its time.
+pub(super) fn log_ended_script(script: &SlowScript, ending: Ending) {
+    let name = &script.name;
+    let millis = script.began.elapsed().as_millis();
+    let reason = ending.error().trim_start_matches("ERR ");
+    tracing::warn!(script = %name, "Runaway script ended: {name} ran for {millis} milliseconds. {reason}");
+}
