@@ -645,6 +645,10 @@ pub(super) fn resume_scripts(core: &mut ServerCore) {
         core.context.engine.go_on_paused(core.context.now);
     }
     resume_cross_shard_runs(core, &mut NoShards);
+    if core.context.process.scripting.busy.origin().is_some() {
+        // The heavy work of each time slice would otherwise end the next client's turn before its first command, which may be the KILL.
+        core.context.engine.shard().ends_turn();
+    }
     publish_script_traces(core, None);
 }
 

@@ -84,8 +84,9 @@ impl RunContext {
         }
         if self.slow.is_none() && is_past(limits.busy) {
             let script = self.describe(sha);
+            self.slow = Some(busy.add(script.clone(), self.command.clone()));
+            // Only now does the advice work.
             log_slow_script(&script);
-            self.slow = Some(busy.add(script, self.command.clone()));
         }
         if self.slow.is_some() {
             self.time = None;

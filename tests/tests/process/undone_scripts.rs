@@ -98,29 +98,10 @@ fn assert_has(text: impl ToString, part: &str) {
     assert!(text.to_string().contains(part), "{}", text.to_string());
 }
 
-/// Ends a runaway on each path, beside all who could see its writes.
-fn assert_no_trace(mut server: Server, prefix: &str, wide_writes: &str, replica: Option<Server>) {
+/// Ends a runaway on each path. Only the key `tally` changes, by the other commands of a transaction.
+fn end_runaways(server: &Server, prefix: &str, wide_writes: &str) {
     let client = &mut connect(server.address());
-    run(client, "FT.CREATE index SCHEMA tag TAG");
-    fill(client, prefix);
-    let mut follower = replica.as_ref().map(|replica| connect(replica.address()));
-    if let Some(follower) = &mut follower {
-        follow(follower, server.address());
-        until_linked(follower);
-    }
     let before = run(client, "DEBUG DIGEST");
-    let [mut watcher, mut worker, mut subscriber] = [(); 3].map(|()| connect(server.address()));
-    run(&mut watcher, &format!("WATCH {prefix}watched"));
-    worker
-        .queue(&format!("BLPOP {prefix}queue 0"))
-        .send()
-        .unwrap();
-    until("the worker waits", || {
-        run(client, "INFO clients").contains("blocked_clients:1")
-    });
-    // The pattern matches all keys but the tally, whose writes stay.
-    run(&mut subscriber, "PSUBSCRIBE news __keyspace@*[^y]");
-    subscriber.read().expect("the second pattern is confirmed");
     run(
         client,
         "CONFIG SET busy-reply-threshold 300 notify-keyspace-events KA",
@@ -131,8 +112,8 @@ fn assert_no_trace(mut server: Server, prefix: &str, wide_writes: &str, replica:
             .queue_words(&runaway(prefix, "", keys))
             .send()
             .unwrap();
-        assert_has(kill(&server, "SCRIPT KILL"), "-UNKILLABLE Sorry");
-        assert_eq!(kill(&server, "SCRIPT KILL UNDO"), "+OK");
+        assert_has(kill(server, "SCRIPT KILL"), "-UNKILLABLE Sorry");
+        assert_eq!(kill(server, "SCRIPT KILL UNDO"), "+OK");
         assert_has(&flush(client)[0], "with KILL UNDO");
         assert_eq!(run(client, "DEBUG DIGEST"), before);
     }
@@ -159,6 +140,32 @@ fn assert_no_trace(mut server: Server, prefix: &str, wide_writes: &str, replica:
         Reply::Integer(3),
         "the rest of a transaction stays"
     );
+}
+
+/// Ends runaways beside all who could see its writes.
+fn assert_no_trace(mut server: Server, prefix: &str, wide_writes: &str, replica: Option<Server>) {
+    let client = &mut connect(server.address());
+    run(client, "FT.CREATE index SCHEMA tag TAG");
+    fill(client, prefix);
+    let mut follower = replica.as_ref().map(|replica| connect(replica.address()));
+    if let Some(follower) = &mut follower {
+        follow(follower, server.address());
+        until_linked(follower);
+    }
+    let before = run(client, "DEBUG DIGEST");
+    let [mut watcher, mut worker, mut subscriber] = [(); 3].map(|()| connect(server.address()));
+    run(&mut watcher, &format!("WATCH {prefix}watched"));
+    worker
+        .queue(&format!("BLPOP {prefix}queue 0"))
+        .send()
+        .unwrap();
+    until("the worker waits", || {
+        run(client, "INFO clients").contains("blocked_clients:1")
+    });
+    // The pattern matches all keys but the tally, whose writes stay.
+    run(&mut subscriber, "PSUBSCRIBE news __keyspace@*[^y]");
+    subscriber.read().expect("the second pattern is confirmed");
+    end_runaways(&server, prefix, wide_writes);
     assert_has(run(client, "FT.SEARCH index @tag:{t20} NOCONTENT"), "hash");
     assert!(!flush(watcher.queue("MULTI").queue("PING").queue("EXEC"))[2].is_null());
     run(client, "PUBLISH news last");
@@ -336,4 +343,21 @@ fn the_error_and_the_log_say_why_a_script_cannot_be_undone() {
         until(reason, || log(&server).contains(reason));
         assert_has(kill(&server, "SCRIPT KILL UNDO"), reason);
     }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn the_heavy_commands_of_a_runaway_keep_no_client_waiting() {
+    let server = start("--serving-cores 1 --busy-reply-threshold 300");
+    let client = &mut connect(server.address());
+    let script = format!(
+        "for i = 1, 1e9 do {} for j = 1, 2000 do end end",
+        lua("VADD v VALUES 2 1 # #", "")
+    );
+    client.queue_words(&["EVAL", &script, "0"]).send().unwrap();
+    for _ in 0..5 {
+        assert_has(kill(&server, "SCRIPT KILL"), "-UNKILLABLE");
+    }
+    assert_eq!(kill(&server, "SCRIPT KILL UNDO"), "+OK");
+    assert_has(&flush(client)[0], "with KILL UNDO");
 }
