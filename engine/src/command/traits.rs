@@ -47,6 +47,8 @@ bitflags::bitflags! {
         const IDENTIFIES = 1 << 18;
         /// `audit-log` records it, although it is neither administrative nor a write without keys.
         const AUDITED = 1 << 19;
+        /// `audit-log` leaves it out, as servers or libraries send it all the time.
+        const ROUTINE = 1 << 20;
     }
 }
 

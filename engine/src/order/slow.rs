@@ -81,7 +81,7 @@ impl Core {
         !self.slow.is_empty()
     }
 
-    /// Records a command if a log or a profile needs it.
+    /// Adds a command to the time of its client, and records it if a log or a profile needs it.
     #[inline]
     pub(super) fn note_time(
         &mut self,
@@ -91,6 +91,17 @@ impl Core {
         args: &Args<'_>,
     ) {
         self.charge(client, || measured.took);
+        self.report_if_needed(client, command, measured, args);
+    }
+
+    #[inline]
+    fn report_if_needed(
+        &mut self,
+        client: Client,
+        command: CommandId,
+        measured: Measured,
+        args: &Args<'_>,
+    ) {
         if self
             .shard_ref()
             .meter
@@ -180,7 +191,11 @@ impl Core {
             ended = unit.ended.max(ended);
             if let Some(command) = unit.command {
                 let replied = unit.reply.len() + unit.parts.iter().map(Vec::len).sum::<usize>();
-                self.note_time(
+                // The time of a script includes that of its commands.
+                if !transaction.caller.is_script() {
+                    self.charge(transaction.client, || unit.took);
+                }
+                self.report_if_needed(
                     transaction.client,
                     command,
                     Measured {

@@ -17,6 +17,7 @@ use engine::order::ShardId;
 use engine::resp::elements::integer;
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
+use engine::user_data::UserData;
 use lua::Library;
 use std::io;
 use std::sync::Arc;
@@ -161,7 +162,7 @@ fn adopt_indexes(
                 None => tracing::warn!(
                     node = %source,
                     "Can't take the search indexes of the cluster: {}",
-                    reply.trim_ascii_end().escape_ascii()
+                    UserData(reply.trim_ascii_end().escape_ascii())
                 ),
             }
             then(core);
@@ -181,7 +182,7 @@ fn add_libraries(
         .lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
             let context = &mut core.context;
             for library in libraries {
-                let name = library.name.escape_ascii();
+                let name = UserData(library.name.escape_ascii());
                 match context
                     .process
                     .scripting

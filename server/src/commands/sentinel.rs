@@ -7,7 +7,7 @@ use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::row::{container, row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
-use engine::command::traits::Secrets;
+use engine::command::traits::{Secrets, Traits};
 use engine::resp::reply::ReplyWriter;
 
 const ADMIN: Flags = Flags::ADMIN
@@ -148,7 +148,7 @@ const FLUSHCONFIG: Command = sub(
     &[],
 );
 const GET_MASTER_ADDR_BY_NAME: Command = sub(
-    Head::server("get-master-addr-by-name", Route::Local),
+    Head::server("get-master-addr-by-name", Route::Local).with(Traits::ROUTINE),
     Arity::Exactly(3),
     "2.8.4",
     "O(1)",
@@ -178,7 +178,7 @@ const INFO_CACHE: Command = sub(
     &[text("nodename").multiple()],
 );
 const IS_MASTER_DOWN_BY_ADDR: Command = sub(
-    Head::server("is-master-down-by-addr", Route::Local),
+    Head::server("is-master-down-by-addr", Route::Local).with(Traits::ROUTINE),
     Arity::Exactly(6),
     "2.8.4",
     "O(1)",

@@ -42,6 +42,7 @@ use std::time::Duration;
 /// FORWARD request [argument ..]; see [`cluster::forwarding::wire`].
 pub(crate) const FORWARD: Command = Command {
     head: Head::server("forward", Route::Refused)
+        .with(Traits::ROUTINE)
         .with(Traits::PRIVATE)
         .known_as(Known::Forward),
     arity: Arity::AtLeast(2),

@@ -20,6 +20,7 @@ pub(crate) const MODULE: Module = Module {
     background: walk::background,
     short_deadline: walk::deadline,
     reassigned: walk::reassigned,
+    client_closed: waits::note_closed,
     ..Module::IDLE
 };
 

@@ -4,6 +4,7 @@ use crate::core::hanging::SILENCE;
 use crate::core::process::Process;
 use crate::core::shutdown;
 use crate::replication::refusals::{MASTERDOWN, is_stale, lacks_replicas};
+use crate::scripting::busy::SlowScript;
 use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
 use config::Settings;
 use reports::http::{Turn, Vitals};
@@ -25,7 +26,13 @@ pub(super) fn vitals(process: &Process, settings: &Settings) -> Vitals {
         is_shutting_down: process.shutdown.state() != shutdown::State::Running,
         is_loading,
         busy: process.scripting.busy.origin().map(|script| script.busy()),
-        slow_scripts: Vec::new(),
+        slow_scripts: process
+            .scripting
+            .busy
+            .slow_scripts()
+            .iter()
+            .map(SlowScript::remedy)
+            .collect(),
         awaits_cluster: process
             .cluster
             .as_ref()

@@ -1,16 +1,15 @@
 //! Lists the clients and connections that wait for this core, for the warning `clients_unanswered`.
 
 use crate::core::ServerCore;
+use crate::sessions::lifecycle::GIVEN_UP_AFTER;
 use crate::sessions::pause::Reason;
 use crate::sessions::{Connection, Hold};
-use engine::command::flags::Flags;
-use engine::command::id::Known;
-use engine::command::table::{CommandId, table};
 use reports::http::{CoreWaits, Stall, WaitingClient};
 use runtime::net::socket::accept_queue;
 use std::collections::HashSet;
 
-pub(super) fn of_core(core: &ServerCore) -> CoreWaits {
+pub(super) fn of_core(core: &mut ServerCore) -> CoreWaits {
+    let given_up = core.monitoring.given_up.take();
     let context = &core.context;
     let held_for_disk: HashSet<_> = core.log.held_for_disk().collect();
     let clients = context.connections.active().filter_map(|client| {
@@ -43,6 +42,7 @@ pub(super) fn of_core(core: &ServerCore) -> CoreWaits {
     let counts = &context.statistics.counts;
     CoreWaits {
         clients: clients.collect(),
+        given_up,
         pause: pause.what(context.steady).and(Some(reason)),
         has_unaccepted: queues.iter().any(|queue| queue.is_waiting),
         accepted: counts.connections_received + counts.rejected_connections,
@@ -54,11 +54,7 @@ pub(super) fn of_core(core: &ServerCore) -> CoreWaits {
 fn stall_of(client: &Connection) -> Option<Stall> {
     if !client.awaits_server()
         || client.replication.is_link()
-        || client
-            .pipeline
-            .unanswered()
-            .next()
-            .is_some_and(may_take_long)
+        || !client.pipeline.is_idle() && !client.expects_reply()
     {
         return None;
     }
@@ -76,11 +72,11 @@ fn stall_of(client: &Connection) -> Option<Stall> {
     }
 }
 
-/// True if the client has asked to wait, perhaps on another server, or does an operator's long work such as SAVE.
-fn may_take_long(command: CommandId) -> bool {
-    table()
-        .row(command)
-        .flags
-        .intersects(Flags::BLOCKING | Flags::ADMIN)
-        || command.is(Known::Wait)
+/// Notes a client that has left without its reply. Clients with short timeouts never wait long enough to be noticed otherwise.
+pub(super) fn note_closed(core: &mut ServerCore, client: &mut Connection) {
+    if client.idle(core.context.steady) >= GIVEN_UP_AFTER
+        && let Some(stall) = stall_of(client)
+    {
+        core.monitoring.given_up = Some(stall);
+    }
 }

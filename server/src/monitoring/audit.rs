@@ -52,11 +52,9 @@ impl Attempt {
             let event = match decision {
                 // The request will come again.
                 Err(Stop::Hold(_)) => return,
-                // The rest of an error may quote arguments.
-                Err(Stop::Error(error) | Stop::Redirect(error)) => {
-                    let code = error.line().split(' ').next().unwrap_or_default();
-                    format!("{command} refused with {code}")
-                }
+                // Strangers must not fill the disk with a pipeline.
+                Err(Stop::Error(_)) if !client.login.is_authenticated() => return,
+                Err(Stop::Error(error) | Stop::Redirect(error)) => audit::refused(&command, error),
                 _ if self.is_queued => return,
                 _ => command,
             };

@@ -2,6 +2,7 @@
 
 use super::loads::Analysis;
 use super::monitor::Observers;
+use reports::http::Stall;
 use reports::info::progress::ProgressLog;
 use runtime::net::ConnId;
 use std::sync::Arc;
@@ -22,6 +23,8 @@ pub(crate) struct CoreMonitoring {
     pub(super) counts_loads: bool,
     /// Set while the status page analyses the traffic.
     pub(super) analysis: Option<Box<Analysis>>,
+    /// The reason why a client has left without its reply since the last reading of `http-port`, if one has.
+    pub(crate) given_up: Option<Stall>,
     pub(super) progress: ProgressLog,
     pub(crate) hot_keys: super::hot_keys::CoreSearch,
 }

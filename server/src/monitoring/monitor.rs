@@ -37,7 +37,8 @@ pub(crate) struct Observers {
 
 /// A command that a script has called, until the script has ended.
 pub(crate) struct ScriptCommand {
-    pub(crate) command: CommandId,
+    /// None for the remark that further calls are left out.
+    pub(crate) command: Option<CommandId>,
     pub(crate) db: DbIndex,
     pub(crate) args: OwnedArgs,
     /// Time of the call since 1970.
@@ -146,7 +147,9 @@ impl CoreMonitoring {
         let args = &call.args.as_args();
         let selected = self.select(context, |filter| {
             filter.admits_client(&client.user, &client.name)
-                && filter.admits_command(call.command, args)
+                && call
+                    .command
+                    .is_none_or(|command| filter.admits_command(command, args))
         });
         if !selected.is_empty() {
             let line = |from: &str| monitor::line(call.at, call.db, from, args);

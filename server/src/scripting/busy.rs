@@ -7,6 +7,7 @@ use engine::command::args::OwnedArgs;
 use engine::order::Irreversible;
 use engine::shard::tracking;
 use parking_lot::Mutex;
+use reports::records::identity::ClientIdentity;
 use runtime::clock::Instant;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -83,6 +84,8 @@ pub struct SlowScript {
     pub irreversible: Option<Irreversible>,
     /// Its client; None for a script from a primary or an AOF.
     pub client: Option<tracking::Origin>,
+    /// That client, once its core has named it.
+    pub identity: Option<ClientIdentity>,
 }
 
 /// Identifies an entry of [`Busy`]. A core can have several suspended scripts.
@@ -161,6 +164,15 @@ impl Busy {
         let entry = entries.iter_mut().find(|entry| entry.id == id)?;
         update(&mut entry.script);
         entry.kill
+    }
+
+    /// Names the client of the slow scripts that come from this connection.
+    pub(super) fn name_client(&self, client: Option<tracking::Origin>, identity: &ClientIdentity) {
+        for entry in self.entries.lock().iter_mut() {
+            if client.is_some() && entry.script.client == client {
+                entry.script.identity = Some(identity.clone());
+            }
+        }
     }
 
     /// A slow function, if one is running.

@@ -25,6 +25,7 @@ use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use lua::{Answer, Call, Environment, Host, ScriptFlags, ScriptRandom};
 use reports::info::cpu::CpuTime;
+use reports::records::audit;
 use runtime::clock::since_epoch;
 use std::sync::Arc;
 use std::time::Duration;
@@ -165,6 +166,18 @@ impl ScriptHost<'_, '_> {
         if let Err(refusal) = checked {
             if let Some(denied) = refusal.denied {
                 context.traces.denied(context.caller.origin(), denied);
+            }
+            if context
+                .observers
+                .as_ref()
+                .is_some_and(|observers| observers.audits)
+                && audit::is_audited(command)
+            {
+                let call = audit::describe(command, context.db, &args);
+                context.traces.audit(
+                    context.caller.origin(),
+                    audit::refused(&call, &refusal.error),
+                );
             }
             return Err(refusal.error);
         }

@@ -12,7 +12,7 @@ use super::host::{RunContext, environment, uptime};
 use super::learned_keys::{KeyRecorder, LearnedKeys};
 use super::permissions::Permissions;
 use super::restrictions::Restrictions;
-use super::runaway::{Ending, TimeLimits, log_ended_script};
+use super::runaway::{Ending, ScriptWarning, TimeLimits};
 use super::traces::Traces;
 use crate::core::process::Process;
 use crate::monitoring::monitor::Observers;
@@ -225,7 +225,10 @@ impl Pool {
         reply: Option<&[u8]>,
         script_shard: &mut ScriptShard<'_>,
     ) -> Step {
-        if let Some(ending) = waits.context.requested_ending(&self.process.scripting.busy) {
+        if let Some(ending) = waits
+            .context
+            .requested_ending(&self.process.scripting.busy, &mut self.traces)
+        {
             return self.end_early(waits, ending);
         }
         let mut context = waits.context;
@@ -256,8 +259,12 @@ impl Pool {
                 self.end(machine, context.traces)
             }
             Turn::Paused(running, pause) => {
-                let ending =
-                    context.supervise(sha, &self.time_limits, &self.process.scripting.busy);
+                let ending = context.supervise(
+                    sha,
+                    &self.time_limits,
+                    &self.process.scripting.busy,
+                    &mut self.traces,
+                );
                 let waits = SuspendedScript {
                     running,
                     context,
@@ -275,7 +282,9 @@ impl Pool {
     /// Ends a script on request or at a limit.
     #[cold]
     fn end_early(&mut self, mut waits: SuspendedScript, ending: Ending) -> Step {
-        log_ended_script(&waits.context.describe(waits.sha), ending);
+        let script = waits.context.describe(waits.sha);
+        self.traces
+            .warn(script.client, ScriptWarning::ended(script, ending));
         if ending == Ending::Killed(Kill::Plain) {
             return self.terminate(waits, ending.error());
         }

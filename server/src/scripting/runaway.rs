@@ -2,10 +2,12 @@
 
 use super::busy::{Busy, Kill, Origin, SlowScript};
 use super::host::RunContext;
+use super::traces::Traces;
 use config::topic::scripting::Scripting;
 use engine::command::table::table;
 use engine::order::Irreversible;
 use lua::Sha;
+use reports::records::identity::ClientIdentity;
 use runtime::clock::Instant;
 use std::time::Duration;
 
@@ -66,6 +68,7 @@ impl RunContext {
         sha: Sha,
         limits: &TimeLimits,
         busy: &Busy,
+        traces: &mut Traces,
     ) -> Option<Ending> {
         if self
             .budget
@@ -86,16 +89,16 @@ impl RunContext {
             let script = self.describe(sha);
             self.slow = Some(busy.add(script.clone(), self.command.clone()));
             // Only now does the advice work.
-            log_slow_script(&script);
+            traces.warn(script.client, ScriptWarning::slow(&script));
         }
         if self.slow.is_some() {
             self.time = None;
         }
-        self.requested_ending(busy)
+        self.requested_ending(busy, traces)
     }
 
     /// Updates the entry of a slow script. Returns a client's request to end it, if the script still allows that.
-    pub(super) fn requested_ending(&self, busy: &Busy) -> Option<Ending> {
+    pub(super) fn requested_ending(&self, busy: &Busy, traces: &mut Traces) -> Option<Ending> {
         let id = self.slow?;
         let irreversible = self.irreversible();
         let mut changed = None;
@@ -108,7 +111,7 @@ impl RunContext {
         });
         // The advice of the earlier line no longer works.
         if let Some(script) = changed {
-            log_slow_script(&script);
+            traces.warn(script.client, ScriptWarning::slow(&script));
         }
         let is_allowed = match kill? {
             Kill::Plain => !self.has_written,
@@ -141,6 +144,7 @@ impl RunContext {
             has_written: self.has_written,
             irreversible: self.irreversible(),
             client: self.caller.origin(),
+            identity: None,
         }
     }
 }
@@ -164,26 +168,79 @@ pub(crate) fn explain(reason: Irreversible) -> String {
     format!("The script can't be undone: {reason}. Wait for its end, or use SHUTDOWN NOSAVE.")
 }
 
-/// Logs a warning about a slow script, with the way to end it.
-fn log_slow_script(script: &SlowScript) {
-    let command = match script.origin {
-        Origin::Script => "SCRIPT KILL",
-        Origin::Function => "FUNCTION KILL",
-    };
-    let advice = match script.irreversible {
-        Some(reason) => explain(reason),
-        None if script.has_written => format!("{command} UNDO ends it and undoes its writes."),
-        None => format!("{command} ends it."),
-    };
-    let name = &script.name;
-    let millis = script.began.elapsed().as_millis();
-    tracing::warn!(script = %name, "Slow script detected: {name} runs for {millis} milliseconds. {advice}");
+impl SlowScript {
+    /// The way to end it.
+    fn advice(&self) -> String {
+        let command = match self.origin {
+            Origin::Script => "SCRIPT KILL",
+            Origin::Function => "FUNCTION KILL",
+        };
+        match self.irreversible {
+            Some(reason) => explain(reason),
+            None if self.has_written => format!("{command} UNDO ends it and undoes its writes."),
+            None => format!("{command} ends it."),
+        }
+    }
+
+    /// Its text on the status page.
+    pub(crate) fn remedy(&self) -> String {
+        let client = self
+            .identity
+            .as_ref()
+            .map(|client| format!(" It came from {client}"));
+        let seconds = self.began.elapsed().as_secs();
+        format!(
+            "The script {} has run for {seconds} s. {}{}",
+            self.name,
+            self.advice(),
+            client.unwrap_or_default()
+        )
+    }
 }
 
-/// Logs that a script was ended before its time.
-pub(super) fn log_ended_script(script: &SlowScript, ending: Ending) {
-    let name = &script.name;
-    let millis = script.began.elapsed().as_millis();
-    let reason = ending.error().trim_start_matches("ERR ");
-    tracing::warn!(script = %name, "Runaway script ended: {name} ran for {millis} milliseconds. {reason}");
+/// A line for the log. It travels to the core of the script's client, as only that core can name the client.
+pub(super) struct ScriptWarning {
+    script: String,
+    text: String,
+}
+
+impl ScriptWarning {
+    fn slow(script: &SlowScript) -> Self {
+        let millis = script.began.elapsed().as_millis();
+        ScriptWarning {
+            text: format!(
+                "Slow script detected: {} runs for {millis} milliseconds. {}",
+                script.name,
+                script.advice()
+            ),
+            script: script.name.clone(),
+        }
+    }
+
+    /// For a script that was ended before its time.
+    pub(super) fn ended(script: SlowScript, ending: Ending) -> Self {
+        let millis = script.began.elapsed().as_millis();
+        let reason = ending.error().trim_start_matches("ERR ");
+        ScriptWarning {
+            text: format!(
+                "Runaway script ended: {} ran for {millis} milliseconds. {reason}",
+                script.name
+            ),
+            script: script.name,
+        }
+    }
+
+    pub(super) fn log(self, client: Option<&ClientIdentity>) {
+        let ScriptWarning { script, text } = self;
+        match client {
+            Some(client) => tracing::warn!(
+                script,
+                client = client.id,
+                peer = client.peer,
+                "{text} It came from {}",
+                client.logged()
+            ),
+            None => tracing::warn!(script, "{text}"),
+        }
+    }
 }

@@ -32,16 +32,21 @@ fn publish(core: &mut ServerCore, mut served: Option<&mut Connection>) {
     let traces = std::mem::take(pool.traces());
     drop(pool);
     for observed in traces.observed {
-        publish_calls(core, served.as_deref_mut(), observed);
+        publish_observed(core, served.as_deref_mut(), observed);
     }
     for (denied, times) in traces.denied {
         record_denial(&mut core.context, served.as_deref(), denied, times);
     }
 }
 
-/// Passes the calls of a script to MONITOR and the audit log. If one of them names the client, its core has to do that.
-fn publish_calls(core: &mut ServerCore, mut served: Option<&mut Connection>, observed: Observed) {
+/// Passes the reports on a script to MONITOR and the log. If one of them names the client, its core has to do that.
+fn publish_observed(
+    core: &mut ServerCore,
+    mut served: Option<&mut Connection>,
+    observed: Observed,
+) {
     let needs_client = !observed.audited.is_empty()
+        || observed.warning.is_some()
         || core
             .monitoring
             .observers
@@ -50,7 +55,7 @@ fn publish_calls(core: &mut ServerCore, mut served: Option<&mut Connection>, obs
             .any(|filter| filter.needs_client());
     let client = match observed.client.filter(|_| needs_client) {
         Some(origin) if ShardId(origin.core) != core.context.me() => {
-            let task = move |core: &mut ServerCore| publish_calls(core, None, observed);
+            let task = move |core: &mut ServerCore| publish_observed(core, None, observed);
             return core.context.tell_one(ShardId(origin.core), task);
         }
         Some(origin) => identify(&core.context, served.as_deref(), origin.connection),
@@ -65,7 +70,15 @@ fn publish_calls(core: &mut ServerCore, mut served: Option<&mut Connection>, obs
         );
     }
     for command in &observed.audited {
-        audit::log(command, &client);
+        audit::log(&format!("{command} in a script"), &client);
+    }
+    if let Some(warning) = observed.warning {
+        core.context
+            .process
+            .scripting
+            .busy
+            .name_client(observed.client, &client);
+        warning.log(observed.client.and(Some(&client)));
     }
 }
 

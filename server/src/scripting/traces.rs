@@ -3,11 +3,13 @@
 //! Invariant: a run that is rolled back leaves none of them. Each script therefore collects its own, which are published when
 //! it has ended.
 
+use super::runaway::ScriptWarning;
 use crate::monitoring::monitor::{Observers, ScriptCommand};
 use acl::log::Denied;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::table::CommandId;
+use engine::profile::request_len;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::tracking::Origin;
@@ -17,6 +19,12 @@ use std::collections::BTreeSet;
 
 /// Maximum number of distinct ACL denials recorded per script.
 const MOST_DENIED: usize = 128;
+
+/// Number of distinct calls of one script that the audit log gets. Without a limit, an endless script would fill the memory.
+const MAX_AUDITED: usize = 1024;
+
+/// Bytes of the calls of one script that MONITOR gets, for the same reason.
+const MAX_MONITORED_BYTES: usize = 16 << 20;
 
 /// Result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,14 +66,17 @@ pub struct Calls {
     pub times: u64,
 }
 
-/// The calls of one script that MONITOR or the audit log may want.
+/// The reports on one script that may name its client.
 #[derive(Default)]
 pub(super) struct Observed {
     /// The client that runs the script, if there is one.
     pub(super) client: Option<Origin>,
     pub(super) monitored: Vec<ScriptCommand>,
+    monitored_bytes: usize,
     /// Descriptions of the audited calls, without repetitions.
     pub(super) audited: BTreeSet<String>,
+    /// Set if the script is slow, or was ended.
+    pub(super) warning: Option<ScriptWarning>,
 }
 
 /// Side effects that are still to be published.
@@ -75,7 +86,7 @@ pub struct Traces {
     pub calls: Vec<Calls>,
     /// ACL denials with their number.
     pub denied: Vec<(DeniedTo, u64)>,
-    /// Calls for MONITOR and the audit log.
+    /// Reports for MONITOR and the log.
     pub(super) observed: Vec<Observed>,
 }
 
@@ -179,19 +190,53 @@ impl Traces {
                 .iter()
                 .any(|filter| filter.admits_command(command, args))
         {
-            let call = ScriptCommand {
-                command,
-                db,
-                args: OwnedArgs::copy(args),
-                at: since_epoch(),
-            };
-            self.own_calls(client).monitored.push(call);
+            let own = self.own_calls(client);
+            if own.monitored_bytes <= MAX_MONITORED_BYTES {
+                own.monitored_bytes += 2 * size_of::<ScriptCommand>() + request_len(args);
+                let at = since_epoch();
+                own.monitored.push(ScriptCommand {
+                    command: Some(command),
+                    db,
+                    args: OwnedArgs::copy(args),
+                    at,
+                });
+                if own.monitored_bytes > MAX_MONITORED_BYTES {
+                    let args = OwnedArgs::from_iter([
+                        &b"... (further calls of this script are not shown)"[..],
+                    ]);
+                    own.monitored.push(ScriptCommand {
+                        command: None,
+                        db,
+                        args,
+                        at,
+                    });
+                }
+            }
         }
-        if observers.audits && client.is_some() && audit::is_audited(command) {
-            self.own_calls(client)
-                .audited
-                .insert(audit::describe(command, db, args) + " in a script");
+        if observers.audits && audit::is_audited(command) {
+            self.audit(client, audit::describe(command, db, args));
         }
+    }
+
+    /// Records a described call for the audit log, unless the script comes from a primary or an AOF.
+    pub(super) fn audit(&mut self, client: Option<Origin>, call: String) {
+        if client.is_some() {
+            let audited = &mut self.own_calls(client).audited;
+            audited.insert(if audited.len() < MAX_AUDITED {
+                call
+            } else {
+                "further commands".to_owned()
+            });
+        }
+    }
+
+    /// Records a warning about a script of `client`.
+    pub(super) fn warn(&mut self, client: Option<Origin>, warning: ScriptWarning) {
+        self.observed.push(Observed {
+            client,
+            warning: Some(warning),
+            ..Observed::default()
+        });
     }
 
     /// The record of the running script, whose traces have no other.

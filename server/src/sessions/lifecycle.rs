@@ -11,6 +11,9 @@ use crate::core::process::Process;
 use crate::core::{ServerCore, modules};
 use crate::peers::links::link_ended;
 use crate::replication::primary::delivery::{awaits_room, replica_has_room};
+use engine::command::flags::Flags;
+use engine::command::head::Route;
+use engine::command::table::table;
 use engine::time::SteadyMillis;
 use runtime::net::socket::has_hung_up;
 use runtime::net::{ConnId, PeerAddr};
@@ -18,7 +21,7 @@ use std::time::Duration;
 
 /// A client that closes its connection after this much silence has given up on its commands. A client that only has no more to
 /// send closes its sending side at once.
-const GIVEN_UP_AFTER: Duration = Duration::from_millis(100);
+pub(crate) const GIVEN_UP_AFTER: Duration = Duration::from_millis(100);
 
 /// Time without input after which a client's unused buffers are freed.
 const INPUT_KEPT: Duration = Duration::from_secs(2);
@@ -75,10 +78,18 @@ impl Connection {
             && self.input.is_empty()
             && matches!(self.hold, Hold::None | Hold::Blocked)
             && self.mobility.is_at_rest()
+            && !self.expects_reply()
     }
-}
 
-impl Connection {
+    /// True if its next reply is due at once: the client has not asked to wait, and does no operator's long work such as SAVE.
+    pub(crate) fn expects_reply(&self) -> bool {
+        self.pipeline.unanswered().next().is_some_and(|command| {
+            let row = table().row(command);
+            !row.flags.intersects(Flags::BLOCKING | Flags::ADMIN)
+                && !matches!(row.route(), Route::Wait)
+        })
+    }
+
     /// Counts the client by the current `priority-subnets`.
     fn update_admission(&mut self, process: &Process, settings: &config::Settings) {
         let admission = Admission::of(&self.socket.peer, settings);
@@ -187,11 +198,13 @@ impl ServerCore {
                 context.statistics.counts.rejected_priority_connections += 1;
             }
             context.statistics.counts.rejected_connections += 1;
+            self.monitoring.count_refused(context, &peer);
             return Err("ERR max number of clients reached");
         }
         if is_protected_from(context, &peer) {
             context.process.client_gone(admission);
             context.statistics.counts.rejected_connections += 1;
+            self.monitoring.count_refused(context, &peer);
             return Err(PROTECTED);
         }
         context.statistics.counts.connections_received += 1;

@@ -9,6 +9,7 @@ use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route};
 use engine::command::spec::{Argument, Arity, Command, Join, Run};
+use engine::command::traits::Traits;
 use engine::resp::args::Args;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
@@ -18,7 +19,7 @@ const CONDITIONAL: &[Argument] = &[text("version"), text("command"), OPTIONS];
 
 /// `_FT.DEFINITIONS [DUMP]`: an array with the version and the digest of the known owners of slots, or with DUMP the dump.
 pub(super) const DEFINITIONS: Command = row(
-    Head::read("_ft.definitions", Needs::Nothing, Route::ByKey),
+    Head::read("_ft.definitions", Needs::Nothing, Route::ByKey).with(Traits::ROUTINE),
     Arity::AtLeast(1),
     INTERNAL_READ,
     Run::OneShard(definitions),

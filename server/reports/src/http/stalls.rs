@@ -8,6 +8,9 @@ use std::time::Duration;
 /// Time without an answer from which clients count as unanswered. Libraries give up after two to ten seconds.
 const PATIENCE: Duration = Duration::from_secs(3);
 
+/// Longest time between two clients that give up for the same trouble. A client with a longer timeout is noticed while it waits.
+const MAX_TIMEOUT_GAP: Duration = Duration::from_secs(5);
+
 /// The reason why clients wait, as far as their core knows it. The most telling reason is first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stall {
@@ -76,6 +79,8 @@ pub struct WaitingClient {
 pub struct CoreWaits {
     /// Its waiting clients.
     pub clients: Vec<WaitingClient>,
+    /// Set if a client has left without its reply since the last reading.
+    pub given_up: Option<Stall>,
     /// A pause counts by itself, as it drops the commands of clients that give up.
     pub pause: Option<Stall>,
     /// True if a connection waits to be accepted.
@@ -94,10 +99,19 @@ enum Wait {
     Connection { accepted: u64 },
 }
 
+/// A time in which one client after another has left without its reply.
+#[derive(Clone, Copy)]
+struct Timeouts {
+    first: Instant,
+    last: Instant,
+    stall: Stall,
+}
+
 /// The waits of the last reading.
 #[derive(Default)]
 pub(super) struct Stalls {
     since: OrderedMap<Wait, Instant>,
+    timeouts: Option<Timeouts>,
     /// The reason of the waits that had lasted too long by then.
     pub(super) current: Option<Stall>,
 }
@@ -106,7 +120,22 @@ impl Stalls {
     /// Takes a reading for which the cores have needed `delay`.
     pub(super) fn note(&mut self, cores: &[&CoreWaits], now: Instant, delay: Duration) {
         let before = std::mem::take(&mut self.since);
-        self.current = (delay >= PATIENCE).then_some(Stall::Core);
+        self.timeouts
+            .take_if(|timeouts| now - timeouts.last > MAX_TIMEOUT_GAP);
+        if let Some(stall) = cores.iter().filter_map(|core| core.given_up).min() {
+            let first = self.timeouts.map_or(now, |timeouts| timeouts.first);
+            self.timeouts = Some(Timeouts {
+                first,
+                last: now,
+                stall,
+            });
+        }
+        let lasting = self
+            .timeouts
+            .filter(|timeouts| timeouts.last - timeouts.first >= PATIENCE);
+        self.current = lasting
+            .map(|timeouts| timeouts.stall)
+            .or((delay >= PATIENCE).then_some(Stall::Core));
         let mut note_wait = |wait: Wait, stall: Stall| {
             let since = before.get(&wait).copied().unwrap_or(now);
             self.since.insert(wait, since);
@@ -149,6 +178,18 @@ mod tests {
             );
         }
         stalls.current
+    }
+
+    #[test]
+    fn clients_that_give_up_count_if_that_goes_on() {
+        let every = |period: u64| {
+            move |second: u64| CoreWaits {
+                given_up: second.is_multiple_of(period).then_some(Stall::Disk),
+                ..CoreWaits::default()
+            }
+        };
+        assert_eq!(after_five_seconds(every(2)), Some(Stall::Disk));
+        assert_eq!(after_five_seconds(every(60)), None);
     }
 
     #[test]

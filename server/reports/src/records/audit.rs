@@ -3,8 +3,10 @@
 //! Invariant: a line has no password and no stored value. So arguments are left out unless their command is known to have neither.
 
 use super::identity::{ClientIdentity, shortened};
-use super::secrets::shown;
+use super::secrets::{REDACTED, shown};
+use config::change::is_secret;
 use engine::command::args::Args;
+use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
@@ -23,13 +25,8 @@ pub fn is_audited(command: CommandId) -> bool {
         || row.flags.contains(Flags::WRITE) && row.keys.is_empty()
         || row.flags.contains(Flags::DEFINES_INDEX)
         || row.has(Traits::AUDITED);
-    // Servers send these to each other all the time.
-    let is_routine = || {
-        command.is(Known::Replconf)
-            || command.is(Known::Forward)
-            || row.has(Traits::FROM_NODES) && !row.flags.contains(Flags::WRITE)
-    };
-    is_wanted && !is_routine()
+    let is_question_of_node = row.has(Traits::FROM_NODES) && !row.flags.contains(Flags::WRITE);
+    is_wanted && !row.has(Traits::ROUTINE) && !is_question_of_node
 }
 
 /// The text of an audited command: its name, the arguments that may be shown, and its database.
@@ -47,11 +44,12 @@ pub fn describe(command: CommandId, db: DbIndex, args: &Args<'_>) -> String {
     let end = (first + public_arguments(command))
         .min(MAX_WORDS)
         .min(args.len());
-    // Other reports hide all of ACL SETUSER, but an audit has to name the user. A rule in that place may be a password.
-    let names_user = matches!(table().row(command).secrets(), Some(Secrets::From(2)))
-        && !args.at(2).iter().any(|byte| b"><#!".contains(byte));
+    // Other reports hide all of ACL SETUSER, but an audit has to name the user.
+    let names_user = matches!(table().row(command).secrets(), Some(Secrets::From(2)));
     for (index, word) in shown(*args).enumerate().take(end).skip(first) {
-        let word = if names_user && index == 2 {
+        let word = if may_be_misplaced_secret(args, index) {
+            REDACTED
+        } else if names_user && index == 2 {
             args.at(2)
         } else {
             word
@@ -64,6 +62,21 @@ pub fn describe(command: CommandId, db: DbIndex, args: &Args<'_>) -> String {
         text += &format!(" ({} more)", args.len() - end);
     }
     format!("{text} in database {}", db.0)
+}
+
+/// True for a word that looks like a password, whatever its command expects there. Mistyped commands are logged, too.
+fn may_be_misplaced_secret(args: &Args<'_>, index: usize) -> bool {
+    let word = args.at(index);
+    let is_rule = word.iter().any(|byte| b"><#!".contains(byte));
+    let is_url = word.windows(3).any(|part| part == b"://");
+    let follows_option = args.is(index - 1, "auth") || args.is(index.saturating_sub(2), "auth2");
+    is_rule || is_url || follows_option || is_secret(&args.at(index - 1).to_ascii_lowercase())
+}
+
+/// The text of a described command that was refused. Only the error's code is shown, as the rest may quote arguments.
+pub fn refused(command: &str, error: &CommandError) -> String {
+    let code = error.line().split(' ').next().unwrap_or_default();
+    format!("{command} refused with {code}")
 }
 
 /// Number of a command's first arguments that can't be stored values or code.

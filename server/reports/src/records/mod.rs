@@ -23,7 +23,7 @@ pub struct Records {
     pub memory: MemoryMarks,
     /// The loads by user, client name and host.
     pub client_stats: Mutex<ClientStats>,
-    /// The client of the last CLIENT PAUSE.
+    /// The client of the CLIENT PAUSE that ends last.
     pub paused_by: Mutex<ClientIdentity>,
     /// The monitoring clients (MONITOR).
     pub monitors: Monitors,

@@ -74,7 +74,9 @@ fn pause(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
         _ => return Err(CommandError::subcommand_syntax("CLIENT", args.at(1))),
     };
     let until = moment(args.at(2), timeout_start())?;
-    *call.core.context.process.records.paused_by.lock() = call.connection.identity();
+    if !call.core.sessions.pause.is_for(Reason::Client, until) {
+        *call.core.context.process.records.paused_by.lock() = call.connection.identity();
+    }
     let (context, waiting) = (&mut call.core.context, call.waiting);
     let begin = move |core: &mut ServerCore| {
         core.sessions

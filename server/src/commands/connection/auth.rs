@@ -9,8 +9,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
-use engine::command::traits::Secrets;
-use engine::command::traits::Traits;
+use engine::command::traits::{Secrets, Traits};
 use engine::resp::reply::ReplyWriter;
 use engine::session::client::row;
 

@@ -5,6 +5,7 @@ use crate::core::ServerCore;
 use engine::command::args::Args;
 use engine::order::ShardId;
 use engine::resp::reply::{Protocol, ReplyWriter};
+use engine::user_data::UserData;
 use replication::primary::LogStatus;
 
 /// DEBUG LOG message
@@ -12,7 +13,7 @@ pub(super) fn log(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
     tracing::warn!(
         client = call.connection.id,
         "DEBUG LOG: {}",
-        String::from_utf8_lossy(args.at(2))
+        UserData(String::from_utf8_lossy(args.at(2)))
     );
     reply.ok();
     Ok(Answered::Now)

@@ -19,6 +19,7 @@ use replication::arguments::replconf::introduce;
 /// REPLCONF option value ..
 pub(super) const REPLCONF: Command = row(
     Head::server("replconf", Route::Refused)
+        .with(Traits::ROUTINE)
         .known_as(Known::Replconf)
         .with(Traits::SKIPPED_IN_REPLAY),
     &Handler(replconf),

@@ -92,7 +92,7 @@ const FLUSH: Command = Command {
 const KILL: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
     ..row(
-        Head::server("kill", Route::Everywhere(Merge::Success)),
+        Head::server("kill", Route::Everywhere(Merge::Success)).with(Traits::AUDITED),
         &Handler(kill),
         Arity::AtLeast(2),
         Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),

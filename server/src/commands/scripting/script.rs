@@ -58,6 +58,7 @@ const FLUSH: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
         Head::server("flush", Route::Everywhere(Merge::First))
+            .with(Traits::AUDITED)
             .known_as(Known::ScriptFlush)
             .with(Traits::REPLAYED),
         &Handler(flush),
@@ -80,7 +81,7 @@ pub(super) const KILL_ARGUMENTS: &[Argument] = &[Argument::word("undo", "UNDO").
 const KILL: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
     ..row(
-        Head::server("kill", Route::Everywhere(Merge::Success)),
+        Head::server("kill", Route::Everywhere(Merge::Success)).with(Traits::AUDITED),
         &Handler(kill),
         Arity::AtLeast(2),
         Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),

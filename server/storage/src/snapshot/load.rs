@@ -12,6 +12,7 @@ use engine::keyspace::key::HashSeed;
 use engine::limits::Limits;
 use engine::order::ShardId;
 use engine::search::schema::{self, Catalog, Definition};
+use engine::user_data::UserData;
 use engine::value::json::Source;
 use lua::{Libraries, Library};
 use persistence::rdb::format::Version;
@@ -316,7 +317,7 @@ impl<'p> Router<'p> {
                     file,
                     peer,
                     "Some queries of the index \"{}\" will fail: {}",
-                    definition.name.escape_ascii(),
+                    UserData(definition.name.escape_ascii()),
                     why.0
                 );
             }
