@@ -25,7 +25,7 @@ impl Ending {
         match self {
             Ending::Killed(Kill::Plain) => "ERR Script killed by user with SCRIPT KILL...",
             Ending::Killed(Kill::Undo) => {
-                "ERR Script killed by user with KILL UNDO. Its writes are undone."
+                "ERR Script killed by user with UNDO. Its writes are undone."
             }
             Ending::TimeLimit => {
                 "ERR Script killed as it exceeded script-time-limit. Its writes are undone."
@@ -172,13 +172,13 @@ impl SlowScript {
     /// The way to end it.
     fn advice(&self) -> String {
         let command = match self.origin {
-            Origin::Script => "SCRIPT KILL",
-            Origin::Function => "FUNCTION KILL",
+            Origin::Script => "SCRIPT",
+            Origin::Function => "FUNCTION",
         };
         match self.irreversible {
             Some(reason) => explain(reason),
             None if self.has_written => format!("{command} UNDO ends it and undoes its writes."),
-            None => format!("{command} ends it."),
+            None => format!("{command} KILL ends it."),
         }
     }
 

@@ -12,7 +12,6 @@ const ADDED: &[&str] = &[
     ", user-pattern pattern token=USER flags=[multiple multiple_token optional]",
     ", name-pattern pattern token=NAME flags=[multiple multiple_token optional]",
     " arguments=(command string token=COMMAND flags=[multiple multiple_token optional], ratio integer token=SAMPLE flags=[optional])",
-    " arguments=(undo pure-token token=UNDO flags=[optional])",
     ", maxage integer token=MAXAGE since=7.4.0 flags=[optional]",
     ", novalues pure-token token=NOVALUES flags=[optional]",
     ", diff pure-token token=DIFF since=8.2.0",

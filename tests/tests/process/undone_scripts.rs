@@ -1,4 +1,4 @@
-//! Endless scripts that have written are ended and undone, by KILL UNDO and at limits.
+//! Endless scripts that have written are ended and undone, by UNDO and at limits.
 
 use darter_tests::real::crowd::{ask, connect, flush};
 use darter_tests::real::replicas::{follow, until, until_linked};
@@ -86,8 +86,7 @@ fn log(server: &Server) -> String {
 fn kill(server: &Server, command: &str) -> String {
     until("a script is slow and has written", || {
         let log = log(server);
-        log.rfind("KILL UNDO ends it")
-            .max(log.rfind("can't be undone"))
+        log.rfind("UNDO ends it").max(log.rfind("can't be undone"))
             > log.rfind("Runaway script ended")
     });
     ask(&mut connect(server.address()), command).to_string()
@@ -113,8 +112,8 @@ fn end_runaways(server: &Server, prefix: &str, wide_writes: &str) {
             .send()
             .unwrap();
         assert_has(kill(server, "SCRIPT KILL"), "-UNKILLABLE Sorry");
-        assert_eq!(kill(server, "SCRIPT KILL UNDO"), "+OK");
-        assert_has(&flush(client)[0], "with KILL UNDO");
+        assert_eq!(kill(server, "SCRIPT UNDO"), "+OK");
+        assert_has(&flush(client)[0], "with UNDO");
         assert_eq!(run(client, "DEBUG DIGEST"), before);
     }
     run(
@@ -259,10 +258,10 @@ fn a_function_that_rewrites_a_large_value_stays_undoable_within_the_limit() {
     flush(client.queue_words(&["FUNCTION", "LOAD", library]));
     client.queue("FCALL f 1 large").send().unwrap();
     until("the writes are done", || log(&server).contains("rewritten"));
-    assert_has(log(&server), "FUNCTION KILL UNDO ends it");
-    assert_has(kill(&server, "SCRIPT KILL UNDO"), "-BUSY");
-    assert_eq!(kill(&server, "FUNCTION KILL UNDO"), "+OK");
-    assert_has(&flush(client)[0], "with KILL UNDO");
+    assert_has(log(&server), "FUNCTION UNDO ends it");
+    assert_has(kill(&server, "SCRIPT UNDO"), "-BUSY");
+    assert_eq!(kill(&server, "FUNCTION UNDO"), "+OK");
+    assert_has(&flush(client)[0], "with UNDO");
     assert_eq!(run(client, "DEBUG DIGEST"), before);
 }
 
@@ -341,7 +340,7 @@ fn the_error_and_the_log_say_why_a_script_cannot_be_undone() {
             .send()
             .unwrap();
         until(reason, || log(&server).contains(reason));
-        assert_has(kill(&server, "SCRIPT KILL UNDO"), reason);
+        assert_has(kill(&server, "SCRIPT UNDO"), reason);
     }
 }
 
@@ -358,6 +357,6 @@ fn the_heavy_commands_of_a_runaway_keep_no_client_waiting() {
     for _ in 0..5 {
         assert_has(kill(&server, "SCRIPT KILL"), "-UNKILLABLE");
     }
-    assert_eq!(kill(&server, "SCRIPT KILL UNDO"), "+OK");
-    assert_has(&flush(client)[0], "with KILL UNDO");
+    assert_eq!(kill(&server, "SCRIPT UNDO"), "+OK");
+    assert_has(&flush(client)[0], "with UNDO");
 }

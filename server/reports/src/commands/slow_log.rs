@@ -111,8 +111,16 @@ pub const COMMANDLOG: Command = container(
     &[
         &row(
             Head::server("get", Route::Local),
-            &OnRecords(get_of_kind),
-            Arity::AtLeast(4),
+            &OnRecords(|call, args, reply| {
+                list(
+                    call,
+                    count(args.at(2))?,
+                    kind(args.at(3))?,
+                    Fields::Usual,
+                    reply,
+                )
+            }),
+            Arity::Exactly(4),
             GET.tips,
             Docs::new(
                 "server",
@@ -120,15 +128,11 @@ pub const COMMANDLOG: Command = container(
                 "O(N) for N entries returned",
                 "Returns the latest entries of a log",
             )
-            .arguments(&[
-                Argument::new("count", ArgumentKind::Integer),
-                KIND,
-                WITH_CLIENTS,
-            ]),
+            .arguments(&[Argument::new("count", ArgumentKind::Integer), KIND]),
         ),
         &Command {
             run: Run::Session(&Help(&[
-                "GET <count> <type> [WITHCLIENTS]",
+                "GET <count> <type>",
                 "    Shows the newest entries, all for -1. The type is SLOW, LARGE-REQUEST or LARGE-REPLY.",
                 "LEN <type>",
                 "    Counts the entries.",
@@ -219,14 +223,6 @@ fn get(call: &RecordsCall<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
         fields,
         reply,
     )
-}
-
-fn get_of_kind(call: &RecordsCall<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let (args, fields) = split_fields(args);
-    if args.len() != 4 {
-        return Err(CommandError::arity("commandlog|get"));
-    }
-    list(call, count(args.at(2))?, kind(args.at(3))?, fields, reply)
 }
 
 fn list(

@@ -1,16 +1,16 @@
 //! FUNCTION: manages libraries of functions.
 
 use super::FLUSH_MODE;
-use super::script::{KILL_ARGUMENTS, end_busy};
+use super::script::end_busy;
 use crate::commands::call::{Answered, Call, Done, Handler};
-use crate::scripting::busy::Origin;
+use crate::scripting::busy::{Kill, Origin};
 use crate::scripting::library_changes::{change_libraries, change_under, write_reply};
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Merge, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::row::container;
-use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::table::table;
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
@@ -41,7 +41,7 @@ pub(super) const FUNCTION: Command = container(
         "Manages libraries of functions",
     ),
     &[
-        &DELETE, &DUMP, &FLUSH, &HELP, &KILL, &LIST, &LOAD, &RESTORE, &STATS,
+        &DELETE, &DUMP, &FLUSH, &HELP, &KILL, &LIST, &LOAD, &RESTORE, &STATS, &UNDO,
     ],
 );
 
@@ -88,20 +88,31 @@ const FLUSH: Command = Command {
     )
 };
 
-/// `FUNCTION KILL [UNDO]`
+/// FUNCTION KILL
 const KILL: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
     ..row(
         Head::server("kill", Route::Everywhere(Merge::Success)).with(Traits::AUDITED),
-        &Handler(kill),
-        Arity::AtLeast(2),
+        &Handler(|call, _, reply| end_busy(call, Origin::Function, Kill::Plain, reply)),
+        Arity::Exactly(2),
         Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),
-        docs(
-            "O(1)",
-            "Stops the running function, and with UNDO undoes its writes",
-        )
-        .arguments(KILL_ARGUMENTS),
+        docs("O(1)", "Stops the running function"),
     )
+};
+
+/// FUNCTION UNDO
+const UNDO: Command = Command {
+    head: Head::server("undo", Route::Everywhere(Merge::Success)).with(Traits::AUDITED),
+    run: Run::Session(&Handler(|call, _, reply| {
+        end_busy(call, Origin::Function, Kill::Undo, reply)
+    })),
+    docs: Docs::new(
+        "scripting",
+        "1.0.0",
+        "O(N) for N writes",
+        "Stops the running function, and undoes its writes",
+    ),
+    ..KILL
 };
 
 /// `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`
@@ -234,10 +245,6 @@ fn dump(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done 
         Version(call.core.context.settings.snapshot.rdb_version).where_fields_expire(false);
     reply.bulk(&functions_payload::dump(sources, version));
     Ok(Answered::Now)
-}
-
-fn kill(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    end_busy(call, args, Origin::Function, reply)
 }
 
 fn stats(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {

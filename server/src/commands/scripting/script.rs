@@ -12,7 +12,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Known, Merge, Route};
 use engine::command::row::{ON_ALL_NODES, container};
-use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::Caller;
@@ -29,7 +29,7 @@ pub(super) const SCRIPT: Command = container(
         "Depends on the subcommand",
         "Manages cached Lua scripts",
     ),
-    &[&DEBUG, &EXISTS, &FLUSH, &HELP, &KILL, &LOAD, &SHOW],
+    &[&DEBUG, &EXISTS, &FLUSH, &HELP, &KILL, &LOAD, &SHOW, &UNDO],
 );
 
 /// SCRIPT EXISTS sha1 [sha1 ..]
@@ -75,24 +75,31 @@ const FLUSH: Command = Command {
     )
 };
 
-pub(super) const KILL_ARGUMENTS: &[Argument] = &[Argument::word("undo", "UNDO").optional()];
-
-/// `SCRIPT KILL [UNDO]`
+/// SCRIPT KILL
 const KILL: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
     ..row(
         Head::server("kill", Route::Everywhere(Merge::Success)).with(Traits::AUDITED),
-        &Handler(kill),
-        Arity::AtLeast(2),
+        &Handler(|call, _, reply| end_busy(call, Origin::Script, Kill::Plain, reply)),
+        Arity::Exactly(2),
         Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),
-        Docs::new(
-            "scripting",
-            "2.6.0",
-            "O(1)",
-            "Stops the running script, and with UNDO undoes its writes",
-        )
-        .arguments(KILL_ARGUMENTS),
+        Docs::new("scripting", "2.6.0", "O(1)", "Stops the running script"),
     )
+};
+
+/// SCRIPT UNDO
+const UNDO: Command = Command {
+    head: Head::server("undo", Route::Everywhere(Merge::Success)).with(Traits::AUDITED),
+    run: Run::Session(&Handler(|call, _, reply| {
+        end_busy(call, Origin::Script, Kill::Undo, reply)
+    })),
+    docs: Docs::new(
+        "scripting",
+        "1.0.0",
+        "O(N) for N writes",
+        "Stops the running script, and undoes its writes",
+    ),
+    ..KILL
 };
 
 /// SCRIPT LOAD script
@@ -221,26 +228,15 @@ fn between_scripts(call: &mut Call<'_>, change: impl FnOnce(&mut ServerCore, Wai
         });
 }
 
-fn kill(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    end_busy(call, args, Origin::Script, reply)
-}
-
-/// Terminates a slow script or function (SCRIPT KILL, FUNCTION KILL).
+/// Terminates a slow script or function (KILL and UNDO).
 pub(super) fn end_busy(
     call: &mut Call<'_>,
-    args: &Args<'_>,
     origin: Origin,
+    kill: Kill,
     reply: &mut ReplyWriter<'_>,
 ) -> Done {
     const UNKILLABLE: &str = "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either \
         wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.";
-    let kill = match args.len() {
-        2 => Kill::Plain,
-        3 if args.is(2, "undo") => Kill::Undo,
-        // Redis has no option here, and gives this error for any.
-        _ if origin == Origin::Script => return Err(CommandError::arity("script|kill")),
-        _ => return Err(CommandError::arity("function|kill")),
-    };
     match call.core.context.process.scripting.busy.kill(origin, kill) {
         Killed::Yes => {
             reply.ok();
