@@ -54,6 +54,12 @@ impl Core {
         self.client_times.pop()
     }
 
+    /// True if there is such a time.
+    #[inline]
+    pub fn has_client_times(&self) -> bool {
+        !self.client_times.is_empty()
+    }
+
     /// Adds to the time of a client, if the meter asks for that.
     #[inline(always)]
     pub(super) fn charge(&mut self, client: Client, took: impl FnOnce() -> u64) {

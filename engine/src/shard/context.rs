@@ -758,18 +758,24 @@ impl<'a> ShardContext<'a> {
             Ttl::Keep => old.filter(|at| *at > due_by),
             Ttl::At(at) => Some(at),
         };
-        let access = |old| match (own_access, old) {
-            (Some(own), _) => own,
-            (None, Some(old)) => access::touched(
-                old,
-                limits,
-                now,
-                random,
-                eviction.hit_counter(self.db, key.bytes()),
-            ),
-            (None, None) => access::fresh(limits, now),
-        };
-        let was_there = databases[db].put_with(key, value, expiry, access);
+
+        let was_there = databases[db].put_with(
+            key,
+            value,
+            expiry,
+            #[inline(always)]
+            |old| match (own_access, old) {
+                (Some(own), _) => own,
+                (None, Some(old)) => access::touched(
+                    old,
+                    limits,
+                    now,
+                    random,
+                    eviction.hit_counter(self.db, key.bytes()),
+                ),
+                (None, None) => access::fresh(limits, now),
+            },
+        );
         if !was_there {
             eviction.note_created(self.db, key);
             self.shard.notify(self.db, key, Event::NEW);

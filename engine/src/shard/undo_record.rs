@@ -31,8 +31,9 @@ use super::{DbIndex, Shard};
 use crate::keyspace::database::Database;
 use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
-use crate::value::ValueRef;
 use crate::value::hash::Hash;
+use crate::value::string::StringValue;
+use crate::value::{Value, ValueRef};
 pub(crate) use commands::CopyLimit;
 pub use commands::is_too_large;
 pub(super) use former::Former;
@@ -144,8 +145,13 @@ impl UndoRecord {
     fn keep_whole(&mut self, database: &Database, db: DbIndex, key: Key<'_>) {
         if !self.has_whole(db, key) {
             let entry = database.get(key);
-            self.whole_bytes += entry.map_or(0, |entry| entry.allocated());
-            self.push(db, key, Former::Entry(entry.map(Parcel::copy)));
+            let copy = entry.map(Parcel::copy);
+            self.whole_bytes += match copy.as_ref().map(|parcel| &parcel.value) {
+                Some(Value::String(StringValue::Int(_))) => 0,
+                Some(Value::String(StringValue::Embedded(bytes))) => bytes.len(),
+                _ => entry.map_or(0, |entry| entry.allocated()),
+            };
+            self.push(db, key, Former::Entry(copy));
         }
     }
 
@@ -173,6 +179,7 @@ impl UndoRecord {
 
 impl Shard {
     /// Records all changes from now on, after those in `record`.
+    #[inline]
     pub fn begin_recording(&mut self, record: Option<Box<UndoRecord>>) {
         assert!(self.undo.is_none(), "one script runs at a time");
         self.undo = Some(

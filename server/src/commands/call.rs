@@ -2,6 +2,7 @@
 
 use crate::core::ServerCore;
 use crate::info::collect::{core_metrics, info_report};
+use crate::monitoring::loads::count_client;
 use crate::sessions::Connection;
 use acl::commands::{AclCall, OnUsers};
 use config::commands::OnSettings;
@@ -10,6 +11,7 @@ use engine::command::error::CommandError;
 use engine::command::help::{Help, help};
 use engine::command::spec::{HandlerKind, Run, SessionHandler};
 use engine::command::table::{CommandId, table};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::session::Stateless;
 use engine::session::client::OnOptions;
@@ -91,6 +93,9 @@ impl Call<'_> {
         let Run::Session(handler) = row.run else {
             unreachable!("{} is no session command", row.name())
         };
+        if row.has(Traits::IDENTIFIES) {
+            count_client(&self.core.context, self.connection);
+        }
         match (handler as &dyn Any).downcast_ref() {
             Some(Handler(run)) => run(self, args, reply),
             None => self.run_without_core(command, handler, args, reply),

@@ -55,8 +55,13 @@ fn count(records: &Records, client: &mut Connection, total: ClientLoad) {
 }
 
 /// Brings the tables up to date for a client whose identity may change.
+#[cold]
+#[inline(never)]
 pub(crate) fn count_client(context: &CoreContext, client: &mut Connection) {
-    if context.settings.slow_log.client_stats {
+    // Requests are counted after their batch. Without earlier ones, the input belongs to the name that this batch introduces.
+    if context.settings.slow_log.client_stats
+        && client.socket.traffic.commands > client.monitoring.details().counted.commands
+    {
         count(&context.process.records, client, load_of(client));
     }
 }
@@ -73,7 +78,6 @@ pub(crate) fn count_clients(context: &mut CoreContext, due: impl Fn(&Connection)
 }
 
 /// Adds a time that shards have reported to its client. `current` is the client that is being served.
-#[inline(never)]
 pub(super) fn add_time(
     context: &mut CoreContext,
     current: Option<&mut Connection>,

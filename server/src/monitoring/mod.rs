@@ -176,7 +176,14 @@ fn note_request(context: &CoreContext, connection: &Connection, args: &Args<'_>)
 
 /// Records the times and slow commands that shards report. `current` is the client that is being served, and so is not in the registry.
 #[inline]
-pub(crate) fn note_slow_on_shards(context: &mut CoreContext, mut current: Option<&mut Connection>) {
+pub(crate) fn note_slow_on_shards(context: &mut CoreContext, current: Option<&mut Connection>) {
+    if context.engine.has_slow() || context.engine.has_client_times() {
+        take_times(context, current);
+    }
+}
+
+#[inline(never)]
+fn take_times(context: &mut CoreContext, mut current: Option<&mut Connection>) {
     while let Some(time) = context.engine.next_client_time() {
         loads::add_time(context, current.as_deref_mut(), time);
     }

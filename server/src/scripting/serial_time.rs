@@ -24,6 +24,7 @@ pub(crate) struct SerialTime {
 
 impl SerialTime {
     /// Counts a run that begins at `now`. Returns the number of runs that it stands for: 0 unless it is to be examined.
+    #[inline]
     pub(super) fn begin_run(&mut self, now: Duration) -> u32 {
         self.runs += 1;
         if now < self.next_sample || self.runs < self.least_runs {

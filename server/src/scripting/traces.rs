@@ -252,6 +252,7 @@ impl Traces {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use engine::command::table::table;
 
     #[test]
     fn calls_are_counted_by_result() {

@@ -13,8 +13,6 @@ use super::{Connection, Hold};
 use crate::commands::call::{Answered, Call};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::monitoring::audit::Attempt;
-use crate::monitoring::loads::count_client;
 use crate::monitoring::note_time;
 use crate::scripting::trace_report::publish_script_traces;
 use crate::tracking::invalidation::notify_readers;
@@ -26,7 +24,6 @@ use engine::command::id::Known;
 use engine::command::listing::reads_subcommands;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
-use engine::command::traits::Traits;
 use engine::order::core::{Queued, Request, Submitted};
 use engine::order::prepared::Prepared;
 use engine::resp::outgoing::LARGE;
@@ -59,12 +56,7 @@ impl ServerCore {
         {
             return hold_back(connection, id, args, muted, reason);
         }
-        let decision = if self.monitoring.audits {
-            self.pass_gates_and_audit(connection, prepared, args)
-        } else {
-            self.pass_gates(connection, prepared, args)
-        };
-        if let Err(stop) = decision {
+        if let Err(stop) = self.pass_gates(connection, prepared, args) {
             return stop_command(&mut self.context, connection, id, args, muted, stop);
         }
         if row.flags.intersects(WRITES) {
@@ -90,20 +82,6 @@ impl ServerCore {
         {
             self.inform_observers(connection, id, args);
         }
-    }
-
-    #[cold]
-    fn pass_gates_and_audit(
-        &mut self,
-        connection: &mut Connection,
-        prepared: &Prepared,
-        args: &Args<'_>,
-    ) -> Result<(), Stop> {
-        let databases = self.context.settings.general.databases;
-        let attempt = Attempt::new(connection, prepared.command.id, args, databases);
-        let decision = self.pass_gates(connection, prepared, args);
-        attempt.log(connection, &decision);
-        decision
     }
 
     /// Answers a request that is no valid call of a command.
@@ -303,9 +281,6 @@ impl ServerCore {
         waiting: Waiting,
         bytes: &mut Vec<u8>,
     ) -> Answered {
-        if table().row(id).has(Traits::IDENTIFIES) {
-            count_client(&self.context, connection);
-        }
         let protocol = connection.protocol;
         let mut reply = ReplyWriter::new(bytes, protocol);
         let mut call = Call {

@@ -35,6 +35,7 @@ use crate::forwarding::gates::{PLAIN, revise};
 use crate::forwarding::owner::LINK;
 use crate::log::gates::{DURING_SLOW_SCRIPT, SLOW_DISK};
 use crate::migration::gates::{MIGRATE_ALONE, WRITE_BLOCK};
+use crate::monitoring::audit::Attempt;
 use crate::monitoring::gates::MONITOR;
 use crate::pubsub::gates::{EARLIER_MESSAGES, FULL_QUEUE, SUBSCRIBER};
 use crate::replication::members::gates::REPLICAS_BEFORE_REPLY;
@@ -201,10 +202,10 @@ impl ServerCore {
         args: &Args<'_>,
     ) -> Result<(), Stop> {
         let active = self.active_gates(connection);
-        match self.passes_plainly(active, connection, prepared, args) {
-            true => Ok(()),
-            false => self.check_gates(connection, prepared.command.id, args),
+        if !self.monitoring.audits && self.passes_plainly(active, connection, prepared, args) {
+            return Ok(());
         }
+        self.check_gates(connection, prepared.command.id, args)
     }
 
     /// The gates that the state of the client and of this core activates.
@@ -286,6 +287,11 @@ impl ServerCore {
         command: CommandId,
         args: &Args<'_>,
     ) -> Result<(), Stop> {
+        let databases = self.context.settings.general.databases;
+        let attempt = self
+            .monitoring
+            .audits
+            .then(|| Attempt::new(connection, command, args, databases));
         let of_command = GateSet::of_command(table().row(command).flags);
         let active = self.sessions.gates | connection.gates | of_command;
         let mut candidate = Candidate {
@@ -295,11 +301,14 @@ impl ServerCore {
             args,
         };
         let mut gates = active.into_iter();
-        let decision = gates.try_for_each(|gate| (gate.check)(&mut candidate));
-        match candidate.connection.forwarding.takes_part() {
-            true => revise(&mut candidate, decision),
-            false => decision,
+        let mut decision = gates.try_for_each(|gate| (gate.check)(&mut candidate));
+        if candidate.connection.forwarding.takes_part() {
+            decision = revise(&mut candidate, decision);
         }
+        if let Some(attempt) = attempt {
+            attempt.log(connection, &decision);
+        }
+        decision
     }
 
     /// Checks again whether a blocked command suits the role of the server.
