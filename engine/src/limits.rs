@@ -95,6 +95,8 @@ pub struct Limits {
     pub script_undo_bytes: usize,
     /// `script-undo-always`, or a `script-time-limit`.
     pub undoes_all_scripts: bool,
+    /// Size up to which a large value is copied to keep a script undoable.
+    pub script_copy_bytes: usize,
     /// `lazyfree-lazy-expire`: a deletion by expiry is logged as UNLINK instead of DEL.
     pub lazy_expire: bool,
     /// `lazyfree-lazy-eviction`: a deletion by eviction is logged as UNLINK instead of DEL.
@@ -182,6 +184,7 @@ impl Default for Limits {
             slow_word_bytes: 128,
             script_undo_bytes: 1 << 30,
             undoes_all_scripts: false,
+            script_copy_bytes: 0,
             lazy_expire: false,
             lazy_eviction: false,
             lazy_server_del: false,

@@ -43,6 +43,19 @@ pub enum Subject {
 }
 
 impl Notice {
+    /// About its memory in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        size_of::<Notice>()
+            + match &self.subject {
+                Subject::Key(event) => {
+                    event.key.len() + event.fields.iter().map(|field| field.len()).sum::<usize>()
+                }
+                Subject::Message(message) => {
+                    size_of::<Message>() + message.channel().len() + message.payload().len()
+                }
+            }
+    }
+
     /// The event, unless this is a message.
     pub fn key_event(&mut self) -> Option<&mut KeyEvent> {
         match &mut self.subject {

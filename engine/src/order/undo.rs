@@ -47,6 +47,9 @@ pub(super) struct Uncommitted {
     /// Log entries of the script. Between `begin` and `end` this holds the entries of all others instead.
     log: LogStream,
     notices: Vec<Notice>,
+    /// Number of the first notices whose memory `notice_bytes` has.
+    measured_notices: usize,
+    notice_bytes: usize,
     /// The keys with blocked clients that the script was the first to change.
     touched: Vec<KeyName>,
     changes: u64,
@@ -146,14 +149,18 @@ impl Uncommitted {
 
     /// Memory of the log entries and notifications that wait for the commit, in bytes.
     #[cold]
-    fn held_bytes(&self, shard: &Shard) -> usize {
-        let mut notices = self.notices.len();
+    fn held_bytes(&mut self, shard: &Shard) -> usize {
+        let mut newer: &[Notice] = &[];
         let mut log = &self.log;
         if shard.is_recording() {
-            notices += shard.notices_len().saturating_sub(self.before.notices);
+            newer = shard.notices_after(self.before.notices);
             log = shard.log.stream();
         }
-        log.used_bytes() + notices * size_of::<Notice>()
+        for notice in self.notices.iter().chain(newer).skip(self.measured_notices) {
+            self.measured_notices += 1;
+            self.notice_bytes += notice.bytes();
+        }
+        log.used_bytes() + self.notice_bytes
     }
 
     /// True if the script has caused messages or notifications.
@@ -184,7 +191,8 @@ impl Uncommitted {
         args: &Args<'_>,
         key: Option<usize>,
     ) -> bool {
-        if !row.flags.contains(Flags::WRITE) {
+        // PUBLISH needs no record, but its message waits in memory.
+        if !row.flags.intersects(Flags::WRITE | Flags::MAY_REPLICATE) {
             return true;
         }
         if self.holds_all() {
@@ -222,7 +230,7 @@ impl Uncommitted {
         if budget.irreversible().is_none() {
             let limit = CopyLimit {
                 room: budget.room(),
-                copies_large_values: budget.is_strict,
+                max_value_bytes: budget.max_copied_bytes,
             };
             let mut databases = std::iter::once(db).chain(target_database(shard, row, args));
             shard.begin_recording(self.record.take());

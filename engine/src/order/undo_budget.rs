@@ -26,8 +26,9 @@ pub enum Irreversible {
 #[derive(Debug)]
 pub struct UndoBudget {
     limit: usize,
-    /// True if large values are copied, and the script is ended at the limit instead of becoming irreversible.
+    /// True if the script is ended at the limit instead of becoming irreversible.
     pub(super) is_strict: bool,
+    pub(super) max_copied_bytes: usize,
     used: AtomicUsize,
     irreversible: OnceLock<Irreversible>,
 }
@@ -38,6 +39,7 @@ impl UndoBudget {
         UndoBudget {
             limit: limits.script_undo_bytes,
             is_strict: limits.undoes_all_scripts,
+            max_copied_bytes: limits.script_copy_bytes,
             used: AtomicUsize::new(0),
             irreversible: OnceLock::new(),
         }
@@ -72,7 +74,7 @@ impl UndoBudget {
 
     /// Makes the script irreversible because a value was not copied.
     pub(super) fn give_up_for_value(&self) {
-        self.give_up(if self.is_strict {
+        self.give_up(if self.max_copied_bytes >= self.room() {
             Irreversible::Memory(self.limit)
         } else {
             Irreversible::LargeValue

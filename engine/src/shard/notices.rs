@@ -106,6 +106,11 @@ impl Shard {
         self.notices.len()
     }
 
+    /// All but the first `skipped` notifications.
+    pub(crate) fn notices_after(&self, skipped: usize) -> &[Notice] {
+        self.notices.get(skipped..).unwrap_or_default()
+    }
+
     /// Takes all but the first `kept` notifications.
     pub(crate) fn split_notices(&mut self, kept: usize) -> Vec<Notice> {
         self.notices.split_off(kept.min(self.notices.len()))

@@ -3,6 +3,7 @@
 use config::Settings;
 use config::topic::advanced::{DuplicatePolicy, SeriesEncoding};
 use config::topic::memory::EvictionPolicy;
+use config::topic::scripting::Scripting;
 use engine::limits::{AccessPolicy, BloomDefaults, Compress, CuckooSettings, Limits};
 use engine::series::chunk::Form;
 use engine::series::settings::{self, Tuning};
@@ -37,6 +38,7 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         slow_word_bytes: settings.slow_log.entry_max_string_len as usize,
         script_undo_bytes: settings.scripting.undo_memory_limit,
         undoes_all_scripts: settings.scripting.undo_always || settings.scripting.time_limit > 0,
+        script_copy_bytes: script_copy_bytes(&settings.scripting),
         lazy_expire: settings.lazy_free.expire,
         lazy_eviction: settings.lazy_free.eviction,
         lazy_server_del: settings.lazy_free.server_del,
@@ -165,5 +167,16 @@ fn eviction(policy: EvictionPolicy) -> Policy {
         EvictionPolicy::AllkeysRandom => Policy::Random(Among::All),
         EvictionPolicy::AllkeysAdaptive => Policy::Adaptive,
         EvictionPolicy::Noeviction => Policy::Never,
+    }
+}
+
+/// A time limit is meant to prevent stalls. So by itself it allows only copies that take some tens of milliseconds.
+fn script_copy_bytes(scripting: &Scripting) -> usize {
+    if scripting.undo_always {
+        usize::MAX
+    } else if scripting.time_limit > 0 {
+        4 << 20
+    } else {
+        0
     }
 }

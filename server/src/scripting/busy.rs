@@ -194,7 +194,7 @@ impl Busy {
     /// Requests the termination of the first slow script of this kind that allows it.
     pub fn kill(&self, origin: Origin, kill: Kill) -> Killed {
         let mut entries = self.entries.lock();
-        let mut refusal = if entries.is_empty() {
+        let mut answer = if entries.is_empty() {
             Killed::NotBusy
         } else {
             Killed::Other
@@ -203,15 +203,17 @@ impl Busy {
             .iter_mut()
             .filter(|entry| entry.script.origin == origin)
         {
-            refusal = match (kill, entry.script.irreversible) {
+            answer = match (kill, entry.script.irreversible) {
                 (Kill::Plain, _) if entry.script.has_written => Killed::Unkillable,
                 (Kill::Undo, Some(reason)) => Killed::Irreversible(reason),
+                // A further request is meant for a further script.
+                _ if entry.kill == Some(kill) => Killed::Yes,
                 _ => {
                     entry.kill = Some(kill);
                     return Killed::Yes;
                 }
             };
         }
-        refusal
+        answer
     }
 }

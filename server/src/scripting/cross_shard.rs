@@ -487,18 +487,17 @@ fn run_units(
                 .engine
                 .run_under_for(exclusive, caller, vec![queued]);
         }
-        let Some(reply) = answer_script(core, exclusive, run.client, called) else {
-            return core.scripting.suspend(exclusive, run, command, waits);
-        };
-        let step = core.scripting.resume_script(
-            &mut core.context,
-            exclusive,
-            &run,
-            waits,
-            Some(&reply),
-            borrowed,
-        );
-        run.take(command, step, &mut core.context.engine);
+        let reply = answer_script(core, exclusive, run.client, called);
+        core.scripting.suspend(exclusive, run, command, waits);
+        // Only the queue limits a turn. If the script went on here, a loop of such commands would keep KILL from running.
+        if let Some(reply) = reply {
+            let pieces = vec![ExecReply::Reply(command, reply)];
+            core.scripting
+                .cross_shard
+                .next
+                .push_back((exclusive, pieces));
+        }
+        return;
     }
 }
 

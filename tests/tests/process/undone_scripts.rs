@@ -360,3 +360,71 @@ fn the_heavy_commands_of_a_runaway_keep_no_client_waiting() {
     assert_eq!(kill(&server, "SCRIPT UNDO"), "+OK");
     assert_has(&flush(client)[0], "with UNDO");
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_loop_over_a_command_without_keys_can_be_ended() {
+    for serving in [1, 4] {
+        let server = start(&format!(
+            "--serving-cores {serving} --busy-reply-threshold 200"
+        ));
+        let client = &mut connect(server.address());
+        for command in [
+            "PUBSUB NUMSUB c",
+            "PUBSUB NUMPAT",
+            "LASTSAVE",
+            "WAIT 0 0",
+            "TIME",
+            "DBSIZE",
+            "PUBLISH c m",
+        ] {
+            let script = format!(
+                "{} while true do {} end",
+                lua("SET k v", ""),
+                lua(command, "")
+            );
+            client.queue_words(&["EVAL", &script, "0"]).send().unwrap();
+            until(command, || {
+                ask(&mut connect(server.address()), "SCRIPT UNDO").is_ok()
+            });
+            assert_has(&flush(client)[0], "with UNDO");
+            assert_eq!(ask(client, "DBSIZE"), Reply::Integer(0));
+        }
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn held_messages_count_for_the_memory_limit() {
+    for serving in [1, 4] {
+        let server = start(&format!(
+            "--serving-cores {serving} --script-undo-always yes --script-undo-memory-limit 1mb"
+        ));
+        let [mut client, mut subscriber] = [(); 2].map(|()| connect(server.address()));
+        run(&mut subscriber, "SUBSCRIBE news");
+        let script = "for i = 1, 100 do redis.call('PUBLISH', 'news', string.rep('m', 1e5)) end";
+        assert_has(
+            &flush(client.queue_words(&["EVAL", script, "0"]))[0],
+            "exceeded script-undo-memory-limit",
+        );
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_time_limit_alone_copies_no_huge_value() {
+    let server = start("--script-time-limit 600000 --busy-reply-threshold 10");
+    let client = &mut connect(server.address());
+    run(
+        client,
+        &format!(
+            "RPUSH list{}",
+            format!(" {}", "x".repeat(1000)).repeat(5000)
+        ),
+    );
+    let script = lua("RENAME list other", "") + "while true do end";
+    client.queue_words(&["EVAL", &script, "0"]).send().unwrap();
+    until("the reason is logged", || {
+        log(&server).contains("a copy of a large value")
+    });
+}

@@ -29,8 +29,8 @@ pub fn is_too_large(value: ValueRef<'_>) -> bool {
 pub(crate) struct CopyLimit {
     /// Bytes for large values.
     pub room: usize,
-    /// True if a command that replaces or moves a large value copies it.
-    pub copies_large_values: bool,
+    /// Size up to which a command that replaces or moves a large value copies it.
+    pub max_value_bytes: usize,
 }
 
 impl Shard {
@@ -104,7 +104,7 @@ impl Shard {
                     .database(db)
                     .get(key)
                     .map_or(0, |entry| entry.allocated());
-                if (is_in_place || limit.copies_large_values) && bytes < limit.room {
+                if (is_in_place || bytes <= limit.max_value_bytes) && bytes < limit.room {
                     limit.room -= bytes;
                     self.keep_whole(db, key);
                 } else {

@@ -9,7 +9,7 @@ topic! {
         /// Time in milliseconds after which a running script makes the server answer other clients with BUSY; 0 disables this.
         busy_reply_threshold: i64 = 5000, "busy-reply-threshold" / "lua-time-limit", WIDE_NATURAL;
         /// Time in milliseconds after which a script or function is ended and its writes are undone; 0 disables this. Implies
-        /// `script-undo-always`.
+        /// `script-undo-always`, except for copies of over 4 MiB.
         time_limit: u32 = 0, "script-time-limit", NATURAL, [DARTER];
         /// Also records the writes of scripts that lock all keys, as in a transaction, so that SCRIPT UNDO can undo them.
         undo_always: bool = false, "script-undo-always", Kind::Switch, [DARTER];
