@@ -14,6 +14,8 @@ use crate::scripting::cache::Retention;
 use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
+use crate::sessions::lifecycle::TOO_MANY_CLIENTS;
+use crate::sessions::socket::Admission;
 use crate::sessions::transaction::watch::end_watch;
 use crate::sessions::users::{admit_command, note_wrong_password};
 use bus::settings::tls_between_servers;
@@ -34,6 +36,7 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use lua::Sha;
 use peers::link_login::{Grant, may_run};
 use replication::restart::Standing;
+use reports::info::clients::max_ordinary_clients;
 use runtime::clock::Instant;
 use runtime::net::{ConnId, PeerAddr};
 use std::sync::atomic::Ordering;
@@ -187,7 +190,16 @@ fn open(
             "WRONGPASS user '{name}' is missing there, is disabled, or has other passwords"
         )));
     };
+    if client.socket.admission == Some(Admission::Priority)
+        && context.process.ordinary_clients()
+            >= max_ordinary_clients(&context.settings.network) as usize
+    {
+        context.statistics.counts.rejected_connections += 1;
+        context.close_when_sent(client);
+        return Err(CommandError::new(TOO_MANY_CLIENTS));
+    }
     client.forwarding.begin_link(grant);
+    client.update_admission(&context.process, &context.settings);
     if is_from_other_server(client) {
         context
             .process

@@ -91,8 +91,13 @@ impl Connection {
     }
 
     /// Counts the client by the current `priority-subnets`.
-    fn update_admission(&mut self, process: &Process, settings: &config::Settings) {
-        let admission = Admission::of(&self.socket.peer, settings);
+    pub(crate) fn update_admission(&mut self, process: &Process, settings: &config::Settings) {
+        // A link of `plain-port` has the address of a server, but stands for applications.
+        let admission = if self.forwarding.is_link() {
+            Admission::Ordinary
+        } else {
+            Admission::of(&self.socket.peer, settings)
+        };
         if let Some(counted) = &mut self.socket.admission
             && std::mem::replace(counted, admission) != admission
         {
@@ -199,7 +204,7 @@ impl ServerCore {
             }
             context.statistics.counts.rejected_connections += 1;
             self.monitoring.count_refused(context, &peer);
-            return Err("ERR max number of clients reached");
+            return Err(TOO_MANY_CLIENTS);
         }
         if is_protected_from(context, &peer) {
             context.process.client_gone(admission);
@@ -372,6 +377,8 @@ fn is_protected_from(context: &CoreContext, peer: &PeerAddr) -> bool {
     let is_open = context.users.users.default_user().needs_no_password();
     context.settings.network.protected_mode && is_open && !peer.is_local()
 }
+
+pub(crate) const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
 
 const PROTECTED: &str = "DENIED Darter is running in protected mode because protected mode is enabled and no password is \
 set for the default user. In this mode connections are only accepted from the loopback interface. To connect from other \

@@ -266,12 +266,13 @@ pub(super) const WARNINGS: &[Warning] = &[
         name: "clients_full",
         severity: Severity::Warning,
         problem: "Over 90 % of maxclients are connected",
-        remedy: "Raise maxclients and the limit of open files, or close idle clients with timeout.",
+        remedy: "Raise maxclients and the limit of open files, lower maxclients-reserved, or close idle clients with timeout.",
         applies: |Facts { report, .. }| {
             let most = report.settings.network.maxclients;
             let max_ordinary = crate::info::clients::max_ordinary_clients(&report.settings.network);
             is_near(report.clients.connected as u64, most.into())
                 || is_near(report.clients.ordinary as u64, max_ordinary.into())
+                || max_ordinary == 0
         },
     },
     Warning {
