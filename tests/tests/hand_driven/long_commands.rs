@@ -405,6 +405,10 @@ fn a_query_begins_again_instead_of_keeping_too_many_deleted_series() {
     let all = String::from_iter((1..=60).map(|key| format!(" {key}")));
     for (change, expected) in [
         (format!("{add}\r\nDEL 60"), "*60\r\n"),
+        (
+            "TS.ALTER 1 RETENTION 0\r\n".repeat(100) + "DEL 60",
+            "*60\r\n",
+        ),
         (for_keys(20, "'del', key"), "*60\r\n"),
         (for_keys(60, "'del', key"), "*0\r\n"),
         (format!("{add}\r\nDEL{all}"), "*0\r\n"),

@@ -32,6 +32,13 @@ pub(super) enum Original {
     Cold(Fetch),
 }
 
+/// The memory of a match that the view keeps.
+struct Held {
+    bytes: usize,
+    /// The part that its key no longer shares.
+    dropped: usize,
+}
+
 /// A held series before its latest change.
 struct Change {
     settings: Arc<Settings>,
@@ -54,7 +61,7 @@ pub(super) struct ViewState {
     pub originals: BTreeMap<Name, Original>,
     /// The changed matches whose hot samples the query has yet to read, each with the bytes that its key has dropped since.
     /// The other bytes are shared with the key, except for rewritten chunks.
-    held: BTreeMap<Name, usize>,
+    held: BTreeMap<Name, Held>,
     /// The sum of these bytes.
     dropped_bytes: usize,
     /// An observer is only called before a change. So it measures the effect before the next change in the same partition.
@@ -67,7 +74,7 @@ impl ViewState {
     /// Counts the bytes that a change has left to the view alone.
     fn measure(&mut self, change: &Change, shard: &Shard, db: DbIndex) {
         let name = &change.settings.key;
-        let Some(dropped) = self.held.get_mut(name) else {
+        let Some(held) = self.held.get_mut(name) else {
             return;
         };
         let entry = shard.database(db).get(Key::new(name, shard.seed()));
@@ -76,15 +83,18 @@ impl ViewState {
             // With other settings it may be another series, as after RENAME.
             .filter(|series| Arc::ptr_eq(series.settings(), &change.settings))
             .map_or(0, Series::heap_bytes);
-        let bytes = change.bytes.saturating_sub(shared);
-        *dropped += bytes;
+        let bytes = change
+            .bytes
+            .saturating_sub(shared)
+            .min(held.bytes - held.dropped);
+        held.dropped += bytes;
         self.dropped_bytes += bytes;
         self.is_lost |= self.dropped_bytes > shard.limits.search.cursor_bytes;
     }
 
     /// Lets go of the samples of a match that the query reads now.
     pub(super) fn release(&mut self, key: &[u8]) {
-        self.dropped_bytes -= self.held.remove(key).unwrap_or(0);
+        self.dropped_bytes -= self.held.remove(key).map_or(0, |held| held.dropped);
         if let Some(Original::Hot(series)) = self.originals.get_mut(key) {
             *series = without_samples(series);
         }
@@ -172,7 +182,10 @@ impl Observer for ReadView {
         if let Some(series) = hot
             && (is_cloned || is_unread || state.held.contains_key(&settings.key))
         {
-            state.held.entry(settings.key.clone()).or_default();
+            state.held.entry(settings.key.clone()).or_insert(Held {
+                bytes: series.heap_bytes(),
+                dropped: 0,
+            });
             let change = Change {
                 settings: series.settings().clone(),
                 bytes: series.heap_bytes(),
