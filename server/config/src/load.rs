@@ -293,7 +293,10 @@ impl Loader {
                 "replicaof directive not allowed in cluster mode".into(),
             ));
         }
-        if let Some((name, why)) = settings.conflict_with_cluster() {
+        if let Some((name, why)) = settings
+            .conflict_with_cluster()
+            .or_else(|| settings.conflict_with_protection())
+        {
             return Err(Fatal::Whole(format!("{name}: {why}").into()));
         }
         if settings.cluster.enabled && settings.general.databases > 1 {

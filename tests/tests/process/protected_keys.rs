@@ -122,7 +122,7 @@ fn a_node_of_a_cluster_keeps_protected_keys() {
     let (_server, mut client) = start(
         4,
         &format!(
-            "--cluster-enabled yes --cluster-port {}",
+            "--maxmemory-protect prefix:job: --cluster-enabled yes --cluster-port {}",
             free_address().port()
         ),
     );

@@ -51,7 +51,7 @@ fn room_in_memory(context: &mut ShardContext<'_>) -> usize {
             .available_memory
             .saturating_sub(shard.used_memory())
     } else if shard.evicts() {
-        limit
+        limit.saturating_sub(shard.all_protected_bytes())
     } else {
         limit.saturating_sub(shard.used_memory())
     };

@@ -103,7 +103,7 @@ impl Ledger {
     }
 
     /// [`Ledger::data_bytes`] without the protected keys, and without as large a share of the search indexes.
-    pub(super) fn unprotected_bytes(&self) -> u64 {
+    pub fn unprotected_bytes(&self) -> u64 {
         let share =
             self.protected_bytes() as f64 / self.totals.sums.bytes.load(Relaxed).max(1) as f64;
         (self.data_bytes() as f64 * (1.0 - share)) as u64

@@ -300,6 +300,16 @@ impl Shard {
         };
         let overshoot = (self.limits.max_memory / OVERSHOOT).max(LEAST_OVERSHOOT);
         if policy == Policy::Never || !has_candidates() {
+            // Memory is withheld at the cost of the cache only. A queue must have the room that it would have without one.
+            if self.eviction.protection.is_some()
+                && self.used_memory().saturating_sub(ledger.withheld()) <= self.limits.max_memory
+            {
+                return if self.eviction.is_congested {
+                    Room::Awaited
+                } else {
+                    Room::Available
+                };
+            }
             // Expiry that never pauses must not keep writers from learning that memory is far too full.
             let is_near = self.used_memory() - self.limits.max_memory <= overshoot;
             match self.awaits_expiry()

@@ -232,11 +232,14 @@ pub(super) const WARNINGS: &[Warning] = &[
         applies: |Facts {
                       report, sources, ..
                   }| {
-            let protected = report.sum.gauges.protected_bytes;
+            let protected = sources
+                .ledger
+                .used()
+                .saturating_sub(sources.ledger.unprotected_bytes());
             let limit = report.settings.memory.maxmemory.bytes();
-            protected > 0
+            report.sum.gauges.protected_bytes > 0
                 && report.settings.tier.dir.is_none()
-                && is_near(protected + sources.ledger.reserve(), limit)
+                && is_near(protected, limit)
         },
     },
     Warning {

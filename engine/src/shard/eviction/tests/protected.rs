@@ -115,6 +115,19 @@ fn one_small_candidate_on_another_shard_prevents_a_refusal() {
     assert_ne!(cache.shards[cache.owner("job:{b}")].room(), Room::Exhausted);
 }
 
+#[test]
+fn withheld_memory_refuses_no_protected_write() {
+    let mut cache = Cache::new(1, LRU, cached_ttl);
+    cache.protect();
+    cache.add_jobs((0..10_000).map(|number| format!("job:{number}")));
+    let ledger = cache.shards[0].eviction.ledger.clone();
+    ledger.withhold(ledger.used());
+    cache.shards[0].read_ledger();
+    cache.evict(|_| true);
+    assert_eq!(cache.count("old", 0..KEYS), 0);
+    assert_eq!(cache.shards[0].room(), Room::Available);
+}
+
 /// Number of misses in the last two thirds of a trace, beside `jobs` protected keys. A queue is at work among these.
 fn misses_beside(shards: u16, policy: Policy, jobs: u64, name: fn(u64) -> String) -> f64 {
     let mut cache = Cache::new(shards, policy, cached_ttl);
