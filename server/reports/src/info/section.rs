@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(titles("info").len(), 13);
         assert_eq!(titles("info"), titles("info DEFAULT"));
         assert_eq!(titles("info all").len(), 15);
-        assert_eq!(titles("info everything").len(), 17);
+        assert_eq!(titles("info everything").len(), 18);
         assert_eq!(titles("info keyspace CPU nope"), ["CPU", "Keyspace"]);
         assert_eq!(titles("info default cores").len(), 14);
         assert!(titles("info nope").is_empty());

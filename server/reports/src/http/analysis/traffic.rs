@@ -28,7 +28,7 @@ pub struct CoreTraffic {
     pub keys: Vec<KeyUse>,
     /// Its clients, and those from before the analysis that have left.
     pub clients: Vec<ClientTraffic>,
-    /// The connections that have begun and ended during the analysis, by [`Source`].
+    /// The connections that have begun and ended during the analysis, by their source.
     pub short_lived: LoadTable<Source>,
 }
 
