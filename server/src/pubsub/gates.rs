@@ -7,6 +7,7 @@ use crate::sessions::{Connection, Hold};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::Route;
+use engine::command::listing::is_script;
 use engine::command::spec::Command;
 use engine::command::table::table;
 use engine::command::traits::Traits;
@@ -45,6 +46,13 @@ pub(crate) const EARLIER_MESSAGES: Gate = Gate {
             } else {
                 Err(Stop::Hold(Hold::Earlier))
             };
+        }
+        // A script that can be undone publishes only at its end. A reply that is ready by then would pass its messages.
+        if !candidate.connection.pipeline.is_idle()
+            && candidate.connection.last_command.is_some_and(is_script)
+            && context.process.scripting.busy.origin().is_none()
+        {
+            return Err(Stop::Hold(Hold::Earlier));
         }
         let has_earlier = !pubsub.is_at_rest(context);
         // Only commands such as RESET get here during a slow script, and these must not wait for it.
