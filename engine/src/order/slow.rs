@@ -54,7 +54,7 @@ impl Core {
         self.client_times.pop()
     }
 
-    /// True if there is such a time.
+    /// True if a shard has reported a time that is not yet added to its client.
     #[inline]
     pub fn has_client_times(&self) -> bool {
         !self.client_times.is_empty()

@@ -52,7 +52,7 @@ impl Attempt {
             let event = match decision {
                 // The request will come again.
                 Err(Stop::Hold(_)) => return,
-                // Strangers must not fill the disk with a pipeline.
+                // Otherwise a client without a login could fill the log with a pipeline of refused commands.
                 Err(Stop::Error(_)) if !client.login.is_authenticated() => return,
                 Err(Stop::Error(error) | Stop::Redirect(error)) => audit::refused(&command, error),
                 _ if self.is_queued => return,

@@ -14,7 +14,7 @@ pub(super) struct Details {
     pub(super) filter: Option<Arc<MonitorFilter>>,
     /// Duration of its commands while clients were timed, in the meter's unit.
     time: u64,
-    /// The part of its load that the tables of `client-stats` have, or must not get.
+    /// The client's load that `client-stats` has counted already, or that dates from before the counting began.
     pub(super) counted: ClientLoad,
 }
 

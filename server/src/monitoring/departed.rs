@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 /// Number of such clients that a core remembers.
 const MAX_DEPARTED: usize = 256;
 
-/// Rounds of periodic work after which a client is forgotten: a minute. A core that hangs has none.
+/// Rounds of periodic work after which a client is forgotten: a minute. Rounds during a slow script or a hang don't count.
 const KEPT_ROUNDS: u32 = 600;
 
 /// The departed clients of one core, by the numbers of their connections.

@@ -26,7 +26,7 @@ use runtime::mesh::{Clock, MonotonicClock};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Those who want to know of commands.
+/// The MONITOR filters and the audit setting, which decide the commands that a core reports.
 #[derive(Default)]
 pub(crate) struct Observers {
     /// The filters of the monitoring clients of all cores.

@@ -206,7 +206,7 @@ impl Busy {
             answer = match (kill, entry.script.irreversible) {
                 (Kill::Plain, _) if entry.script.has_written => Killed::Unkillable,
                 (Kill::Undo, Some(reason)) => Killed::Irreversible(reason),
-                // A further request is meant for a further script.
+                // This script is ending already, so the request goes on to the next slow script.
                 _ if entry.kill == Some(kill) => Killed::Yes,
                 _ => {
                     entry.kill = Some(kill);

@@ -197,7 +197,7 @@ impl Pool {
         self.users = users;
     }
 
-    /// Sets for whom scripts that start afterwards record their commands.
+    /// Sets the MONITOR filters and the audit setting for scripts that start afterwards. With None they record no commands.
     pub(crate) fn set_observers(&mut self, observers: Option<Arc<Observers>>) {
         self.observers = observers;
     }

@@ -239,7 +239,7 @@ impl Traces {
         });
     }
 
-    /// The record of the running script, whose traces have no other.
+    /// The entry of the running script. Each script has traces of its own, so there is at most one entry.
     fn own_calls(&mut self, client: Option<Origin>) -> &mut Observed {
         self.observed.resize_with(1, || Observed {
             client,

@@ -66,7 +66,7 @@ fn decode(text: &[u8]) -> Result<Vec<u8>, Reason> {
         };
         prefix.push(match byte {
             b'%' => (digit()? * 16 + digit()?) as u8,
-            // Taken literally, `bull:*` or `"bull:"` would protect nothing, and nobody would notice.
+            // Prefixes are compared byte by byte. With a wildcard or quote no key would match, and the jobs would be evicted.
             b'*' | b'"' | b'\'' => {
                 return Err("a prefix has no wildcards or quotes. If keys contain them, write %2A, %22 or %27".into());
             }

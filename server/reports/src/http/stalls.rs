@@ -74,7 +74,7 @@ pub struct WaitingClient {
     pub stall: Stall,
 }
 
-/// All that waits on one core, at one moment.
+/// The unanswered clients, the pause and the unaccepted connections of one core, at one moment.
 #[derive(Default)]
 pub struct CoreWaits {
     /// Its waiting clients.

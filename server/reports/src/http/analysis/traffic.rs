@@ -55,7 +55,7 @@ pub struct ClientTraffic {
     pub identity: Option<Box<ClientIdentity>>,
 }
 
-/// What the connections of one program on one host have in common: all but their IDs and ports.
+/// A client's identity without its ID and port. It groups the connections of one program on one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Source(ClientIdentity);
 
@@ -138,7 +138,7 @@ impl KeySampler {
     }
 }
 
-/// Whether the viewer may see who uses a key.
+/// Decides if each hot key is listed with its main client. That needs the permission for CLIENT LIST.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Clients {
     Shown,
