@@ -25,6 +25,9 @@ pub enum Arity {
     Exactly(usize),
     /// This number or more.
     AtLeast(usize),
+    /// Exactly this many in Redis, and more with Darter's own options. COMMAND reports the count of
+    /// Redis, as earlier releases did.
+    Extended(usize),
 }
 
 impl Arity {
@@ -32,14 +35,14 @@ impl Arity {
     pub fn admits(self, words: usize) -> bool {
         match self {
             Arity::Exactly(n) => words == n,
-            Arity::AtLeast(n) => words >= n,
+            Arity::AtLeast(n) | Arity::Extended(n) => words >= n,
         }
     }
 
     /// Arity in Redis's notation: negative for a minimum.
     pub fn signed(self) -> i64 {
         match self {
-            Arity::Exactly(n) => n as i64,
+            Arity::Exactly(n) | Arity::Extended(n) => n as i64,
             Arity::AtLeast(n) => -(n as i64),
         }
     }

@@ -291,7 +291,7 @@ impl CommandTable {
             word_counts: match command.arity {
                 _ if parent.is_some() || command.is_container() => 0..0,
                 Arity::Exactly(count) => count..count + 1,
-                Arity::AtLeast(count) => count.max(1)..usize::MAX,
+                Arity::AtLeast(count) | Arity::Extended(count) => count.max(1)..usize::MAX,
             },
             called: Spelling::new(full_name.as_bytes()),
             full_name,

@@ -15,7 +15,7 @@ use runtime::waiting::Waiting;
 pub(super) const MONITOR: Command = row(
     Head::server("monitor", Route::Refused),
     &Handler(monitor),
-    Arity::AtLeast(1),
+    Arity::Extended(1),
     Flags::ADMIN
         .union(Flags::NOSCRIPT)
         .union(Flags::LOADING)

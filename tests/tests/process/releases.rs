@@ -220,10 +220,6 @@ fn a_sentinel_keeps_its_id_and_its_group() {
 fn add_commands(descriptions: &Reply, lines: &mut BTreeSet<String>) {
     for row in descriptions.elements().iter().map(Reply::elements) {
         lines.insert(format!("command {} {}", text(&row[0]), row[1]));
-        // MONITOR has gained filters, and still works without any.
-        if lines.contains("command monitor -1") {
-            lines.insert("command monitor 1".to_owned());
-        }
         add_commands(&row[9], lines);
     }
 }
