@@ -189,12 +189,13 @@ fn loaded_keys_are_protected() {
     let (mut server, mut client) = start(4, "--repl-diskless-sync-delay 0");
     fill(&mut client, "job:", 100);
     fill(&mut client, "page:", 100);
+    // The snapshot of a full sync may end after the replica has loaded it, and SAVE is refused until then.
+    run(&mut client, &["SAVE"]);
     let (_replica, mut promoted) = start(2, "--repl-diskless-load swapdb");
     follow(&mut promoted, server.address());
     until_linked(&mut promoted);
     run(&mut promoted, &["REPLICAOF NO ONE"]);
     assert_eq!(info(&mut promoted, "replication", "role"), "master");
-    run(&mut client, &["SAVE"]);
     server.kill();
     server.restart();
     for mut client in [promoted, connect(&server)] {
