@@ -35,6 +35,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # tests/long/rolling_upgrade builds an earlier release.
+          fetch-depth: 0
       - run: rustup toolchain install
       - uses: taiki-e/install-action@v2
         with:
