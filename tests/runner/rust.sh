@@ -167,8 +167,13 @@ has_newer_servers() {
 
 # Only long runs repay the time for an optimized build of the tests.
 many_seeds_steps() {
-    local run=(timeout 3600 cargo test --no-fail-fast --workspace --profile quick)
-    step "simulations with many seeds" env SIM_SEEDS="${SIM_SEEDS:-20000}" "${run[@]}" --test simulation --test protocols -- --include-ignored
+    local first batch=2000 run=(timeout 3600 cargo test --no-fail-fast --workspace --profile quick)
+    step "simulations with many seeds" env SIM_SEEDS="${SIM_SEEDS:-20000}" "${run[@]}" --test simulation --test protocols -- --include-ignored --skip whole_server::
+    # The threads of a simulated server that was killed keep their stacks, so one process would run out of memory mappings.
+    for ((first = 0; first < ${SIM_SEEDS:-20000}; first += batch)); do
+        step "simulation of the whole server, from its seed $first" env SIM_SEEDS=$batch SIM_FIRST=$((SIM_FIRST + first)) \
+            "${run[@]}" --test simulation whole_server:: -- --include-ignored
+    done
     step "fuzzing" env FUZZ_ITERATIONS=1000000 ACL_SEEDS=1000 "${run[@]}" --test hand_driven --test broken_files
     step "fuzzing of requests" timeout 3600 cargo test --workspace --lib -- --ignored fuzz_request
 }
