@@ -146,22 +146,22 @@ impl Process {
 
     /// Counts a new client if there is room for it. Returns true if it was counted.
     pub(crate) fn admit_client(&self, admission: Admission, network: &Network) -> bool {
-        let claim = |counter: &AtomicUsize, limit: u32| {
-            let step = |count: usize| (count < limit as usize).then_some(count + 1);
-            counter
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, step)
-                .is_ok()
-        };
         // In this order, a client that is refused never takes a reserved place, not even for a moment.
         let is_ordinary = admission == Admission::Ordinary;
-        if is_ordinary && !claim(&self.clients.ordinary, max_ordinary_clients(network)) {
+        if is_ordinary && !self.claim_ordinary_place(network) {
             return false;
         }
-        let is_admitted = claim(&self.clients.connected, network.maxclients);
+        let is_admitted = count_up_to(&self.clients.connected, network.maxclients);
         if is_ordinary && !is_admitted {
             self.clients.ordinary.fetch_sub(1, Ordering::Relaxed);
         }
         is_admitted
+    }
+
+    /// Counts one more ordinary client, unless only reserved places are left.
+    #[must_use]
+    pub(crate) fn claim_ordinary_place(&self, network: &Network) -> bool {
+        count_up_to(&self.clients.ordinary, max_ordinary_clients(network))
     }
 
     /// Counts a client that had the other kind of admission until now.
@@ -216,4 +216,12 @@ impl Process {
             None => Partitioning::even(self.threads.cores),
         }
     }
+}
+
+/// Adds one, unless the counter has reached `limit`. Returns true if it has added.
+fn count_up_to(counter: &AtomicUsize, limit: u32) -> bool {
+    let step = |count: usize| (count < limit as usize).then_some(count + 1);
+    counter
+        .fetch_update(Ordering::Relaxed, Ordering::Relaxed, step)
+        .is_ok()
 }

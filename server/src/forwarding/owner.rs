@@ -36,7 +36,6 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use lua::Sha;
 use peers::link_login::{Grant, may_run};
 use replication::restart::Standing;
-use reports::info::clients::max_ordinary_clients;
 use runtime::clock::Instant;
 use runtime::net::{ConnId, PeerAddr};
 use std::sync::atomic::Ordering;
@@ -190,16 +189,18 @@ fn open(
             "WRONGPASS user '{name}' is missing there, is disabled, or has other passwords"
         )));
     };
-    if client.socket.admission == Some(Admission::Priority)
-        && context.process.ordinary_clients()
-            >= max_ordinary_clients(&context.settings.network) as usize
-    {
-        context.statistics.counts.rejected_connections += 1;
-        context.close_when_sent(client);
-        return Err(CommandError::new(TOO_MANY_CLIENTS));
+    if client.socket.admission == Some(Admission::Priority) {
+        if !context
+            .process
+            .claim_ordinary_place(&context.settings.network)
+        {
+            context.statistics.counts.rejected_connections += 1;
+            context.close_when_sent(client);
+            return Err(CommandError::new(TOO_MANY_CLIENTS));
+        }
+        client.socket.admission = Some(Admission::Ordinary);
     }
     client.forwarding.begin_link(grant);
-    client.update_admission(&context.process, &context.settings);
     if is_from_other_server(client) {
         context
             .process
