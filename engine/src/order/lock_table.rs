@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, VecDeque};
 use hashbrown::HashMap;
 use smallvec::SmallVec;
 
+use super::lock_queue::{LockQueue, Sequence, remove_sorted};
 use super::ties::{Tie, Ties};
 use crate::effect::log_position::LogPosition;
 use crate::key::partition::{Partition, Partitioning};
@@ -94,10 +95,6 @@ pub struct QueuePosition {
     before: Sequence,
 }
 
-/// Sequence number of a request; those of reservations are negative.
-type Sequence = i64;
-/// The requests for a key in order, mostly one.
-type Queue = SmallVec<[Sequence; 2]>;
 type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
 /// The tie of a command that has ended. It stays for the wide requests of that moment, as one may be moving an element for it.
@@ -116,7 +113,7 @@ pub struct Candidates(Vec<Sequence>);
 pub struct LockTable {
     requests: BTreeMap<Sequence, Request>,
     sequence_of: Map<Holder, Sequence>,
-    queues: Map<LockKey, Queue>,
+    queues: Map<LockKey, LockQueue>,
     everything: VecDeque<Sequence>,
     next: Sequence,
     reservations: Sequence,
@@ -177,7 +174,10 @@ impl LockTable {
             // A request that is ahead of a wide one may yet block, and tie its keys.
             Some(wide) => {
                 self.ties.contains(*key)
-                    || self.queues.get(key).is_some_and(|queue| queue[0] <= *wide)
+                    || self
+                        .queues
+                        .get(key)
+                        .is_some_and(|queue| queue.first() <= *wide)
             }
         };
         keys.iter().any(is_tied).then_some(&TIE)
@@ -198,15 +198,15 @@ impl LockTable {
 
     /// True if `holder` has locked `key` in any way, and no other holder has.
     pub(super) fn may_use(&self, key: LockKey, holder: Holder) -> bool {
-        let is_waiting = |queue: &Queue| !self.requests[&queue[0]].granted;
+        let is_waiting = |queue: &LockQueue| !self.requests[&queue.first()].granted;
         self.is_held_by(key, holder)
             || self.wide_holder_of(key) == Some(holder)
                 && self.queues.get(&key).is_none_or(is_waiting)
     }
 
     fn is_named_before(&self, key: LockKey, place: LogPosition) -> bool {
-        let first = self.queues.get(&key).and_then(|queue| queue.first());
-        first.is_some_and(|first| self.requests[first].place < place)
+        let first = self.queues.get(&key).map(LockQueue::first);
+        first.is_some_and(|first| self.requests[&first].place < place)
     }
 
     /// True if `holder` has locked `key` at its place in the order, and no other one may have changed it since.
@@ -247,9 +247,11 @@ impl LockTable {
 
     /// True if `key` is locked: alone, with all tied keys, or with the whole shard.
     pub fn is_held(&self, key: LockKey) -> bool {
-        let first = self.queues.get(&key).and_then(|queue| queue.first());
-        let firsts = first.into_iter().chain(self.everything.front());
-        firsts.into_iter().any(|first| self.requests[first].granted)
+        let first = self.queues.get(&key).map(LockQueue::first);
+        let firsts = first.into_iter().chain(self.everything.front().copied());
+        firsts
+            .into_iter()
+            .any(|first| self.requests[&first].granted)
             || self.wide_holder_of(key).is_some()
     }
 
@@ -298,7 +300,7 @@ impl LockTable {
         debug_assert!(!self.is_held(key), "only a free key can be reserved");
         self.reservations -= 1;
         let sequence = self.reservations;
-        self.queues.entry(key).or_default().insert(0, sequence);
+        self.join_queue(key, sequence);
         self.sequence_of.insert(holder, sequence);
         self.requests.insert(
             sequence,
@@ -345,16 +347,17 @@ impl LockTable {
 
     /// True if no earlier request of another holder overlaps `scope`.
     pub fn is_clear(&self, position: &QueuePosition, scope: &Scope) -> bool {
+        // Queues are in order, and at most one request is the own one. So the first two tell.
         let is_later =
             |sequence: &Sequence| *sequence >= position.before || Some(*sequence) == position.own;
         match scope {
             Scope::Keys(keys) => {
                 let keys = keys.iter().chain(self.tie_of(keys));
                 let mut queues = keys.filter_map(|key| self.queues.get(key));
-                self.everything.iter().all(is_later)
-                    && queues.all(|queue| queue.iter().all(is_later))
+                self.everything.iter().take(2).all(is_later)
+                    && queues.all(|queue| queue.iter().take(2).all(is_later))
             }
-            Scope::Everything => self.requests.keys().all(is_later),
+            Scope::Everything => self.requests.keys().take(2).all(is_later),
         }
     }
 
@@ -382,7 +385,7 @@ impl LockTable {
                 keys.sort_unstable();
                 keys.dedup();
                 for key in keys {
-                    self.queues.entry(*key).or_default().push(sequence);
+                    self.join_queue(*key, sequence);
                 }
             }
             Scope::Everything => self.everything.push_back(sequence),
@@ -431,7 +434,7 @@ impl LockTable {
                 candidates.extend(self.wide.front());
             }
             Scope::Everything => {
-                self.everything.retain(|other| *other != sequence);
+                remove_sorted(&mut self.everything, sequence);
                 let until = self.everything.front().copied().unwrap_or(Sequence::MAX);
                 candidates.extend(self.requests.range(..=until).map(|(sequence, _)| *sequence));
             }
@@ -472,9 +475,12 @@ impl LockTable {
                 Scope::Everything => assert!(self.everything.contains(sequence)),
                 Scope::Keys(keys) => {
                     for queue in keys.iter().map(|key| &self.queues[key]) {
-                        assert!(queue.contains(sequence), "a request stands in its queues");
                         assert!(
-                            !request.granted || queue[0] == *sequence,
+                            queue.iter().any(|queued| queued == sequence),
+                            "a request stands in its queues"
+                        );
+                        assert!(
+                            !request.granted || queue.first() == *sequence,
                             "the holder of a key is the first in its queue"
                         );
                     }
@@ -482,8 +488,10 @@ impl LockTable {
             }
         }
         for queue in self.queues.values() {
-            assert!(!queue.is_empty(), "a queue without requests is not there");
-            assert!(queue.is_sorted(), "requests queue in the order of arrival");
+            assert!(
+                queue.iter().is_sorted(),
+                "requests queue in the order of arrival"
+            );
         }
         assert!(self.everything.iter().is_sorted());
     }
@@ -502,14 +510,20 @@ impl LockTable {
         }
     }
 
+    fn join_queue(&mut self, key: LockKey, sequence: Sequence) {
+        self.queues
+            .entry(key)
+            .and_modify(|queue| queue.add(sequence))
+            .or_insert(LockQueue::new(sequence));
+    }
+
     fn leave_queue(&mut self, key: LockKey, sequence: Sequence, candidates: &mut Vec<Sequence>) {
         let queue = self
             .queues
             .get_mut(&key)
             .expect("a request is in the queues of its keys");
-        queue.retain(|other| *other != sequence);
-        match queue.first() {
-            Some(first) => candidates.push(*first),
+        match queue.remove(sequence) {
+            Some(first) => candidates.push(first),
             None => {
                 self.queues.remove(&key);
             }
@@ -524,9 +538,7 @@ impl LockTable {
                 self.everything
                     .front()
                     .is_none_or(|first| *first > sequence)
-                    && keys
-                        .iter()
-                        .all(|key| self.queues[key].first() == Some(&sequence))
+                    && keys.iter().all(|key| self.queues[key].first() == sequence)
             }
             Scope::Keys(_) | Scope::Everything => self
                 .requests

@@ -17,6 +17,7 @@ mod hops;
 pub mod inbox;
 mod link_directory;
 mod links;
+mod lock_queue;
 pub mod lock_table;
 mod logged;
 pub mod logical_time;
