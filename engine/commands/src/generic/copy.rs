@@ -1,6 +1,7 @@
 //! COPY: copies a value to another key, in the same or another database.
 
 use super::target_db::target_db;
+use crate::lending::give_back;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -14,7 +15,8 @@ use engine::limits::Limits;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::shard::context::ShardContext;
-use engine::shard::parcel::Parcel;
+use engine::shard::parcel::{Loan, Parcel};
+use engine::value::ValueRef;
 
 const SOURCE: usize = 1;
 const TARGET: usize = 2;
@@ -92,17 +94,49 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
         Ok(options) => options,
         Err(error) => return Payload::Refused(error),
     };
-    let name = args.at(key);
-    if key == SOURCE {
-        let copy = context
-            .read(name)
-            .map(|entry| Parcel::new(entry.value().to_owned(), entry.expiry()));
-        copy.map_or(Payload::Nothing, Payload::Value)
-    } else if !options.replace && context.in_db(options.db, |context| context.exists(name)) {
-        Payload::Present
-    } else {
-        Payload::Nothing
+    let source = args.at(SOURCE);
+    let target = args.at(TARGET);
+    let is_target_here = context.owned_slots().holds(target);
+    let is_refused = |context: &mut ShardContext<'_>| {
+        !options.replace
+            && is_target_here
+            && context.in_db(options.db, |context| context.exists(target))
+    };
+    if key == TARGET {
+        return if is_refused(context) {
+            Payload::Present
+        } else {
+            Payload::Nothing
+        };
     }
+    if context.read(source).is_none() || is_refused(context) {
+        return Payload::Nothing;
+    }
+    // A value that leaves its key during a snapshot is saved at once, which costs as much as the copy.
+    let may_lend = !options.replace && !is_target_here && !context.shard().is_walking();
+    match context.peek(source) {
+        // The copy waits until the target is known to be absent.
+        Some(entry) if may_lend && is_costly_to_copy(entry.value()) => {
+            context.detach(source).map_or(Payload::Nothing, |parcel| {
+                Payload::Lent(Loan::Taken(parcel))
+            })
+        }
+        Some(entry) => Payload::Value(Parcel::new(entry.value().to_owned(), entry.expiry())),
+        None => Payload::Nothing,
+    }
+}
+
+/// True for a large value whose copy shares nothing with it.
+fn is_costly_to_copy(value: ValueRef<'_>) -> bool {
+    value.is_large()
+        && matches!(
+            value,
+            ValueRef::Set(_)
+                | ValueRef::SortedSet(_)
+                | ValueRef::Hash(_)
+                | ValueRef::List(_)
+                | ValueRef::Stream(_)
+        )
 }
 
 /// Stores the copy unless the target's payload is [`Payload::Present`], which means that it exists and `REPLACE` is missing.
@@ -121,6 +155,15 @@ fn decide(
             *target = Payload::Value(parcel);
             true
         }
+        (Payload::Lent(Loan::Taken(parcel)), present) => {
+            let is_absent = matches!(present, Payload::Nothing);
+            if is_absent {
+                *target =
+                    Payload::Value(Parcel::new(parcel.value.as_ref().to_owned(), parcel.expiry));
+            }
+            *source = Payload::Lent(Loan::Taken(parcel));
+            is_absent
+        }
         _ => false,
     };
     reply.integer(copied.into());
@@ -129,7 +172,7 @@ fn decide(
 
 fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: Payload) {
     let Payload::Value(parcel) = payload else {
-        return;
+        return give_back(context, args, key, payload);
     };
     let Ok(options) = CopyOptions::parse(args, context.db(), context.limits()) else {
         return;
