@@ -120,5 +120,6 @@ pub(crate) fn takes_elsewhere(row: &Command, spec: &KeySpec) -> bool {
     let renames =
         row.acl.contains(Acl::KEYSPACE) && spec.flags.contains(KeyFlags::RW | KeyFlags::DELETE);
     let lends = row.acl.intersects(Acl::SET | Acl::SORTEDSET) && spec.flags.contains(KeyFlags::RO);
-    row.flags.intersects(Flags::WRITE | Flags::MAY_REPLICATE) && (renames || lends)
+    (renames || lends)
+        && (row.flags.intersects(Flags::WRITE | Flags::MAY_REPLICATE) || row.run.steps().is_some())
 }

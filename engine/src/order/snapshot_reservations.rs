@@ -61,18 +61,30 @@ impl Participant {
     /// Reserves the keys whose values these operations may move before the snapshot has saved them.
     pub(super) fn reserve_for_snapshot(&mut self, block: &Block, first: usize, count: usize) {
         for op in &block.ops[first..first + count] {
-            let (OpKind::Run(command)
-            | OpKind::RunHeld(command)
-            | OpKind::Script(command)
-            | OpKind::TryBlocking { command, .. }) = op.kind
-            else {
-                continue;
-            };
             let args = block.args(op);
+            let command = match op.kind {
+                OpKind::Run(command)
+                | OpKind::RunHeld(command)
+                | OpKind::Script(command)
+                | OpKind::TryBlocking { command, .. } => command,
+                // There is a gather for each key. Without this test, each would look at all keys.
+                OpKind::Gather { command, key, .. }
+                    if self.is_unsaved_and_free(op.db, args.at(key as usize)) =>
+                {
+                    command
+                }
+                _ => continue,
+            };
             for key in self.keys_awaiting_snapshot(table().row(command), op.db, &args) {
                 self.keep(op.db, key);
             }
         }
+    }
+
+    fn is_unsaved_and_free(&self, db: DbIndex, key: &[u8]) -> bool {
+        self.shard
+            .is_kept_for_walk(db, Key::new(key, self.shard.seed()))
+            && !self.locks.is_held(self.lock_key(key))
     }
 
     fn keep(&mut self, db: DbIndex, key: &[u8]) {

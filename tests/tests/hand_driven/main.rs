@@ -29,6 +29,7 @@ mod refused_writes;
 mod runs;
 mod search;
 mod served_under_locks;
+mod snapshot_reservations;
 mod tenants;
 mod tiered_pages;
 mod tiered_queues;
