@@ -12,6 +12,7 @@ use super::look::look;
 use super::payload::Payload;
 use super::spec::{Command, Following, Handler, Join, Reach, Run, Steps};
 use super::task::{DataAccess, run_at_once};
+use super::traits::Traits;
 use super::waits::Waits;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::resp::reply_bound::ReplyBound;
@@ -174,11 +175,13 @@ pub fn attempt(
     let steps = &waits.steps;
     let keys = key_positions(command.keys, args);
     context.may_repeat_keys = may_repeat_keys(command, args, keys.iter().copied());
-    let gather = |key: &usize| match is_open(*key) {
-        true => gather_at_once(steps, context, args, *key),
-        false => Payload::Nothing,
-    };
-    let mut payloads: Vec<Payload> = keys.iter().map(gather).collect();
+    let mut payloads = gather_keys(command, &keys, |key| {
+        if is_open(key) {
+            gather_at_once(steps, context, args, key)
+        } else {
+            Payload::Nothing
+        }
+    });
     let mut reply = ReplyWriter::new(out, context.caller().protocol);
     let start = reply.position();
     if let Err(error) = (steps.decide)(args, &mut payloads, &mut reply) {
@@ -252,10 +255,7 @@ fn steps_in_a_row(
 ) -> Result<(), CommandError> {
     let keys = key_positions(command.keys, args);
     context.may_repeat_keys = may_repeat_keys(command, args, keys.iter().copied());
-    let mut payloads: Vec<Payload> = keys
-        .iter()
-        .map(|key| (steps.gather)(context, args, *key))
-        .collect();
+    let mut payloads = gather_keys(command, &keys, |key| (steps.gather)(context, args, key));
     finish_gathered_task(&mut payloads, context, args);
     if let Some(following) = following {
         loop {
@@ -271,6 +271,23 @@ fn steps_in_a_row(
         (steps.apply)(context, args, key, payload);
     }
     result
+}
+
+/// One payload for each key. Keys that the command is certain to ignore are not read.
+fn gather_keys(
+    command: &Command,
+    keys: &[usize],
+    mut gather: impl FnMut(usize) -> Payload,
+) -> Vec<Payload> {
+    let mut payloads = Vec::with_capacity(keys.len());
+    for key in keys {
+        payloads.push(gather(*key));
+        if command.has(Traits::TAKES_FIRST_KEY) && !matches!(payloads[..], [.., Payload::Nothing]) {
+            payloads.resize_with(keys.len(), Payload::default);
+            break;
+        }
+    }
+    payloads
 }
 
 /// Gathers a key, with all steps of the task that this may begin.

@@ -56,6 +56,8 @@ pub enum Payload {
     Grant {
         /// The shard's time.
         now: UnixMillis,
+        /// The first expiry among the keys that the transaction watches there.
+        watched_until: Option<UnixMillis>,
         /// True if clients cache keys of the shard.
         is_tracked: bool,
     },

@@ -35,7 +35,7 @@ bitflags::bitflags! {
         const AWAITS_LOCKS = 1 << 12;
         /// A write that is common at keys with blocked clients, and never makes one ready.
         const UNBLOCKS_NOBODY = 1 << 13;
-        /// Sets the expiry of its key to its second argument.
+        /// Sets the expiry of its key, or of fields, to its second argument.
         const EXPIRES = 1 << 14;
         /// That argument is in seconds, not in milliseconds.
         const EXPIRES_IN_SECONDS = 1 << 15 | Self::EXPIRES.bits();
@@ -49,6 +49,10 @@ bitflags::bitflags! {
         const AUDITED = 1 << 19;
         /// `audit-log` leaves it out, as servers or libraries send it all the time.
         const ROUTINE = 1 << 20;
+        /// Changes the expiry of a key or of fields only if they have not expired yet.
+        const RENEWS = 1 << 21;
+        /// Copies many elements from the first of its keys that exists, and ignores what is gathered from later keys.
+        const TAKES_FIRST_KEY = 1 << 22;
     }
 }
 

@@ -596,8 +596,8 @@ impl Core {
             return Submitted::Pending;
         }
         let shards = self.shards_of(&transaction, watching.as_ref());
-        let ends_together = shards.len() > 1
-            && (watching.is_some() || transaction.sets_short_lifetime(request.now));
+        let ends_together =
+            shards.len() > 1 && (watching.is_some() || transaction.needs_one_time(request.now));
         if has_steps || is_linked || ends_together {
             self.lock(&mut transaction, &shards, watching.as_ref());
         } else {
@@ -622,6 +622,7 @@ impl Core {
             is_undoable: false,
             is_refused: false,
             now: UnixMillis::default(),
+            watched_until: None,
             ran: 0,
             own: units.len(),
             units,

@@ -10,10 +10,11 @@
 
 use std::sync::Arc;
 
+use crate::command::traits::Traits;
 use crate::ordered::{OrderedMap, OrderedSet};
 use hashbrown::HashMap;
 
-use super::block::{Answer, Block, Group, OpKind, ReplyTo};
+use super::block::{Answer, Block, Group, Op, OpKind, ReplyTo};
 use super::borrowing::LoanRole;
 use super::cold::{Admission, ColdWaits};
 use super::link_directory::LinkDirectory;
@@ -549,11 +550,7 @@ impl Participant {
                 self.run_command(command, block, index, now)
             }
             OpKind::Group(group) => {
-                if block.group(group).keep_for.is_some() {
-                    let is_tracked = self.shard.tracking.is_used();
-                    block.set_payload(index, Payload::Grant { now, is_tracked });
-                }
-                return self.check_watch(block.group(group), block, now);
+                return self.answer_group(block.group(group), block, index, now);
             }
             _ => self.run_op(block, index, now),
         }
@@ -595,7 +592,12 @@ impl Participant {
                 let mut context = ShardContext::new(&mut self.shard, db, now, caller);
                 let args = block.args(&block.ops[index]);
                 context.may_repeat_keys = may_repeat_keys;
-                let payload = (steps.gather)(&mut context, &args, key as usize);
+                let payload =
+                    if row.has(Traits::TAKES_FIRST_KEY) && follows_existing_key(block, index) {
+                        Payload::Present
+                    } else {
+                        (steps.gather)(&mut context, &args, key as usize)
+                    };
                 remember_read(&mut context, row, &args, key as usize);
                 block.set_payload(index, payload);
                 block.done_mut(index).took = self.shard.meter.step(command);
@@ -741,6 +743,18 @@ impl Participant {
         let keys = key_positions(command.keys, args);
         Scope::of(keys.into_iter().map(|at| self.lock_key(args.at(at))))
     }
+}
+
+/// True if the gather before the operation `index` belongs to the same command, and has found a key.
+fn follows_existing_key(block: &Block, index: usize) -> bool {
+    let command_of = |op: &Op| match (op.kind, op.reply_to) {
+        (OpKind::Gather { .. }, ReplyTo::Transaction { id, unit, .. }) => Some((id, unit)),
+        _ => None,
+    };
+    block.ops[..index].last().is_some_and(|previous| {
+        command_of(previous) == command_of(&block.ops[index])
+            && !matches!(block.payload(previous), None | Some(Payload::Nothing))
+    })
 }
 
 fn answer_flag(flag: bool, block: &mut Block) {

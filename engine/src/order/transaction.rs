@@ -342,6 +342,8 @@ pub(super) struct Transaction {
     pub is_refused: bool,
     /// The time of the commands under its locks, see [`super::frozen_time`].
     pub now: UnixMillis,
+    /// The first expiry among its watched keys.
+    pub watched_until: Option<UnixMillis>,
     /// Number of commands that have run and were removed from `units`.
     pub ran: u32,
     pub units: Vec<Unit>,
@@ -377,8 +379,13 @@ impl Transaction {
         let answer = integer(reply).unwrap_or_default();
         self.clean &= answer > 0;
         self.meets_waiters |= answer > 1;
-        if let Payload::Grant { now, is_tracked } = *payload {
-            self.now = self.now.max(now);
+        if let Payload::Grant {
+            now,
+            watched_until,
+            is_tracked,
+        } = *payload
+        {
+            self.take_time_of_grant(now, watched_until);
             // The invalidations of a script are sent when it commits, and must not follow its reply.
             self.settles |= self.is_undoable && (is_tracked || self.caller.tracks);
         }

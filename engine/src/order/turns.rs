@@ -68,6 +68,8 @@ pub struct ShardTurn {
     targets: Set<LockKey>,
     /// The command at which the turn has stopped. The coordinator has to run it.
     due: Option<Arc<Waiter>>,
+    /// The time at which the shard has found that command ready.
+    now: UnixMillis,
     /// Number of the command that has changed the first of the remaining keys.
     next: Option<u32>,
 }
@@ -170,7 +172,7 @@ impl Transaction {
     pub(super) fn locks_only_for_turns(&self, clock: fn() -> UnixMillis) -> bool {
         !self.linked.is_empty()
             && !self.units.iter().any(|unit| unit.plan.has_hops())
-            && !self.sets_short_lifetime(clock())
+            && !self.needs_one_time(clock())
     }
 }
 
@@ -237,6 +239,7 @@ impl Core {
             served: Vec::new(),
             targets: Set::default(),
             due: None,
+            now: transaction.now,
             next: None,
         })));
         transaction.remaining += 1;
@@ -256,6 +259,7 @@ impl Core {
             source.shard != turn.shard || turn.next.is_some()
         });
         if let Some(due) = turn.due {
+            transaction.now = turn.now;
             self.run_due(transaction, due, turn.shard);
         }
     }
@@ -302,6 +306,7 @@ impl Core {
         };
         self.requests.begin();
         self.send_gathers(transaction, index, None);
+        self.freeze_time(transaction);
     }
 
     /// Sends the reply of the command that has just run for a blocked client. It is empty if the client stays blocked.
@@ -382,6 +387,7 @@ impl Participant {
             let needs_others = turn.extent != Extent::All || waiter.kind == BlockingKind::Move;
             if needs_others && !waiter.is_local && !seat.is_barred {
                 self.being_served.insert(waiter.id, IfUnserved::Stays);
+                turn.now = now;
                 return Some(seat.waiter);
             }
             if !self.serve_here(&seat, now) {

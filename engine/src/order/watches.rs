@@ -3,9 +3,11 @@
 use hashbrown::HashMap;
 
 use super::block::{Block, Group, OpKind};
+use super::frozen_time::earlier;
 use super::lock_table::{LockKey, LockKeys};
 use super::participant::Participant;
 use crate::command::args::Args;
+use crate::command::payload::Payload;
 use crate::key::partition::{ByPartition, PartitionMask};
 use crate::keyspace::key::Key;
 use crate::ordered::OrderedSet;
@@ -67,24 +69,30 @@ impl Participant {
     }
 
     pub(super) fn watch(&mut self, watcher: WatcherId, db: DbIndex, key: &[u8], now: UnixMillis) {
-        let expired = self.is_expired(db, key, now);
+        let expired = self.expiry_of(db, key).is_some_and(|at| at <= now);
         self.shard.watch.watch(watcher, db, key, expired);
     }
 
-    fn is_expired(&self, db: DbIndex, key: &[u8], now: UnixMillis) -> bool {
-        let entry = self
-            .shard
-            .database(db)
-            .get(Key::new(key, self.shard.seed()));
-        entry
-            .and_then(|entry| entry.expiry())
-            .is_some_and(|at| at <= now)
+    fn expiry_of(&self, db: DbIndex, key: &[u8]) -> Option<UnixMillis> {
+        let key = Key::new(key, self.shard.seed());
+        self.shard.database(db).get(key)?.expiry()
     }
 
     /// Answers the head of a group, see [`Group::watcher`]. Returns false if the group must not run.
-    pub(super) fn check_watch(&mut self, group: Group, block: &mut Block, now: UnixMillis) -> bool {
+    pub(super) fn answer_group(
+        &mut self,
+        group: Group,
+        block: &mut Block,
+        index: usize,
+        now: UnixMillis,
+    ) -> bool {
+        let mut watched_until = None;
         let clean = group.watcher.is_none_or(|watcher| {
-            let is_expired = |db, key: &[u8]| self.is_expired(db, key, now);
+            let is_expired = |db, key: &[u8]| {
+                let expiry = self.expiry_of(db, key);
+                watched_until = earlier(watched_until, expiry);
+                expiry.is_some_and(|at| at <= now)
+            };
             let clean = self
                 .shard
                 .watch
@@ -92,6 +100,17 @@ impl Participant {
             self.shard.watch.unwatch(watcher, group.watched);
             clean
         });
+        if group.keep_for.is_some() {
+            let is_tracked = self.shard.tracking.is_used();
+            block.set_payload(
+                index,
+                Payload::Grant {
+                    now,
+                    watched_until,
+                    is_tracked,
+                },
+            );
+        }
         let needs_turns = self.links.is_spread && self.shard.waiting.has_distant();
         block.replies.extend_from_slice(match (clean, needs_turns) {
             (false, _) => b":0\r\n",

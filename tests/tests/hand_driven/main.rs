@@ -6,6 +6,7 @@ mod admitted_commands;
 mod client_and_config;
 mod command_docs;
 mod dealing;
+mod expiry_between_hops;
 mod fuzz;
 mod fuzz_links;
 mod growth;

@@ -8,7 +8,7 @@ use engine::command::table::table;
 use engine::resp::elements::element_len;
 
 /// Commands that give the key `#` a value of each type.
-const VALUES: [&str; 15] = [
+pub(super) const VALUES: [&str; 15] = [
     "SET # text",
     "RPUSH # 1",
     "SADD # 1",

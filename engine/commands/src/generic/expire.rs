@@ -28,6 +28,7 @@ const EFFECT: WriteEffect = WriteEffect::in_place(Some(CHECK));
 pub(super) const EXPIRE: Command = row(
     Head::write("expire", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
+        .with(Traits::RENEWS)
         .with(Traits::EXPIRES_IN_SECONDS),
     "1.0.0",
     "Sets the time until a key expires, in seconds",
@@ -42,6 +43,7 @@ pub(super) const EXPIRE: Command = row(
 pub(super) const PEXPIRE: Command = row(
     Head::write("pexpire", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
+        .with(Traits::RENEWS)
         .with(Traits::EXPIRES),
     "2.6.0",
     "Sets the time until a key expires, in milliseconds",
@@ -56,6 +58,7 @@ pub(super) const PEXPIRE: Command = row(
 pub(super) const EXPIREAT: Command = row(
     Head::write("expireat", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
+        .with(Traits::RENEWS)
         .with(Traits::EXPIRES_AT.union(Traits::EXPIRES_IN_SECONDS)),
     "1.2.0",
     "Sets the Unix time at which a key expires, in seconds",
@@ -70,6 +73,7 @@ pub(super) const EXPIREAT: Command = row(
 pub(super) const PEXPIREAT: Command = row(
     Head::write("pexpireat", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
+        .with(Traits::RENEWS)
         .with(Traits::EXPIRES_AT)
         .requires(Requires::ForOptions(release_of_options)),
     "2.6.0",

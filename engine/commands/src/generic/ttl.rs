@@ -6,6 +6,7 @@ use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, Arity, Command, Docs, Handler, Run};
+use engine::command::traits::Traits;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
@@ -62,7 +63,9 @@ pub(super) const PERSIST: Command = Command {
     flags: Flags::WRITE.union(Flags::FAST),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
     ..row(
-        Head::write("persist", Needs::Outline, Route::ByKey).effect(WriteEffect::in_place(None)),
+        Head::write("persist", Needs::Outline, Route::ByKey)
+            .effect(WriteEffect::in_place(None))
+            .with(Traits::RENEWS),
         docs("2.2.0", "Removes the expiration of a key"),
         persist,
     )

@@ -14,6 +14,7 @@ use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
 use engine::command::syntax::Check;
+use engine::command::traits::Traits;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
@@ -26,7 +27,10 @@ pub(super) const EVENT: Event = Event::hash("hexpire");
 const EFFECT: WriteEffect = WriteEffect::in_place(Some(CHECK));
 
 pub(super) const HEXPIRE: Command = row(
-    Head::write("hexpire", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("hexpire", Needs::Value, Route::ByKey)
+        .effect(EFFECT)
+        .with(Traits::RENEWS)
+        .with(Traits::EXPIRES_IN_SECONDS),
     "Sets the time until fields of a hash expire, in seconds",
     &[
         Argument::key(),
@@ -38,7 +42,10 @@ pub(super) const HEXPIRE: Command = row(
 );
 
 pub(super) const HPEXPIRE: Command = row(
-    Head::write("hpexpire", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("hpexpire", Needs::Value, Route::ByKey)
+        .effect(EFFECT)
+        .with(Traits::RENEWS)
+        .with(Traits::EXPIRES),
     "Sets the time until fields of a hash expire, in milliseconds",
     &[
         Argument::key(),
@@ -50,7 +57,11 @@ pub(super) const HPEXPIRE: Command = row(
 );
 
 pub(super) const HEXPIREAT: Command = row(
-    Head::write("hexpireat", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("hexpireat", Needs::Value, Route::ByKey)
+        .effect(EFFECT)
+        .with(Traits::RENEWS)
+        .with(Traits::EXPIRES_IN_SECONDS)
+        .with(Traits::EXPIRES_AT),
     "Sets the Unix time at which fields of a hash expire, in seconds",
     &[
         Argument::key(),
@@ -62,7 +73,10 @@ pub(super) const HEXPIREAT: Command = row(
 );
 
 pub(super) const HPEXPIREAT: Command = row(
-    Head::write("hpexpireat", Needs::Value, Route::ByKey).effect(EFFECT),
+    Head::write("hpexpireat", Needs::Value, Route::ByKey)
+        .effect(EFFECT)
+        .with(Traits::RENEWS)
+        .with(Traits::EXPIRES_AT),
     "Sets the Unix time at which fields of a hash expire, in milliseconds",
     &[
         Argument::key(),

@@ -11,6 +11,7 @@ use engine::command::error::CommandError;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, Arity, Command, Docs, Run};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 
@@ -18,9 +19,11 @@ use engine::time::UnixMillis;
 use engine::value::hash::{Fate, Hash};
 
 pub(super) const HGETEX: Command = Command {
-    head: Head::write("hgetex", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(Some(
-        |args, _| parse(args, UnixMillis::default()).map(drop),
-    ))),
+    head: Head::write("hgetex", Needs::Value, Route::ByKey)
+        .effect(WriteEffect::in_place(Some(|args, _| {
+            parse(args, UnixMillis::default()).map(drop)
+        })))
+        .with(Traits::RENEWS),
     arity: Arity::AtLeast(5),
     keys: &[
         KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE).note("RW and UPDATE because it changes the TTL")

@@ -7,6 +7,7 @@ use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, Arity, Command, Docs, Run};
 use engine::command::syntax::Check;
+use engine::command::traits::Traits;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
@@ -17,7 +18,8 @@ pub(super) const EVENT: Event = Event::hash("hpersist");
 
 pub(super) const HPERSIST: Command = Command {
     head: Head::write("hpersist", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::in_place(Some(CHECK))),
+        .effect(WriteEffect::in_place(Some(CHECK)))
+        .with(Traits::RENEWS),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
     docs: Docs::new(

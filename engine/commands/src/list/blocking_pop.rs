@@ -13,6 +13,7 @@ use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::payload::Payload;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use engine::command::timeout::seconds;
+use engine::command::traits::Traits;
 use engine::command::waits::{BlockingKind, Waits, same_words};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
@@ -79,7 +80,8 @@ pub(super) const BRPOP: Command = row(
 
 pub(super) const BLMPOP: Command = Command {
     head: Head::write("blmpop", Needs::List(pieces::pop_many::<2>), Route::ByKey)
-        .effect(WriteEffect::in_place(None)),
+        .effect(WriteEffect::in_place(None))
+        .with(Traits::TAKES_FIRST_KEY),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE
         .union(Flags::BLOCKING)

@@ -15,6 +15,7 @@ use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::payload::Payload;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use engine::command::traits::Traits;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::context::ShardContext;
 use engine::value::collection::{Collection, Variant};
@@ -22,9 +23,11 @@ use engine::value::list::{End, List};
 use engine::value::string::parse_int;
 
 pub(super) const LMPOP: Command = Command {
-    head: Head::write("lmpop", Needs::List(pieces::pop_many::<1>), Route::ByKey).effect(
-        WriteEffect::in_place(Some(|args, _| PopMany::parse(args, 1).map(drop))),
-    ),
+    head: Head::write("lmpop", Needs::List(pieces::pop_many::<1>), Route::ByKey)
+        .effect(WriteEffect::in_place(Some(|args, _| {
+            PopMany::parse(args, 1).map(drop)
+        })))
+        .with(Traits::TAKES_FIRST_KEY),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
     keys: &[KeySpec::counted(1, KeyFlags::RW_ACCESS_DELETE)],

@@ -12,6 +12,7 @@ use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::payload::Payload;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use engine::command::timeout::seconds;
+use engine::command::traits::Traits;
 use engine::command::waits::{BlockingKind, Waits, same_words};
 use engine::resp::reply::ReplyWriter;
 use engine::time::UnixMillis;
@@ -78,7 +79,7 @@ pub(super) const BZPOPMAX: Command = row(
 );
 
 pub(super) const BZMPOP: Command = Command {
-    head: Head::write("bzmpop", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(None)),
+    head: Head::write("bzmpop", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(None)).with(Traits::TAKES_FIRST_KEY),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE
         .union(Flags::BLOCKING)

@@ -9,6 +9,7 @@ use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::payload::Payload;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::string::parse_int;
@@ -22,7 +23,7 @@ pub(super) const WHERE: Argument = Argument::new(
 );
 
 pub(super) const ZMPOP: Command = Command {
-    head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(Some(|args, _| MultiPop::parse(args, COUNT_AT).map(drop)))),
+    head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect::in_place(Some(|args, _| MultiPop::parse(args, COUNT_AT).map(drop)))).with(Traits::TAKES_FIRST_KEY),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
     keys: &[KeySpec::counted(

@@ -8,6 +8,7 @@ use engine::command::error::CommandError;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, Arity, Command, Docs, Run};
+use engine::command::traits::Traits;
 use engine::effect::event::Event;
 use engine::effect::log_form::deletion;
 use engine::resp::reply::ReplyWriter;
@@ -16,7 +17,8 @@ use engine::time::UnixMillis;
 
 pub(super) const GETEX: Command = Command {
     head: Head::write("getex", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::in_place(Some(|args, _| parse(args).map(drop)))),
+        .effect(WriteEffect::in_place(Some(|args, _| parse(args).map(drop))))
+        .with(Traits::RENEWS),
     arity: Arity::AtLeast(2),
     keys: &[
         KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE).note("RW and UPDATE because it changes the TTL")
