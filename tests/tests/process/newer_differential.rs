@@ -1,6 +1,7 @@
 //! Sends the commands that came after Redis 7.2 with random arguments to Darter, Redis 8.8 and Valkey 9.1, and compares the
 //! replies and the data of replicas. `DIFFERENTIAL_SEED` and `DIFFERENTIAL_COMMANDS` override the defaults.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -171,4 +172,30 @@ fn append_only_files_keep_tokens_and_released_entries() {
             r#"[["1-0", "", -1, 0]]"#
         );
     }
+}
+
+/// Otherwise a rule such as `-@blocking` would allow a command that it denies there.
+#[test]
+#[ignore = "starts servers"]
+fn each_acl_category_has_its_commands_of_redis_8() {
+    let redis = Server::run(Command::new(program("REDIS8_SERVER")), &[]);
+    let darter = Server::start(1);
+    let names = |server: &Server, line: &str| -> BTreeSet<String> {
+        let reply = ask(&mut connect(server.address()), line);
+        let name = |word: &Reply| match word {
+            Reply::Bulk(Some(name)) => String::from_utf8_lossy(name).to_lowercase(),
+            other => panic!("{line}: {other}"),
+        };
+        reply.elements().iter().map(name).collect()
+    };
+    let known = names(&darter, "COMMAND LIST");
+    let categories = names(&redis, "ACL CAT");
+    assert!(known.contains("wait") && categories.contains("blocking"));
+    let mut missing = Vec::new();
+    for category in categories {
+        let line = format!("ACL CAT {category}");
+        let lacking = &(&names(&redis, &line) & &known) - &names(&darter, &line);
+        missing.extend(lacking.iter().map(|name| format!("{name} in {category}")));
+    }
+    assert!(missing.is_empty(), "{missing:?}");
 }

@@ -13,6 +13,7 @@ use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::number::integer;
 use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Databases;
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 
@@ -27,7 +28,7 @@ const MOVE: &[Argument] = &[
 ];
 
 pub(super) const MIGRATESLOTS: Command = row(
-    Head::server("migrateslots", Route::Cluster),
+    Head::server("migrateslots", Route::Cluster).databases(Databases::All),
     &HANDLER,
     Arity::AtLeast(4),
     FLAGS,
@@ -57,7 +58,7 @@ pub(super) const GETSLOTMIGRATIONS: Command = Command {
 };
 
 pub(super) const CANCELSLOTMIGRATIONS: Command = row(
-    Head::server("cancelslotmigrations", Route::Cluster),
+    Head::server("cancelslotmigrations", Route::Cluster).databases(Databases::All),
     &HANDLER,
     Arity::Exactly(2),
     FLAGS,

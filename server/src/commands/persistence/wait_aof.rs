@@ -20,7 +20,7 @@ pub(super) const WAITAOF: Command = Command {
     head: Head::server("waitaof", Route::Wait).with(Traits::PRIVATE),
     arity: Arity::Exactly(4),
     flags: Flags::empty(),
-    acl: Acl::CONNECTION,
+    acl: Acl::CONNECTION.union(Acl::BLOCKING),
     keys: &[],
     tips: &["request_policy:all_shards", "response_policy:agg_min"],
     docs: Docs::new(

@@ -17,7 +17,7 @@ use runtime::waiting::Waiting;
 
 /// WAIT replicas milliseconds
 pub(super) const WAIT: Command = Command {
-    acl: Acl::CONNECTION,
+    acl: Acl::CONNECTION.union(Acl::BLOCKING),
     tips: &["request_policy:all_shards", "response_policy:agg_min"],
     ..row(
         Head::server("wait", Route::Wait)
