@@ -51,7 +51,7 @@ fn parse(text: &[u8], name: &str, channels: NewChannels) -> Result<Users, String
     let mut errors = String::new();
     for (number, line) in (1..).zip(config::redis_file::lines(text)) {
         let line = line.trim_ascii();
-        if line.is_empty() {
+        if line.is_empty() || line.starts_with(b"#") {
             continue;
         }
         match user(line, channels) {
@@ -111,7 +111,15 @@ fn user(line: &[u8], channels: NewChannels) -> Result<User, Fault> {
         .split(|byte| *byte == b' ')
         .map(<[u8]>::trim_ascii)
         .filter(|word| !word.is_empty());
-    let (Some(b"user"), Some(name)) = (words.next(), words.next()) else {
+    let keyword = words.next();
+    // ACL SAVE writes the user with the empty name like this.
+    let is_nameless = line.starts_with(b"user  on ") || line.starts_with(b"user  off ");
+    let name = if is_nameless {
+        Some(&b""[..])
+    } else {
+        words.next()
+    };
+    let (Some(b"user"), Some(name)) = (keyword, name) else {
         return Err(Fault::NoUser);
     };
     if has_blanks(name) {
@@ -161,7 +169,7 @@ mod tests {
     #[test]
     fn lines_become_users() {
         assert_eq!(
-            read("\n user  b on  nopass\t\r\nuser a (+get\t~a ) +set\n\n"),
+            read("# the shop\n\n user  b on  nopass\t\r\nuser a (+get\t~a ) +set\n\n"),
             Ok(vec![
                 "user a off sanitize-payload resetchannels -@all +set (~a resetchannels -@all +get)".into(),
                 "user b on nopass sanitize-payload resetchannels -@all".into(),
@@ -217,6 +225,9 @@ mod tests {
                 NewChannels::None,
             )
             .expect("the rules are valid");
+        users
+            .set(b"", &[b"on"], NewChannels::None)
+            .expect("the rule is valid");
         save(&path, &users).expect("the file can be written");
         let again = load(&path, NewChannels::All).expect("a saved file can be loaded");
         std::fs::remove_file(&path).expect("the file exists");
