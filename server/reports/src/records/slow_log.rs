@@ -9,6 +9,7 @@ use super::identity::ClientIdentity;
 use super::secrets::{REDACTED, shown};
 use config::Settings;
 use engine::command::args::Args;
+use std::cell::Cell;
 use std::collections::VecDeque;
 
 /// Arguments of a command, and those that are already truncated to the limit: index and number of missing bytes.
@@ -82,6 +83,8 @@ pub struct Entry {
 pub struct SlowLog {
     entries: VecDeque<Entry>,
     next: u64,
+    /// Entries with lower numbers may have been read. A collector goes on from the last number that it saw, so they keep theirs.
+    first_unread: Cell<u64>,
     /// For INFO.
     pub totals: Totals,
 }
@@ -89,9 +92,9 @@ pub struct SlowLog {
 impl SlowLog {
     /// Adds an entry, sets its number, and drops the oldest entries beyond `most`.
     pub fn push(&mut self, mut entry: Entry, most: u64) {
-        let at = self
-            .entries
-            .partition_point(|earlier| earlier.ended <= entry.ended);
+        let at = self.entries.partition_point(|earlier| {
+            earlier.id < self.first_unread.get() || earlier.ended <= entry.ended
+        });
         entry.id = self.next - (self.entries.len() - at) as u64;
         for later in self.entries.range_mut(at..) {
             later.id += 1;
@@ -101,10 +104,6 @@ impl SlowLog {
         self.totals.sum = self.totals.sum.saturating_add(entry.amount);
         self.totals.max = self.totals.max.max(entry.amount);
         self.entries.insert(at, entry);
-        debug_assert!(
-            self.entries.iter().is_sorted_by_key(|entry| entry.ended),
-            "entries are sorted by the end of their commands"
-        );
         let most = usize::try_from(most).unwrap_or(usize::MAX);
         while self.entries.len() > most {
             self.entries.pop_front();
@@ -123,6 +122,7 @@ impl SlowLog {
 
     /// All entries, newest first.
     pub fn newest(&self) -> impl Iterator<Item = &Entry> {
+        self.first_unread.set(self.next);
         self.entries.iter().rev()
     }
 
@@ -239,6 +239,9 @@ mod tests {
         log.push(at(5), 5);
         let order: Vec<_> = log.newest().map(|entry| (entry.id, entry.ended)).collect();
         assert_eq!(order, [(5, 7), (4, 5), (3, 1)]);
+        log.push(at(6), 5);
+        let order: Vec<_> = log.newest().map(|entry| (entry.id, entry.ended)).collect();
+        assert_eq!(order, [(6, 6), (5, 7), (4, 5), (3, 1)]);
         log.push(entry(), 0);
         assert_eq!(log.len(), 0);
     }
