@@ -235,6 +235,16 @@ impl Shard {
         self.databases.filled()
     }
 
+    /// The first database after `db` that has keys.
+    pub fn next_filled_database(&self, db: DbIndex) -> Option<DbIndex> {
+        let numbers = self.databases.numbers();
+        let later = &numbers[numbers.partition_point(|number| number.0 <= db.0)..];
+        later
+            .iter()
+            .copied()
+            .find(|number| !self.database(*number).is_empty())
+    }
+
     /// The sum of [`Database::overhead`].
     pub fn database_overhead(&self) -> usize {
         self.databases.in_use().map(Database::overhead).sum()

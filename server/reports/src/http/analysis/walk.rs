@@ -191,7 +191,7 @@ impl Walk {
             self.count(shard, entry)
         });
         if self.cursor == 0 || self.cursor >> SLOT_SHIFT == u64::from(until) {
-            match shard.databases().map(|it| it.0).find(|db| db.0 > self.db.0) {
+            match shard.next_filled_database(self.db) {
                 Some(db) => self.begin_database(db),
                 None => self.slots = until..until,
             }
