@@ -15,7 +15,7 @@ pub type Clock = fn() -> u64;
 /// The durations of all commands on one core.
 pub struct Meter {
     clock: Clock,
-    /// True if durations are added up.
+    /// True if durations are counted in histograms. Their sums are always kept.
     counts: bool,
     /// True if each duration is also added to the time of its client.
     pub times_clients: bool,
@@ -34,7 +34,7 @@ pub struct Meter {
     /// The last clock reading.
     last: u64,
     times: Vec<CommandTime>,
-    /// Sum of all durations, also of those that were not counted.
+    /// Sum of all durations, also of those before a reset.
     total: u64,
 }
 
@@ -85,7 +85,7 @@ impl Default for Meter {
 }
 
 impl Meter {
-    /// A meter with a clock. With `counts`, durations are added up.
+    /// A meter with a clock. With `counts`, durations are counted in histograms.
     pub fn new(clock: Clock, counts: bool) -> Self {
         Meter {
             clock,
@@ -205,18 +205,14 @@ impl Meter {
     #[inline(always)]
     pub fn lap(&mut self, command: CommandId) -> u64 {
         self.end();
-        if self.counts {
-            self.add(command, self.took);
-        }
+        self.add(command, self.took);
         self.took
     }
 
     /// As [`Meter::lap`], for a step of a command. It adds to the sum but not to the histogram.
     pub fn step(&mut self, command: CommandId) -> u64 {
         self.end();
-        if self.counts {
-            self.time_of(command).total += self.took;
-        }
+        self.time_of(command).total += self.took;
         self.took
     }
 
@@ -249,16 +245,17 @@ impl Meter {
     pub fn record(&mut self, command: CommandId, took: u64) {
         self.ended = self.now();
         self.total = self.total.wrapping_add(took);
-        if self.counts {
-            self.add(command, took);
-        }
+        self.add(command, took);
     }
 
     #[inline(always)]
     fn add(&mut self, command: CommandId, took: u64) {
+        let keeps_histograms = self.counts;
         let time = self.time_of(command);
         time.total += took;
-        time.spread.get_or_insert_default().add(took);
+        if keeps_histograms {
+            time.spread.get_or_insert_default().add(took);
+        }
     }
 
     #[inline(always)]
@@ -294,7 +291,7 @@ pub struct Spread {
     /// Number of the first bucket in `counts`.
     first: usize,
     /// The buckets from the lowest used one to the highest. INFO copies and searches them for each command.
-    counts: Vec<u32>,
+    counts: Vec<u64>,
 }
 
 impl std::fmt::Debug for Spread {
@@ -311,12 +308,11 @@ impl Spread {
             value <= greatest(place(value)) || value >> (DOUBLINGS + STEPS_BITS as usize) > 0,
             "a value is in its step"
         );
-        let count = self.bucket(place(value));
-        *count = count.saturating_add(1);
+        *self.bucket(place(value)) += 1;
     }
 
     #[inline]
-    fn bucket(&mut self, place: usize) -> &mut u32 {
+    fn bucket(&mut self, place: usize) -> &mut u64 {
         let index = place.wrapping_sub(self.first);
         if index < self.counts.len() {
             return &mut self.counts[index];
@@ -349,17 +345,17 @@ impl Spread {
             .iter_mut()
             .zip(&other.counts)
         {
-            *count = count.saturating_add(*more);
+            *count += *more;
         }
     }
 
     /// Number of values.
     pub fn count(&self) -> u64 {
-        self.counts.iter().map(|count| u64::from(*count)).sum()
+        self.counts.iter().sum()
     }
 
     /// The non-empty buckets: the largest value of each, and the number of values in it.
-    pub fn values(&self) -> impl Iterator<Item = (u64, u32)> + '_ {
+    pub fn values(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
         let held = self
             .counts
             .iter()
@@ -374,7 +370,7 @@ impl Spread {
         let wanted = ((all as f64 * percent / 100.0).ceil() as u64).max(1);
         let mut seen = 0;
         let found = self.counts.iter().position(|count| {
-            seen += u64::from(*count);
+            seen += *count;
             seen >= wanted
         });
         found.map_or(0, |index| greatest(self.first + index))
@@ -424,7 +420,8 @@ mod tests {
         meter.lap(get);
         meter.record(get, 9);
         let times = meter.times();
-        assert_eq!([times[1].total, times[3].total], [7, 4]);
+        assert_eq!([times[1].total, times[3].total], [7 + 389 + 9, 4]);
+        assert_eq!(times[1].spread.as_ref().unwrap().count(), 1);
         assert_eq!(
             times[3].spread.as_ref().unwrap().count(),
             1,
@@ -467,7 +464,7 @@ mod tests {
         TIME.set(70);
         assert_eq!((meter.lap(get), meter.took()), (30, 30));
         assert!(meter.is_notable(30) && !meter.is_notable(29));
-        assert!(meter.times().is_empty());
+        assert!(meter.times()[1].spread.is_none());
         meter.turn(false, 0);
         assert!(meter.is_notable(0));
     }
@@ -484,6 +481,8 @@ mod tests {
         let copy = spread.clone();
         spread.merge(&copy);
         assert_eq!((spread.count(), spread.percentile(50.0)), (40, 10));
+        (0..32).for_each(|_| spread.merge(&spread.clone()));
+        assert_eq!(spread.count(), 40 << 32, "hours of load fit into a bucket");
     }
 
     proptest! {

@@ -174,7 +174,20 @@ fn all_counters_are_reset() {
 }
 
 #[test]
-fn nothing_is_timed_when_tracking_is_off() {
+fn the_error_codes_of_scripts_break_no_line_and_hide_no_oom() {
+    let mut server = Server::start();
+    let fail = "EVAL \"return redis.error_reply(ARGV[1] .. ' failed')\" 0";
+    for number in 0..130 {
+        server.ask(&[&format!("{fail} job:{number}")]);
+    }
+    server.ask(&["CONFIG SET maxmemory 1", "SET a 1"]);
+    for name in ["errorstat_job_0", "errorstat_OOM"] {
+        assert_eq!(server.info("errorstats", name).as_deref(), Some("count=1"));
+    }
+}
+
+#[test]
+fn there_are_no_percentiles_when_tracking_is_off() {
     let mut server = Server::start();
     server.ask(&[
         "CONFIG SET latency-tracking no",
@@ -186,7 +199,7 @@ fn nothing_is_timed_when_tracking_is_off() {
     let line = server
         .info("commandstats", "cmdstat_set")
         .expect("the command has statistics");
-    assert!(line.starts_with("calls=3,usec=0,"), "{line}");
+    assert!(line.starts_with("calls=3,"), "{line}");
     assert_eq!(
         server.info("latencystats", "latency_percentiles_usec_set"),
         None

@@ -39,7 +39,7 @@ pub struct CoreReading {
     /// Time of all commands, in units of the meter's clock.
     command_time: u64,
     /// Histogram of all commands: upper limits in those units, and numbers of calls.
-    durations: Vec<(u64, u32)>,
+    durations: Vec<(u64, u64)>,
 }
 
 impl CoreReading {
@@ -166,15 +166,15 @@ fn growth(old: &[CoreReading], new: &[CoreReading], counter: fn(&CoreReading) ->
 fn latency(old: &[CoreReading], new: &[CoreReading]) -> Option<(u64, u64)> {
     let mut buckets = OrderedMap::<u64, u64>::new();
     for &(limit, calls) in new.iter().flat_map(|core| &core.durations) {
-        *buckets.entry(limit).or_default() += u64::from(calls);
+        *buckets.entry(limit).or_default() += calls;
     }
     for &(limit, calls) in old.iter().flat_map(|core| &core.durations) {
         let sum = buckets.entry(limit).or_default();
-        *sum = sum.saturating_sub(calls.into());
+        *sum = sum.saturating_sub(calls);
     }
     buckets.retain(|_, calls| *calls > 0);
     let fastest = *buckets.keys().next()?;
-    // The buckets of the usual durations stop at 2^32 calls on a busy server, so the rank is counted from the slow end.
+    // Commands that have no duration of their own count as fast, so the rank is counted from the slow end.
     let all = growth(old, new, |core| core.commands).max(buckets.values().sum());
     let mut slower = 0;
     let p99 = buckets.into_iter().rev().find_map(|(limit, calls)| {
@@ -189,7 +189,7 @@ fn latency(old: &[CoreReading], new: &[CoreReading]) -> Option<(u64, u64)> {
 mod tests {
     use super::*;
 
-    fn reading(commands: u64, durations: &[(u64, u32)]) -> [CoreReading; 1] {
+    fn reading(commands: u64, durations: &[(u64, u64)]) -> [CoreReading; 1] {
         [CoreReading {
             commands,
             command_time: commands * 12,
@@ -208,9 +208,9 @@ mod tests {
     }
 
     #[test]
-    fn a_full_bucket_does_not_raise_the_percentile() {
-        let old = reading(0, &[(10, u32::MAX)]);
-        let new = reading(1000, &[(10, u32::MAX), (20, 30), (50, 10), (70, 10)]);
+    fn commands_without_a_duration_do_not_raise_the_percentile() {
+        let old = reading(0, &[(10, 5)]);
+        let new = reading(1000, &[(10, 5), (20, 30), (50, 10), (70, 10)]);
         assert_eq!(latency(&old, &new), Some((12, 50)));
     }
 }

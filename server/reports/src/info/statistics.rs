@@ -125,14 +125,21 @@ impl Statistics {
             .take(32)
             .position(|byte| *byte == b' ')
             .map(|len| &reply[1..=len]);
-        self.count_errors(&String::from_utf8_lossy(code.unwrap_or(b"ERR")), times);
+        let mut code = String::from_utf8_lossy(code.unwrap_or(b"ERR"));
+        // Scripts choose their codes, and these characters would break a line of INFO.
+        let separators = ['#', ':', '\r', '\n'];
+        if code.contains(separators) {
+            code = code.replace(separators, "_").into();
+        }
+        self.count_errors(&code, times);
     }
 
     fn count_errors(&mut self, code: &str, times: u64) {
         self.counts.error_replies += times;
         if let Some(count) = self.errors.get_mut(code) {
             *count += times;
-        } else if self.errors.len() < MOST_ERROR_KINDS {
+        } else if self.errors.len() < MOST_ERROR_KINDS || code == "OOM" {
+            // An alert depends on OOM, so the codes of scripts must not crowd it out.
             self.errors.insert(code.to_owned(), times);
         }
     }

@@ -58,7 +58,7 @@ fn steps(spread: &Spread, nanos_per_unit: f64) -> Vec<(u64, u64)> {
     let mut steps: Vec<(u64, u64)> = Vec::new();
     let mut sum = 0;
     for (units, count) in spread.values() {
-        sum += u64::from(count);
+        sum += count;
         let micros = step_of((units as f64 * nanos_per_unit) as u64) / 1000;
         match steps.last_mut() {
             Some(last) if last.0 == micros => last.1 = sum,
