@@ -82,14 +82,24 @@ impl<'d> SnapshotFile<'d> {
     /// Completes the file and renames it. Returns its size. Errors: the previous file stays in place, unless only the sync of
     /// the folder failed.
     pub fn finish(mut self) -> io::Result<u64> {
+        let size = self.complete()?;
+        self.publish().map(|()| size)
+    }
+
+    /// Ends and syncs the file under its temporary name. Returns its size.
+    pub fn complete(&mut self) -> io::Result<u64> {
         self.append(&[opcode::EOF])?;
         let crc = self.crc.to_le_bytes();
         self.file.write(&crc)?;
         self.file.sync()?;
+        Ok(self.written + crc.len() as u64)
+    }
+
+    /// Gives the file its final name, after [`SnapshotFile::complete`].
+    pub fn publish(mut self) -> io::Result<()> {
         self.disk.rename(&self.target.temp, &self.target.path)?;
         self.is_done = true;
-        self.disk.sync_folder(folder_of(&self.target.path))?;
-        Ok(self.written + crc.len() as u64)
+        self.disk.sync_folder(folder_of(&self.target.path))
     }
 }
 

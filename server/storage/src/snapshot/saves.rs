@@ -195,7 +195,10 @@ impl Saves {
         let state = self.state.lock();
         let running = state.running.as_ref();
         let unwanted = running.filter(|running| is_unwanted(running.purpose));
-        unwanted.inspect(|it| it.transfer.give_up()).is_some()
+        unwanted.is_some_and(|running| {
+            running.transfer.give_up();
+            running.transfer.is_given_up()
+        })
     }
 
     /// True while a cancelled snapshot has not ended yet.

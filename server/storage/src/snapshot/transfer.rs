@@ -100,6 +100,14 @@ impl Count {
     }
 }
 
+/// The first of two events that exclude each other.
+#[derive(Debug, PartialEq, Eq)]
+enum Decision {
+    Cancelled,
+    /// The file replaces the previous one.
+    Committed,
+}
+
 /// State of a running snapshot.
 #[derive(Debug)]
 pub struct Transfer {
@@ -118,7 +126,7 @@ pub struct Transfer {
     spare: Box<[Mutex<Vec<Vec<u8>>>]>,
     /// Number of chunk makers created so far, which numbers them.
     makers: AtomicU32,
-    is_given_up: AtomicBool,
+    decision: OnceLock<Decision>,
     /// True if the snapshot was cancelled as if the disk had failed.
     is_failed: AtomicBool,
     walkers: AtomicUsize,
@@ -144,7 +152,7 @@ impl Transfer {
             open_pipes: (0..cores).map(|_| Count::default()).collect(),
             spare: (0..cores).map(|_| Mutex::default()).collect(),
             makers: AtomicU32::new(0),
-            is_given_up: AtomicBool::new(false),
+            decision: OnceLock::new(),
             is_failed: AtomicBool::new(false),
             walkers: AtomicUsize::new(0),
             keys: (0..cores).map(|_| Count::default()).collect(),
@@ -270,9 +278,14 @@ impl Transfer {
         (chunk.part != Part::Whole).then(|| &self.of_entries[core].0)
     }
 
-    /// Cancels the snapshot.
+    /// Cancels the snapshot, unless it is committed.
     pub fn give_up(&self) {
-        self.is_given_up.store(true, Ordering::Relaxed);
+        self.decision.get_or_init(|| Decision::Cancelled);
+    }
+
+    /// Ends the time in which the snapshot can be cancelled. Returns false if it was.
+    pub(super) fn commit(&self) -> bool {
+        *self.decision.get_or_init(|| Decision::Committed) == Decision::Committed
     }
 
     /// Cancels the snapshot as if the disk had failed.
@@ -294,7 +307,7 @@ impl Transfer {
     /// True if the snapshot was cancelled.
     #[inline]
     pub fn is_given_up(&self) -> bool {
-        self.is_given_up.load(Ordering::Relaxed)
+        self.decision.get() == Some(&Decision::Cancelled)
     }
 
     /// Records that a shard has finished its walk.

@@ -157,7 +157,11 @@ fn fill(
     if !pass_on(body, transfer, |bytes| file.append(bytes))? {
         return Ok(transfer.given_up());
     }
-    file.finish()?;
+    file.complete()?;
+    if !transfer.commit() {
+        return Ok(transfer.given_up());
+    }
+    file.publish()?;
     tracing::info!(file = %path.display(), "DB saved on disk");
     Ok(Outcome::Saved)
 }
