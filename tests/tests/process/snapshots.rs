@@ -290,6 +290,7 @@ fn writes_are_refused_after_a_failed_snapshot() {
         String::from_utf8_lossy(&info).contains("rdb_last_bgsave_status:ok")
     };
     assert!(!save(&mut client));
+    assert!(!ask(&mut client, "SAVE").is_ok());
     let refused =
         |reply: Reply| matches!(reply, Reply::Error(line) if line.starts_with("MISCONF "));
     assert!(refused(say(&mut client, &[b"SET", b"key", b"other"])));

@@ -162,13 +162,13 @@ impl Saves {
                 state.last.has_failed = false;
                 state.last.changes = running.transfer.cut().changes;
             }
-            Outcome::Failed => state.last.has_failed = is_background,
+            Outcome::Failed if is_background => state.last.has_failed = true,
             // The disk works, so writes are not refused: a server used as a cache continues.
             Outcome::TooLarge => {
-                state.last.has_failed = is_background;
+                state.last.has_failed |= is_background;
                 return;
             }
-            Outcome::GivenUp => return,
+            Outcome::Failed | Outcome::GivenUp => return,
         }
         let has_failed = state.last.has_failed;
         self.has_failed.store(has_failed, Ordering::Relaxed);
