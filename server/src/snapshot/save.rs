@@ -141,8 +141,8 @@ fn lock_and_cut(context: &mut CoreContext, beginning: Beginning) {
 
 /// Cuts every shard. The caller holds the locks of all keys.
 fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: Beginning) {
-    // A full sync has got the locks first, and has deleted the keys. They must not replace the file that it loads.
-    if beginning.job.purpose == Purpose::Final && context.process.storage.loading.keeps_clients() {
+    // The keys are outdated or incomplete during a full sync. They must not replace the file that it loads.
+    if beginning.job.purpose.is_dump() && context.process.storage.loading.keeps_clients() {
         beginning.transfer.give_up();
     }
     let (sender, chunks) = mpsc::channel();

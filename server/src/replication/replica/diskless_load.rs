@@ -25,6 +25,7 @@ use replication::replica::Known;
 use std::sync::Arc;
 use storage::aof::state::Phase;
 use storage::replication::replica::store::Incoming;
+use storage::snapshot::job::Purpose;
 use storage::snapshot::load::{Brought, load_keys};
 use storage::snapshot::loading::{Began, Destination};
 
@@ -116,6 +117,8 @@ fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
                 },
             );
         };
+        let saves = &core.context.process.storage.saves;
+        saves.give_up(|purpose| purpose == Purpose::Background);
         let libraries = &core.context.process.scripting.libraries;
         if let Err(error) = libraries.restore(loaded.libraries, Restore::Flush) {
             tracing::warn!(

@@ -11,6 +11,7 @@ use super::primary_address;
 use crate::aof::rebase;
 use crate::aof::rewrite::switch_log;
 use crate::core::ServerCore;
+use crate::core::background::thread_result;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
@@ -28,7 +29,7 @@ use storage::aof::state::Phase;
 use storage::replication::members::on_replica::lose_data_as_member;
 use storage::replication::replica::durable::Durable;
 use storage::replication::replica::load::{Loaded, load_stored};
-use storage::replication::replica::store::{Incoming, Store, Stored};
+use storage::replication::replica::store::{Incoming, Store, Stored, install, remove};
 use storage::snapshot::load::Brought;
 
 /// Starts to receive a snapshot. `repl-diskless-load` decides whether it goes to a file or directly to memory.
@@ -68,10 +69,8 @@ fn load_from_file(
     has_data: bool,
 ) {
     log_transfer(&core.context, size, "disk");
-    let path = PathBuf::from(core.context.settings.snapshot.dbfilename.as_path());
     let databases = core.context.settings.general.databases;
-    let work =
-        move |process: &Process| incoming.write_to(&process.storage, &path, databases, has_data);
+    let work = move |process: &Process| incoming.write_to(&process.storage, databases, has_data);
     core.context.on_thread(work, move |core, stored| {
         snapshot_stored(core, attempt, stored.unwrap_or_else(Stored::Failed));
     });
@@ -84,8 +83,17 @@ pub(super) fn part_from_primary(core: &mut ServerCore, followed: &mut Followed, 
 }
 
 fn snapshot_stored(core: &mut ServerCore, attempt: u64, stored: Stored) {
+    let followed = core.replication.followed.as_ref();
+    if followed.is_none_or(|followed| followed.attempt != attempt)
+        && let Stored::Whole(temp) = stored
+    {
+        let work = move |process: &Process| remove(&*process.storage.disk, &temp);
+        return core
+            .context
+            .on_thread(work, |_, result| _ = thread_result(result));
+    }
     with_followed(core, attempt, |core, followed| match stored {
-        Stored::Whole(path) => stop_clients(&mut core.context, attempt, path),
+        Stored::Whole(temp) => replace_dump(&mut core.context, attempt, temp),
         Stored::GivenUp => {}
         Stored::Foreign(fault) => {
             followed.note_load_fault(&fault);
@@ -103,9 +111,22 @@ fn snapshot_stored(core: &mut ServerCore, attempt: u64, stored: Stored) {
     });
 }
 
+/// Makes the received file the dump file, and loads it.
+fn replace_dump(context: &mut CoreContext, attempt: u64, temp: PathBuf) {
+    context.process.storage.loading.announce();
+    let path = PathBuf::from(context.settings.snapshot.dbfilename.as_path());
+    let work = move |process: &Process| install(&process.storage, &temp, &path).map(|()| path);
+    context.on_thread(work, move |core, installed| match installed.flatten() {
+        Ok(path) => stop_clients(&mut core.context, attempt, path),
+        Err(error) => {
+            core.context.process.storage.loading.end();
+            snapshot_stored(core, attempt, Stored::Failed(error));
+        }
+    });
+}
+
 /// Keeps clients from the data, so that none sees it empty or partly loaded.
 fn stop_clients(context: &mut CoreContext, attempt: u64, path: PathBuf) {
-    context.process.storage.loading.announce();
     close_gate(
         context,
         Stopped::All,

@@ -38,7 +38,7 @@ pub(super) fn remove(storage: &Storage, folder: &Path) {
 }
 
 /// Returns the id of the process that wrote the file, if the name is that of an unfinished file: `temp-PID.rdb` for a snapshot,
-/// `temp-SECONDS.PID.rdb` for a snapshot received from a primary, `temp-rewriteaof-PID.aof` and `temp-rewriteaof-bg-PID.aof` or
+/// `temp-TIME.PID.rdb` for a snapshot received from a primary, `temp-rewriteaof-PID.aof` and `temp-rewriteaof-bg-PID.aof` or
 /// `.rdb` for a rewrite.
 fn writer_of(path: &Path) -> Option<u32> {
     let name = path.file_name()?.to_str()?.strip_prefix("temp-")?;

@@ -2,6 +2,8 @@
 //! than the network, core 0 stops reading from the primary for a while (back-pressure).
 
 use crate::Storage;
+use crate::snapshot::job::Purpose;
+use crate::snapshot::saves::Running;
 use engine::order::ShardId;
 use persistence::disk::{Disk, DiskFile};
 use persistence::snapshot::LoadFault;
@@ -13,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Duration;
 
 /// Bytes that may wait in the queue before core 0 stops reading.
 const MOST_WAITING: usize = 8 << 20;
@@ -105,17 +108,11 @@ impl Incoming {
         Ok(Some(bytes))
     }
 
-    /// Writes the snapshot to a temporary file, and renames that to `path` once it is complete. With `has_data` it checks all
+    /// Writes the snapshot to a temporary file, which the caller passes to [`install`] or [`remove`]. With `has_data` it checks all
     /// records before: this server's data may only be deleted for a snapshot that can be loaded.
-    pub fn write_to(
-        self,
-        storage: &Storage,
-        path: &Path,
-        databases: u32,
-        has_data: bool,
-    ) -> Stored {
-        let seconds = since_epoch().as_secs();
-        let temp = PathBuf::from(format!("temp-{seconds}.{}.rdb", std::process::id()));
+    pub fn write_to(self, storage: &Storage, databases: u32, has_data: bool) -> Stored {
+        let millis = since_epoch().as_millis();
+        let temp = PathBuf::from(format!("temp-{millis}.{}.rdb", std::process::id()));
         let disk = &*storage.disk;
         let result = disk.create(&temp).and_then(|mut file| {
             if !self.write(&storage.threads, &mut *file)? {
@@ -134,8 +131,7 @@ impl Incoming {
             if let Err(fault) = looked {
                 return Ok(Stored::Foreign(fault));
             }
-            disk.rename(&temp, path)?;
-            Ok(Stored::Whole(path.to_owned()))
+            Ok(Stored::Whole(temp.clone()))
         });
         self.waiting.store(0, Ordering::Relaxed);
         let stored = result.unwrap_or_else(Stored::Failed);
@@ -197,7 +193,25 @@ impl Read for IncomingReader<'_> {
     }
 }
 
-fn remove(disk: &dyn Disk, path: &Path) {
+/// Renames a received snapshot to `path`, as soon as no snapshot of the former data can replace it there. The load must have
+/// been announced, which keeps further ones from being cut. Blocks.
+///
+/// # Errors
+/// Those of the disk. The snapshot is deleted then.
+pub fn install(storage: &Storage, temp: &Path, path: &Path) -> io::Result<()> {
+    let may_replace =
+        |running: Running| running.purpose.is_dump() && !running.transfer.is_given_up();
+    while storage.saves.running().is_some_and(may_replace) && !storage.threads.are_ending() {
+        if !storage.saves.give_up(Purpose::is_dump) {
+            runtime::thread::sleep(Duration::from_millis(1));
+        }
+    }
+    let disk = &*storage.disk;
+    disk.rename(temp, path).inspect_err(|_| remove(disk, temp))
+}
+
+/// Deletes a received snapshot that is not loaded. Blocks.
+pub fn remove(disk: &dyn Disk, path: &Path) {
     if let Err(error) = disk.remove(path) {
         tracing::debug!(file = %path.display(), "Can't remove {}: {error}", path.display());
     }
