@@ -392,3 +392,33 @@ fn the_offset_of_data_to_be_replaced_does_not_count() {
     assert!(offset(&mut at_replica) > 5000);
     assert_eq!(info(&mut at_primary, "stats", "sync_partial_ok"), "1");
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_gets_no_snapshot_of_a_replaced_history() {
+    let (head, mut at_head) = start(false, 2);
+    let (middle, mut at_middle) = start(false, 2);
+    let (_end, mut at_end) = start(false, 2);
+    ask(&mut at_head, "SET kept 1");
+    ask(&mut at_middle, "DEBUG POPULATE 10000");
+    say(&mut at_middle, &[b"CONFIG", b"SET", b"save", b"3600 1"]);
+    ask(
+        &mut at_middle,
+        "CONFIG SET repl-diskless-sync no rdb-key-save-delay 100000",
+    );
+    ask(
+        &mut at_end,
+        &format!("REPLICAOF 127.0.0.1 {}", middle.address().port()),
+    );
+    until("the snapshot runs", || {
+        count(&mut at_middle, "persistence", "rdb_bgsave_in_progress") == 1
+    });
+    // Both histories begin at offset 0.
+    follow(&mut at_middle, head.address());
+    until("the replica asks again", || {
+        count(&mut at_middle, "stats", "sync_full") > 1
+    });
+    ask(&mut at_middle, "CONFIG SET rdb-key-save-delay 0");
+    until_linked(&mut at_end);
+    assert_same(&mut at_head, &mut at_end);
+}

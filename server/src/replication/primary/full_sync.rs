@@ -18,7 +18,7 @@ use crate::snapshot::save::{begin_save, claim_snapshot};
 use engine::effect::readers::Reader as LogReader;
 use engine::order::ShardId;
 use replication::primary::{Link, Replica, ReplicaId, SnapshotForm};
-use replication::{Primary, ReplicationOffset};
+use replication::{Primary, ReplicationId, ReplicationOffset};
 use runtime::net::ConnId;
 use std::io::Read;
 use std::sync::Arc;
@@ -57,6 +57,8 @@ impl std::fmt::Debug for Stored {
 #[derive(Debug)]
 pub struct FullSync {
     mark: u64,
+    /// The history that the data belongs to. An offset means nothing in another one.
+    history: ReplicationId,
     way: Way,
     form: SnapshotForm,
     /// True if its receivers want no stream, as `redis-cli --rdb` does. They share no snapshot with replicas: the slowest receiver
@@ -131,6 +133,7 @@ impl CoreReplication {
         let start = None;
         self.full_sync = Some(FullSync {
             mark,
+            history: context.process.replication.history().id(),
             way,
             form,
             is_snapshot_only,
@@ -180,7 +183,7 @@ impl CoreReplication {
             }
             (Way::Disk(Stored::Whole(..)) | Way::Sockets { .. }, Some(_)) => false,
         };
-        if !is_open {
+        if !is_open || sync.history != state.history().id() {
             return;
         }
         let is_diskless = matches!(sync.way, Way::Sockets { .. });

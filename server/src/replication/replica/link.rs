@@ -247,6 +247,8 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
 
 fn apply_received(core: &mut ServerCore, followed: &mut Followed) {
     if let Err(why) = apply_units(core, &mut followed.applying) {
+        // A partial resync would bring the same bytes again.
+        followed.is_resumable = false;
         let mut actions = Vec::new();
         followed.link.part(core.context.steady, &why, &mut actions);
         carry_out(core, followed, actions);
