@@ -139,6 +139,12 @@ impl Units {
         }
     }
 
+    /// Undoes the last [`Units::take_next`], which has returned a [`Unit::Command`] of `size` bytes.
+    pub fn put_back(&mut self, size: usize) {
+        self.start -= size;
+        self.at = self.start;
+    }
+
     /// Offers the next commands outside a transaction to `take`, each with its bytes, until it declines
     /// one. It must decline SELECT, MULTI and EXEC. Returns the bytes of all that it has taken.
     #[inline]

@@ -192,10 +192,11 @@ fn start_writer(
     context.process.storage.saves.was_cut(transfer.cut().keys());
     // After its last snapshot a replica must acknowledge no more writes.
     let is_paused = context.process.replication.following.is_replica() && position.is_some();
+    // The header takes the functions before the stream can change them.
+    let header = snapshot_header(context, &job, &transfer, position);
     if is_paused && job.purpose != Purpose::Final {
         resume_stream(context);
     }
-    let header = snapshot_header(context, &job, &transfer, position);
     let (storage, me) = (&context.process.storage, context.me());
     writer::start(storage, job, header, chunks, &transfer, me);
     core.snapshot.saving.push(Saving {

@@ -68,6 +68,8 @@ enum Step {
 pub struct Applying {
     units: Units,
     waiting: VecDeque<Step>,
+    /// True if the next unit is a command that waits until all earlier ones have run.
+    awaits_earlier: bool,
     under_way: UnderWay,
     sent: Vec<u8>,
     /// True if an acknowledgement must be sent, as the primary requested one or the interval has passed.
@@ -112,6 +114,7 @@ impl Applying {
     /// Drops an incomplete unit when the link is lost: the primary sends it again.
     pub fn forget_rest(&mut self) {
         self.durable = Durable::default();
+        self.awaits_earlier = false;
         self.units.forget_rest();
     }
 
@@ -127,7 +130,7 @@ impl Applying {
 
     /// True if no more units may be submitted at present.
     pub fn is_full(&self) -> bool {
-        self.under_way.is_full() || !self.waiting.is_empty()
+        self.under_way.is_full() || self.awaits_earlier || !self.waiting.is_empty()
     }
 
     /// Keeps the buffer from [`Applying::take_sent`] while more of the stream waits, as a new one would need new pages.
@@ -190,9 +193,9 @@ impl CoreReplication {
 /// The stream is malformed.
 pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
     loop {
-        let is_held = !apply_waiting(core, applying)
-            || applying.under_way.is_full()
-            || core.context.is_paused();
+        applying.awaits_earlier &= !applying.under_way.is_empty();
+        let is_held =
+            !apply_waiting(core, applying) || applying.is_full() || core.context.is_paused();
         if is_held || applying.refusal.is_some() {
             return Ok(());
         }
@@ -200,6 +203,7 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
         let Applying {
             units,
             waiting,
+            awaits_earlier,
             under_way,
             sent,
             tells,
@@ -240,6 +244,7 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
                     *last = Some(id);
                     warn_of_rounding(json_source(&core.context), &words);
                     match runs_alone(id) {
+                        true if !under_way.is_empty() => *awaits_earlier = true,
                         true => waiting.push_back(Step::Alone(id, db, OwnedArgs::copy(&words))),
                         false => *refusal = submit_of_stream(core, under_way, db, id, &words, size),
                     }
@@ -247,6 +252,8 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
             Unit::Exec(queue) => plan_exec(&mut core.context, waiting, queue, size),
         };
         match admitted {
+            // The offset must not include it yet, as snapshots and acknowledgements would claim its effect.
+            Ok(()) if *awaits_earlier => units.put_back(size),
             Ok(()) => sent.extend_from_slice(bytes),
             Err(refused) => {
                 // Snapshots record the database at the offset, which is that before the unit.
