@@ -67,6 +67,8 @@ enum Step {
 #[derive(Default)]
 pub struct Applying {
     units: Units,
+    /// True from the arrival of bytes until no complete unit is left.
+    has_input: bool,
     waiting: VecDeque<Step>,
     /// True if the next unit is a command that waits until all earlier ones have run.
     awaits_earlier: bool,
@@ -108,13 +110,19 @@ impl Applying {
 
     /// Adds received bytes of the stream.
     pub fn put(&mut self, bytes: &[u8]) {
+        self.has_input = true;
         self.units.put(bytes);
     }
 
-    /// Drops an incomplete unit when the link is lost: the primary sends it again.
+    /// True if received units may still wait to be submitted.
+    pub(super) fn is_behind(&self) -> bool {
+        self.has_input && self.refusal.is_none()
+    }
+
+    /// Drops the bytes that were not submitted: the next connection brings them again.
     pub fn forget_rest(&mut self) {
         self.durable = Durable::default();
-        self.awaits_earlier = false;
+        (self.has_input, self.awaits_earlier) = (false, false);
         self.units.forget_rest();
     }
 
@@ -200,22 +208,13 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
             return Ok(());
         }
         submit_run(&mut core.context, applying);
-        let Applying {
-            units,
-            waiting,
-            awaits_earlier,
-            under_way,
-            sent,
-            tells,
-            is_member,
-            last,
-            refusal,
-            durable,
-        } = applying;
+        let (units, waiting) = (&mut applying.units, &mut applying.waiting);
+        let (under_way, refusal) = (&mut applying.under_way, &mut applying.refusal);
         let selected = units.db();
         let next = units.take_next();
         let next = next.map_err(|damage| format!("Protocol error from the primary: {damage}"))?;
         let Some((unit, bytes)) = next else {
+            applying.has_input = false;
             return Ok(());
         };
         let size = bytes.len();
@@ -225,13 +224,13 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
                 take_invitation(&mut core.context, name);
                 Ok(())
             }
-            Unit::Notice(notice) if *is_member => {
+            Unit::Notice(notice) if applying.is_member => {
                 learn_members(&core.context.process.replication, notice);
                 Ok(())
             }
             Unit::Asked | Unit::Notice(_) => {
-                *tells = true;
-                durable.request();
+                applying.tells = true;
+                applying.durable.request();
                 Ok(())
             }
             Unit::Command(db, words) => admit(&words, db, &core.context.engine.shard_ref().limits)
@@ -241,10 +240,10 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
                         Admitted::Translated(id, words) => (*id, words.as_args()),
                         Admitted::Nothing => return,
                     };
-                    *last = Some(id);
+                    applying.last = Some(id);
                     warn_of_rounding(json_source(&core.context), &words);
                     match runs_alone(id) {
-                        true if !under_way.is_empty() => *awaits_earlier = true,
+                        true if !under_way.is_empty() => applying.awaits_earlier = true,
                         true => waiting.push_back(Step::Alone(id, db, OwnedArgs::copy(&words))),
                         false => *refusal = submit_of_stream(core, under_way, db, id, &words, size),
                     }
@@ -253,8 +252,8 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
         };
         match admitted {
             // The offset must not include it yet, as snapshots and acknowledgements would claim its effect.
-            Ok(()) if *awaits_earlier => units.put_back(size),
-            Ok(()) => sent.extend_from_slice(bytes),
+            Ok(()) if applying.awaits_earlier => units.put_back(size),
+            Ok(()) => applying.sent.extend_from_slice(bytes),
             Err(refused) => {
                 // Snapshots record the database at the offset, which is that before the unit.
                 units.select(selected);
@@ -270,15 +269,15 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
 /// # Errors
 /// The stream is malformed.
 pub(super) fn apply_rest(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
-    core.context.override_pause();
     loop {
-        let (before, under_way) = (applying.units.waiting(), applying.under_way);
+        core.context.override_pause();
+        let under_way = applying.under_way;
         // No limit is needed: the caller then requests all locks, and so waits until these units have run.
         applying.under_way = UnderWay::default();
         let result = apply_units(core, applying);
         applying.under_way.add(under_way);
         result?;
-        if applying.units.waiting() == before {
+        if !applying.is_behind() {
             return Ok(());
         }
     }

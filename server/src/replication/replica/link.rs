@@ -207,7 +207,14 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
     };
     let mut actions = Vec::new();
     let context = &mut core.context;
-    let timeout = i64::from(context.settings.replication.timeout) * 1000;
+    // Received writes are applied before another connection begins, as the primary may never send them again.
+    let is_behind = followed.applying.is_behind();
+    let timeout = if is_behind {
+        i64::MAX
+    } else {
+        i64::from(context.settings.replication.timeout) * 1000
+    };
+    let is_finishing = is_behind && followed.link.state() == LinkState::Connect;
     let is_loading = context.process.storage.loading.is_under_way()
         && followed.link.state() == LinkState::Connect;
     let following = &context.process.replication.following;
@@ -219,7 +226,7 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
     if followed.is_paused {
         followed.link.noise(context.steady);
     }
-    if !is_starting {
+    if !is_starting && !is_finishing {
         take_restored(context, &mut followed);
         followed.link.tick(context.steady, timeout, &mut actions);
     }
@@ -231,7 +238,7 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
         || crate::tier::holds_data(&core.context)
         || core.sessions.pause.what(core.context.steady).is_some()
         || core.context.process.storage.append_only.pressure.is_full();
-    if !followed.is_held && followed.link.state() == LinkState::Connected {
+    if !followed.is_held && (is_finishing || followed.link.state() == LinkState::Connected) {
         apply_received(core, &mut followed);
     }
     if followed.link.state() == LinkState::Connected {
@@ -249,6 +256,7 @@ fn apply_received(core: &mut ServerCore, followed: &mut Followed) {
     if let Err(why) = apply_units(core, &mut followed.applying) {
         // A partial resync would bring the same bytes again.
         followed.is_resumable = false;
+        followed.applying.forget_rest();
         let mut actions = Vec::new();
         followed.link.part(core.context.steady, &why, &mut actions);
         carry_out(core, followed, actions);
@@ -541,6 +549,7 @@ fn close_replicas(context: &mut CoreContext, links: Vec<replication::primary::Li
 }
 
 fn connect(core: &mut ServerCore, followed: &mut Followed) {
+    followed.applying.forget_rest();
     followed.attempt = core.context.process.replication.next_attempt();
     let primary = &followed.primary;
     let host = String::from_utf8_lossy(primary.host.as_bytes()).into_owned();
@@ -670,7 +679,6 @@ fn link_lost(
         return followed.link.failed(context.steady, why, actions);
     }
     followed.client = None;
-    followed.applying.forget_rest();
     followed.link.closed(context.steady, actions);
 }
 
@@ -720,6 +728,10 @@ pub(crate) fn kill_link(core: &mut ServerCore) -> bool {
     };
     core.peers.hang_up(&mut core.context, peer);
     primary_event(core, peer, PeerEvent::Closed("killed".to_owned()));
+    // The rest may have notices for a membership that has just ended.
+    if let Some(followed) = &mut core.replication.followed {
+        followed.applying.forget_rest();
+    }
     true
 }
 
