@@ -371,6 +371,13 @@ impl Primary {
         true
     }
 
+    /// Notes an empty line of a replica, by which it shows that it is alive while it loads a snapshot.
+    pub fn note_heartbeat(&mut self, id: ReplicaId, now: SteadyMillis) {
+        if let Some(replica) = self.replica_mut(id) {
+            replica.received_at = now;
+        }
+    }
+
     /// Takes the next bytes of the stream for a replica, about `most` of them.
     pub fn take(&mut self, id: ReplicaId, most: usize) -> Vec<Slice> {
         let Some(backlog) = &self.backlog else {

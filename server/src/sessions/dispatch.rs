@@ -87,7 +87,13 @@ impl ServerCore {
     /// Answers a request that is no valid call of a command.
     #[cold]
     fn refuse_request(&mut self, connection: &mut Connection, args: &Args<'_>) {
-        let Some(name) = args.get(0) else { return };
+        let Some(name) = args.get(0) else {
+            if connection.is_replica() {
+                let mut primary = self.context.process.replication.primary();
+                primary.note_heartbeat(connection.replica_id(), self.context.steady);
+            }
+            return;
+        };
         let error = table()
             .resolve(args)
             .expect_err("a valid request is prepared");
