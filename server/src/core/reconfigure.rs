@@ -10,6 +10,7 @@ use crate::aof::rewrite::switch_log;
 use crate::cluster::core_state::configure_bus;
 use crate::listeners::{KnownSockets, Listeners};
 use crate::monitoring;
+use crate::replication::members::gates::mark_blocked_writers;
 use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::update_membership;
 use crate::replication::primary::admission::count_good_replicas;
@@ -203,6 +204,9 @@ impl ServerCore {
             if waits_for_replicas(&self.context) != was_member {
                 update_membership(self);
             }
+        }
+        if waits_for_replicas(&self.context) && !was_member {
+            mark_blocked_writers(&mut self.context);
         }
         if self.context.settings.replication.read_only != was_read_only {
             self.check_waits_again();

@@ -379,3 +379,31 @@ fn a_replica_that_never_had_the_parameter_does_not_count() {
             .contains("member_report")
     );
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn a_write_that_was_blocked_before_the_parameter_was_set_waits_too() {
+    let Members { primary, replicas } = Members::start(1, &[]);
+    let (replica, cable) = &replicas[0];
+    let require = |copies| {
+        for server in [&primary, replica] {
+            order(
+                server,
+                &format!("CONFIG SET replicas-before-reply {copies}"),
+            );
+        }
+    };
+    require(0);
+    let mut worker = sent_and_held(&primary, &[&["BLPOP", "jobs", "0"]]);
+    let mut client = connect(primary.address());
+    until("the worker waits", || {
+        info(&mut client, "clients", "blocked_clients") == "1"
+    });
+    require(1);
+    until_counted(&primary, 1);
+    cable.cut();
+    let _producer = sent_and_held(&primary, &[&["RPUSH", "jobs", "one"]]);
+    assert!(worker.is_silent_for(A_WHILE));
+    cable.mend();
+    assert_eq!(worker.flush().expect("a reply")[0].elements().len(), 2);
+}

@@ -1,10 +1,12 @@
 //! Gate of a server with `replicas-before-reply`.
 
+use crate::core::context::CoreContext;
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Gate, When};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::id::Known;
+use engine::command::table::table;
 
 /// Replicas accept this code as a reply to their PING: they must still be able to vote.
 const OUTDATED: CommandError = CommandError::new(
@@ -31,3 +33,20 @@ pub(crate) const REPLICAS_BEFORE_REPLY: Gate = Gate {
         Ok(())
     },
 };
+
+/// Marks the blocked writes, which have passed the gate before this server began to wait for replicas.
+pub(crate) fn mark_blocked_writers(context: &mut CoreContext) {
+    let Some(reign) = context.process.replication.members.reign() else {
+        return;
+    };
+    let writes = |command| table().row(command).flags.intersects(WRITES);
+    let writers = context
+        .connections
+        .iter()
+        .filter(|client| client.blocked.is_some() && client.last_command.is_some_and(writes));
+    for conn in Vec::from_iter(writers.map(|client| client.conn)) {
+        if let Some(client) = context.connections.get_mut(conn) {
+            client.replication.unconfirmed = Some(reign);
+        }
+    }
+}

@@ -17,6 +17,7 @@ use crate::core::exclusive::NO_CLIENT;
 use crate::core::reconfigure::Change;
 use crate::log::shipping::complete_log;
 use crate::replication::core_state::CoreReplication;
+use crate::replication::members::gates::mark_blocked_writers;
 use crate::replication::members::on_primary::{begin_membership, lead_members, resign_as_member};
 use config::topic::replication::Primary;
 use engine::command::error::CommandError;
@@ -365,6 +366,7 @@ fn begin_own_history(context: &mut CoreContext) {
 fn take_role(core: &mut ServerCore) {
     core.sessions.keep_expired(&mut core.context);
     if core.context.settings.replication.replicaof.is_none() {
+        mark_blocked_writers(&mut core.context);
         return core.check_waits_again();
     }
     let context = &mut core.context;
