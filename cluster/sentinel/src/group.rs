@@ -214,6 +214,10 @@ impl Group {
             *greeted = Some(cx.now);
         };
         for server in std::iter::once(&mut self.primary).chain(&mut self.replicas) {
+            // Its pause of writes may hold the message, and all PINGs behind it.
+            if server.hands_over || server.link.waits_for(&Request::HandOver) {
+                continue;
+            }
             send(&mut server.link, &self.access, &mut server.greeted, 1);
         }
         for (id, voter) in &mut self.voters {

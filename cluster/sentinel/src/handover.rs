@@ -115,10 +115,14 @@ impl Group {
         if cx.age(since) > longest {
             return self.promote_after(replica, "no result in time", cx);
         }
-        if self.primary.link.local().is_none() {
-            return self.promote_after(replica, "the connection is lost", cx);
+        if self.primary.down.is_down {
+            return self.promote_after(replica, "the primary is down", cx);
         }
         if accepted.is_none() {
+            if !self.primary.link.waits_for(&Request::HandOver) {
+                // The reply was lost with its connection. INFO on the next one shows whether the command has arrived.
+                self.take_handover(&Value::status("OK"), cx);
+            }
             return false;
         }
         if self.primary.role == Role::Primary && !self.primary.hands_over {

@@ -422,3 +422,22 @@ fn a_replica_gets_no_snapshot_of_a_replaced_history() {
     until_linked(&mut at_end);
     assert_same(&mut at_head, &mut at_end);
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn a_failover_does_not_hold_the_connection_of_a_sentinel() {
+    let (primary, mut at_primary) = start(false, 2);
+    let (replica, mut at_replica) = start(false, 2);
+    follow(&mut at_replica, primary.address());
+    replica.freeze();
+    ask(&mut at_primary, "SET a 1");
+    assert!(ask(&mut at_primary, "FAILOVER").is_ok());
+    assert_eq!(
+        ask(&mut at_primary, "PUBLISH __sentinel__:hello text"),
+        Reply::Integer(0)
+    );
+    assert_eq!(
+        info(&mut at_primary, "replication", "master_failover_state"),
+        "waiting-for-sync"
+    );
+}

@@ -555,3 +555,27 @@ fn a_sentinel_that_knows_no_replica_leaves_the_failover_to_others() {
     ));
     assert!(vote.contains(LOW), "{vote}");
 }
+
+/// A planned switch to the replica at port 2 is under way.
+fn handing_over() -> World {
+    let mut world = World::with_sentinels(&FAST);
+    world.run(11_000);
+    world.fake(PRIMARY).has_slow_replica = true;
+    assert_eq!(world.text("SENTINEL FAILOVER m"), "+OK");
+    world.run(2000);
+    assert!(world.fake(PRIMARY).got("FAILOVER TO 127.0.0.1 2"));
+    world
+}
+
+#[test]
+fn a_planned_switch_outlasts_a_lost_connection() {
+    let mut world = handing_over();
+    world.fake(PRIMARY).commands.clear();
+    world.kill(PRIMARY);
+    world.run(200);
+    world.fake(PRIMARY).is_running = true;
+    world.run(7000);
+    assert!(!world.fake(2).got("SLAVEOF") && !world.fake(PRIMARY).got("PUBLISH"));
+    world.run(5000);
+    assert_eq!(world.primary(), 2);
+}

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use data::resp::value::Value;
 
+const HANDING_OVER: &str = "master_failover_state:failover-in-progress\r\n";
+
 /// A server or another Sentinel.
 #[derive(Clone, Debug)]
 pub(super) struct Fake {
@@ -13,6 +15,8 @@ pub(super) struct Fake {
     pub(super) is_silent: bool,
     /// It becomes silent with FAILOVER, like a connection whose next command waits for the end of the pause.
     pub(super) pauses: bool,
+    /// It accepts FAILOVER, but the replica does not take over.
+    pub(super) has_slow_replica: bool,
     /// Port of the primary that it follows.
     pub(super) follows: Option<u16>,
     pub(super) priority: i64,
@@ -43,6 +47,7 @@ impl Fake {
             is_running: true,
             is_silent: false,
             pauses: false,
+            has_slow_replica: false,
             follows,
             priority: 100,
             offset: 0,
@@ -138,7 +143,12 @@ pub(super) fn answer(fakes: &mut BTreeMap<u16, Fake>, port: u16, words: &[String
     match name.as_str() {
         "PING" => return Value::status("PONG"),
         "INFO" => return Value::bulk(info(fakes, port)),
+        "SLAVEOF" if fake.lines == HANDING_OVER => {
+            return Value::error("ERR REPLICAOF not allowed while failing over.");
+        }
         "SLAVEOF" => fake.follows = words[2].parse().ok(),
+        "FAILOVER" if words[1] == "ABORT" => (fake.follows, fake.lines) = (None, ""),
+        "FAILOVER" if fake.has_slow_replica => fake.lines = HANDING_OVER,
         "FAILOVER" => {
             let target: u16 = words[3].parse().expect("a port");
             (fake.follows, fake.is_silent) = (Some(target), fake.pauses);

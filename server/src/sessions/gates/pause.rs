@@ -3,8 +3,9 @@
 use super::flags::WRITES;
 use super::{Candidate, Gate, Stop, When};
 use crate::sessions::Hold;
-use crate::sessions::pause::Paused;
+use crate::sessions::pause::{Paused, Reason};
 use crate::sessions::turns::runs_on_shards;
+use engine::command::flags::Flags;
 
 /// Holds the commands that a pause stops.
 pub(super) const PAUSE: Gate = Gate {
@@ -15,6 +16,13 @@ pub(super) const PAUSE: Gate = Gate {
     check,
 };
 
+/// True for the periodic message of a Sentinel.
+fn is_hello(candidate: &Candidate<'_>) -> bool {
+    candidate.row().flags.contains(Flags::PUBSUB)
+        && candidate.args.is(1, "__sentinel__:hello")
+        && !candidate.is_queued()
+}
+
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let core = &candidate.core;
     let is_held = match core.sessions.pause.what(core.context.steady) {
@@ -24,6 +32,15 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         Some(Paused::Writes) => candidate.has_any(WRITES),
     };
     if is_held {
+        // The Sentinel's PINGs would wait behind it, so that this server would seem down. Hellos also take other ways.
+        if core
+            .sessions
+            .pause
+            .is_for(Reason::Failover, core.context.steady)
+            && is_hello(candidate)
+        {
+            return Err(Stop::Answered(b":0\r\n"));
+        }
         return Err(Stop::Hold(Hold::Pause));
     }
     if core.sessions.turns.holds_commands_on_keys()
