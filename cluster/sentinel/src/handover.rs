@@ -7,13 +7,13 @@ use data::time::SteadyMillis;
 use super::action::Level;
 use super::address::Address;
 use super::context::Context;
-use super::failover::Step;
+use super::failover::{Failover, Step};
 use super::group::Group;
 use super::info::Role;
 use super::link::Request;
 use super::notice;
-use super::role::finish_change;
-use super::server::ServerId;
+use super::role::{abort_handover, finish_change};
+use super::server::{Server, ServerId};
 
 /// Longest pause of writes, in milliseconds.
 const LONGEST: i64 = 10_000;
@@ -152,6 +152,37 @@ impl Group {
             },
             cx,
         )
+    }
+
+    /// Gives the primary its role back if it has stepped down for a replica that does not take over. FAILOVER has no time limit
+    /// for that step. Any Sentinel does this, as the one that began the switch may be gone.
+    pub(super) fn end_stuck_handover(&mut self, cx: &mut Context) {
+        let primary = &self.primary;
+        let is_stuck = primary.hands_over
+            && primary.role == Role::Replica
+            && cx.age(primary.role_since) > self.longest_handover().saturating_add(MARGIN);
+        let selected = self.failover.as_ref().and_then(Failover::selected);
+        let is_successor = |replica: &Server| {
+            if selected == Some(replica.id) {
+                replica.role == Role::Primary
+                    || replica.link.is_connected() && !replica.down.is_down
+            } else {
+                replica.role == Role::Primary && !replica.down.is_down
+            }
+        };
+        if !is_stuck || self.adoption.is_some() || self.replicas.iter().any(is_successor) {
+            return;
+        }
+        let line = format!(
+            "{}: no replica has taken over, so the primary keeps its role",
+            self.name
+        );
+        cx.log_about(&primary.address, Level::Notice, line);
+        abort_handover(&mut self.primary, &self.access, cx);
+        if selected.is_some() {
+            // The replica would lack the writes from now on.
+            self.abort(notice::REPLICA_TIMEOUT, cx);
+        }
     }
 
     /// Both servers have changed their roles.

@@ -38,8 +38,11 @@ impl Group {
         if self.primary.down.is_down {
             self.find_replicas(&self.unknown_members(id), cx);
         }
-        if cx.tilt.is_active() || is_primary {
+        if cx.tilt.is_active() {
             return;
+        }
+        if is_primary {
+            return self.end_stuck_handover(cx);
         }
         match role {
             Role::Primary => self.promoted(id, cx),

@@ -7,6 +7,7 @@ use data::resp::value::Value;
 use super::access::Access;
 use super::context::Context;
 use super::group::Group;
+use super::info::Role;
 use super::link::Request;
 use super::server::{Server, ServerId};
 
@@ -21,6 +22,13 @@ pub(super) fn change_role(
     access: &Access,
     cx: &mut Context,
 ) -> bool {
+    let follows_it = server.primary_host.as_deref() == Some(primary[0])
+        && server.primary_port.to_string() == primary[1];
+    if server.hands_over && server.role == Role::Replica && !follows_it {
+        // It refuses SLAVEOF in this state. Its clients go first, as their held writes would run after the abort.
+        finish_change(server, access, cx);
+        abort_handover(server, access, cx);
+    }
     let mut requests = vec![Request::Other("MULTI"), Request::QueueRole];
     let mut bytes = access.encode(&["MULTI"]);
     bytes.extend(access.encode(&["SLAVEOF", primary[0], primary[1]]));
@@ -36,6 +44,12 @@ pub(super) fn change_role(
         server.request_info(access, cx);
     }
     is_sent
+}
+
+/// Makes a server that is handing over its role a primary again.
+pub(super) fn abort_handover(server: &mut Server, access: &Access, cx: &mut Context) {
+    let bytes = access.encode(&["FAILOVER", "ABORT"]);
+    server.link.send(Request::Other("FAILOVER"), bytes, cx);
 }
 
 impl Group {

@@ -579,3 +579,24 @@ fn a_planned_switch_outlasts_a_lost_connection() {
     world.run(5000);
     assert_eq!(world.primary(), 2);
 }
+
+#[test]
+fn a_primary_whose_successor_dies_keeps_its_role() {
+    let mut world = handing_over();
+    world.fake(PRIMARY).follows = Some(2);
+    world.kill(2);
+    world.run(15_000);
+    assert_eq!(world.fake(PRIMARY).follows, None);
+    world.fake(2).is_running = true;
+    world.run(5000);
+    assert_eq!(world.primary(), PRIMARY);
+}
+
+#[test]
+fn a_primary_that_is_stuck_in_a_handover_follows_the_new_one() {
+    let mut world = handing_over();
+    world.fake(PRIMARY).follows = Some(9);
+    world.run(60_000);
+    assert_eq!(world.primary(), 2);
+    assert_eq!(world.fake(PRIMARY).follows, Some(2));
+}
