@@ -35,6 +35,16 @@ impl Writer {
             return;
         };
         let is_refused = mark.is_some() && mark == self.refused_mark;
+        if mark.is_some()
+            && !is_refused
+            && !self.appender.is_open()
+            && let Some(base) = &base
+        {
+            // The file was turned off, and the base would replace the increment with the writes since its cut. Dropping `done`
+            // cancels the rewrite. A file that cannot be deleted is overwritten by the next one.
+            let _ = self.storage.disk.remove(&base.temp);
+            return;
+        }
         let is_adopted = base.is_some_and(|base| self.adopt_base(&base, is_refused));
         // Reports the size first: when the rewrite has ended, growth is measured from it.
         self.report();
