@@ -94,7 +94,9 @@ impl Cron {
         let mut end = slice;
         self.more = loop {
             let mut expired = 0;
-            match context.process.storage.append_only.replay.is_under_way() {
+            // The AOF records deletions only from the end of a load on.
+            let storage = &context.process.storage;
+            match storage.append_only.replay.is_under_way() || storage.loading.keeps_clients() {
                 true => context.engine.shard().skip_expiry(now),
                 false => expired = context.engine.expire_some(now, BATCH),
             }

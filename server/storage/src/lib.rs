@@ -75,11 +75,11 @@ impl Storage {
     }
 
     /// Time that decides which keys of a loaded file have expired. It is 0 on a replica and while a log is replayed: later commands
-    /// may need these keys, and their deletions follow.
+    /// may need these keys, and their deletions follow. It is also 0 with an AOF, which has the keys and must get their deletions.
     pub fn loading_time(&self, now: UnixMillis) -> UnixMillis {
-        match self.replication.following.is_replica() || self.append_only.replay.is_under_way() {
-            true => UnixMillis(0),
-            false => now,
-        }
+        let keeps_expired = self.replication.following.is_replica()
+            || self.append_only.replay.is_under_way()
+            || self.append_only.settings().append_only.appendonly;
+        if keeps_expired { UnixMillis(0) } else { now }
     }
 }

@@ -17,7 +17,7 @@ use persistence::snapshot::LoadFault;
 use persistence::snapshot::file::{SnapshotFile, Target};
 use persistence::snapshot::header::Header;
 use runtime::clock::unix_now;
-use std::io;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
@@ -90,14 +90,19 @@ fn write_empty(
 
 /// Makes the loaded snapshot the first base of a folder that lists no files. Copies it, as the next save replaces the snapshot,
 /// or converts it to commands if `aof-use-rdb-preamble` is off. Errors: the message with which the process exits.
-pub fn adopt_snapshot(storage: &Storage, settings: &Settings) -> Result<Manifest, String> {
+pub fn adopt_snapshot(
+    storage: &Storage,
+    settings: &Settings,
+    length: u64,
+) -> Result<Manifest, String> {
     create_and_hold(storage, settings)?;
     let (disk, temp) = (&*storage.disk, target(settings).temp);
     let snapshot = settings.snapshot.dbfilename.as_path();
     let wanted = &settings.append_only;
     let adopt = || -> Result<Manifest, LoadFault> {
         if wanted.aof_use_rdb_preamble {
-            copy(disk, snapshot, &temp)?;
+            // Bytes after its `length`, as `redis-cli --rdb -` leaves them, would be read as commands.
+            store(disk, disk.open(snapshot)?.take(length), &temp)?;
         } else {
             let second = wanted
                 .aof_timestamp_enabled

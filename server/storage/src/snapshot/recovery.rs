@@ -116,7 +116,7 @@ impl Recovery {
         let storage = loader.storage;
         let result = match self {
             Recovery::Nothing => Ok(()),
-            Recovery::Snapshot => load_snapshot(loader, member),
+            Recovery::Snapshot => load_snapshot(loader, member).map(drop),
             Recovery::FirstBase => load_first_base(loader, member),
             Recovery::Log(manifest) => load_log(loader, manifest, member),
             Recovery::LogOnce(manifest) => load_log_once(loader, &manifest),
@@ -185,7 +185,8 @@ fn unread_log(storage: &Storage, settings: &Settings) -> Option<Manifest> {
     }
 }
 
-fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<(), String> {
+/// Returns the length of the snapshot in bytes. Its file may be longer.
+fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<u64, String> {
     let storage = loader.storage;
     let settings = loader.settings;
     let (path, began) = (settings.snapshot.dbfilename.as_path(), Instant::now());
@@ -206,10 +207,10 @@ fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<()
             }
             let seconds = began.elapsed().as_secs_f64();
             tracing::info!(file = %path.display(), "DB loaded from disk: {seconds:.3} seconds");
-            Ok(())
+            Ok(brought.end)
         }
         // The file was deleted after the server had found it.
-        Err(LoadFault::Disk(error)) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(LoadFault::Disk(error)) if error.kind() == ErrorKind::NotFound => Ok(0),
         Err(fault) => {
             let file = settings.general.dir.as_path().join(path);
             Err(format!(
@@ -229,11 +230,11 @@ fn load_first_base(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<
     tracing::info!(
         file = %path, "appendonly is on and there is no append-only file yet: loading {path}, which becomes its first base"
     );
-    load_snapshot(loader, member)?;
+    let length = load_snapshot(loader, member)?;
     if storage.threads.are_ending() {
         return Ok(());
     }
-    let manifest = aof::start::adopt_snapshot(storage, settings)?;
+    let manifest = aof::start::adopt_snapshot(storage, settings, length)?;
     aof::start::go_on(storage, manifest, LogEnd::default())
 }
 
