@@ -30,6 +30,8 @@ use engine::time::UnixMillis;
 use persistence::disk::{Disk, RealDisk};
 use runtime::clock::unix_now;
 use runtime::threads::Threads;
+use std::io::ErrorKind;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -64,6 +66,18 @@ impl Storage {
             graphs: Default::default(),
             replication: Arc::new(ReplicationState::new(threads.clone(), run_id)),
             threads,
+        }
+    }
+
+    /// True if the file exists. Errors: the disk does not tell, so that a start would go on without stored data.
+    pub(crate) fn has_file(&self, path: &Path) -> Result<bool, String> {
+        match self.disk.size(path) {
+            Ok(_) => Ok(true),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(format!(
+                "Fatal error loading the DB from {}: {error}",
+                path.display()
+            )),
         }
     }
 

@@ -265,3 +265,21 @@ fn a_backup_keeps_all_writes_before_its_disk_was_full() {
         assert!(length.is_some_and(is_cut_between_writes), "{length:?}");
     }
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn a_file_that_cannot_be_examined_prevents_the_start() {
+    for (name, appendonly) in [
+        ("dump.rdb", "no"),
+        ("dump.rdb", "yes"),
+        ("appendonly.aof", "yes"),
+    ] {
+        let scene = Scene::new("link-loop");
+        std::os::unix::fs::symlink(name, scene.path(name)).expect("the link can be made");
+        let (status, log) = run_to_end(&["--dir", &scene.path(""), "--appendonly", appendonly]);
+        assert!(
+            status == 1 && log.contains(&format!("loading the DB from {name}")),
+            "{log}"
+        );
+    }
+}

@@ -59,7 +59,15 @@ pub fn manifest(storage: &Storage, settings: &Settings) -> Result<Option<Manifes
         Err(fault) => return Err(unreadable(&folder, &fault)),
     }
     let single = settings.append_only.appendfilename.as_path();
-    if disk.size(single).is_err() {
+    if !storage.has_file(single)? {
+        if let Err(error) = disk.list(folder.path())
+            && error.kind() != std::io::ErrorKind::NotFound
+        {
+            let path = folder.path().display();
+            return Err(format!(
+                "Can't open or create append-only dir {path}: {error}"
+            ));
+        }
         return match folder.find_orphan(disk) {
             // Creating a new folder would overwrite these files.
             Some(part) => Err(unlisted(&folder, &part)),

@@ -52,13 +52,10 @@ impl Recovery {
     /// The append-only folder is broken, or another server appends to the same files. The text is the server's last log line.
     pub fn choose(storage: &Arc<Storage>, settings: &Arc<Settings>) -> Result<Recovery, String> {
         leftovers::remove(storage, ".".as_ref());
-        let has_snapshot = storage
-            .disk
-            .size(settings.snapshot.dbfilename.as_path())
-            .is_ok();
+        let has_snapshot = storage.has_file(settings.snapshot.dbfilename.as_path());
         if !settings.append_only.appendonly {
             warn_of_lost_manifest(storage, settings);
-            return Ok(match has_snapshot {
+            return Ok(match has_snapshot? {
                 true => {
                     warn_of_newer_log(storage, settings);
                     Recovery::Snapshot
@@ -79,7 +76,7 @@ impl Recovery {
         if let Some(manifest) = manifest.filter(|manifest| manifest.files().next().is_some()) {
             return Ok(Recovery::Log(manifest));
         }
-        if has_snapshot {
+        if has_snapshot? {
             return Ok(Recovery::FirstBase);
         }
         refuse_dragonfly_files(storage)?;
