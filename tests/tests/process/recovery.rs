@@ -203,14 +203,31 @@ fn a_rewrite_recreates_a_deleted_folder() {
 
 #[test]
 #[ignore = "starts the server"]
+fn a_dbfilename_that_looks_temporary_is_loaded() {
+    let (scene, flags) = (
+        Scene::new("temporary-name"),
+        ["--dbfilename", "temp-4194304.rdb"],
+    );
+    for start in 1..=2 {
+        let (_server, mut client) = open_with(&scene, &flags);
+        assert_eq!(
+            say(&mut client, &[b"INCR", b"starts"]),
+            Reply::Integer(start)
+        );
+        say(&mut client, &[b"SAVE"]);
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn files_of_killed_saves_are_removed() {
     let scene = Scene::new("leftovers");
     drop(open(&scene, "yes"));
-    // No process has this ID, because the kernel's largest one is 4194304.
+    // No process has this ID, because the kernel's largest one is 4194303.
     let unfinished = [
-        "temp-4194305.rdb",
-        "temp-1790000000.4194305.rdb",
-        "appendonlydir/temp-rewriteaof-bg-4194305.aof",
+        "temp-4194304.rdb",
+        "temp-1790000000.4194304.rdb",
+        "appendonlydir/temp-rewriteaof-bg-4194304.aof",
     ];
     for name in unfinished {
         fs::write(scene.path(name), b"REDIS0010").expect("the file can be written");

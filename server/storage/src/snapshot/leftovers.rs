@@ -5,15 +5,20 @@
 //! directory.
 
 use crate::Storage;
+use config::Settings;
 use std::path::{Path, PathBuf};
 
+/// Limit of process ids in Linux. A larger number in a name is something else, such as a date.
+const PID_LIMIT: u32 = 1 << 22;
+
 /// Deletes unfinished snapshots and rewrites in `folder` whose processes have ended.
-pub(super) fn remove(storage: &Storage, folder: &Path) {
+pub(super) fn remove(storage: &Storage, settings: &Settings, folder: &Path) {
     let disk = &*storage.disk;
     // An unreadable folder is reported when its data is loaded.
     let files = disk.list(folder).unwrap_or_default();
     let left: Vec<PathBuf> = files
         .into_iter()
+        .filter(|path| !path.ends_with(settings.snapshot.dbfilename.as_path()))
         .filter(|path| writer_of(path).is_some_and(is_gone))
         .collect();
     let mut open = Vec::new();
@@ -52,7 +57,9 @@ fn writer_of(path: &Path) -> Option<u32> {
         },
         _ => return None,
     };
-    is_number(pid).then(|| pid.parse().ok())?
+    pid.parse()
+        .ok()
+        .filter(|id| is_number(pid) && *id <= PID_LIMIT)
 }
 
 fn is_number(text: &str) -> bool {
@@ -83,6 +90,7 @@ mod tests {
             ("temp-sales.12.rdb", None),
             ("temp-12.rdb.gz", None),
             ("temp-99999999999.rdb", None),
+            ("temp-20270102.rdb", None),
             ("dump.rdb", None),
             ("temp-appendonly.aof.incr", None),
         ] {

@@ -51,7 +51,7 @@ impl Recovery {
     /// # Errors
     /// The append-only folder is broken, or another server appends to the same files. The text is the server's last log line.
     pub fn choose(storage: &Arc<Storage>, settings: &Arc<Settings>) -> Result<Recovery, String> {
-        leftovers::remove(storage, ".".as_ref());
+        leftovers::remove(storage, settings, ".".as_ref());
         let has_snapshot = storage.has_file(settings.snapshot.dbfilename.as_path());
         if !settings.append_only.appendonly {
             warn_of_lost_manifest(storage, settings);
@@ -71,7 +71,7 @@ impl Recovery {
         }
         let folder = aof::load::folder(settings);
         storage.append_only.hold_folder(&*storage.disk, &folder)?;
-        leftovers::remove(storage, folder.path());
+        leftovers::remove(storage, settings, folder.path());
         let manifest = aof::load::manifest(storage, settings)?;
         if let Some(manifest) = manifest.filter(|manifest| manifest.files().next().is_some()) {
             return Ok(Recovery::Log(manifest));
