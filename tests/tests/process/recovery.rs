@@ -105,7 +105,15 @@ fn an_append_only_folder_is_loaded_where_there_is_no_snapshot() {
     let mut files = scene.names("appendonlydir");
     // The start uses up the journal of the killed server.
     files.retain(|name| name != "appendonly.aof.journal");
-    let (_server, mut client) = open(&scene, "no");
+    {
+        let (_server, mut client) = open_with(&scene, &["--save", ""]);
+        assert_eq!(
+            say(&mut client, &[b"DBSIZE"]),
+            Reply::Integer(0),
+            "persistence is off"
+        );
+    }
+    let (_server, mut client) = open_with(&scene, &["--save", "3600 1"]);
     assert_eq!(get(&mut client, b"appended"), "1");
     say(&mut client, &[b"SET", b"appended", b"2"]);
     say(&mut client, &[b"SAVE"]);

@@ -5,7 +5,7 @@
 //! | yes | lists files | | the folder, which is appended to |
 //! | yes | lists none | there | the snapshot, which becomes the folder's first base |
 //! | no | | there | the snapshot |
-//! | no | lists files | none | the folder; nothing is appended |
+//! | no | lists files | none | the folder if there are save points; nothing is appended |
 //!
 //! Several servers can share a folder if their `appendfilename` differs. A second server that appends to the same files would
 //! damage them, so it does not start.
@@ -170,6 +170,13 @@ fn unread_log(storage: &Storage, settings: &Settings) -> Option<Manifest> {
             return None;
         }
     };
+    // Without save points no snapshot would ever supersede the folder, so each start would bring deleted keys back.
+    if settings.snapshot.save.0.is_empty() {
+        tracing::warn!(
+            file = %path, "There is an append-only folder {path}, but persistence is off. Starting without its data"
+        );
+        return None;
+    }
     match folder.lock(&*storage.disk) {
         Ok(None) => {
             tracing::info!(
