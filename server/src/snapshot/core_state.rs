@@ -16,6 +16,10 @@ pub(crate) struct CoreSnapshots {
     pub(super) decoding: Option<Decoding>,
     /// Value of the shard's counter of FLUSHALLs when it was last checked for running snapshots.
     pub(super) flushes_seen: u64,
+    /// True while the snapshot after a FLUSHALL waits for its turn. It also serves later ones.
+    pub(super) is_flush_queued: bool,
+    /// True while that snapshot runs.
+    pub(super) is_saving_flush: bool,
     /// True while clients of this core wait for the end of a short load.
     pub(super) has_load_waits: bool,
     /// True if the walk or the load has more work at once.

@@ -27,6 +27,9 @@ use storage::snapshot::job::{Job, Purpose};
 
 const CANNOT: CommandError = CommandError::new("ERR Errors trying to SHUTDOWN. Check logs.");
 
+/// Time beyond `shutdown-timeout`, which may be 0, for the snapshot after a FLUSHALL, in milliseconds.
+const FLUSH_GRACE: i64 = 5000;
+
 /// Begins a new attempt.
 pub(super) fn begin(core: &mut ServerCore, options: ShutdownOptions) {
     let context = &core.context;
@@ -117,10 +120,18 @@ pub(super) fn end_wait_for_replicas(core: &mut ServerCore, attempt: Attempt) {
 /// Begins the last snapshot if it is wanted. While another snapshot is in its way, each tick calls this again.
 pub(super) fn save(core: &mut ServerCore, attempt: Attempt) {
     let is_wanted = wants_last_snapshot(core, attempt.options);
+    let awaits_flush = !is_wanted && awaits_flush(core, attempt);
     let context = &mut core.context;
     let saves = &context.process.storage.saves;
+    if awaits_flush {
+        saves.give_up(|purpose| purpose != Purpose::Foreground);
+        return context
+            .process
+            .shutdown
+            .enter(State::AwaitingSnapshot(attempt));
+    }
     // Repeated, because a save point, a client or a replica may have begun a snapshot since the last tick.
-    if !saves.is_given_up() && saves.give_up(|purpose| purpose != Purpose::Rewrite) {
+    if !saves.is_given_up() && saves.give_up(|purpose| is_wanted || purpose != Purpose::Rewrite) {
         tracing::warn!("There is a child saving an .rdb. Killing it!");
     }
     if !is_wanted {
@@ -138,6 +149,15 @@ pub(super) fn save(core: &mut ServerCore, attempt: Attempt) {
             .shutdown
             .enter(State::AwaitingSnapshot(attempt));
     }
+}
+
+/// True if the snapshot after a FLUSHALL has to end first, as the next start would load the deleted keys. A slow script or a
+/// disk that hangs must not keep NOSAVE from ending the process.
+fn awaits_flush(core: &mut ServerCore, attempt: Attempt) -> bool {
+    let context = &mut core.context;
+    core.snapshot.has_unsaved_flush(context)
+        && context.process.scripting.busy.origin().is_none()
+        && context.steady.0 < attempt.deadline.0 + FLUSH_GRACE
 }
 
 fn wants_last_snapshot(core: &ServerCore, options: ShutdownOptions) -> bool {

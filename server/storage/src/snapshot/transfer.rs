@@ -136,6 +136,8 @@ pub struct Transfer {
     chunks: Box<[Count]>,
     /// The only slots to save, if it is set.
     pub slots: OnceLock<SlotSet>,
+    /// Number of FLUSHALLs that each shard had run at its cut.
+    flushes: Box<[OnceLock<u64>]>,
     cut: Mutex<Cut>,
     outcome: Mutex<Option<Outcome>>,
 }
@@ -158,6 +160,7 @@ impl Transfer {
             keys: (0..cores).map(|_| Count::default()).collect(),
             chunks: (0..cores).map(|_| Count::default()).collect(),
             slots: OnceLock::new(),
+            flushes: (0..cores).map(|_| OnceLock::new()).collect(),
             cut: Mutex::default(),
             outcome: Mutex::default(),
         }
@@ -174,6 +177,9 @@ impl Transfer {
     ) {
         let mut cut = self.cut.lock();
         cut.add(shard);
+        if shard.first_partition().is_some() {
+            self.flushes[me.index()].get_or_init(|| shard.flushes);
+        }
         shard.begin_snapshot(|db| {
             let pipe = Pipe {
                 transfer: self.clone(),
@@ -192,6 +198,13 @@ impl Transfer {
         if shard.is_walking() {
             self.walkers.fetch_add(1, Ordering::Relaxed);
         }
+    }
+
+    /// True if `shard` was cut before its FLUSHALL with this number.
+    pub fn precedes_flush(&self, shard: ShardId, number: u64) -> bool {
+        self.flushes[shard.index()]
+            .get()
+            .is_some_and(|at_cut| *at_cut < number)
     }
 
     /// Totals of the shards that were cut so far.
