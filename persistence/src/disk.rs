@@ -9,6 +9,7 @@ mod mapping;
 mod memory;
 
 use data::ordered::ColdSort;
+use rustix::io::Errno;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -183,7 +184,11 @@ impl Disk for RealDisk {
     }
 
     fn sync_folder(&self, path: &Path) -> io::Result<()> {
-        File::open(path)?.sync_all()
+        match rustix::fs::fsync(File::open(path)?) {
+            // Some file systems can't sync a directory.
+            Err(Errno::INVAL | Errno::BADF) => Ok(()),
+            result => Ok(result?),
+        }
     }
 
     fn lock_files(&self, folder: &Path, name: &str) -> io::Result<Option<FilesLock>> {
