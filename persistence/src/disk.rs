@@ -91,6 +91,11 @@ pub trait DiskFile: Send {
         slices.iter().try_for_each(|slice| self.write(slice))
     }
 
+    /// Shortens the file to `size` bytes, whatever its path leads to by now. An object store can't.
+    fn truncate(&mut self, _size: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Makes all written data durable.
     fn sync(&mut self) -> io::Result<()>;
 
@@ -214,6 +219,10 @@ impl DiskFile for File {
             }
         }
         Ok(())
+    }
+
+    fn truncate(&mut self, size: u64) -> io::Result<()> {
+        self.set_len(size)
     }
 
     fn sync(&mut self) -> io::Result<()> {

@@ -226,7 +226,7 @@ impl Appender {
             return Err(io::Error::other("no file is open"));
         };
         if current.is_torn {
-            self.disk.truncate(&current.path, current.size)?;
+            current.file.truncate(current.size)?;
             current.is_torn = false;
         }
         if let Err(error) = current.file.write_slices(slices) {
@@ -490,8 +490,11 @@ mod tests {
         disk.fail_after(Some(0));
         assert!(appender.append(b"two").is_err());
         disk.fail_after(None);
+        // After CONFIG SET dir, too, its path does not lead to the file any more.
+        let path = PathBuf::from("moved");
+        disk.rename(&folder().file(&name), &path)
+            .expect("it exists");
         appender.append(b"three").expect("the disk works again");
-        let path = folder().file(&name);
         assert_eq!(disk.read(&path).as_deref(), Some(&b"onethree"[..]));
         assert_eq!(appender.size(), 8);
     }

@@ -260,13 +260,8 @@ impl Disk for MemoryDisk {
     }
 
     fn truncate(&self, path: &Path, size: u64) -> io::Result<()> {
-        let mut state = self.state();
-        state.step()?;
-        let number = state.find(path)?;
-        let file = &mut state.files[number];
-        Arc::make_mut(&mut file.bytes).truncate(size as usize);
-        file.synced = file.synced.min(size as usize);
-        Ok(())
+        let (disk, number) = (self.clone(), self.state().find(path)?);
+        OpenFile { disk, number }.truncate(size)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -347,6 +342,15 @@ impl DiskFile for OpenFile {
         let mut state = self.disk.state();
         state.step()?;
         Arc::make_mut(&mut state.files[self.number].bytes).extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn truncate(&mut self, size: u64) -> io::Result<()> {
+        let mut state = self.disk.state();
+        state.step()?;
+        let file = &mut state.files[self.number];
+        Arc::make_mut(&mut file.bytes).truncate(size as usize);
+        file.synced = file.synced.min(size as usize);
         Ok(())
     }
 
