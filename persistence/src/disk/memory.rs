@@ -33,6 +33,8 @@ pub struct MemoryDisk(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
+    /// See [`MemoryDisk::delay_syncs`].
+    sync_delay: Option<fn()>,
     files: Vec<Contents>,
     names: OrderedMap<PathBuf, usize>,
     safe_names: OrderedMap<PathBuf, usize>,
@@ -76,6 +78,11 @@ struct OpenFile {
 }
 
 impl MemoryDisk {
+    /// Calls `wait` before each sync of a file, so that other threads of a simulation can run meanwhile.
+    pub fn delay_syncs(&self, wait: fn()) {
+        self.state().sync_delay = Some(wait);
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -355,6 +362,10 @@ impl DiskFile for OpenFile {
     }
 
     fn sync(&mut self) -> io::Result<()> {
+        let delay = self.disk.state().sync_delay;
+        if let Some(wait) = delay {
+            wait();
+        }
         let mut state = self.disk.state();
         state.step()?;
         let file = &mut state.files[self.number];

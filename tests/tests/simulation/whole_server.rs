@@ -12,7 +12,7 @@ use std::ops::Range;
 use darter_tests::seeds;
 use darter_tests::simulation::Failure;
 use darter_tests::simulation::whole::{
-    Defect, Figures, Forgery, describe, protocol, refused, run, shutdown,
+    Defect, Figures, Forgery, copies, describe, protocol, refused, run, shutdown,
 };
 
 /// Default number of seeds.
@@ -82,6 +82,14 @@ fn only_abort_or_a_failure_ends_the_last_snapshot_early() {
                 "no {event:?} while {state}"
             );
         }
+    }
+}
+
+#[test]
+fn files_and_replicas_agree_with_the_replies() {
+    let (failed, ()) = seeds::search(seeds::seeds(SEEDS), copies::run, |(), ()| ());
+    if let Some((seed, failure)) = failed {
+        panic!("SIM_SEED={seed}: {failure}");
     }
 }
 

@@ -16,6 +16,7 @@
 mod bystanders;
 mod cache;
 mod contender;
+pub mod copies;
 mod coverage;
 mod extras;
 mod forgery;

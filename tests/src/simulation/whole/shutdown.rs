@@ -102,7 +102,7 @@ fn name_of(state: State) -> &'static str {
     }]
 }
 
-fn settings_with(parameters: &[(&str, &str)]) -> Settings {
+pub(super) fn settings_with(parameters: &[(&str, &str)]) -> Settings {
     let mut settings = Settings::default();
     for (name, value) in parameters {
         let parameter = catalogue::find(name.as_bytes()).expect("the parameter exists");
