@@ -15,8 +15,8 @@ pub trait Host {
     /// Runs or refuses a command of `redis.call` or `redis.pcall`. `reply` is empty before.
     fn call(&mut self, call: &Call, reply: &mut Vec<u8>) -> Answer;
 
-    /// True if the user may run a command (`redis.acl_check_cmd`). None if there is no such command.
-    fn may_run(&self, call: &Call) -> Option<bool>;
+    /// True if the user may run a command (`redis.acl_check_cmd`). The error is the line to raise.
+    fn may_run(&self, call: &Call) -> Result<bool, &'static str>;
 
     /// Notes that the script's own reply repeats the error of a call.
     fn end_with_last_error(&mut self);

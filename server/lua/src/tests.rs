@@ -26,8 +26,8 @@ impl Host for TestHost {
         Answer::Now
     }
 
-    fn may_run(&self, call: &Call) -> Option<bool> {
-        Some(call.words.as_args().is(0, "get"))
+    fn may_run(&self, call: &Call) -> Result<bool, &'static str> {
+        Ok(call.words.as_args().is(0, "get"))
     }
 
     fn end_with_last_error(&mut self) {

@@ -12,7 +12,7 @@ use crate::commands::about::time::write_time;
 use crate::monitoring::monitor::Observers;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::pass_script_gates;
-use config::identity::redis_version;
+use config::identity::{redis_version, reports_redis_8};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::Undo;
@@ -128,10 +128,15 @@ impl Host for ScriptHost<'_, '_> {
         }
     }
 
-    fn may_run(&self, call: &Call) -> Option<bool> {
+    fn may_run(&self, call: &Call) -> Result<bool, &'static str> {
         let (context, args) = (&self.context, call.words.as_args());
-        let command = table().find_command(&args)?;
-        Some(context.permissions.may_run(context.db, command, &args))
+        let command = table()
+            .find_command(&args)
+            .ok_or("ERR Invalid command passed to redis.acl_check_cmd()")?;
+        if reports_redis_8() && !table().row(command).arity.admits(args.len()) {
+            return Err("ERR Wrong number of args for redis.acl_check_cmd()");
+        }
+        Ok(context.permissions.may_run(context.db, command, &args))
     }
 
     fn end_with_last_error(&mut self) {

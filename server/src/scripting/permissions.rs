@@ -3,11 +3,12 @@
 //! A script keeps the permissions its user had when it began; `User` values are immutable, see `acl`.
 
 use acl::check::{Occasion, Refusal, admit, may_run};
+use acl::denial::Denial;
 use acl::user::User;
 use acl::users::Users;
-use engine::command::args::Args;
+use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
-use engine::command::table::CommandId;
+use engine::command::table::{CommandId, table};
 use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;
 use std::sync::Arc;
@@ -44,7 +45,20 @@ impl Permissions {
     pub(super) fn may_run(&self, db: DbIndex, command: CommandId, args: &Args<'_>) -> bool {
         match self {
             Permissions::Unrestricted => true,
-            Permissions::User(user) => may_run(user, db, command, args).is_ok(),
+            Permissions::User(user) => {
+                // Redis 7.2 also answers for too few words. The rules read keys and channels at fixed positions, so empty words stand in.
+                const MAX_MISSING: usize = 16;
+                let arity = table().row(command).arity;
+                let missing = (0..MAX_MISSING).find(|missing| arity.admits(args.len() + missing));
+                let mut words = OwnedArgs::copy(args);
+                for _ in 0..missing.unwrap_or(0) {
+                    words.push(b"");
+                }
+                match may_run(user, db, command, &words.as_args()) {
+                    Err(Denial::Key(at) | Denial::Channel(at)) => at >= args.len(),
+                    verdict => verdict.is_ok(),
+                }
+            }
         }
     }
 

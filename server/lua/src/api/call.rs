@@ -38,11 +38,7 @@ pub(super) fn pcall(stack: &Stack, context: &mut ContextPtr) -> Done {
 pub(super) fn acl_check_cmd(stack: &Stack, context: &mut ContextPtr) -> Done {
     take_words(stack, context).map_err(Raised::Reply)?;
     let (host, call, _) = context.host().ok_or(Raised::Reply(NO_SCRIPT))?;
-    let Some(may_run) = host.may_run(call) else {
-        return Err(Raised::Reply(
-            "ERR Invalid command passed to redis.acl_check_cmd()",
-        ));
-    };
+    let may_run = host.may_run(call).map_err(Raised::Reply)?;
     stack.push_boolean(may_run);
     Ok(1)
 }
