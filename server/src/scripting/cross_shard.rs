@@ -14,6 +14,7 @@
 use super::core_state::CoreScripts;
 use super::library_changes::apply_recorded_change;
 use super::pool::{Called, Step, SuspendedScript};
+use super::restrictions::ExecRefusals;
 use super::trace_report::publish_script_traces;
 use crate::commands::call::Answered;
 use crate::core::ServerCore;
@@ -68,6 +69,8 @@ pub(super) struct CrossShardRun {
     records_scripts: bool,
     /// The budget of the current script, if it is recorded for that reason.
     budget: Option<Arc<UndoBudget>>,
+    /// Set for a transaction.
+    refusals: Option<ExecRefusals>,
 }
 
 /// The kind of request that a cross-shard run executes.
@@ -102,6 +105,7 @@ impl CrossShardRun {
             begun: None,
             records_scripts: false,
             budget: None,
+            refusals: None,
         })
     }
 
@@ -189,14 +193,22 @@ impl CoreScripts {
         } else {
             Purpose::Script
         };
-        let run = CrossShardRun::new(request, units, purpose);
+        let mut run = CrossShardRun::new(request, units, purpose);
+        run.refusals = is_exec.then(|| ExecRefusals::now(context, request.caller));
         self.cross_shard.put(exclusive, run);
     }
 
     /// Runs commands and scripts of an EXEC that holds all locks already.
-    pub(crate) fn run_step(&mut self, locks: Exclusive, request: Request, units: Vec<Queued>) {
-        self.cross_shard
-            .put(locks, CrossShardRun::new(request, units, Purpose::Step));
+    pub(crate) fn run_step(
+        &mut self,
+        locks: Exclusive,
+        request: Request,
+        units: Vec<Queued>,
+        refusals: ExecRefusals,
+    ) {
+        let mut run = CrossShardRun::new(request, units, Purpose::Step);
+        run.refusals = Some(refusals);
+        self.cross_shard.put(locks, run);
         self.cross_shard.next.push_back((locks, Vec::new()));
     }
 
@@ -339,9 +351,12 @@ impl CoreScripts {
         else {
             return;
         };
-        let step = scripting
-            .borrow_mut()
-            .begin(start, run.budget.as_ref(), &mut script_shard);
+        let step = scripting.borrow_mut().begin(
+            start,
+            run.budget.as_ref(),
+            run.refusals.as_ref(),
+            &mut script_shard,
+        );
         run.begun = Some((unit, began));
         run.take(command, step, &mut context.engine);
     }
@@ -410,6 +425,12 @@ fn resume_cross_shard_run(
         State::Ended(_) => unreachable!("the step is sent as soon as its script ends"),
         State::Between => {
             let ran = run.pieces.len();
+            if ran == 0
+                && pieces.is_empty()
+                && let Some(refusals) = &mut run.refusals
+            {
+                refusals.drop_ended(context, run.caller);
+            }
             run.pieces
                 .extend(pieces.into_iter().map(|piece| match piece {
                     ExecReply::Session(index) => ExecReply::Session(ran + index),

@@ -11,7 +11,7 @@ use super::digests::Digests;
 use super::host::{RunContext, environment, uptime};
 use super::learned_keys::{KeyRecorder, LearnedKeys};
 use super::permissions::Permissions;
-use super::restrictions::Restrictions;
+use super::restrictions::{ExecRefusals, Restrictions, lack_of_memory};
 use super::runaway::{Ending, ScriptWarning, TimeLimits};
 use super::traces::Traces;
 use crate::core::process::Process;
@@ -29,8 +29,7 @@ use engine::effect::readers::Readers;
 use engine::order::UndoBudget;
 use engine::order::script::{Needs, ScriptResult, ScriptRunner, ScriptShard, Start};
 use engine::resp::reply::{Protocol, ReplyWriter};
-use engine::shard::DbIndex;
-use engine::shard::eviction::Room;
+use engine::shard::{DbIndex, Shard};
 use lua::{
     Entry, Invocation, Library, LuaRef, Machine, Pause, Running, Script, ScriptFlags, Sha, Turn,
 };
@@ -144,11 +143,24 @@ impl Pool {
         self.view = Some(view);
     }
 
-    /// Determines the restrictions of a script that begins now, except for memory.
-    fn restrictions(&self, start: Start<'_>, flags: ScriptFlags) -> Restrictions {
+    /// Determines the restrictions of a script that begins now.
+    fn restrictions(
+        &self,
+        start: Start<'_>,
+        flags: ScriptFlags,
+        exec: Option<&ExecRefusals>,
+        shard: &Shard,
+    ) -> Restrictions {
+        let out_of_memory = exec.map_or_else(
+            || lack_of_memory(&self.process, shard),
+            |exec| exec.out_of_memory,
+        );
         // Commands from the log or from the primary have already been accepted there, so they are never refused here.
         if start.caller.applies() {
-            return Restrictions::default();
+            return Restrictions {
+                out_of_memory,
+                ..Restrictions::default()
+            };
         }
         let is_free = flags.intersects(ScriptFlags::SILENT | ScriptFlags::ALLOW_CROSS_SLOT_KEYS);
         let slots = |view| {
@@ -161,9 +173,12 @@ impl Pool {
                 is_free,
             )
         };
+        let now = Restrictions::now(&self.process, &self.settings, start.caller);
         Restrictions {
             slots: self.view.clone().map(slots),
-            ..Restrictions::now(&self.process, &self.settings, start.caller)
+            out_of_memory,
+            no_writes: exec.map_or(now.no_writes, |exec| exec.no_writes.clone()),
+            ..now
         }
     }
 
@@ -212,9 +227,10 @@ impl Pool {
         &mut self,
         start: Start<'_>,
         budget: Option<&Arc<UndoBudget>>,
+        exec: Option<&ExecRefusals>,
         script_shard: &mut ScriptShard<'_>,
     ) -> Step {
-        self.try_begin(start, budget, script_shard)
+        self.try_begin(start, budget, exec, script_shard)
             .unwrap_or_else(|error| Step::Ended(error_reply(&error)))
     }
 
@@ -342,6 +358,7 @@ impl Pool {
         &mut self,
         start: Start<'_>,
         budget: Option<&Arc<UndoBudget>>,
+        exec: Option<&ExecRefusals>,
         script_shard: &mut ScriptShard<'_>,
     ) -> Result<Step, CommandError> {
         let wanted = Wanted::of(start, &mut self.digests)?;
@@ -355,12 +372,7 @@ impl Pool {
                 return Err(error);
             }
         };
-        let mut restrictions = self.restrictions(start, flags);
-        if script_shard.shard().room() == Room::Exhausted
-            && !self.process.storage.loading.is_under_way()
-        {
-            restrictions.out_of_memory = Some(script_shard.shard().out_of_memory());
-        }
+        let restrictions = self.restrictions(start, flags, exec, script_shard.shard());
         if let Err(error) = restrictions.admit(flags, wanted.is_read_only) {
             self.keep(machine, traces);
             return Err(error);
@@ -608,7 +620,7 @@ impl ScriptRunner for Shared {
         out: &mut Vec<u8>,
     ) -> ScriptResult {
         let mut pool = self.0.borrow_mut();
-        let step = pool.begin(start, None, script_shard);
+        let step = pool.begin(start, None, None, script_shard);
         pool.settle(step, out)
     }
 

@@ -1,5 +1,6 @@
 //! State of the server that restricts a script. It is determined when the script begins, and applies until it ends.
 
+use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::replication::refusals::{
     MASTERDOWN, is_read_only, is_stale, lacks_replicas, no_replicas,
@@ -8,8 +9,39 @@ use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
 use cluster::script_slots::ScriptSlots;
 use config::Settings;
 use engine::command::error::CommandError;
+use engine::shard::Shard;
 use engine::shard::caller::Caller;
+use engine::shard::eviction::Room;
 use lua::ScriptFlags;
+
+/// The refusals of writes when an EXEC began. They apply to all its scripts, as it would otherwise run in part.
+#[derive(Clone, Debug)]
+pub struct ExecRefusals {
+    pub(super) no_writes: Option<CommandError>,
+    pub(super) out_of_memory: Option<&'static CommandError>,
+}
+
+impl ExecRefusals {
+    pub(crate) fn now(context: &CoreContext, caller: Caller) -> Self {
+        ExecRefusals {
+            no_writes: refusal_of_writes(&context.process, &context.settings, caller),
+            out_of_memory: lack_of_memory(&context.process, context.engine.shard_ref()),
+        }
+    }
+
+    /// Drops the refusals that have ended, for example by the client's commands before the EXEC.
+    pub(super) fn drop_ended(&mut self, context: &CoreContext, caller: Caller) {
+        let now = ExecRefusals::now(context, caller);
+        self.no_writes = self.no_writes.take().and(now.no_writes);
+        self.out_of_memory = self.out_of_memory.and(now.out_of_memory);
+    }
+}
+
+/// Error for writes that need memory, while the server has none.
+pub(super) fn lack_of_memory(process: &Process, shard: &Shard) -> Option<&'static CommandError> {
+    (shard.room() == Room::Exhausted && !process.storage.loading.is_under_way())
+        .then(|| shard.out_of_memory())
+}
 
 /// The restrictions of one script; none by default.
 #[derive(Clone, Debug, Default)]

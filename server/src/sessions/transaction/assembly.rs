@@ -2,6 +2,7 @@
 
 use super::queue::QueuedCommand;
 use crate::pubsub::gates::is_subscription;
+use crate::scripting::restrictions::ExecRefusals;
 use engine::command::args::OwnedArgs;
 use engine::command::flags::Flags;
 use engine::command::table::table;
@@ -36,6 +37,7 @@ pub(super) struct Assembly {
     /// Reply of each command, `None` while it is missing.
     pub(super) pieces: Vec<Option<Vec<u8>>>,
     pub(super) locks: Locks,
+    pub(super) refusals: ExecRefusals,
     /// All queued commands.
     pub(super) queue: Vec<QueuedCommand>,
     /// Number of these commands that were reported to MONITOR clients. All of them have replies.

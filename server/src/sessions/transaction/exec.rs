@@ -8,6 +8,7 @@ use crate::commands::call::Answered;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::monitoring::note_slow_on_shards;
+use crate::scripting::restrictions::ExecRefusals;
 use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
 use crate::sessions::dispatch::next_request;
@@ -85,6 +86,7 @@ impl ServerCore {
             place: request.client.place,
             pieces: vec![None; queue.commands.len()],
             locks,
+            refusals: ExecRefusals::now(context, request.caller),
             queue: queue.commands,
             shown: 0,
             is_muted: connection.is_muted(),

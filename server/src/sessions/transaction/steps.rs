@@ -99,8 +99,12 @@ impl ServerCore {
                 let count = rest.iter().take_while(|queued| !is_session(queued)).count();
                 admit_for_shards(context, connection, &mut rest[..count]);
                 let units = plan(context, &rest[..count], connection.db);
-                self.scripting
-                    .run_step(locks, request(context, connection), units);
+                self.scripting.run_step(
+                    locks,
+                    request(context, connection),
+                    units,
+                    assembly.refusals.clone(),
+                );
             }
             _ => return false,
         }
