@@ -40,10 +40,18 @@ pub enum Outcome {
 /// The way in which an error is counted in the error statistics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CountedBy {
-    /// By this error reply.
+    /// By this beginning of an error reply, which ends after the code.
     Reply(Box<[u8]>),
     /// By the script's own reply, which repeats the error and is counted with the client's command.
     Script,
+}
+
+impl CountedBy {
+    /// The rest of the reply may quote arguments, so a loop would add a record with each call.
+    fn code_of(reply: &[u8]) -> Self {
+        let space = reply.iter().position(|byte| *byte == b' ');
+        CountedBy::Reply(space.map_or(&b"-ERR "[..], |at| &reply[..=at]).into())
+    }
 }
 
 /// An ACL denial in a script.
@@ -113,7 +121,7 @@ impl Traces {
     /// Records a command that has run and its reply.
     pub fn called(&mut self, command: CommandId, reply: &[u8]) {
         let outcome = match reply.first() {
-            Some(b'-') => Outcome::Failed(CountedBy::Reply(reply.into())),
+            Some(b'-') => Outcome::Failed(CountedBy::code_of(reply)),
             _ => Outcome::Done,
         };
         self.count(Some(command), outcome);
@@ -123,13 +131,19 @@ impl Traces {
     pub fn rejected(&mut self, command: Option<CommandId>, error: &CommandError) {
         let mut reply = Vec::new();
         ReplyWriter::new(&mut reply, Protocol::Resp2).error(error.line());
-        self.count(command, Outcome::Rejected(CountedBy::Reply(reply.into())));
+        self.count(command, Outcome::Rejected(CountedBy::code_of(&reply)));
     }
 
     fn count(&mut self, command: Option<CommandId>, outcome: Outcome) {
-        let mut calls = self.calls.iter_mut().rev();
-        match calls.find(|calls| calls.command == command && calls.outcome == outcome) {
-            Some(calls) => calls.times += 1,
+        let mut calls = self.calls.iter();
+        match calls.rposition(|calls| calls.command == command && calls.outcome == outcome) {
+            Some(at) => {
+                self.calls[at].times += 1;
+                // `end_with_last_error` looks for the latest error from the end.
+                if outcome != Outcome::Done {
+                    self.calls[at..].rotate_left(1);
+                }
+            }
             None => self.calls.push(Calls {
                 command,
                 outcome,
@@ -260,13 +274,13 @@ mod tests {
         let command = table().top(b"get").expect("there");
         let mut traces = Traces::default();
         traces.called(command, b"$-1\r\n");
-        traces.called(command, b"-ERR a\r\n");
+        traces.called(command, b"-ERR other\r\n");
         traces.called(command, b"$1\r\na\r\n");
         traces.called(command, b"-ERR a\r\n");
         traces.end_with_last_error();
         let counted = |calls: Calls| (calls.outcome, calls.times);
         let counted: Vec<_> = traces.calls.into_iter().map(counted).collect();
-        let here = CountedBy::Reply((*b"-ERR a\r\n").into());
+        let here = CountedBy::Reply((*b"-ERR ").into());
         assert_eq!(
             counted,
             [

@@ -26,7 +26,11 @@ const CASES: &str = include_str!("../../data/growth.txt");
 const STATE_CASES: &str = include_str!("../../data/growth_of_state.txt");
 
 /// Words of the cases that stand for texts with spaces or special characters.
-const TEXTS: [(&str, &str); 7] = [
+const TEXTS: [(&str, &str); 8] = [
+    (
+        "FAILING",
+        "for n = 1, ARGV[1] do redis.pcall('xpending', KEYS[1], n) end",
+    ),
     ("DELETER", "redis.call('del', unpack(KEYS))"),
     ("NEW", ">"),
     ("EMPTY", ""),
