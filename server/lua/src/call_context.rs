@@ -64,6 +64,8 @@ pub(crate) struct CallContext {
     pub turn_began: Duration,
     /// Work of native functions since the last check of the clock.
     pub(super) steps: usize,
+    /// Bytes of Lua when the script last waited for a command.
+    pub(super) waiting_bytes: usize,
 }
 
 impl CallContext {
@@ -88,6 +90,7 @@ impl CallContext {
             ends: None,
             busy_threshold: None,
             steps: 0,
+            waiting_bytes: 0,
         }
     }
 

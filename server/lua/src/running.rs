@@ -96,6 +96,7 @@ impl Running {
         context.client_protocol = invocation.protocol;
         context.json = Default::default();
         context.ends = None;
+        context.waiting_bytes = machine.used_memory();
         context.turn_began = invocation.now;
         context.busy_threshold = invocation.time_slice;
         let (code, entry, keys) = (invocation.code, invocation.entry, invocation.keys);
@@ -122,6 +123,12 @@ impl Running {
     fn context(&mut self) -> ContextPtr {
         // SAFETY: the coroutine owns the machine, and the machine owns the context.
         unsafe { ContextPtr::new(self.context) }
+    }
+
+    /// Bytes of Lua when the script last waited for a command, or when it began.
+    pub fn used_memory(&self) -> usize {
+        // SAFETY: as in `context`.
+        unsafe { self.context.as_ref() }.waiting_bytes
     }
 
     /// Takes the command for which the script waits after [`Pause::Command`].

@@ -49,6 +49,11 @@ use storage::log::replay::is_session;
 /// throughput of two cores.
 const TURN: Duration = Duration::from_micros(50);
 
+/// Number of a core's suspended scripts with declared keys from which no further one begins. Each needs a Lua machine of its own.
+const MAX_BEGUN: usize = 32;
+/// The same for the bytes of their machines. A second script always begins, as the first one may be slow.
+const MAX_BEGUN_BYTES: usize = 4 << 20;
+
 /// A script or transaction that runs under locks.
 pub(super) struct CrossShardRun {
     client: Client,
@@ -159,9 +164,53 @@ pub(crate) struct CrossShardRuns {
     /// Those that can continue, with the replies of their commands: they have got their locks, or their time slice was over.
     /// Invariant: none of them has a command running elsewhere, so nothing else resumes them.
     next: VecDeque<(Exclusive, Vec<ExecReply>)>,
+    /// Scripts that have the locks of their declared keys, and wait for a machine. No script that has begun waits for a lock, so
+    /// machines do become free.
+    unbegun: VecDeque<Exclusive>,
+    /// The scripts with declared keys that are suspended, with the bytes of their machines.
+    begun: Vec<Begun>,
+}
+
+struct Begun {
+    locks: Exclusive,
+    bytes: usize,
 }
 
 impl CrossShardRuns {
+    fn has_free_machine(&self) -> bool {
+        let bytes: usize = self.begun.iter().map(|script| script.bytes).sum();
+        self.begun.len() < 2 || self.begun.len() < MAX_BEGUN && bytes < MAX_BEGUN_BYTES
+    }
+
+    fn has_next(&self) -> bool {
+        !self.next.is_empty() || !self.unbegun.is_empty() && self.has_free_machine()
+    }
+
+    /// The next run that can continue, with the replies of its commands.
+    fn pop_next(&mut self) -> Option<(Exclusive, Vec<ExecReply>)> {
+        let has_free_machine = self.has_free_machine();
+        if has_free_machine && let Some(locks) = self.unbegun.pop_front() {
+            return Some((locks, Vec::new()));
+        }
+        loop {
+            let (locks, pieces) = self.next.pop_front()?;
+            if has_free_machine
+                || !self
+                    .open
+                    .get(&locks)
+                    .is_some_and(|run| run.is_undoable && !run.units.is_empty())
+            {
+                return Some((locks, pieces));
+            }
+            self.unbegun.push_back(locks);
+        }
+    }
+
+    fn take(&mut self, exclusive: Exclusive) -> Option<Box<CrossShardRun>> {
+        self.begun.retain(|script| script.locks != exclusive);
+        self.open.remove(&exclusive)
+    }
+
     /// True if one of them holds all locks or waits for them.
     pub(crate) fn need_all_locks(&self) -> bool {
         self.open.values().any(|run| !run.is_undoable)
@@ -171,6 +220,14 @@ impl CrossShardRuns {
     fn put(&mut self, exclusive: Exclusive, run: Box<CrossShardRun>) {
         if matches!(&run.state, State::Script(_, waits) if waits.pause == Pause::Long) {
             self.next.push_back((exclusive, Vec::new()));
+        }
+        if run.is_undoable
+            && let State::Script(_, waits) = &run.state
+        {
+            self.begun.push(Begun {
+                locks: exclusive,
+                bytes: waits.used_memory(),
+            });
         }
         self.open.insert(exclusive, run);
     }
@@ -237,7 +294,7 @@ impl CoreScripts {
         context: &mut CoreContext,
         exclusive: Exclusive,
     ) {
-        let Some(run) = self.cross_shard.open.remove(&exclusive) else {
+        let Some(run) = self.cross_shard.take(exclusive) else {
             return;
         };
         let CrossShardRun {
@@ -383,17 +440,17 @@ impl CoreScripts {
 
     /// True if a script waits for its next time slice.
     pub(super) fn has_waiting_script(&self, context: &CoreContext) -> bool {
-        context.engine.has_paused() || !self.cross_shard.next.is_empty()
+        context.engine.has_paused() || self.cross_shard.has_next()
     }
 }
 
 /// Resumes scripts and transactions until the time of this turn is used up.
 pub(crate) fn resume_cross_shard_runs(core: &mut ServerCore, borrowed: &mut dyn Borrowed) {
-    if core.scripting.cross_shard.next.is_empty() {
+    if !core.scripting.cross_shard.has_next() {
         return;
     }
     let end = Instant::now() + TURN;
-    while let Some((exclusive, pieces)) = core.scripting.cross_shard.next.pop_front() {
+    while let Some((exclusive, pieces)) = core.scripting.cross_shard.pop_next() {
         resume_cross_shard_run(core, exclusive, pieces, borrowed);
         if Instant::now() >= end {
             return;
@@ -408,7 +465,7 @@ fn resume_cross_shard_run(
     pieces: Vec<ExecReply>,
     borrowed: &mut dyn Borrowed,
 ) {
-    let Some(mut run) = core.scripting.cross_shard.open.remove(&exclusive) else {
+    let Some(mut run) = core.scripting.cross_shard.take(exclusive) else {
         return;
     };
     let context = &mut core.context;
@@ -643,7 +700,7 @@ pub(crate) fn take_script_reply(core: &mut ServerCore, exclusive: Exclusive, rep
 /// Sends the reply after all units have run and the locks are released. Returns false if the locks belonged to something
 /// else.
 pub(crate) fn end_cross_shard_run(core: &mut ServerCore, exclusive: Exclusive) -> bool {
-    let Some(mut run) = core.scripting.cross_shard.open.remove(&exclusive) else {
+    let Some(mut run) = core.scripting.cross_shard.take(exclusive) else {
         return false;
     };
     if run.purpose == Purpose::Exec {

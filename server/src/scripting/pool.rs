@@ -686,6 +686,11 @@ pub struct Called {
 }
 
 impl SuspendedScript {
+    /// Approximate bytes of its Lua machine.
+    pub(super) fn used_memory(&self) -> usize {
+        self.running.used_memory()
+    }
+
     /// Takes the command that the script waits for.
     pub fn call(&mut self, command: CommandId) -> Called {
         let call = self.running.take_call();

@@ -373,3 +373,32 @@ fn a_transaction_that_crosses_maxmemory_runs_all_its_scripts() {
         assert!(reply.to_string().contains("OOM"), "{reply}");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn many_clients_share_few_lua_machines() {
+    let server = Server::start(3);
+    let script = "local t = {} for i = 1, 30000 do t[i] = i end return redis.call('mset', KEYS[1], #t, KEYS[2], 1)";
+    let mut clients = Vec::from_iter((0..400).map(|_| connect(server.address())));
+    for client in &mut clients {
+        ask(client, "PING");
+    }
+    let before = server.peak_resident();
+    server.freeze();
+    for (number, client) in clients.iter_mut().enumerate() {
+        client.queue_words(&[
+            "EVAL",
+            script,
+            "2",
+            &format!("a{number}"),
+            &format!("b{number}"),
+        ]);
+        client.send().expect("the socket has room");
+    }
+    server.thaw();
+    for client in &mut clients {
+        assert!(flush(client)[0].is_ok());
+    }
+    let grown = server.peak_resident() - before;
+    assert!(grown < 64 << 20, "{grown}");
+}

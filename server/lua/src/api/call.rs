@@ -57,6 +57,7 @@ fn run(stack: &Stack, context: &mut ContextPtr) -> Result<(), &'static str> {
     let (host, call, reply) = context.host().ok_or(NO_SCRIPT)?;
     reply.clear();
     if let Answer::Later(command) = host.call(call, reply) {
+        context.waiting_bytes = stack.used_memory();
         CallContext::pause(context, Pause::Command(command));
         if let Some(why) = context.ends {
             return Err(why);
