@@ -1,4 +1,5 @@
-//! Compiles Lua 5.1 from the crate `lua-src`, with a hash function that reads whole strings, and a cheaper check for hooks.
+//! Compiles Lua 5.1 from the crate `lua-src`, with a hash function that reads whole strings, a cheaper check for hooks, and a
+//! collector that keeps up with large objects.
 //!
 //! Stock Lua hashes at most 32 bytes of a string. Long strings that differ elsewhere, such as the
 //! jobs of a queue, then collide, and reading N of them takes N² steps.
@@ -27,6 +28,24 @@ const HOOK_CHECK: [[&str; 2]; 2] = [
     ],
 ];
 
+/// Changes of `lgc.c`, so that garbage does not take a script to its memory limit of 1 GiB.
+const COLLECTOR_PACE: [[&str; 2]; 2] = [
+    // Stock Lua takes one small step for an allocation of any size. From a heap of 32 MiB, the step grows with the allocation.
+    [
+        "g->gcdept += g->totalbytes - g->GCthreshold;",
+        "if (g->totalbytes > (32 << 20) && g->gcstepmul > 0) lim += 2 * (g->totalbytes - g->GCthreshold); \
+         else g->gcdept += g->totalbytes - g->GCthreshold;",
+    ],
+    // A large heap has no room to double before the next cycle.
+    [
+        "(g->estimate/100) * g->gcpause",
+        "(g->estimate/100) * (g->estimate > (256 << 20) ? 120 : g->gcpause)",
+    ],
+];
+
+/// The files of which patched copies are compiled.
+const PATCHED: [&str; 3] = ["lstring.c", "lvm.c", "lgc.c"];
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=long_strings.h");
     let out = PathBuf::from(env::var("OUT_DIR")?);
@@ -40,6 +59,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         out.join("lvm.c"),
         patched(&source.join("lvm.c"), &HOOK_CHECK)?,
     )?;
+    fs::write(
+        out.join("lgc.c"),
+        patched(&source.join("lgc.c"), &COLLECTOR_PACE)?,
+    )?;
 
     let mut build = cc::Build::new();
     if env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_some() {
@@ -49,9 +72,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         .files(
             files_in(&source, "c")?
                 .iter()
-                .filter(|it| !it.ends_with("lstring.c") && !it.ends_with("lvm.c")),
+                .filter(|file| !PATCHED.iter().any(|name| file.ends_with(name))),
         )
-        .files([out.join("lstring.c"), out.join("lvm.c")])
+        .files(PATCHED.map(|name| out.join(name)))
         .includes([&source, Path::new(".")])
         .define("LUA_USE_LINUX", None)
         .warnings(false)

@@ -206,7 +206,7 @@ impl Machine {
         self.collect_garbage();
     }
 
-    /// Lets the collector catch up. It takes one step for each allocation, however large, so it falls behind scripts with a few
+    /// Lets the collector catch up. In a small heap it takes one step for each allocation, however large, so it falls behind scripts with a few
     /// long strings. Regular steps keep a small heap near its live size, and restart a collector that a script has stopped.
     fn collect_garbage(&mut self) {
         self.runs = self.runs.wrapping_add(1);

@@ -402,3 +402,19 @@ fn many_clients_share_few_lua_machines() {
     let grown = server.peak_resident() - before;
     assert!(grown < 64 << 20, "{grown}");
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn large_garbage_is_collected_beside_many_live_objects() {
+    let server = Server::start(1);
+    let client = &mut connect(server.address());
+    ask(client, "SETRANGE large 2000000 x");
+    for garbage in ["large .. i", "redis.call('getrange', 'large', i, -1)"] {
+        let script = format!(
+            "local live, peak, large = {{}}, 0, redis.call('get', 'large') for i = 1, 100000 do live[i] = 'k' .. i end \
+             for i = 1, 100 do local text = {garbage} peak = math.max(peak, gcinfo()) end return peak"
+        );
+        let peak = eval(client, &script, &[], &[]);
+        assert!(peak.number().is_some_and(|kib| kib < 80 << 10), "{peak}");
+    }
+}
