@@ -3,6 +3,7 @@
 //! Invariant: function names are unique across all libraries, ignoring case.
 
 use parking_lot::Mutex;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -131,10 +132,53 @@ pub enum Restore {
     Replace,
 }
 
+#[derive(Clone, Default)]
+struct Catalog {
+    /// In the order in which they were added.
+    list: Vec<Arc<Library>>,
+    by_name: HashMap<Vec<u8>, Arc<Library>>,
+    /// By the lower-case names of their functions.
+    by_function: HashMap<Vec<u8>, Arc<Library>>,
+}
+
+impl Catalog {
+    /// Adds a library, in place of one with the same name. Changes nothing if another library has one of its functions.
+    fn put(&mut self, library: Arc<Library>) -> Result<(), CommandError> {
+        for function in &library.functions {
+            let owner = self.by_function.get(&function.name.to_ascii_lowercase());
+            if owner.is_some_and(|owner| owner.name != library.name) {
+                let name = printed(&function.name);
+                return Err(CommandError::with(format!(
+                    "ERR Function {name} already exists"
+                )));
+            }
+        }
+        self.remove(&library.name);
+        for function in &library.functions {
+            self.by_function
+                .insert(function.name.to_ascii_lowercase(), library.clone());
+        }
+        self.by_name.insert(library.name.clone(), library.clone());
+        self.list.push(library);
+        Ok(())
+    }
+
+    fn remove(&mut self, name: &[u8]) -> bool {
+        let Some(library) = self.by_name.remove(name) else {
+            return false;
+        };
+        for function in &library.functions {
+            self.by_function.remove(&function.name.to_ascii_lowercase());
+        }
+        self.list.retain(|other| !Arc::ptr_eq(other, &library));
+        true
+    }
+}
+
 /// All libraries of the server.
 #[derive(Default)]
 pub struct Libraries {
-    all: Mutex<Vec<Arc<Library>>>,
+    all: Mutex<Catalog>,
     generation: AtomicU64,
 }
 
@@ -146,13 +190,14 @@ impl Libraries {
 
     /// All libraries, in the order in which they were added.
     pub fn list(&self) -> Vec<Arc<Library>> {
-        self.all.lock().clone()
+        self.all.lock().list.clone()
     }
 
     /// Sources of all libraries.
     pub fn sources(&self) -> Vec<Vec<u8>> {
         self.all
             .lock()
+            .list
             .iter()
             .map(|library| library.source.to_vec())
             .collect()
@@ -161,23 +206,24 @@ impl Libraries {
     /// Finds a function, ignoring case, and its library.
     pub fn find(&self, name: &[u8]) -> Option<(Arc<Library>, Function)> {
         let all = self.all.lock();
-        all.iter().find_map(|library| {
-            let mut functions = library.functions.iter();
-            let function = functions.find(|function| function.name.eq_ignore_ascii_case(name))?;
-            Some((library.clone(), function.clone()))
-        })
+        let library = all.by_function.get(&name.to_ascii_lowercase())?;
+        let mut functions = library.functions.iter();
+        let function = functions.find(|function| function.name.eq_ignore_ascii_case(name))?;
+        Some((library.clone(), function.clone()))
     }
 
     /// Adds a library. If `replaces` is true, it replaces an existing one of the same name.
     pub fn add(&self, library: Arc<Library>, replaces: bool) -> Result<(), CommandError> {
-        let policy = if replaces {
-            Restore::Replace
-        } else {
-            Restore::Append
-        };
-        self.add_all(vec![library], policy, |name| {
-            CommandError::with(format!("ERR Library '{name}' already exists"))
-        })
+        let mut all = self.all.lock();
+        if !replaces && all.by_name.contains_key(&library.name) {
+            let name = printed(&library.name);
+            return Err(CommandError::with(format!(
+                "ERR Library '{name}' already exists"
+            )));
+        }
+        all.put(library)?;
+        self.generation.fetch_add(1, Ordering::Release);
+        Ok(())
     }
 
     /// Adds all of these libraries, or none if one of them is refused.
@@ -186,36 +232,25 @@ impl Libraries {
         libraries: Vec<Arc<Library>>,
         policy: Restore,
     ) -> Result<(), CommandError> {
-        self.add_all(libraries, policy, |name| {
-            CommandError::with(format!("ERR Library {name} already exists"))
-        })
-    }
-
-    fn add_all(
-        &self,
-        libraries: Vec<Arc<Library>>,
-        policy: Restore,
-        exists: fn(&str) -> CommandError,
-    ) -> Result<(), CommandError> {
         let mut all = self.all.lock();
         let mut next = match policy {
-            Restore::Flush => Vec::new(),
+            Restore::Flush => Catalog::default(),
             Restore::Append | Restore::Replace => all.clone(),
         };
-        for library in libraries {
-            let same = |other: &Arc<Library>| other.name == library.name;
-            match policy {
-                Restore::Replace => next.retain(|other| !same(other)),
-                _ if next.iter().any(same) => return Err(exists(&printed(&library.name))),
-                _ => {}
+        if policy == Restore::Replace {
+            // A function may have moved from one of these libraries to another.
+            for library in &libraries {
+                next.remove(&library.name);
             }
-            if let Some(name) = collision(&next, &library) {
-                let name = printed(name);
+        }
+        for library in libraries {
+            if next.by_name.contains_key(&library.name) {
+                let name = printed(&library.name);
                 return Err(CommandError::with(format!(
-                    "ERR Function {name} already exists"
+                    "ERR Library {name} already exists"
                 )));
             }
-            next.push(library);
+            next.put(library)?;
         }
         *all = next;
         self.generation.fetch_add(1, Ordering::Release);
@@ -225,15 +260,14 @@ impl Libraries {
     /// Deletes a library. Returns true if it existed.
     pub fn delete(&self, name: &[u8]) -> bool {
         let mut all = self.all.lock();
-        let before = all.len();
-        all.retain(|library| library.name != name);
+        let has_existed = all.remove(name);
         self.generation.fetch_add(1, Ordering::Release);
-        all.len() < before
+        has_existed
     }
 
     /// Deletes all libraries.
     pub fn flush(&self) {
-        self.all.lock().clear();
+        *self.all.lock() = Catalog::default();
         self.generation.fetch_add(1, Ordering::Release);
     }
 
@@ -241,6 +275,7 @@ impl Libraries {
     pub fn bytes(&self) -> usize {
         self.all
             .lock()
+            .list
             .iter()
             .map(|library| library.source.len())
             .sum()
@@ -249,18 +284,6 @@ impl Libraries {
     /// Number of libraries, and number of functions.
     pub fn size(&self) -> (usize, usize) {
         let all = self.all.lock();
-        (
-            all.len(),
-            all.iter().map(|library| library.functions.len()).sum(),
-        )
+        (all.list.len(), all.by_function.len())
     }
-}
-
-fn collision<'l>(all: &[Arc<Library>], library: &'l Library) -> Option<&'l [u8]> {
-    let taken = |name: &[u8]| {
-        let mut functions = all.iter().flat_map(|other| &other.functions);
-        functions.any(|other| other.name.eq_ignore_ascii_case(name))
-    };
-    let mut names = library.functions.iter().map(|function| &function.name[..]);
-    names.find(|name| taken(name))
 }

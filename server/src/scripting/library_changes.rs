@@ -4,6 +4,7 @@
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
+use crate::replication::replica::apply::log_failure;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::table::CommandId;
@@ -24,6 +25,10 @@ pub(crate) fn change_libraries(
 ) {
     context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
         let made = change_under(&mut core.context, locks, change, db, &words.as_args());
+        // No reply would show that a change of the primary has failed.
+        if let (Err(error), Waiting::NoReply) = (&made, waiting) {
+            log_failure(&mut core.context, "function", error.line());
+        }
         let answer = move |core: &mut ServerCore| {
             core.reply_to(waiting, |_, reply| {
                 made.map(|made| write_reply(&made, reply))

@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use darter_tests::real::crowd::{Count, ask, at_once, connect, flush};
-use darter_tests::real::replicas::until;
+use darter_tests::real::replicas::{count, follow, until};
 use darter_tests::real::{Client, Reply, Scene, Server};
 
 const ACCOUNTS: u64 = 6;
@@ -417,4 +417,51 @@ fn large_garbage_is_collected_beside_many_live_objects() {
         let peak = eval(client, &script, &[], &[]);
         assert!(peak.number().is_some_and(|kib| kib < 80 << 10), "{peak}");
     }
+}
+
+/// Loads a library whose only function counts its calls.
+fn load_counter(client: &mut Client, library: &str, function: &str) {
+    let source = format!(
+        "#!lua name={library}\nlocal n = 0 redis.register_function('{function}', function() n = n + 1 return n end)"
+    );
+    let reply = flush(client.queue_words(&["FUNCTION", "LOAD", "REPLACE", &source])).remove(0);
+    assert_eq!(reply, Reply::Bulk(Some(library.into())));
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_restore_may_move_functions_between_libraries() {
+    let server = Server::start(1);
+    let client = &mut connect(server.address());
+    load_counter(client, "a", "f");
+    load_counter(client, "b", "g");
+    let dump = ask(client, "FUNCTION DUMP");
+    let Reply::Bulk(Some(payload)) = &dump else {
+        panic!("{dump}")
+    };
+    ask(client, "FUNCTION FLUSH");
+    load_counter(client, "a", "g");
+    load_counter(client, "b", "f");
+    client.queue_words(&[&b"FUNCTION"[..], b"RESTORE", payload, b"REPLACE"]);
+    assert!(flush(client)[0].is_ok());
+    assert_eq!(ask(client, "FUNCTION DUMP"), dump);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_replica_reports_a_change_of_libraries_that_fails() {
+    let options = [
+        "--replica-read-only",
+        "no",
+        "--repl-diskless-sync-delay",
+        "0",
+    ];
+    let [primary, replica] = [(); 2].map(|()| Server::with_options(1, &options));
+    let client = &mut connect(replica.address());
+    follow(client, primary.address());
+    load_counter(client, "own", "f");
+    load_counter(&mut connect(primary.address()), "other", "f");
+    until("the failure is counted", || {
+        count(client, "stats", "unexpected_error_replies") == 1
+    });
 }

@@ -491,7 +491,7 @@ fn check_applied(context: &mut CoreContext, command: usize, reply: &[u8]) -> Opt
 /// Logs and counts that a command failed here which succeeded on the primary. Ends the process if
 /// `propagation-error-behavior` says so; as in Redis, not on a writable replica, whose clients may have caused the error.
 #[cold]
-fn log_failure(context: &mut CoreContext, name: &str, error: &str) {
+pub(crate) fn log_failure(context: &mut CoreContext, name: &str, error: &str) {
     // An error may quote arguments.
     let error = UserData(error);
     tracing::warn!(
