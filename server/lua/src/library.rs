@@ -203,6 +203,15 @@ impl Libraries {
             .collect()
     }
 
+    /// True unless this library was deleted or replaced.
+    pub(crate) fn has(&self, library: &Arc<Library>) -> bool {
+        self.all
+            .lock()
+            .by_name
+            .get(&library.name)
+            .is_some_and(|current| Arc::ptr_eq(current, library))
+    }
+
     /// Finds a function, ignoring case, and its library.
     pub fn find(&self, name: &[u8]) -> Option<(Arc<Library>, Function)> {
         let all = self.all.lock();

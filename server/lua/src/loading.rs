@@ -1,8 +1,8 @@
-//! Libraries in one Lua machine. A machine loads a library at the first call of one of its functions, and again after any
+//! Libraries in one Lua machine. A machine loads a library at the first call of one of its functions, and again after that
 //! library has changed. It also runs the library's code again after an undone call, whose changes of the library's variables
 //! would mislead the repeated call.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ffi::CStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,12 +42,17 @@ thread_local! {
 #[derive(Default)]
 pub(super) struct Loaded {
     /// The compiled code of libraries, by their names.
-    libraries: HashMap<Vec<u8>, LuaRef>,
+    libraries: HashMap<Vec<u8>, LoadedLibrary>,
     /// Functions by their lower-case names.
     functions: HashMap<Vec<u8>, LoadedFunction>,
     /// The code of the library to which the last run belongs; None for a script.
     pub called: Option<LuaRef>,
     generation: u64,
+}
+
+struct LoadedLibrary {
+    library: Arc<Library>,
+    code: LuaRef,
 }
 
 struct LoadedFunction {
@@ -152,9 +157,7 @@ impl Machine {
     ) -> Result<(LuaRef, ScriptFlags), CommandError> {
         let generation = libraries.generation();
         if self.loaded.generation != generation {
-            let former = std::mem::take(&mut self.loaded);
-            self.drop_refs(former.functions.values().map(|function| function.callback));
-            self.drop_refs(former.libraries.into_values());
+            self.unload_changed(libraries);
             self.loaded.generation = generation;
         }
         let name = name.to_ascii_lowercase();
@@ -176,12 +179,39 @@ impl Machine {
         Ok((found.callback, function.flags))
     }
 
-    fn load_library(&mut self, library: &Library) -> Result<(), String> {
+    /// True if the machine holds the variables of a library.
+    pub fn has_libraries(&self) -> bool {
+        !self.loaded.libraries.is_empty()
+    }
+
+    /// Drops the libraries that were deleted or replaced. The others keep their variables.
+    pub fn unload_changed(&mut self, libraries: &Libraries) {
+        let changed = self
+            .loaded
+            .libraries
+            .extract_if(|_, loaded| !libraries.has(&loaded.library));
+        let codes: HashSet<_> = changed.map(|(_, loaded)| loaded.code.0).collect();
+        let functions = self
+            .loaded
+            .functions
+            .extract_if(|_, function| codes.contains(&function.library.0));
+        let callbacks: Vec<_> = functions.map(|(_, function)| function.callback).collect();
+        self.drop_refs(codes.into_iter().map(LuaRef).chain(callbacks));
+        self.loaded.called = None;
+    }
+
+    fn load_library(&mut self, library: &Arc<Library>) -> Result<(), String> {
         let code = match self.loaded.libraries.get(&library.name) {
-            Some(code) => *code,
+            Some(loaded) => loaded.code,
             None => self.compile_library(library.code())?,
         };
-        self.loaded.libraries.insert(library.name.clone(), code);
+        self.loaded.libraries.insert(
+            library.name.clone(),
+            LoadedLibrary {
+                library: library.clone(),
+                code,
+            },
+        );
         // FUNCTION LOAD has written the library's lines.
         self.context().log = HeldLog::muted();
         let registered = self.run_library(code);

@@ -57,7 +57,7 @@ pub struct Machine {
     loading: LuaRef,
     pub(super) loaded: Loaded,
     compiled: HashMap<Sha, (LuaRef, ScriptFlags), foldhash::fast::RandomState>,
-    /// Generation of the script cache when this machine was created.
+    /// Generation of the script cache to which the compiled scripts belong.
     generation: u64,
     has_deprecated_api: bool,
     runs: u32,
@@ -141,9 +141,16 @@ impl Machine {
         unsafe { ffi::lua_cpcall(self.lua.state(), enter, pointer) == ffi::LUA_OK }
     }
 
-    /// Generation of the script cache when this machine was created.
+    /// Generation of the script cache to which the compiled scripts belong.
     pub fn generation(&self) -> u64 {
         self.generation
+    }
+
+    /// Drops the compiled scripts, for a new generation of the script cache.
+    pub fn forget_scripts(&mut self, generation: u64) {
+        self.generation = generation;
+        let compiled = std::mem::take(&mut self.compiled);
+        self.drop_refs(compiled.into_values().map(|(code, _)| code));
     }
 
     /// True if this machine was created with [`Environment::has_deprecated_api`].

@@ -1,7 +1,7 @@
 //! Cache of the scripts that clients loaded or ran, shared by all cores.
 //!
 //! SCRIPT FLUSH starts a new generation, and so do enough new scripts of EVAL. Lua machines of an
-//! older generation are discarded with their compiled scripts. A script that is still in use is
+//! older generation drop their compiled scripts. A script that is still in use is
 //! therefore fetched in each generation, which marks it as recent at no cost for its other calls.
 
 use config::Settings;

@@ -188,6 +188,18 @@ impl Pool {
         self.least_idle = 0;
     }
 
+    /// Drops the compiled scripts, and with them the idle machines that hold no variables of libraries.
+    pub fn forget_scripts(&mut self) {
+        let shared = &self.process.scripting;
+        let generation = shared.cache.generation();
+        self.idle.retain_mut(|(machine, _)| {
+            machine.unload_changed(&shared.libraries);
+            machine.forget_scripts(generation);
+            machine.has_libraries()
+        });
+        self.least_idle = 0;
+    }
+
     /// Drops one machine if more than `KEPT` stayed idle since the last call; to be called a few times a second. Machines are
     /// not dropped faster, because creating one takes as long as running many scripts, and each script that waits for other
     /// shards needs its own.
@@ -325,7 +337,8 @@ impl Pool {
     }
 
     fn keep(&mut self, machine: Box<Machine>, traces: Traces) {
-        let is_fit = machine.generation() == self.process.scripting.cache.generation()
+        let is_current = machine.generation() == self.process.scripting.cache.generation();
+        let is_fit = (is_current || machine.has_libraries())
             && machine.has_deprecated_api() == self.settings.scripting.deprecated_api
             && machine.used_memory() <= KEPT_BYTES;
         if is_fit {
@@ -431,7 +444,7 @@ impl Pool {
             .last()
             .is_some_and(|(machine, _)| machine.generation() != generation)
         {
-            self.forget_machines();
+            self.forget_scripts();
         }
         let idle = self.idle.pop();
         self.least_idle = self.least_idle.min(self.idle.len());

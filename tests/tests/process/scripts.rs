@@ -465,3 +465,24 @@ fn a_replica_reports_a_change_of_libraries_that_fails() {
         count(client, "stats", "unexpected_error_replies") == 1
     });
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn variables_of_a_library_last_until_it_is_replaced() {
+    let server = Server::start(1);
+    let client = &mut connect(server.address());
+    load_counter(client, "a", "f");
+    assert_eq!(ask(client, "FCALL f 0"), Reply::Integer(1));
+    for number in 0..260 {
+        eval(client, &format!("return {number}"), &[], &[]);
+    }
+    load_counter(client, "b", "g");
+    ask(client, "FUNCTION DELETE missing");
+    eval(client, "return 1", &[], &[]);
+    ask(client, "SCRIPT FLUSH");
+    let flushed = ask(client, "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0");
+    assert!(flushed.to_string().contains("NOSCRIPT"), "{flushed}");
+    assert_eq!(ask(client, "FCALL f 0"), Reply::Integer(2));
+    load_counter(client, "a", "f");
+    assert_eq!(ask(client, "FCALL f 0"), Reply::Integer(1));
+}

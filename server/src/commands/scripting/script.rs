@@ -162,7 +162,7 @@ fn flush(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
     check_flush_mode(args, "ERR SCRIPT FLUSH only support SYNC|ASYNC option")?;
     between_scripts(call, |core, waiting| {
         core.context.process.scripting.cache.flush();
-        let forget = |core: &mut ServerCore| core.scripting.pool.borrow_mut().forget_machines();
+        let forget = |core: &mut ServerCore| core.scripting.pool.borrow_mut().forget_scripts();
         core.context
             .ask_each(forget, move |core, _| core.reply_ok(waiting));
     });
