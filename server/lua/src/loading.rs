@@ -26,8 +26,10 @@ const NO_FUNCTION: CommandError = CommandError::new("ERR Function not found");
 
 /// Chunk name of libraries in error messages.
 const FUNCTION: &CStr = c"@user_function";
-/// Maximum time in which a library has to load.
-const TIMEOUT: Duration = Duration::from_millis(500);
+/// Maximum time in which a client's new library has to load.
+pub const NEW_LIBRARY_TIMEOUT: Duration = Duration::from_millis(500);
+/// The same for a library that a server has accepted before. A busy machine must not refuse it, but a forged file must not hang.
+pub const KNOWN_LIBRARY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Memory in bytes from which the machine for reading libraries is not kept.
 const MAX_READER_BYTES: usize = 512 << 10;
@@ -93,11 +95,11 @@ impl Machine {
 
     /// Runs the code of a library and returns the functions it registered; the caller releases their references. The error is
     /// Lua's message.
-    fn run_library(&mut self, code: LuaRef) -> Result<Vec<Registered>, String> {
+    fn run_library(&mut self, code: LuaRef, timeout: Duration) -> Result<Vec<Registered>, String> {
         let mut context = self.context();
         context.registered = Some(Vec::new());
         context.ends = None;
-        context.busy_threshold = Some(TIMEOUT);
+        context.busy_threshold = Some(timeout);
         context.turn_began = (context.environment.now)();
         let mut fault = Some(String::from("not enough memory"));
         let (handler, begin) = (self.handler(), self.loading());
@@ -135,9 +137,9 @@ impl Machine {
     }
 
     /// Loads a library only to learn which functions it registers.
-    fn try_library(&mut self, code: &[u8]) -> Result<Vec<Function>, String> {
+    fn try_library(&mut self, code: &[u8], timeout: Duration) -> Result<Vec<Function>, String> {
         let code = self.compile_library(code)?;
-        let registered = self.run_library(code);
+        let registered = self.run_library(code, timeout);
         self.commit();
         self.drop_refs(std::iter::once(code));
         let registered = registered?;
@@ -214,7 +216,7 @@ impl Machine {
         );
         // FUNCTION LOAD has written the library's lines.
         self.context().log = HeldLog::muted();
-        let registered = self.run_library(code);
+        let registered = self.run_library(code, KNOWN_LIBRARY_TIMEOUT);
         self.context().log = HeldLog::default();
         for Registered { function, callback } in registered? {
             let loaded = LoadedFunction {
@@ -278,7 +280,11 @@ impl Library {
     ///
     /// # Errors
     /// The error reply of FUNCTION LOAD.
-    pub fn read(source: &[u8], environment: Environment) -> Result<Arc<Library>, CommandError> {
+    pub fn read(
+        source: &[u8],
+        environment: Environment,
+        timeout: Duration,
+    ) -> Result<Arc<Library>, CommandError> {
         let named = Named::of(source)?;
         let mut machine = match READER.take() {
             Some(mut machine) => {
@@ -289,7 +295,8 @@ impl Library {
                 Machine::new(0, environment).ok_or(CommandError::new("ERR not enough memory"))?
             }
         };
-        let functions = machine.on_call_stack(|machine| machine.try_library(named.code(source)));
+        let functions =
+            machine.on_call_stack(|machine| machine.try_library(named.code(source), timeout));
         let functions = functions.map_err(|why| CommandError::with(format!("ERR {why}")))?;
         READER.set(Some(machine).filter(|it| it.used_memory() < MAX_READER_BYTES));
         if functions.is_empty() {

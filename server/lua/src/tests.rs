@@ -119,7 +119,11 @@ fn a_long_script_pauses_and_calls_nothing_once_it_is_terminated() {
 
 #[test]
 fn a_library_times_out_by_the_given_clock() {
-    let library = Library::read(b"#!lua name=a\nfor i = 1, 1e6 do end", environment());
+    let library = Library::read(
+        b"#!lua name=a\nfor i = 1, 1e6 do end",
+        environment(),
+        NEW_LIBRARY_TIMEOUT,
+    );
     assert!(
         library
             .unwrap_err()
@@ -144,7 +148,7 @@ fn a_machine_follows_each_change_of_a_function_that_it_has_called() {
     ] {
         let function = format!("function_name='f', callback=function() end, flags={{{declared}}}");
         let source = format!("#!lua name=a\nredis.register_function{{{function}}}");
-        let library = Library::read(source.as_bytes(), environment()).unwrap();
+        let library = Library::read(source.as_bytes(), environment(), NEW_LIBRARY_TIMEOUT).unwrap();
         libraries.add(library, true).unwrap();
         for name in [b"f", b"F"] {
             assert_eq!(machine.function(&libraries, name).unwrap().1, flags);

@@ -11,7 +11,7 @@ use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
 use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
-use lua::{Environment, Libraries, Library, Restore};
+use lua::{Environment, KNOWN_LIBRARY_TIMEOUT, Libraries, Library, Restore};
 use persistence::rdb::functions_payload;
 use runtime::clock::{count_work, nanos};
 use rustix::time::{ClockId, clock_gettime};
@@ -40,16 +40,28 @@ pub enum Made {
 }
 
 impl LibraryChange {
-    /// Parses a command. Returns None if it does not change libraries.
+    /// Parses a recorded command. Returns None if it does not change libraries.
     ///
     /// # Errors
     /// The error reply of the command.
     pub fn of(command: CommandId, args: &Args<'_>) -> Result<Option<LibraryChange>, CommandError> {
+        LibraryChange::within(command, args, KNOWN_LIBRARY_TIMEOUT)
+    }
+
+    /// As [`LibraryChange::of`], with this time for the code of each library.
+    ///
+    /// # Errors
+    /// The error reply of the command.
+    pub fn within(
+        command: CommandId,
+        args: &Args<'_>,
+        timeout: Duration,
+    ) -> Result<Option<LibraryChange>, CommandError> {
         let change = match table().row(command).known() {
-            Some(Known::FunctionLoad) => load(args)?,
+            Some(Known::FunctionLoad) => load(args, timeout)?,
             Some(Known::FunctionDelete) => LibraryChange::Delete(args.at(2).to_vec()),
             Some(Known::FunctionFlush) => flush(args)?,
-            Some(Known::FunctionRestore) => restore(args)?,
+            Some(Known::FunctionRestore) => restore(args, timeout)?,
             _ => return Ok(None),
         };
         Ok(Some(change))
@@ -78,7 +90,7 @@ impl LibraryChange {
     }
 }
 
-fn load(args: &Args<'_>) -> Result<LibraryChange, CommandError> {
+fn load(args: &Args<'_>, timeout: Duration) -> Result<LibraryChange, CommandError> {
     let mut replaces = false;
     for at in 2..args.len() - 1 {
         if !args.is(at, "replace") {
@@ -89,7 +101,7 @@ fn load(args: &Args<'_>) -> Result<LibraryChange, CommandError> {
         }
         replaces = true;
     }
-    let library = read_library(args.at(args.len() - 1))?;
+    let library = read_within(args.at(args.len() - 1), timeout)?;
     Ok(LibraryChange::Load(library, replaces))
 }
 
@@ -104,7 +116,7 @@ fn flush(args: &Args<'_>) -> Result<LibraryChange, CommandError> {
     }
 }
 
-fn restore(args: &Args<'_>) -> Result<LibraryChange, CommandError> {
+fn restore(args: &Args<'_>, timeout: Duration) -> Result<LibraryChange, CommandError> {
     let policy = match args.len() {
         3 => Restore::Append,
         4 if args.is(3, "append") => Restore::Append,
@@ -120,13 +132,17 @@ fn restore(args: &Args<'_>) -> Result<LibraryChange, CommandError> {
     const WRONG: CommandError = CommandError::new("ERR DUMP payload version or checksum are wrong");
     let sources = functions_payload::read(args.at(2)).map_err(|_| WRONG)?;
     let sources = sources.ok_or(CommandError::new("ERR given type is not a function"))?;
-    let libraries = sources.iter().map(|source| read_library(source));
+    let libraries = sources.iter().map(|source| read_within(source, timeout));
     let libraries = libraries.collect::<Result<Vec<_>, _>>()?;
     Ok(LibraryChange::Restore(libraries, policy))
 }
 
 /// Compiles `source` and returns it as a library, without adding it.
 pub fn read_library(source: &[u8]) -> Result<Arc<Library>, CommandError> {
+    read_within(source, KNOWN_LIBRARY_TIMEOUT)
+}
+
+fn read_within(source: &[u8], timeout: Duration) -> Result<Arc<Library>, CommandError> {
     let environment = Environment {
         redis_version: redis_version(),
         has_deprecated_api: false,
@@ -143,5 +159,5 @@ pub fn read_library(source: &[u8]) -> Result<Arc<Library>, CommandError> {
         },
         random: Arc::default(),
     };
-    Library::read(source, environment)
+    Library::read(source, environment, timeout)
 }

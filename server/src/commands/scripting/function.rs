@@ -216,7 +216,12 @@ fn change(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
         ));
     }
     let command = table().resolve(args)?;
-    let change = LibraryChange::of(command, args)?;
+    let timeout = match call.waiting {
+        // The command comes from the primary.
+        Waiting::NoReply => lua::KNOWN_LIBRARY_TIMEOUT,
+        _ => lua::NEW_LIBRARY_TIMEOUT,
+    };
+    let change = LibraryChange::within(command, args, timeout)?;
     let Some(change) = change else {
         return Err(CommandError::subcommand_syntax("FUNCTION", args.at(1)));
     };
