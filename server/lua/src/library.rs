@@ -36,23 +36,23 @@ pub struct Library {
 }
 
 /// First line of a library, `#!lua name=..`.
-pub(crate) struct Named<'a> {
+pub(crate) struct Named {
     /// The library's name.
-    pub name: &'a [u8],
+    pub name: Vec<u8>,
     /// Offset of the code in the source.
     code: usize,
 }
 
-impl<'a> Named<'a> {
+impl Named {
     /// Parses the first line of a library. Errors have Redis's texts.
-    pub(crate) fn of(source: &'a [u8]) -> Result<Self, CommandError> {
+    pub(crate) fn of(source: &[u8]) -> Result<Self, CommandError> {
         let missing = CommandError::new("ERR Missing library metadata");
         let declaration = Declaration::of(source)
             .map_err(|_| CommandError::new("ERR Invalid library metadata"))?
             .ok_or(missing)?;
         let mut name = None;
         for (option, value) in declaration.options() {
-            let (b"name", Some(value)) = (option, value) else {
+            let Some(value) = value.filter(|_| option.eq_ignore_ascii_case(b"name")) else {
                 let mut given = printed(option).into_owned();
                 if let Some(value) = value {
                     given = format!("{given}={}", printed(value));
@@ -60,7 +60,7 @@ impl<'a> Named<'a> {
                 let line = format!("ERR Invalid metadata value given: {given}");
                 return Err(CommandError::with(line));
             };
-            if name.replace(unquoted(value)).is_some() {
+            if name.replace(value).is_some() {
                 return Err(CommandError::new(
                     "ERR Invalid metadata value, name argument was given multiple times",
                 ));
@@ -77,7 +77,7 @@ impl<'a> Named<'a> {
             )));
         }
         Ok(Named {
-            name,
+            name: name.to_vec(),
             code: declaration.len,
         })
     }
@@ -97,18 +97,11 @@ pub(crate) fn is_name(name: &[u8]) -> bool {
     !name.is_empty() && name.iter().all(is_letter)
 }
 
-fn unquoted(value: &[u8]) -> &[u8] {
-    match value {
-        [b'"', inner @ .., b'"'] | [b'\'', inner @ .., b'\''] => inner,
-        other => other,
-    }
-}
-
 impl Library {
     /// Creates a library from its source and the functions it registered.
-    pub(crate) fn new(named: &Named<'_>, source: &[u8], functions: Vec<Function>) -> Arc<Library> {
+    pub(crate) fn new(named: &Named, source: &[u8], functions: Vec<Function>) -> Arc<Library> {
         Arc::new(Library {
-            name: named.name.to_vec(),
+            name: named.name.clone(),
             source: source.into(),
             code: named.code,
             functions,

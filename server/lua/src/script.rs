@@ -108,7 +108,7 @@ pub(crate) struct Declaration<'a> {
     pub len: usize,
     /// Name of the engine, such as `lua`.
     pub engine: &'a [u8],
-    options: Vec<&'a [u8]>,
+    options: Vec<Vec<u8>>,
 }
 
 impl<'a> Declaration<'a> {
@@ -125,16 +125,17 @@ impl<'a> Declaration<'a> {
         Ok(Some(Declaration {
             len,
             engine,
-            options: words.filter(|word| !word.is_empty()).collect(),
+            options: engine::resp::words::split(&text[2 + engine.len()..len])
+                .map_err(|_| CommandError::new("ERR Invalid engine in script shebang"))?,
         }))
     }
 
     /// Options with their values, in order.
-    pub(crate) fn options(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> {
+    pub(crate) fn options(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
         self.options.iter().map(
             |option| match option.iter().position(|byte| *byte == b'=') {
                 Some(at) => (&option[..at], Some(&option[at + 1..])),
-                None => (*option, None),
+                None => (&option[..], None),
             },
         )
     }

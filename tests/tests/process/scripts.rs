@@ -486,3 +486,26 @@ fn variables_of_a_library_last_until_it_is_replaced() {
     load_counter(client, "a", "f");
     assert_eq!(ask(client, "FCALL f 0"), Reply::Integer(1));
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn declarations_may_have_capitals_and_quotes() {
+    let server = Server::start(1);
+    let client = &mut connect(server.address());
+    for name in ["NAME=a", "\"name=a\"", "name='a'"] {
+        let source = format!(
+            "#!lua {name}\nredis.register_function{{Function_Name='f', CALLBACK=function() return 1 end, Description='d', Flags={{'NO-WRITES'}}}}"
+        );
+        client
+            .queue_words(&["FUNCTION", "LOAD", "REPLACE", &source])
+            .queue("FCALL_RO f 0");
+        assert_eq!(
+            flush(client),
+            [Reply::Bulk(Some("a".into())), Reply::Integer(1)]
+        );
+    }
+    assert_eq!(
+        eval(client, "#!lua flags=\"no-writes\"\nreturn 1", &[], &[]),
+        Reply::Integer(1)
+    );
+}

@@ -45,7 +45,16 @@ fn register_plain(stack: &Stack, context: &mut ContextPtr) -> Done {
 }
 
 fn register_named(stack: &Stack, context: &mut ContextPtr) -> Done {
-    let (mut name, mut callback, mut description) = (None, None, None);
+    // The values are copied to these places of the stack.
+    const NAME: c_int = 2;
+    const CALLBACK: c_int = 3;
+    const DESCRIPTION: c_int = 4;
+    stack.truncate(DESCRIPTION);
+    let keep = |place| {
+        stack.push_copy(-1);
+        stack.replace(place);
+    };
+    let is_given = |place| stack.kind(place) != Kind::Nil;
     let mut flags = ScriptFlags::empty();
     stack.push_nil();
     while stack.next_pair(1) {
@@ -59,20 +68,20 @@ fn register_named(stack: &Stack, context: &mut ContextPtr) -> Done {
         };
         let kind = stack.kind(-1);
         let is_text = matches!(kind, Kind::String | Kind::Number);
-        match field {
-            b"function_name" if is_text => name = Some(()),
+        match known_field(field) {
+            b"function_name" if is_text => keep(NAME),
             b"function_name" => {
                 return Err(Raised::Reply(
                     "ERR function_name argument given to redis.register_function must be a string",
                 ));
             }
-            b"description" if is_text => description = Some(()),
+            b"description" if is_text => keep(DESCRIPTION),
             b"description" => {
                 return Err(Raised::Reply(
                     "ERR description argument given to redis.register_function must be a string",
                 ));
             }
-            b"callback" if kind == Kind::Function => callback = Some(()),
+            b"callback" if kind == Kind::Function => keep(CALLBACK),
             b"callback" => {
                 return Err(Raised::Reply(
                     "ERR callback argument given to redis.register_function must be a function",
@@ -92,21 +101,27 @@ fn register_named(stack: &Stack, context: &mut ContextPtr) -> Done {
         }
         stack.pop(1);
     }
-    if name.is_none() {
+    if !is_given(NAME) {
         return Err(Raised::Reply(
             "ERR redis.register_function must get a function name argument",
         ));
     }
-    if callback.is_none() {
+    if !is_given(CALLBACK) {
         return Err(Raised::Reply(
             "ERR redis.register_function must get a callback argument",
         ));
     }
-    stack.push_field(1, "function_name");
-    stack.push_field(1, "callback");
-    stack.push_field(1, "description");
-    let description = description.map(|()| 4);
-    register(stack, context, 2, 3, description, flags)
+    let description = is_given(DESCRIPTION).then_some(DESCRIPTION);
+    register(stack, context, NAME, CALLBACK, description, flags)
+}
+
+/// The name of a field in lower case; empty if it is unknown.
+fn known_field(name: &[u8]) -> &'static [u8] {
+    let fields = ["function_name", "description", "callback", "flags"].map(str::as_bytes);
+    fields
+        .into_iter()
+        .find(|field| field.eq_ignore_ascii_case(name))
+        .unwrap_or_default()
 }
 
 fn flags_at_top(stack: &Stack) -> Result<ScriptFlags, Raised> {
@@ -119,7 +134,9 @@ fn flags_at_top(stack: &Stack) -> Result<ScriptFlags, Raised> {
                 stack.pop(1);
                 break;
             }
-            Kind::String => stack.bytes(-1).and_then(ScriptFlags::named),
+            Kind::String => stack
+                .bytes(-1)
+                .and_then(|name| ScriptFlags::named(&name.to_ascii_lowercase())),
             _ => None,
         };
         flags |= flag.ok_or(Raised::Reply("ERR unknown flag given"))?;
