@@ -86,6 +86,24 @@ pub(super) fn push(stack: &Stack, context: NonNull<CallContext>, native: Native)
     stack.push_native::<BOUND>(enter);
 }
 
+/// As [`push`], for a function that reaches the userdata at the absolute `index` by [`bound_userdata`].
+pub(super) fn push_with_userdata(
+    stack: &Stack,
+    context: NonNull<CallContext>,
+    native: Native,
+    index: c_int,
+) {
+    stack.push_pointer(context.as_ptr().cast());
+    stack.push_pointer(native as *mut c_void);
+    stack.push_copy(index);
+    stack.push_native::<{ BOUND + 1 }>(enter);
+}
+
+/// The userdata of the running native function; null if it has none.
+pub(super) fn bound_userdata(stack: &Stack) -> *mut c_void {
+    stack.pointer(ffi::lua_upvalueindex(BOUND + 1))
+}
+
 /// Entry point of all native functions. `stack.raise()` leaves it by a long jump, so no value here may need a destructor.
 unsafe extern "C-unwind" fn enter(state: *mut ffi::lua_State) -> c_int {
     // SAFETY: Lua calls this function with a live state and in protected mode; `push` has set both upvalues.

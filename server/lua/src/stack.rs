@@ -303,6 +303,17 @@ impl Stack {
         self.len() + index + 1
     }
 
+    /// Pushes a userdata with a copy of `value`.
+    pub(super) fn push_userdata<T: Copy>(&self, value: T) {
+        const { assert!(align_of::<T>() <= 8) };
+        // SAFETY: see the top of the impl. The block has the size of `T`, and Lua aligns it for a double.
+        unsafe {
+            ffi::lua_newuserdata(self.0, size_of::<T>())
+                .cast::<T>()
+                .write(value)
+        }
+    }
+
     /// Pops `BOUND` values and pushes a native function with them as upvalues.
     pub(super) fn push_native<const BOUND: c_int>(&self, native: ffi::lua_CFunction) {
         // SAFETY: see the top of the impl.

@@ -509,3 +509,17 @@ fn declarations_may_have_capitals_and_quotes() {
         Reply::Integer(1)
     );
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn each_cjson_instance_has_its_own_settings() {
+    let server = Server::start(1);
+    let client = &mut connect(server.address());
+    let script = "local own = cjson.new() own.encode_number_precision(3) own.decode_max_depth(1) collectgarbage() \
+        assert(cjson.decode('[[1]]') and not pcall(own.decode, '[[1]]')) \
+        return {ok = own.encode(123456) .. ' ' .. cjson.encode(123456) .. ' ' .. own.new().encode(123456)}";
+    assert_eq!(
+        eval(client, script, &[], &[]).to_string(),
+        "+1.23e+05 123456 123456"
+    );
+}

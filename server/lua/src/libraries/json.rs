@@ -6,7 +6,7 @@ use std::ffi::c_int;
 use super::json_decoder::decode_text;
 use super::json_encoder::encode_top;
 use super::{Library, push_library};
-use crate::context_ptr::ContextPtr;
+use crate::context_ptr::{ContextPtr, bound_userdata, push_with_userdata};
 use crate::stack::{Kind, Raised, Stack};
 
 type Done = Result<c_int, Raised>;
@@ -45,8 +45,21 @@ pub(super) fn push_null(stack: &Stack) {
     stack.set_field("null");
 }
 
+/// The settings of the instance whose function is running.
+fn settings_of<'c>(stack: &Stack, context: &'c mut ContextPtr) -> &'c mut Settings {
+    // SAFETY: only `another` binds a userdata to these functions. The running function keeps it alive.
+    unsafe { bound_userdata(stack).cast::<Settings>().as_mut() }.unwrap_or(&mut context.json)
+}
+
+/// `cjson.new`: an instance with settings of its own.
 fn another(stack: &Stack, context: &mut ContextPtr) -> Done {
+    stack.push_userdata(Settings::default());
+    let settings = stack.len();
     push_library(stack, context.as_pointer(), &LIBRARY);
+    for (name, native) in LIBRARY.functions {
+        push_with_userdata(stack, context.as_pointer(), *native, settings);
+        stack.set_field(name);
+    }
     Ok(1)
 }
 
@@ -55,7 +68,7 @@ fn encode(stack: &Stack, context: &mut ContextPtr) -> Done {
         return Err(context.bad_argument(1, "encode", "expected 1 argument"));
     }
     context.text.clear();
-    let settings = context.json;
+    let settings = *settings_of(stack, context);
     encode_top(stack, context, settings, 0)?;
     stack.push_bytes(&context.text);
     Ok(1)
@@ -76,7 +89,8 @@ fn decode(stack: &Stack, context: &mut ContextPtr) -> Done {
         ));
     }
     context.spend(stack, text.len() / 4);
-    decode_text(stack, context, text)?;
+    let settings = *settings_of(stack, context);
+    decode_text(stack, context, settings, text)?;
     Ok(1)
 }
 
@@ -101,15 +115,15 @@ fn chosen(
 
 fn sparse_array(stack: &Stack, context: &mut ContextPtr) -> Done {
     if stack.kind(1) == Kind::Boolean {
-        context.json.sparse_convert = stack.boolean(1);
+        settings_of(stack, context).sparse_convert = stack.boolean(1);
     }
     if let Some(ratio) = chosen(stack, context, 2, 0..=i32::MAX as u32)? {
-        context.json.sparse_ratio = ratio;
+        settings_of(stack, context).sparse_ratio = ratio;
     }
     if let Some(safe) = chosen(stack, context, 3, 0..=i32::MAX as u32)? {
-        context.json.sparse_safe = safe;
+        settings_of(stack, context).sparse_safe = safe;
     }
-    let settings = context.json;
+    let settings = *settings_of(stack, context);
     stack.push_boolean(settings.sparse_convert);
     stack.push_number(settings.sparse_ratio.into());
     stack.push_number(settings.sparse_safe.into());
@@ -120,17 +134,17 @@ type Setting<T> = fn(&mut Settings) -> &mut T;
 
 fn depth(stack: &Stack, context: &mut ContextPtr, place: Setting<u32>) -> Done {
     if let Some(depth) = chosen(stack, context, 1, 1..=i32::MAX as u32)? {
-        *place(&mut context.json) = depth;
+        *place(settings_of(stack, context)) = depth;
     }
-    stack.push_number((*place(&mut context.json)).into());
+    stack.push_number((*place(settings_of(stack, context))).into());
     Ok(1)
 }
 
 fn precision(stack: &Stack, context: &mut ContextPtr) -> Done {
     if let Some(digits) = chosen(stack, context, 1, 1..=14)? {
-        context.json.precision = digits as usize;
+        settings_of(stack, context).precision = digits as usize;
     }
-    stack.push_number(context.json.precision as f64);
+    stack.push_number(settings_of(stack, context).precision as f64);
     Ok(1)
 }
 
@@ -142,8 +156,8 @@ fn keep_buffer(stack: &Stack, _: &mut ContextPtr) -> Done {
 
 fn switch(stack: &Stack, context: &mut ContextPtr, place: Setting<bool>) -> Done {
     if stack.kind(1) == Kind::Boolean {
-        *place(&mut context.json) = stack.boolean(1);
+        *place(settings_of(stack, context)) = stack.boolean(1);
     }
-    stack.push_boolean(*place(&mut context.json));
+    stack.push_boolean(*place(settings_of(stack, context)));
     Ok(1)
 }

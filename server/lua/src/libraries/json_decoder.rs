@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use super::json_settings::ARRAY_MARK;
+use super::json_settings::{ARRAY_MARK, Settings};
 use crate::context_ptr::ContextPtr;
 use crate::stack::{Raised, Stack};
 
@@ -47,6 +47,7 @@ impl Token {
 struct Decoder<'a> {
     stack: &'a Stack,
     context: &'a mut ContextPtr,
+    settings: Settings,
     text: &'a [u8],
     at: usize,
     /// Offset of the last token.
@@ -58,11 +59,13 @@ struct Decoder<'a> {
 pub(super) fn decode_text(
     stack: &Stack,
     context: &mut ContextPtr,
+    settings: Settings,
     text: &[u8],
 ) -> Result<(), Raised> {
     let mut decoder = Decoder {
         stack,
         context,
+        settings,
         text,
         at: 0,
         began: 0,
@@ -90,7 +93,7 @@ impl Decoder<'_> {
 
     fn enter(&mut self) -> Result<(), Raised> {
         self.depth += 1;
-        if self.depth <= self.context.json.decode_depth && self.stack.reserve(4) {
+        if self.depth <= self.settings.decode_depth && self.stack.reserve(4) {
             return Ok(());
         }
         let (depth, at) = (self.depth, self.at);
@@ -148,7 +151,7 @@ impl Decoder<'_> {
     fn push_array(&mut self) -> Result<(), Raised> {
         self.enter()?;
         self.stack.push_table(0, 0);
-        if self.context.json.marks_arrays {
+        if self.settings.marks_arrays {
             self.stack.mark_table(ARRAY_MARK);
         }
         let mut token = self.next();
@@ -212,7 +215,7 @@ impl Decoder<'_> {
                 return token;
             }
         }
-        match number_at(rest, self.context.json.decode_invalid) {
+        match number_at(rest, self.settings.decode_invalid) {
             Some((number, len)) => {
                 self.at += len;
                 Token::Number(number)
