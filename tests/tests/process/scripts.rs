@@ -523,3 +523,23 @@ fn each_cjson_instance_has_its_own_settings() {
         "+1.23e+05 123456 123456"
     );
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn encoders_and_decoders_have_the_details_of_redis() {
+    let server = Server::start(1);
+    let client = &mut connect(server.address());
+    for condition in [
+        "cjson.encode_invalid_numbers('null') and cjson.encode({1/0}) == '[null]'",
+        "cjson.encode_sparse_array('on') and not cjson.encode_sparse_array('off')",
+        r"cjson.decode(' -.5\0') == -0.5 and not pcall(cjson.decode, '-')",
+        r"#cmsgpack.unpack('\147\1\192\3') == 1",
+        r"next(cmsgpack.unpack('\132\1\1\2\2\3\3\4\4'), 2) == 3",
+    ] {
+        assert_eq!(
+            eval(client, &format!("return {condition}"), &[], &[]),
+            Reply::Integer(1),
+            "{condition}"
+        );
+    }
+}

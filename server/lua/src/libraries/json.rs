@@ -25,9 +25,7 @@ pub(super) const LIBRARY: Library = Library {
         }),
         ("encode_number_precision", precision),
         ("encode_keep_buffer", keep_buffer),
-        ("encode_invalid_numbers", |stack, context| {
-            switch(stack, context, |settings| &mut settings.encode_invalid)
-        }),
+        ("encode_invalid_numbers", invalid_numbers),
         ("decode_invalid_numbers", |stack, context| {
             switch(stack, context, |settings| &mut settings.decode_invalid)
         }),
@@ -114,8 +112,8 @@ fn chosen(
 }
 
 fn sparse_array(stack: &Stack, context: &mut ContextPtr) -> Done {
-    if stack.kind(1) == Kind::Boolean {
-        settings_of(stack, context).sparse_convert = stack.boolean(1);
+    if let Some(is_on) = chosen_switch(stack, context)? {
+        settings_of(stack, context).sparse_convert = is_on;
     }
     if let Some(ratio) = chosen(stack, context, 2, 0..=i32::MAX as u32)? {
         settings_of(stack, context).sparse_ratio = ratio;
@@ -155,9 +153,37 @@ fn keep_buffer(stack: &Stack, _: &mut ContextPtr) -> Done {
 }
 
 fn switch(stack: &Stack, context: &mut ContextPtr, place: Setting<bool>) -> Done {
-    if stack.kind(1) == Kind::Boolean {
-        *place(settings_of(stack, context)) = stack.boolean(1);
+    if let Some(is_on) = chosen_switch(stack, context)? {
+        *place(settings_of(stack, context)) = is_on;
     }
     stack.push_boolean(*place(settings_of(stack, context)));
     Ok(1)
+}
+
+/// The first argument as a switch. None if it is missing or nil.
+fn chosen_switch(stack: &Stack, context: &mut ContextPtr) -> Result<Option<bool>, Raised> {
+    match stack.kind(1) {
+        Kind::None | Kind::Nil => Ok(None),
+        Kind::Boolean => Ok(Some(stack.boolean(1))),
+        _ => match stack.check_bytes(1) {
+            b"on" => Ok(Some(true)),
+            b"off" => Ok(Some(false)),
+            other => {
+                let why = format!("invalid option '{}'", String::from_utf8_lossy(other));
+                Err(context.bad_argument(1, "?", &why))
+            }
+        },
+    }
+}
+
+/// `cjson.encode_invalid_numbers`: a switch with the third choice `null`.
+fn invalid_numbers(stack: &Stack, context: &mut ContextPtr) -> Done {
+    if !matches!(stack.kind(1), Kind::None | Kind::Nil) {
+        settings_of(stack, context).invalid_as_null = matches!(stack.bytes(1), Some(b"null"));
+    }
+    if settings_of(stack, context).invalid_as_null {
+        stack.push_bytes(b"null");
+        return Ok(1);
+    }
+    switch(stack, context, |settings| &mut settings.encode_invalid)
 }

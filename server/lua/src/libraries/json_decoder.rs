@@ -185,6 +185,7 @@ impl Decoder<'_> {
             return Token::End;
         };
         let single = match byte {
+            0 => return Token::End,
             b'{' => Token::ObjectBegin,
             b'}' => Token::ObjectEnd,
             b'[' => Token::ArrayBegin,
@@ -306,7 +307,7 @@ fn number_at(text: &[u8], accepts_all: bool) -> Option<(f64, usize)> {
     let whole = digits(sign);
     let is_odd = text[0] == b'+' || (whole > 1 && text[sign] == b'0');
     let mut end = sign + whole;
-    if whole == 0 || (is_odd && !accepts_all) {
+    if (whole == 0 && sign == 0) || (is_odd && !accepts_all) {
         return None;
     }
     if text.get(end) == Some(&b'.') {

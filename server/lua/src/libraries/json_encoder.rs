@@ -160,6 +160,10 @@ fn encode_object(
 }
 
 fn append_number(context: &mut ContextPtr, settings: Settings, number: f64) -> Result<(), Raised> {
+    if !number.is_finite() && settings.invalid_as_null {
+        context.text.extend_from_slice(b"null");
+        return Ok(());
+    }
     if !number.is_finite() && !settings.encode_invalid {
         return Err(refuse(context, "number", "must not be NaN or Inf"));
     }

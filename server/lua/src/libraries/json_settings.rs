@@ -20,6 +20,8 @@ pub(crate) struct Settings {
     pub precision: usize,
     /// True if infinity and NaN can be encoded.
     pub encode_invalid: bool,
+    /// True if they are encoded as `null`, whatever `encode_invalid` says.
+    pub invalid_as_null: bool,
     /// True if infinity, NaN and hexadecimal numbers can be decoded.
     pub decode_invalid: bool,
     /// True if decoded arrays get a metatable with [`ARRAY_MARK`], so that empty ones are encoded as arrays again.
@@ -36,6 +38,7 @@ impl Default for Settings {
             decode_depth: 1000,
             precision: 14,
             encode_invalid: false,
+            invalid_as_null: false,
             decode_invalid: true,
             marks_arrays: false,
         }

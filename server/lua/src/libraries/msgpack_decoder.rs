@@ -160,11 +160,12 @@ fn push_bytes<'a>(stack: &Stack, len: usize, data: &'a [u8]) -> Behind<'a> {
 }
 
 fn push_array<'a>(stack: &Stack, len: usize, mut data: &'a [u8], depth: u32) -> Behind<'a> {
-    // Each element takes at least one byte, so a longer length is invalid. This bounds the memory reserved for it.
+    // Each element takes at least one byte, so a longer length is invalid.
     if len > data.len() {
         return Err(Fault::Missing);
     }
-    stack.push_table(len, 0);
+    // In a presized table, `#` and the order of `pairs` would differ from those in Redis.
+    stack.push_table(0, 0);
     for at in 1..=len {
         data = push_value(stack, data, depth + 1)?;
         stack.set_element(-2, at);
@@ -176,7 +177,7 @@ fn push_map<'a>(stack: &Stack, len: usize, mut data: &'a [u8], depth: u32) -> Be
     if len > data.len() / 2 {
         return Err(Fault::Missing);
     }
-    stack.push_table(0, len);
+    stack.push_table(0, 0);
     for _ in 0..len {
         data = push_value(stack, data, depth + 1)?;
         let is_key = match stack.kind(-1) {
