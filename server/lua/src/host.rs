@@ -18,6 +18,11 @@ pub trait Host {
     /// True if the user may run a command (`redis.acl_check_cmd`). The error is the line to raise.
     fn may_run(&self, call: &Call) -> Result<bool, &'static str>;
 
+    /// True if the clock is checked before each command. The count of instructions does not show how long commands take.
+    fn has_time_limit(&self) -> bool {
+        false
+    }
+
     /// Notes that the script's own reply repeats the error of a call.
     fn end_with_last_error(&mut self);
 }

@@ -29,7 +29,7 @@ const STACK: usize = 8 << 20;
 /// Time slice of a script that was suspended before.
 const TURN: Duration = Duration::from_millis(2);
 /// Steps of native functions between two checks of the clock. A step is like an instruction.
-const STEPS_PER_CHECK: usize = 100_000;
+pub(super) const STEPS_PER_CHECK: usize = 100_000;
 
 /// A script's coroutine.
 type Script = Coroutine<(), Pause, Box<Machine>, DefaultStack>;

@@ -72,6 +72,8 @@ pub(super) struct RunContext {
     pub is_recorded: bool,
     /// The budget of these records, if the script holds all locks.
     pub budget: Option<Arc<UndoBudget>>,
+    /// True if `script-time-limit` is set.
+    pub has_time_limit: bool,
     /// Its entry among the slow scripts.
     pub slow: Option<SlowId>,
     /// Time since 1970 that the script read first. TIME returns the same value until the script ends or is slow.
@@ -137,6 +139,10 @@ impl Host for ScriptHost<'_, '_> {
             return Err("ERR Wrong number of args for redis.acl_check_cmd()");
         }
         Ok(context.permissions.may_run(context.db, command, &args))
+    }
+
+    fn has_time_limit(&self) -> bool {
+        self.context.has_time_limit
     }
 
     fn end_with_last_error(&mut self) {

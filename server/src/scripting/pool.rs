@@ -407,6 +407,7 @@ impl Pool {
             has_written: false,
             is_recorded: script_shard.is_recorded(),
             budget: budget.cloned(),
+            has_time_limit: self.settings.scripting.time_limit > 0,
             slow: None,
             time: None,
             key_recorder: (learns || sampled_runs > 0)

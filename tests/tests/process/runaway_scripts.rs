@@ -374,3 +374,16 @@ fn soak_native_functions_keep_the_memory_limit() {
         assert!(reply.contains("not enough memory"), "{script}: {reply}");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn the_time_limit_counts_the_time_of_commands() {
+    let server = Server::with_options(1, &["--script-time-limit", "1"]);
+    let client = &mut connect(&server);
+    ask(client, "SETRANGE large 4000000 x");
+    let reply = eval(
+        client,
+        "for i = 1, 1000 do redis.call('bitcount', 'large') end",
+    );
+    assert!(reply.contains("script-time-limit"), "{reply}");
+}

@@ -5,6 +5,7 @@ use std::ffi::c_int;
 use super::super::call_context::{CallContext, Pause};
 use super::super::context_ptr::ContextPtr;
 use super::super::host::Answer;
+use super::super::running::STEPS_PER_CHECK;
 use super::super::stack::{Kind, Raised, Stack};
 use super::super::to_lua::{push_error, push_reply};
 
@@ -49,8 +50,9 @@ fn run(stack: &Stack, context: &mut ContextPtr) -> Result<(), &'static str> {
     if let Some(why) = context.ends {
         return Err(why);
     }
-    if context.host.is_none() {
-        return Err(NO_SCRIPT);
+    let (host, ..) = context.host().ok_or(NO_SCRIPT)?;
+    if host.has_time_limit() {
+        context.spend(stack, STEPS_PER_CHECK);
     }
     take_words(stack, context)?;
     stack.truncate(0);
