@@ -76,7 +76,7 @@ pub(super) struct RunContext {
     pub has_time_limit: bool,
     /// Its entry among the slow scripts.
     pub slow: Option<SlowId>,
-    /// Time since 1970 that the script read first. TIME returns the same value until the script ends or is slow.
+    /// Time since 1970 that TIME has returned. It stays the same until the script ends or is slow.
     pub time: Option<Duration>,
     /// Records which arguments the script uses as keys; None if that is not needed.
     pub key_recorder: Option<KeyRecorder>,
@@ -96,6 +96,18 @@ impl RunContext {
     /// Time since the start of the run.
     pub(super) fn elapsed(&self) -> Duration {
         uptime().saturating_sub(self.began)
+    }
+
+    /// The answer of TIME: the start of the script, from which its lifetimes count, too. For a slow script the time goes on.
+    fn read_time(&mut self) -> Duration {
+        let age = if self.slow.is_some() {
+            Duration::ZERO
+        } else {
+            self.elapsed()
+        };
+        *self
+            .time
+            .get_or_insert_with(|| since_epoch().saturating_sub(age))
     }
 
     /// The host for one turn. A script that is being terminated has no shard.
@@ -257,9 +269,7 @@ impl ScriptHost<'_, '_> {
                 None => writer.simple("PONG"),
             },
             Some(Known::Echo) => writer.bulk(args.at(1)),
-            Some(Known::Time) => {
-                write_time(writer, *self.context.time.get_or_insert_with(since_epoch))
-            }
+            Some(Known::Time) => write_time(writer, self.context.read_time()),
             _ => return false,
         }
         true
