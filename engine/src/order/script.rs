@@ -31,6 +31,7 @@ use super::transaction::join_parts;
 use super::undo::{Uncommitted, meets_other_databases};
 use crate::command::args::Args;
 use crate::command::execute::{execute, key_positions};
+use crate::command::flags::Flags;
 use crate::command::spec::{self, Command, Run};
 use crate::command::table::{CommandId, table};
 use crate::effect::log_form;
@@ -189,6 +190,19 @@ impl<'a> ScriptShard<'a> {
     /// True if the script's writes are recorded for an undo.
     pub fn is_recorded(&self) -> bool {
         !matches!(self.reach, Reach::Everything(..))
+    }
+
+    /// True if the effects of this command wait in memory until the script ends: for the AOF, replicas or subscribers.
+    #[inline]
+    pub fn holds_back(&self, row: &Command) -> bool {
+        let log = &self.shard.log;
+        if row.flags.contains(Flags::WRITE) {
+            log.is_read || log.has_subscribers && self.shard.limits.notify != Default::default()
+        } else {
+            row.flags.contains(Flags::MAY_REPLICATE)
+                && !row.flags.contains(Flags::READONLY)
+                && log.needs_positions()
+        }
     }
 
     /// The shard, read-only.

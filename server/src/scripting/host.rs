@@ -20,6 +20,7 @@ use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
 use engine::order::script::{Called, ScriptShard};
 use engine::order::{Irreversible, UndoBudget};
+use engine::profile::request_len;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
@@ -29,6 +30,9 @@ use reports::records::audit;
 use runtime::clock::since_epoch;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Estimated bytes of a log entry or message, without its words.
+const HELD_ENTRY_BYTES: usize = 64;
 
 /// The clock of time slices.
 pub(super) fn uptime() -> Duration {
@@ -74,6 +78,8 @@ pub(super) struct RunContext {
     pub budget: Option<Arc<UndoBudget>>,
     /// True if `script-time-limit` is set.
     pub has_time_limit: bool,
+    /// Estimated bytes of its writes and messages that wait for its end.
+    pub held_bytes: usize,
     /// Its entry among the slow scripts.
     pub slow: Option<SlowId>,
     /// Time since 1970 that TIME has returned. It stays the same until the script ends or is slow.
@@ -205,6 +211,13 @@ impl ScriptHost<'_, '_> {
             return Err(refusal.error);
         }
         context.has_written |= writes;
+        if self
+            .shard
+            .as_ref()
+            .is_some_and(|shard| shard.holds_back(row))
+        {
+            context.held_bytes += HELD_ENTRY_BYTES + request_len(&args);
+        }
         if let Some(budget) = &context.budget
             && row
                 .effect()

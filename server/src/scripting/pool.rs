@@ -408,6 +408,7 @@ impl Pool {
             is_recorded: script_shard.is_recorded(),
             budget: budget.cloned(),
             has_time_limit: self.settings.scripting.time_limit > 0,
+            held_bytes: 0,
             slow: None,
             time: None,
             key_recorder: (learns || sampled_runs > 0)

@@ -46,6 +46,8 @@ pub(super) struct TimeLimits {
     end: Option<Duration>,
     /// The earlier of the two.
     pub(super) first: Option<Duration>,
+    /// `script-undo-memory-limit`, which ends a slow script that holds back more bytes.
+    max_held_bytes: usize,
 }
 
 impl TimeLimits {
@@ -57,6 +59,7 @@ impl TimeLimits {
             busy,
             end,
             first: busy.into_iter().chain(end).min(),
+            max_held_bytes: settings.undo_memory_limit,
         }
     }
 }
@@ -84,6 +87,13 @@ impl RunContext {
         }
         if is_past(limits.end) && !self.caller.applies() && self.irreversible().is_none() {
             return Some(Ending::TimeLimit);
+        }
+        if self.held_bytes > limits.max_held_bytes
+            && self.is_recorded
+            && !self.caller.applies()
+            && self.irreversible().is_none()
+        {
+            return Some(Ending::MemoryLimit);
         }
         if self.slow.is_none() && is_past(limits.busy) {
             let script = self.describe(sha);

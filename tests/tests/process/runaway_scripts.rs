@@ -387,3 +387,22 @@ fn the_time_limit_counts_the_time_of_commands() {
     );
     assert!(reply.contains("script-time-limit"), "{reply}");
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn an_endless_script_is_undone_before_its_messages_and_writes_fill_the_memory() {
+    for (appendonly, command) in [("no", "publish"), ("yes", "set")] {
+        let options = format!(
+            "--appendonly {appendonly} --busy-reply-threshold 1 --script-undo-memory-limit 1mb"
+        );
+        let server = Server::with_options(1, &Vec::from_iter(options.split(' ')));
+        let [mut client, mut subscriber] = [(); 2].map(|()| connect(&server));
+        ask(&mut subscriber, "SUBSCRIBE news");
+        let reply = eval(
+            &mut client,
+            &format!("for i = 1, 500000 do redis.call('{command}', 'news', i) end"),
+        );
+        assert!(reply.contains("script-undo-memory-limit"), "{reply}");
+        assert_eq!(ask(&mut client, "EXISTS news"), "0");
+    }
+}
