@@ -141,6 +141,14 @@ impl Connection {
             || self.is_replica()
     }
 
+    /// True if the socket is read whatever the budget is, and the input of all clients has outgrown `maxmemory`.
+    #[cold]
+    pub(super) fn hoards_input(&self, context: &CoreContext) -> bool {
+        let all = context.process.client_sizes.buffers.bytes(Buffer::Input);
+        self.awaits_element(context)
+            && (1..all).contains(&Buffer::Transactions.budget(&context.settings))
+    }
+
     /// True if the client has to be closed while [`Buffer::Pushes`] exceeds its `budget`.
     pub(super) fn hoards_pushes(&self, budget: u64, now: SteadyMillis) -> bool {
         let unread = self.client_size.buffers.bytes(Buffer::Pushes);

@@ -778,6 +778,7 @@ fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
     // A link carries the requests of many clients.
     let of_others = usize::from(connection.forwarding.is_link()) * MAX_LINK_BYTES;
     if waiting.saturating_sub(of_others) as u64 > context.settings.memory.client_query_buffer_limit
+        || waiting > READ_AHEAD && connection.hoards_input(context)
     {
         tracing::warn!(
             client = connection.id, peer = %connection.socket.peer, "Closing client that reached max query buffer length: {} qbuf={waiting}",
@@ -806,6 +807,8 @@ fn is_too_far_ahead(context: &CoreContext, connection: &Connection) -> bool {
         && match hold {
             Hold::None => connection.input.is_ready,
             Hold::Closing => false,
+            // A close arrives only after all input before it. Until then a worker that has left would take a job.
+            _ if connection.awaits_element(context) => false,
             _ => !(connection.input.reads_last && connection.has_to_read()),
         }
 }

@@ -300,6 +300,7 @@ impl ServerCore {
     /// Ends the waits of blocked clients that have left while their sockets are not read. No event reports these, and no shard
     /// serves them any more.
     pub(super) fn drop_abandoned_waits(&mut self) {
+        self.resume_waiting_workers();
         let has_left = |client: &&Connection| {
             client.blocked.is_some()
                 && client.input.is_paused()
@@ -308,6 +309,18 @@ impl ServerCore {
         let left = self.context.connections.active().filter(has_left);
         for conn in Vec::from_iter(left.map(|client| client.conn)) {
             self.drop_wait(conn);
+        }
+    }
+
+    /// Reads the sockets again that were paused before their clients' commands began to wait for an element.
+    fn resume_waiting_workers(&mut self) {
+        let context = &mut self.context;
+        let paused = context
+            .connections
+            .active()
+            .filter(|client| client.input.is_paused() && client.awaits_element(context));
+        for conn in Vec::from_iter(paused.map(|client| client.conn)) {
+            context.make_ready(conn);
         }
     }
 

@@ -3,7 +3,8 @@
 //!
 //! `DARTER` names the binary (default: the one beside this test).
 
-use darter_tests::real::replicas::until;
+use darter_tests::real::crowd::{ask, connect, flush};
+use darter_tests::real::replicas::{count, until};
 use darter_tests::real::{Client, Scene, Server, run_to_end};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -284,4 +285,28 @@ fn a_server_without_listeners_does_not_start() {
     let (status, text) = run_to_end(&["--unixsocket", "", "--save", ""]);
     assert_ne!(status, 0);
     assert!(text.contains("Configured to not listen anywhere"), "{text}");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_worker_that_closes_behind_much_input_takes_no_job() {
+    for shards in [1, 3] {
+        let server = Server::start(shards);
+        let [mut worker, mut producer] = [(); 2].map(|()| connect(server.address()));
+        worker.queue("BLPOP urgent jobs 0");
+        for _ in 0..30 {
+            worker.queue_words(&["SET", "behind", &"x".repeat(100_000)]);
+        }
+        worker.send().expect("the server reads");
+        until("the worker waits", || {
+            count(&mut producer, "stats", "total_net_input_bytes") > 3_000_000
+        });
+        drop(worker);
+        until("the close is seen", || {
+            count(&mut producer, "clients", "connected_clients") == 1
+        });
+        ask(&mut producer, "RPUSH jobs job");
+        assert_eq!(ask(&mut producer, "LLEN jobs").number(), Some(1));
+        assert_eq!(ask(&mut producer, "EXISTS behind").number(), Some(0));
+    }
 }

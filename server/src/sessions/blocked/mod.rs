@@ -129,6 +129,23 @@ impl Blocked {
 }
 
 impl Connection {
+    /// True if a blocking command waits for keys, or for an event that lets it look at them.
+    pub(super) fn awaits_element(&self, context: &CoreContext) -> bool {
+        match &self.blocked {
+            Some(blocked) if blocked.is_moving => false,
+            Some(Blocked {
+                awaited: Awaited::Keys(waiter),
+                ..
+            }) => context.engine.stands_in_line(*waiter),
+            Some(blocked) => blocked.awaits_owner(),
+            None => {
+                self.hold.is_for_others()
+                    && self.hold != Hold::Forwarding
+                    && self.input.holds_blocking_request()
+            }
+        }
+    }
+
     /// True if the client has sent SHUTDOWN, and waits for the end of the process.
     pub(crate) fn waits_for_end(&self) -> bool {
         let blocked = self.blocked.as_ref();

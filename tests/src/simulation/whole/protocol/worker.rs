@@ -55,7 +55,7 @@ pub(super) fn add_workers(scene: &mut Scene, tally: &Tally) {
         scene.add_client("producer", &[], move |producer, dice| {
             let id = worker.ask("CLIENT ID");
             worker.send(&queue.wait.replace('@', &name));
-            // The server stops reading from a blocked client that sends this much.
+            // This is more than the server reads ahead for other held clients.
             let floods = dice.below(16) == 0;
             if floods {
                 worker.send_set("flood", &"x".repeat(1_200_000));
