@@ -568,7 +568,7 @@ impl<'a> ShardContext<'a> {
         Ok(unsafe { self.guard(key, value, true) })
     }
 
-    /// Notes that a stream gets an entry; see [`Shard::has_held_since`].
+    /// Notes that a stream gets an entry; see [`Shard::past_of_queue`].
     #[inline]
     pub fn note_refill(&mut self, key: &[u8]) {
         let key = self.key(key);

@@ -23,7 +23,7 @@ pub mod own_expiries;
 pub mod owned_slots;
 pub mod parcel;
 mod reassignment;
-mod refills;
+pub mod refills;
 mod series;
 pub mod shard_task;
 pub mod snapshot;

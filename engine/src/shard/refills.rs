@@ -1,16 +1,42 @@
 //! Remembers when queues were last refilled, and by whom. A blocking pop that runs late can then tell whether it would have found an
 //! element at its proper time.
 //!
-//! The table is small. If several queues that share an entry are refilled, any other one of that entry seems refilled, too, which
-//! leaves its elements in place.
+//! The table is small. If several queues that share an entry are refilled, the past of the others is unknown.
 
 use super::context::Caller;
 use super::tracking::Origin;
 use super::{DbIndex, Shard};
 use crate::keyspace::Key;
 use crate::time::UnixMillis;
+use crate::value::ValueRef;
+use crate::value::stream::id::StreamId;
 
 const ENTRIES: usize = 64;
+
+/// The outcome that a pop would have had on arrival. Of several keys, the greatest value counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Past {
+    /// The queue was empty then, or has been since.
+    Blocked,
+    /// The queue has an element, which may have come later.
+    Unknown,
+    /// The pop would have got an element or an error.
+    Answered,
+}
+
+/// A blocking pop that runs late.
+pub struct LatePop {
+    /// The selected database.
+    pub db: DbIndex,
+    /// Its client, whose own refills precede it.
+    pub client: Origin,
+    /// The consumer group, if it reads streams.
+    pub group: Option<Box<[u8]>>,
+    /// Time at which it was received.
+    pub arrival: UnixMillis,
+    /// The present time.
+    pub now: UnixMillis,
+}
 
 /// A write that has created a list or sorted set, or has added to a stream.
 #[derive(Clone, Copy, Debug, Default)]
@@ -36,10 +62,15 @@ impl Entry {
         self.last = refill;
     }
 
-    fn is_refilled_by_another(&self, key: Key<'_>, client: Origin, since: UnixMillis) -> bool {
-        match self.last.key_hash == key.hash() {
-            true => self.last.time > since && self.last.client != Some(client),
-            false => self.others_until > since,
+    /// The past of a key that exists.
+    fn past(&self, key: Key<'_>, pop: &LatePop) -> Past {
+        let is_last = self.last.key_hash == key.hash();
+        if is_last && self.last.time > pop.arrival && self.last.client != Some(pop.client) {
+            Past::Blocked
+        } else if !is_last && self.others_until > pop.arrival {
+            Past::Unknown
+        } else {
+            Past::Answered
         }
     }
 }
@@ -78,19 +109,44 @@ impl Refills {
 }
 
 impl Shard {
-    /// True if `key` exists at `now`, and no client but `client` has refilled it after `since`.
-    pub fn has_held_since(
-        &self,
-        db: DbIndex,
-        key: &[u8],
-        client: Origin,
-        since: UnixMillis,
-        now: UnixMillis,
-    ) -> bool {
+    /// The outcome that `pop` would have had at `key`.
+    pub fn past_of_queue(&self, key: &[u8], pop: &LatePop) -> Past {
         let key = Key::new(key, self.seed());
-        let refills = &self.refills.0[key.hash() as usize % ENTRIES];
-        let entry = self.database(db).get(key);
-        entry.is_some_and(|entry| entry.expiry().is_none_or(|at| at > now))
-            && !refills.is_refilled_by_another(key, client, since)
+        let past = self.refills.0[key.hash() as usize % ENTRIES].past(key, pop);
+        let entry = self
+            .database(pop.db)
+            .get(key)
+            .filter(|entry| entry.expiry().is_none_or(|at| at > pop.now));
+        let Some(group) = &pop.group else {
+            return entry.map_or(Past::Blocked, |_| past);
+        };
+        let Some(entry) = entry.filter(|_| past != Past::Answered) else {
+            return Past::Answered;
+        };
+        if !entry.is_hot() {
+            return Past::Unknown;
+        }
+        let ValueRef::Stream(stream) = entry.value() else {
+            return Past::Answered;
+        };
+        let Some(group) = stream.group(group) else {
+            return Past::Answered;
+        };
+        // The entries may be on the disk.
+        if self.tier.is_some() {
+            return Past::Unknown;
+        }
+        // Each XADD is a refill, also of a stream that has older entries for the group.
+        let next = group.last_delivered.next();
+        let first = next.and_then(|next| stream.range(next, StreamId::MAX).next());
+        let is_later = |id: StreamId| {
+            past == Past::Blocked && id == stream.last_id()
+                || (pop.arrival.0..=pop.now.0).contains(&(id.ms as i64))
+        };
+        if first.is_none_or(|first| is_later(first.id)) {
+            Past::Blocked
+        } else {
+            Past::Unknown
+        }
     }
 }

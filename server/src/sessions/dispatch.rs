@@ -67,9 +67,9 @@ impl ServerCore {
         }
         connection.last_command = Some(id);
         if let Run::Blocking(waits) = row.run
-            && let Some(reason) = late_pop::check(&mut self.context, connection, row, waits, args)
+            && let Some(stop) = late_pop::check(&mut self.context, connection, row, waits, args)
         {
-            return hold_back(connection, id, args, muted, reason);
+            return stop_command(&mut self.context, connection, id, args, muted, stop);
         }
         match row.run {
             Run::Session(_) => self.run_session(connection, id, args, muted),
@@ -451,7 +451,9 @@ fn hold_back(
     muted: bool,
     reason: Hold,
 ) {
-    let may_block = matches!(table().row(id).run, Run::Blocking(_));
+    let row = table().row(id);
+    let may_block =
+        matches!(row.run, Run::Blocking(waits) if late_pop::may_block(row, waits, args));
     connection.input.hold_back(args, may_block);
     connection.options.repeat_command(muted);
     connection.hold = reason;

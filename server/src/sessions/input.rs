@@ -24,6 +24,7 @@ use engine::order::prepared::Prepared;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::resp::request::{Parsed, ProtocolError, RequestLimits, RequestParser, Sender};
+use engine::shard::refills::Past;
 use engine::time::SteadyMillis;
 use engine::value::string::shared::SHARED_FROM;
 use large::LargeArguments;
@@ -78,8 +79,8 @@ pub(crate) struct ClientInput {
     is_ready: bool,
     /// True if the client has closed its sending side.
     pub(super) has_ended: bool,
-    /// True if the next blocking command is a [late pop](super::late_pop) that may run.
-    pub(super) has_checked_pop: bool,
+    /// The shards' verdict, if the next blocking command is a [late pop](super::late_pop).
+    pub(super) checked_pop: Option<Past>,
     /// Time at which the last bytes were received.
     pub(super) received_at: SteadyMillis,
 }
@@ -108,7 +109,7 @@ impl Default for ClientInput {
             reads_last: false,
             is_ready: false,
             has_ended: false,
-            has_checked_pop: false,
+            checked_pop: None,
             received_at: SteadyMillis(0),
         }
     }

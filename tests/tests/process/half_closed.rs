@@ -310,3 +310,53 @@ fn a_worker_that_closes_behind_much_input_takes_no_job() {
         assert_eq!(ask(&mut producer, "EXISTS behind").number(), Some(0));
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn writes_behind_a_late_pop_run_unless_it_would_have_blocked() {
+    let server = Server::start(1);
+    let other = &mut connect(server.address());
+    for (pop, runs) in [
+        ("BLPOP jobs 0", 1),
+        ("XREADGROUP GROUP g c BLOCK 0 STREAMS old >", 1),
+        ("XREADGROUP GROUP g c BLOCK 0 STREAMS new 0", 1),
+        ("XREADGROUP GROUP g c BLOCK 0 STREAMS missing >", 1),
+        ("XREADGROUP GROUP missing c BLOCK 0 STREAMS new >", 1),
+        ("XREADGROUP GROUP g c BLOCK 0 STREAMS new >", 0),
+    ] {
+        for line in [
+            "FLUSHALL",
+            "SETRANGE large 1000000 x",
+            "RPUSH jobs job",
+            "XADD old 1 f v",
+            "XGROUP CREATE old g 0",
+            "XGROUP CREATE new g 0 MKSTREAM",
+        ] {
+            ask(other, line);
+        }
+        let mut worker = connect(server.address());
+        worker.queue("SET begun 1");
+        for _ in 0..100 {
+            worker.queue("GET large");
+        }
+        worker
+            .queue(pop)
+            .queue("SET behind 1")
+            .send()
+            .expect("the server reads");
+        until("the pipeline has arrived", || {
+            ask(other, "EXISTS begun").number() == Some(1)
+        });
+        // A pop is late from 10 ms.
+        std::thread::sleep(Duration::from_millis(50));
+        for number in 0..500 {
+            other.queue(&format!("RPUSH other{number} job"));
+        }
+        flush(other.queue("XADD old * f v").queue("XADD new * f v"));
+        worker.reset();
+        until("the worker is gone", || {
+            count(other, "clients", "connected_clients") == 1
+        });
+        assert_eq!(ask(other, "EXISTS behind").number(), Some(runs), "{pop}");
+    }
+}

@@ -109,6 +109,13 @@ pub(super) fn add_delayed_worker(scene: &mut Scene, tally: &Tally) {
         }
         sleep(script_time / one_of(dice, &[2, 100]));
         worker.socket.close();
+        let is_crowded = has_job && dice.below(4) == 0;
+        if is_crowded {
+            // More queues than a shard remembers the refills of.
+            producer.ask(
+                "EVAL \"for i = 1, 500 do redis.call('lpush', KEYS[1] .. i, 1) end\" 1 {delayed}",
+            );
+        }
         if !has_job {
             sleep(script_time / 4);
             producer.ask(&add);
@@ -119,7 +126,7 @@ pub(super) fn add_delayed_worker(scene: &mut Scene, tally: &Tally) {
         let left = producer.ask(&count);
         let has_gone_on = producer.ask("EXISTS behind") == ":1\r\n";
         assert_eq!(
-            (left == ":0\r\n", has_gone_on),
+            (left == ":0\r\n" || is_crowded, has_gone_on),
             (has_job, has_job),
             "{wait}"
         );
