@@ -207,6 +207,22 @@ impl Pipeline {
         self.set_aside(place, place, Aside::Bytes(message.to_vec()));
     }
 
+    /// Lets the push messages behind the last command precede it, if that is the unanswered one at `place`.
+    pub fn advance_pushes(&mut self, place: u32, out: &mut Outgoing) {
+        let end = self.next_place();
+        if end == place.wrapping_add(1) && self.command(place).is_some() {
+            for (due, _) in self
+                .asides
+                .iter_mut()
+                .rev()
+                .take_while(|(due, _)| *due == end)
+            {
+                *due = place;
+            }
+            self.send_due(out);
+        }
+    }
+
     /// Keeps `aside` until the place `due` is next. It follows all that is due at the place `after`.
     #[cold]
     fn set_aside(&mut self, after: u32, due: u32, aside: Aside) {

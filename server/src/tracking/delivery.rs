@@ -250,6 +250,23 @@ pub(super) fn invalidate(
     }
 }
 
+/// Sends the invalidations that wait behind commands which are still blocked, and so have not caused them.
+pub(super) fn release_invalidations(context: &mut CoreContext) {
+    if context.connections.counts().trackers == 0 {
+        return;
+    }
+    let waiting = context
+        .connections
+        .active()
+        .filter(|client| client.tracked.is_some() && client.pipeline.held() > 0);
+    let places = waiting.filter_map(|client| Some((client.conn, client.blocked.as_ref()?.place())));
+    for (conn, place) in Vec::from_iter(places) {
+        context.with_connection(conn, None, |client| {
+            client.pipeline.advance_pushes(place, &mut client.out)
+        });
+    }
+}
+
 impl Connection {
     /// Queues an invalidation message.
     pub(super) fn push_stale(&mut self, stale: &Stale, cause: Cause) {
@@ -259,11 +276,17 @@ impl Connection {
         } else {
             self.protocol
         };
+        // An earlier command of the pipeline may be the writer. A blocked command changes at most two keys, which it names.
+        let is_named = |key: &[u8]| self.pending.args().iter().any(|word| word == key);
+        let is_of_blocked = cause == Cause::Own
+            && self.blocked.is_some()
+            && matches!(stale, Stale::Keys(keys) if keys.len() <= 2 && keys.iter().all(|key| is_named(key)));
+        let cause = if is_of_blocked { cause } else { Cause::Foreign };
         self.push_behind(&stale.encode(protocol), cause);
     }
 
     /// Queues a message after the replies to all requests received so far. The reply to a blocked command is waited for only if
-    /// that command caused the message.
+    /// that command may have caused the message, and only until [`release_invalidations`].
     pub(super) fn push_behind(&mut self, message: &[u8], cause: Cause) {
         let place = match &self.blocked {
             Some(blocked) if cause == Cause::Foreign => blocked.place(),

@@ -35,6 +35,7 @@ pub(crate) const MODULE: Module = Module {
             core.tracking.broadcast_invalid(&mut core.context);
         }
     },
+    periodic: |core| delivery::release_invalidations(&mut core.context),
     has_work: |core| core.tracking.share.has_more(),
     client_closed: |core, client| {
         addresses::unlist(&core.context, client);

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::Barrier;
 
+use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
 
@@ -240,4 +241,38 @@ fn client_caching_works_if_client_is_renamed() {
     assert!(ask("PEER CACHING YES").is_ok());
     let (info, flag) = (ask("PEER TRACKINGINFO"), b"caching-yes".to_vec());
     assert!(info.leaves().contains(&&Reply::Bulk(Some(flag))), "{info}");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn invalidations_do_not_wait_for_a_blocked_command() {
+    let server = Server::start(4);
+    for mode in ["", "BCAST"] {
+        for wait in [
+            "BLPOP jobs 0",
+            "BLPOP a 0",
+            "WAIT 1 0",
+            "XREAD BLOCK 0 STREAMS a $",
+        ] {
+            let client = &mut connect(server.address());
+            for line in [
+                "HELLO 3",
+                "SET a 1",
+                &format!("CLIENT TRACKING ON {mode}"),
+                "GET a",
+            ] {
+                ask(client, line);
+            }
+            client
+                .queue("DEL a b")
+                .queue(wait)
+                .send()
+                .expect("the server reads");
+            let replies = [(); 2].map(|()| client.read().expect("the server sends both"));
+            assert!(
+                matches!(replies, [Reply::Integer(1), Reply::Push(_)]),
+                "{mode} {wait}: {replies:?}"
+            );
+        }
+    }
 }
