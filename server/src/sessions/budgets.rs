@@ -35,7 +35,7 @@ pub(crate) enum Buffer {
     Replies,
     /// Commands between MULTI and EXEC.
     Transactions,
-    /// Unread output of subscribers and monitors, which other clients cause.
+    /// Unread output of subscribers and monitors, and unread invalidations, which other clients cause.
     Pushes,
 }
 
@@ -79,10 +79,12 @@ impl BufferSizes {
     pub(crate) fn of(client: &Connection) -> Self {
         let reserved = client.output.expectation.reserved(client.pipeline.depth());
         let output = client.owed() + client.pipeline.held() + reserved;
-        let (replies, pushes) = match client.gets_pushes() {
-            true => (0, output),
-            false => (output, 0),
+        let pushes = if client.gets_pushes() {
+            output
+        } else {
+            client.output.invalidations_of(output)
         };
+        let replies = output - pushes;
         let input = client.input.waiting() + client.forwarding.memory();
         let sizes = [input, replies, client.transaction.memory(), pushes];
         BufferSizes(sizes.map(|bytes| (bytes >> 10) as u32))

@@ -29,6 +29,8 @@ pub(crate) struct ClientOutput {
     /// Unsent bytes of messages that a slow command has held back. They reach the client in one step, however fast it reads, so they
     /// don't count for its limits while it goes on reading.
     pub(super) late: u32,
+    /// Approximate bytes of the output that are invalidations.
+    invalidations: u32,
     /// Number of successive periodic checks that have found unsent bytes, of which the client has read none.
     checks_without_progress: u8,
     /// True from a periodic check that finds unsent bytes until all are sent. No further messages count as late then, as they would
@@ -76,6 +78,7 @@ impl ClientOutput {
     pub(super) fn set_unsent(&mut self, unsent: usize) {
         let sent = self.unsent.saturating_sub(unsent);
         self.late = (self.late as usize).saturating_sub(sent) as u32;
+        self.invalidations = (self.invalidations as usize).saturating_sub(sent) as u32;
         self.unsent = unsent;
         self.is_behind &= unsent > 0;
         self.note_progress();
@@ -85,6 +88,20 @@ impl ClientOutput {
     pub(crate) fn add_late(&mut self, len: usize) {
         if !self.is_behind {
             self.late = (self.late as usize + len).min(MAX_LATE_BYTES) as u32;
+        }
+    }
+
+    /// Notes that `len` bytes of the output are invalidations.
+    pub(crate) fn add_invalidation(&mut self, len: usize) {
+        self.invalidations = u32::try_from(self.invalidations as usize + len).unwrap_or(u32::MAX);
+    }
+
+    /// The part of `output` bytes that is invalidations.
+    #[inline]
+    pub(super) fn invalidations_of(&self, output: usize) -> usize {
+        match self.invalidations {
+            u32::MAX => output,
+            bytes => output.min(bytes as usize),
         }
     }
 

@@ -292,6 +292,7 @@ impl Connection {
             Some(blocked) if cause == Cause::Foreign => blocked.place(),
             _ => self.pipeline.next_place(),
         };
+        self.output.add_invalidation(message.len());
         self.pipeline.send_before(place, message, &mut self.out);
     }
 }

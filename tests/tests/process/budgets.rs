@@ -362,3 +362,24 @@ fn info_memory_stats_and_the_manual_list_the_same_budgets() {
         );
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn unread_invalidations_count_for_the_budget_of_subscribers() {
+    let (server, mut client) = start(2, "");
+    let mut trackers = [(); 4].map(|()| connect(server.address()));
+    for tracker in &mut trackers {
+        settle(tracker.queue("HELLO 3").queue("CLIENT TRACKING ON BCAST"));
+    }
+    let key = "k".repeat(1 << 19);
+    for _ in 0..48 {
+        settle(client.queue_words(&["SET", &key, "1"]));
+    }
+    until("a tracker is closed", || {
+        count(
+            &mut client,
+            "stats",
+            "client_output_buffer_limit_disconnections",
+        ) > 0
+    });
+}
