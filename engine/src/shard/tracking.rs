@@ -5,10 +5,10 @@
 //! counts as the same in all databases, which at worst causes needless invalidations.
 
 use crate::ordered::ColdSort;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
+use std::hash::BuildHasher;
 
 use crate::key::partition::{ByPartition, Partition, Partitioning};
-use hashbrown::HashMap;
 
 /// A connection: its core, and its number there, which is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -43,19 +43,46 @@ const CROWDED_FROM: usize = 8;
 /// Most keys that wait for this check. Further ones are checked when their lists grow again.
 const MAX_CROWDED_KEYS: usize = 16_384;
 
+struct TrackedKey {
+    key: Box<[u8]>,
+    /// Sorted, and never empty.
+    readers: Vec<Origin>,
+}
+
 /// The tracked keys of a partition.
 #[derive(Default)]
 struct Readers {
-    /// The readers of each key, sorted and never empty.
-    by_key: HashMap<Box<[u8]>, Vec<Origin>, foldhash::fast::RandomState>,
+    /// A tree, as a hash table would stop all clients whenever it grows.
+    by_hash: BTreeMap<u64, TrackedKey>,
+    hasher: foldhash::fast::RandomState,
+    /// The hash at which eviction goes on. With a fixed start it would take the same keys again as soon as they are read.
+    cursor: u64,
     /// Number of pairs of a key and a reader.
     items: usize,
+}
+
+impl Readers {
+    fn find(&mut self, key: &[u8]) -> Option<btree_map::OccupiedEntry<'_, u64, TrackedKey>> {
+        match self.by_hash.entry(self.hasher.hash_one(key)) {
+            btree_map::Entry::Occupied(entry) if *entry.get().key == *key => Some(entry),
+            _ => None,
+        }
+    }
+
+    fn evict(&mut self) -> Option<TrackedKey> {
+        let next = self.by_hash.range(self.cursor..).next();
+        let hash = *next.or_else(|| self.by_hash.first_key_value())?.0;
+        self.cursor = hash.wrapping_add(1);
+        self.by_hash.remove(&hash)
+    }
 }
 
 /// Tracked keys and prefixes of a shard, with unsent invalidations.
 #[derive(Default)]
 pub struct TrackTable {
     readers: ByPartition<Readers>,
+    /// The keys from before a flush, which are freed in slices.
+    garbage: Vec<btree_map::IntoIter<u64, TrackedKey>>,
     /// Sum of [`Readers::items`].
     items: usize,
     /// Number of keys in all partitions.
@@ -81,9 +108,10 @@ impl TrackTable {
     }
 
     pub(super) fn move_readers(&mut self, partition: Partition, other: &mut TrackTable) {
-        if let Some(Readers { by_key, items }) = self.readers.move_to(partition, &mut other.readers)
+        if let Some(Readers { by_hash, items, .. }) =
+            self.readers.move_to(partition, &mut other.readers)
         {
-            (self.keys, other.keys) = (self.keys - by_key.len(), other.keys + by_key.len());
+            (self.keys, other.keys) = (self.keys - by_hash.len(), other.keys + by_hash.len());
             (self.items, other.items) = (self.items - items, other.items + items);
         }
     }
@@ -126,12 +154,31 @@ impl TrackTable {
 
     /// Records that `reader` has read `key`.
     pub fn remember(&mut self, key: &[u8], reader: Origin) {
-        let Readers { by_key, items } = self.readers.at_key(key);
-        let readers = match by_key.get_mut(key) {
-            Some(readers) => readers,
-            None => {
+        // New keys must not outrun the freeing of old ones.
+        self.free_some(1);
+        let Readers {
+            by_hash,
+            hasher,
+            items,
+            ..
+        } = self.readers.at_key(key);
+        let readers = match by_hash.entry(hasher.hash_one(key)) {
+            btree_map::Entry::Occupied(entry) if *entry.get().key == *key => {
+                &mut entry.into_mut().readers
+            }
+            // Another key has the same hash. It is evicted as from a full table.
+            btree_map::Entry::Occupied(entry) => {
+                let other = entry.remove();
+                self.queue_invalidation(other, None);
+                return self.remember(key, reader);
+            }
+            btree_map::Entry::Vacant(entry) => {
                 self.keys += 1;
-                by_key.entry(key.into()).or_default()
+                let tracked = TrackedKey {
+                    key: key.into(),
+                    readers: Vec::new(),
+                };
+                &mut entry.insert(tracked).readers
             }
         };
         if let Err(place) = readers.binary_search(&reader) {
@@ -161,18 +208,20 @@ impl TrackTable {
             && let Some(key) = self.crowded.pop()
         {
             checked += 1;
-            let Readers { by_key, items } = self.readers.at_key(&key);
-            let Some(readers) = by_key.get_mut(&key) else {
+            let partition = self.readers.at_key(&key);
+            let Some(mut entry) = partition.find(&key) else {
                 continue;
             };
+            let readers = &mut entry.get_mut().readers;
             checked += readers.len();
             let removed = readers.extract_if(.., |reader| is_closed(reader)).count();
-            (*items, self.items) = (*items - removed, self.items - removed);
+            self.items -= removed;
             readers.shrink_to(CROWDED_FROM.max(2 * readers.len()));
             if readers.is_empty() {
-                by_key.remove(&key);
+                entry.remove();
                 self.keys -= 1;
             }
+            partition.items -= removed;
         }
         self.crowded.shrink_to(2 * self.crowded.len());
     }
@@ -194,8 +243,9 @@ impl TrackTable {
     #[cold]
     fn invalidate(&mut self, key: &[u8]) {
         let writer = self.writer;
-        if let Some((key, readers)) = self.readers.at_key(key).by_key.remove_entry(key) {
-            self.queue_invalidation(key, readers, writer);
+        if let Some(entry) = self.readers.at_key(key).find(key) {
+            let tracked = entry.remove();
+            self.queue_invalidation(tracked, writer);
         }
         if self.prefixes.keys().any(|prefix| key.starts_with(prefix)) {
             // With NOLOOP a client gets no invalidations for its own changes, but still those for changes that others
@@ -207,7 +257,8 @@ impl TrackTable {
         }
     }
 
-    fn queue_invalidation(&mut self, key: Box<[u8]>, readers: Vec<Origin>, writer: Option<Origin>) {
+    fn queue_invalidation(&mut self, tracked: TrackedKey, writer: Option<Origin>) {
+        let TrackedKey { key, readers } = tracked;
         debug_assert!(!readers.is_empty(), "a tracked key has readers");
         debug_assert!(readers.len() <= self.items);
         self.readers.at_key(&key).items -= readers.len();
@@ -222,23 +273,40 @@ impl TrackTable {
 
     /// Records that a database was emptied, or that many keys have left for another server.
     pub fn flushed(&mut self) {
-        self.readers.take();
+        for partition in self.readers.take().values_mut() {
+            if !partition.by_hash.is_empty() {
+                self.garbage
+                    .push(std::mem::take(&mut partition.by_hash).into_iter());
+            }
+        }
         (self.keys, self.items) = (0, 0);
         // The flush invalidates all single keys, too.
         self.invalid.clear();
         self.is_flushed = true;
     }
 
+    /// Frees up to `most` keys from before a flush. Returns true if there are more.
+    #[inline]
+    pub fn free_some(&mut self, most: usize) -> bool {
+        if let Some(keys) = self.garbage.last_mut() {
+            keys.take(most).for_each(drop);
+            if keys.len() == 0 {
+                self.garbage.pop();
+            }
+        }
+        !self.garbage.is_empty()
+    }
+
     /// Forgets up to `most` keys, and sends invalidations to their readers as if the keys had changed.
     pub fn forget_some(&mut self, most: usize) {
         let mut partitions: Vec<_> = self.readers.values_mut().iter_mut().collect();
-        partitions.cold_sort_by_key(|it| std::cmp::Reverse(it.by_key.len()));
+        partitions.cold_sort_by_key(|it| std::cmp::Reverse(it.by_hash.len()));
         let keys = partitions
             .into_iter()
-            .flat_map(|it| it.by_key.extract_if(|_, _| true));
+            .flat_map(|partition| std::iter::from_fn(move || partition.evict()));
         let some: Vec<_> = keys.take(most).collect();
-        for (key, readers) in some {
-            self.queue_invalidation(key, readers, None);
+        for tracked in some {
+            self.queue_invalidation(tracked, None);
         }
         debug_assert_eq!(self.items == 0, self.keys == 0);
     }

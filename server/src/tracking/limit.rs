@@ -81,10 +81,10 @@ impl CoreTracking {
     /// an invalidation.
     #[inline]
     pub(super) fn limit_tracking(&mut self, context: &mut CoreContext) {
-        self.share.has_more = false;
+        self.share.has_more = context.engine.shard().tracking.free_some(MOST);
         if context.engine.shard_ref().tracking.has_crowded_keys() {
             super::closed::drop_closed_readers(context);
-            self.share.has_more = context.engine.shard_ref().tracking.has_crowded_keys();
+            self.share.has_more |= context.engine.shard_ref().tracking.has_crowded_keys();
         }
         if context.engine.shard_ref().tracking.keys() > 0 || self.share.published > 0 {
             self.limit_keys(context);
@@ -162,6 +162,21 @@ mod tests {
             tracking.limit_tracking(context);
             assert_eq!(context.engine.shard_ref().tracking.keys(), left);
             assert_eq!(tracking.share.has_more(), left > 0);
+        }
+    }
+
+    #[test]
+    fn a_flushed_table_is_freed_over_several_ticks() {
+        let (mut tracking, context) = (CoreTracking::default(), &mut context());
+        let reader = client(context, 0).origin();
+        let table = &mut context.engine.shard().tracking;
+        for key in 0..5000 {
+            table.remember(format!("{{tag}}{key}").as_bytes(), reader);
+        }
+        table.flushed();
+        for ticks_left in (0..5).rev() {
+            tracking.limit_tracking(context);
+            assert_eq!(tracking.share.has_more(), ticks_left > 0);
         }
     }
 

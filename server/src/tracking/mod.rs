@@ -50,6 +50,7 @@ pub(crate) const MODULE: Module = Module {
         core.tracking.end_tracking(&mut core.context, client);
     },
     park: |core, _| {
+        while core.context.engine.shard().tracking.free_some(usize::MAX) {}
         let shared = &core.context.process.tracking;
         shared.addresses.remove_reader(core.context.me());
     },

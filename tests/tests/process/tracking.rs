@@ -276,3 +276,24 @@ fn invalidations_do_not_wait_for_a_blocked_command() {
         }
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_full_table_makes_room_for_the_keys_in_use() {
+    let server = Server::with_options(1, &["--tracking-table-max-keys", "2000"]);
+    let client = &mut connect(server.address());
+    ask(client, "HELLO 3");
+    ask(client, "CLIENT TRACKING ON");
+    let mut invalidations_after_reading = |prefix: &str, keys: usize| {
+        let keys = Vec::from_iter((0..keys).map(|key| format!("{prefix}{key}")));
+        let replies = client
+            .queue(&format!("EXISTS {}", keys.join(" ")))
+            .flush_with_pushes();
+        replies.expect("the server answers").len() - 1
+    };
+    invalidations_after_reading("dead", 2000);
+    let total: usize = (0..20)
+        .map(|_| invalidations_after_reading("hot", 200))
+        .sum();
+    assert!((200..400).contains(&total), "{total}");
+}
