@@ -119,7 +119,7 @@ fn take_replies(
             counts.bytes_sent += len as u64;
             connection.socket.traffic.sent += len as u64;
             counts.writes += 1;
-            if connection.owes_too_much(limits, context.steady) {
+            if connection.owes_too_much(limits, &context.users.users, context.steady) {
                 counts.output_buffer_limit_disconnections += 1;
                 over_limit.push(conn);
                 continue;

@@ -763,10 +763,10 @@ fn refuse_bytes(context: &mut CoreContext, connection: &mut Connection, error: &
 fn request_limits(context: &CoreContext, connection: &Connection) -> RequestLimits {
     RequestLimits {
         max_bulk: context.settings.memory.proto_max_bulk_len,
-        sender: if connection.login.is_authenticated() {
-            Sender::Known
-        } else {
+        sender: if connection.is_stranger(&context.users.users) {
             Sender::Stranger
+        } else {
+            Sender::Known
         },
         ..RequestLimits::default()
     }

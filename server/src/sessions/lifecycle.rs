@@ -372,7 +372,7 @@ impl ServerCore {
         let is_exceeded = Buffer::Pushes.is_exceeded(&context.process, &context.settings);
         let mut slow = Vec::new();
         context.connections.for_each_active(|connection| {
-            if connection.owes_too_much(limits, now)
+            if connection.owes_too_much(limits, &context.users.users, now)
                 || is_exceeded && connection.hoards_pushes(budget, now)
             {
                 slow.push(connection.conn);

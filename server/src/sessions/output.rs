@@ -4,6 +4,7 @@ use super::budgets::Buffer;
 use super::expectation::{Expectation, MAX_ROOM};
 use super::{Connection, Hold};
 use crate::core::context::CoreContext;
+use acl::users::Users;
 use config::topic::memory::{OutputBufferLimit, OutputBufferLimits};
 use engine::order::block::Client;
 use engine::resp::reply_bound::ReplyBound;
@@ -231,12 +232,18 @@ impl Connection {
 
     /// True if the output exceeds the hard limit of the client's class, or the soft limit for too long. The caller then has to
     /// close the connection.
-    pub(crate) fn owes_too_much(&mut self, limits: &OutputBufferLimits, now: SteadyMillis) -> bool {
+    pub(crate) fn owes_too_much(
+        &mut self,
+        limits: &OutputBufferLimits,
+        users: &Users,
+        now: SteadyMillis,
+    ) -> bool {
         let limit = self.output_limit(limits);
         // Late messages that wait behind a reply are no part of what is owed yet.
         let late = (self.output.late as usize).saturating_sub(self.pipeline.held());
         let owed = self.owed().saturating_sub(late) as u64;
-        let too_much = self.exceeds(limit, owed, now);
+        let too_much = self.exceeds(limit, owed, now)
+            || owed > MOST_OWED_TO_STRANGERS && self.is_stranger(users);
         if too_much {
             tracing::warn!(
                 client = self.id, peer = %self.socket.peer, "Client {} closed for overcoming of output buffer limits.",
@@ -269,15 +276,11 @@ impl Connection {
     }
 
     fn exceeds(&mut self, limit: OutputBufferLimit, owed: u64, now: SteadyMillis) -> bool {
-        let is_stranger = !self.login.is_authenticated();
         let is_cut = owed > self.output.bound.bytes() as u64;
         if self.pipeline.is_idle() {
             self.output.bound = ReplyBound::default();
         }
-        if (limit.hard > 0 && owed > limit.hard)
-            || is_cut
-            || (is_stranger && owed > MOST_OWED_TO_STRANGERS)
-        {
+        if (limit.hard > 0 && owed > limit.hard) || is_cut {
             return true;
         }
         if limit.soft == 0 || owed <= limit.soft {

@@ -121,15 +121,22 @@ pub(crate) fn published_users(context: &CoreContext) -> &Published {
     context.process.acl.users(&context.settings)
 }
 
+impl Connection {
+    /// True if the client has yet to authenticate. It need not if the password was removed after it had connected.
+    #[inline]
+    pub(super) fn is_stranger(&self, users: &Users) -> bool {
+        !self.login.is_authenticated() && !users.default_user().is_open()
+    }
+}
+
 /// True if `connection` is authenticated as far as `command` requires it.
 fn is_authenticated_for(
     context: &CoreContext,
     connection: &Connection,
     command: CommandId,
 ) -> bool {
-    connection.login.is_authenticated()
+    !connection.is_stranger(&context.users.users)
         || table().row(command).flags.contains(Flags::NO_AUTH)
-        || context.users.users.default_user().is_open()
 }
 
 /// Checks authentication and permissions for a command that is about to run or to be queued.

@@ -383,3 +383,18 @@ fn unread_invalidations_count_for_the_budget_of_subscribers() {
         ) > 0
     });
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn the_limits_of_strangers_end_with_the_password() {
+    let (server, mut operator) = start(1, "");
+    ask(&mut operator, "CONFIG SET requirepass secret");
+    let client = &mut connect(server.address());
+    assert!(ask(client, "PING").to_string().contains("NOAUTH"));
+    settle(operator.queue_words(&["CONFIG", "SET", "requirepass", ""]));
+    let text = "x".repeat(100_000);
+    assert_eq!(
+        bytes(ask(client, &format!("ECHO {text}"))).len(),
+        text.len()
+    );
+}
