@@ -8,6 +8,7 @@ use super::{Kind, Scope};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
+use crate::sessions::budgets::Buffer;
 use crate::sessions::relocation::end_stand_in;
 use engine::effect::message::Message;
 use engine::resp::reply::{Protocol, ReplyWriter};
@@ -21,12 +22,32 @@ const FULL_QUEUE_BYTES: usize = 16 << 20;
 /// Delay from which messages count as held back by a slow command.
 const LATE_AFTER: Duration = Duration::from_millis(20);
 
-/// The state of the messages that are delivered together.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Delay {
-    Usual,
-    /// They have piled up in the queue, in the mail, or in their publishers' sockets.
-    Late,
+/// Bytes of output after which a delivery applies the limits of clients. At the end of the tick it would be too late: each
+/// subscriber would have a copy of the whole queue.
+const CHECKED_AFTER_BYTES: usize = 2 << 20;
+
+/// Bytes of further copies of late messages that all cores exempt from the limits of clients. The first copy on a core takes the
+/// place of the queued message.
+const MAX_LATE_COPIES: u64 = 256 << 20;
+
+/// The messages that are delivered together.
+#[derive(Default)]
+struct Burst {
+    /// True if they have piled up in the queue, in the mail, or in their publishers' sockets.
+    is_late: bool,
+    /// Bytes of the output, without the first copy of each message.
+    copied: u64,
+    /// Bytes of output since the limits of clients were applied.
+    unchecked: usize,
+}
+
+/// One core's part of [`MAX_LATE_COPIES`], or of a smaller budget.
+fn max_late_copies(context: &CoreContext) -> u64 {
+    let all = match Buffer::Pushes.budget(&context.settings) {
+        0 => MAX_LATE_COPIES,
+        budget => budget.min(MAX_LATE_COPIES),
+    };
+    all / context.engine.active().len().max(1) as u64
 }
 
 /// A message encoded for each RESP version at its first use.
@@ -83,9 +104,14 @@ pub(super) fn publish_and_deliver(core: &mut ServerCore) {
 }
 
 pub(super) fn deliver_due(core: &mut ServerCore) {
-    if core.pubsub.deliver_due(&mut core.context) {
+    let mut burst = Burst::default();
+    while core.pubsub.deliver_due(&mut core.context, &mut burst) {
         // A message may report writes of shards from which this core has had no mail.
         core.log.journaling.learn_from_all(&core.context);
+        if std::mem::take(&mut burst.unchecked) < CHECKED_AFTER_BYTES {
+            return;
+        }
+        core.close_clients_over_limits();
     }
 }
 
@@ -102,20 +128,18 @@ impl CorePubsub {
             && !context.engine.shard_ref().has_notices()
     }
 
-    /// Delivers the entries before which no other can arrive. Returns true if there were any.
-    fn deliver_due(&mut self, context: &mut CoreContext) -> bool {
+    /// Delivers the entries before which no other can arrive, up to [`CHECKED_AFTER_BYTES`]. Returns true if there were any.
+    fn deliver_due(&mut self, context: &mut CoreContext, burst: &mut Burst) -> bool {
         let end = self.progress.complete_below(context);
         let Some(first) = self.queue.first().filter(|first| *first < end) else {
             self.check_fullness(context);
             return false;
         };
         let age = Duration::from_nanos(context.clock.logical.0.saturating_sub(first.stamp().0));
-        let delay = if age.max(context.recent_work()) < LATE_AFTER {
-            Delay::Usual
-        } else {
-            Delay::Late
-        };
-        while let Some(Entry { position, item, .. }) = self.queue.pop_before(end) {
+        burst.is_late |= age.max(context.recent_work()) >= LATE_AFTER;
+        while burst.unchecked < CHECKED_AFTER_BYTES
+            && let Some(Entry { position, item, .. }) = self.queue.pop_before(end)
+        {
             match item {
                 Item::Message(message, Recipients::Bus) => {
                     if let Some(bus) = &context.process.cluster {
@@ -127,10 +151,10 @@ impl CorePubsub {
                     }
                 }
                 Item::Message(message, to @ Recipients::Feeds) => {
-                    deliver(context, &self.remote.feeds, &message, to, delay)
+                    deliver(context, &self.remote.feeds, &message, to, burst)
                 }
                 Item::Message(message, to) => {
-                    deliver(context, &self.subscriptions, &message, to, delay)
+                    deliver(context, &self.subscriptions, &message, to, burst)
                 }
                 Item::Changes(conn, changes) => {
                     context
@@ -175,15 +199,21 @@ fn deliver(
     subscriptions: &Subscriptions,
     message: &Message,
     to: Recipients,
-    delay: Delay,
+    burst: &mut Burst,
 ) {
+    let is_exempt = burst.is_late && burst.copied < max_late_copies(context);
+    let mut is_copy = false;
     let mut send = |kind, name: &[u8], pattern| {
         let mut encoded = Encoded::new(message, pattern);
         for conn in subscriptions.subscribers(kind, name) {
             context.with_connection(conn, None, |connection| {
                 if to != Recipients::MainPort || !connection.forwarding.is_plain() {
                     let len = connection.push_in_order(&mut encoded);
-                    if delay == Delay::Late {
+                    burst.unchecked += len;
+                    if std::mem::replace(&mut is_copy, true) {
+                        burst.copied += len as u64;
+                    }
+                    if is_exempt {
                         connection.output.add_late(len);
                     }
                 }
@@ -269,7 +299,7 @@ mod tests {
             context.connections.put(client);
         }
         pubsub.publish(context, Scope::Global, b"ab", b"x", Ports::All);
-        assert!(pubsub.deliver_due(context));
+        assert!(pubsub.deliver_due(context, &mut Burst::default()));
         let both = "*3 $7 message $2 ab $1 x *4 $8 pmessage $2 a* $2 ab $1 x ";
         assert_eq!(take_output(context, 0), both);
         assert_eq!(take_output(context, 1), "");

@@ -365,15 +365,26 @@ impl ServerCore {
     /// Closes clients that exceed their output buffer limit. This finds those without any activity, too, that have exceeded the
     /// soft limit for too long.
     pub(super) fn close_slow_readers(&mut self) {
+        let context = &self.context;
+        let is_exceeded = Buffer::Pushes.is_exceeded(&context.process, &context.settings);
+        self.close_readers(is_exceeded.then(|| Buffer::Pushes.budget(&context.settings)));
+    }
+
+    /// Applies `client-output-buffer-limit` and `maxmemory-clients` within a tick, to output that no client could read yet.
+    #[cold]
+    pub(crate) fn close_clients_over_limits(&mut self) {
+        self.close_readers(None);
+        self.limit_clients();
+    }
+
+    fn close_readers(&mut self, exceeded_budget: Option<u64>) {
         let context = &mut self.context;
         let limits = &context.settings.memory.client_output_buffer_limit;
         let now = context.steady;
-        let budget = Buffer::Pushes.budget(&context.settings);
-        let is_exceeded = Buffer::Pushes.is_exceeded(&context.process, &context.settings);
         let mut slow = Vec::new();
         context.connections.for_each_active(|connection| {
             if connection.owes_too_much(limits, &context.users.users, now)
-                || is_exceeded && connection.hoards_pushes(budget, now)
+                || exceeded_budget.is_some_and(|budget| connection.hoards_pushes(budget, now))
             {
                 slow.push(connection.conn);
             }

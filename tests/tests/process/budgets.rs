@@ -398,3 +398,27 @@ fn the_limits_of_strangers_end_with_the_password() {
         text.len()
     );
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn limits_close_subscribers_before_each_has_a_copy_of_a_burst() {
+    for limit in [
+        ["client-output-buffer-limit", "pubsub 1mb 0 0"],
+        ["maxmemory-clients", "20mb"],
+    ] {
+        let (server, mut client) = start(2, "");
+        settle(client.queue_words(&["CONFIG", "SET", limit[0], limit[1]]));
+        let mut subscribers = [(); 30].map(|()| connect(server.address()));
+        for subscriber in &mut subscribers {
+            ask(subscriber, "SUBSCRIBE news");
+        }
+        let before = server.peak_resident();
+        let script = "for i = 1, 1200 do redis.call('publish', 'news', ARGV[1]) end";
+        settle(client.queue_words(&["EVAL", script, "0", &"x".repeat(10_000)]));
+        until("subscribers are closed", || {
+            count(&mut client, "clients", "connected_clients") < 10
+        });
+        let grown = server.peak_resident() - before;
+        assert!(grown < 200 << 20, "{limit:?}: {grown}");
+    }
+}
