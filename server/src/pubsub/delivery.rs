@@ -243,6 +243,10 @@ impl Connection {
     /// Returns its length in bytes.
     #[inline]
     fn push_in_order(&mut self, encoded: &mut Encoded<'_>) -> usize {
+        // Nothing follows the reply to QUIT.
+        if self.output.closes() && self.pubsub.first_fence().is_none() {
+            return 0;
+        }
         if self.pipeline.is_idle() {
             let bytes = encoded.bytes(self.protocol);
             self.pubsub.messages = self.pubsub.messages.saturating_add(bytes.len() as u32);
@@ -265,6 +269,9 @@ impl Connection {
     /// Queues a push that has no position, such as a line of MONITOR. If replies are held back, it follows them, as one of them
     /// may confirm the subscription.
     pub(crate) fn push_message(&mut self, bytes: &[u8]) {
+        if self.output.closes() {
+            return;
+        }
         if self.pipeline.held() == 0 && self.pubsub.first_fence().is_none() {
             self.out.extend_from_slice(bytes);
         } else {

@@ -288,6 +288,10 @@ impl Connection {
     /// Queues a message after the replies to all requests received so far. The reply to a blocked command is waited for only if
     /// that command may have caused the message, and only until [`release_invalidations`].
     pub(super) fn push_behind(&mut self, message: &[u8], cause: Cause) {
+        // Nothing follows the reply to QUIT.
+        if self.output.closes() {
+            return;
+        }
         let place = match &self.blocked {
             Some(blocked) if cause == Cause::Foreign => blocked.place(),
             _ => self.pipeline.next_place(),

@@ -360,3 +360,17 @@ fn writes_behind_a_late_pop_run_unless_it_would_have_blocked() {
         assert_eq!(ask(other, "EXISTS behind").number(), Some(runs), "{pop}");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn no_push_follows_the_reply_to_quit() {
+    for shards in [1, 3] {
+        let server = Server::start(shards);
+        let input = b"HELLO 3\r\nCLIENT TRACKING ON BCAST\r\nSUBSCRIBE c\r\nPUBLISH c earlier\r\nSET k 1\r\nQUIT\r\n";
+        let text = String::from_utf8(answers(server.address(), input)).expect("it is text");
+        assert!(
+            text.contains("earlier") && text.ends_with("+OK\r\n"),
+            "{text}"
+        );
+    }
+}
