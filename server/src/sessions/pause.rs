@@ -69,8 +69,7 @@ impl Pause {
 }
 
 impl CoreSessions {
-    /// Pauses commands until `until`. If there is a pause for the same reason, the later end applies, and `what` replaces the
-    /// commands that it holds.
+    /// Pauses commands until `until`. If there is a pause for the same reason, the later end and the stricter kind apply.
     pub(crate) fn begin_pause(
         &mut self,
         context: &mut CoreContext,
@@ -79,8 +78,10 @@ impl CoreSessions {
         what: Paused,
     ) {
         let period = &mut self.pause.periods[reason as usize];
+        if period.what != Paused::All || context.steady >= period.until {
+            period.what = what;
+        }
         period.until = period.until.max(until);
-        period.what = what;
         self.keep_expired(context);
     }
 

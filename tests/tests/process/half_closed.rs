@@ -4,7 +4,7 @@
 //! `DARTER` names the binary (default: the one beside this test).
 
 use darter_tests::real::crowd::{ask, connect, flush};
-use darter_tests::real::replicas::{count, until};
+use darter_tests::real::replicas::{count, follow, until};
 use darter_tests::real::{Client, Scene, Server, run_to_end};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -373,4 +373,34 @@ fn no_push_follows_the_reply_to_quit() {
             "{text}"
         );
     }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_pause_of_all_commands_stays_so_and_lets_replicas_acknowledge() {
+    let options = ["--repl-diskless-sync-delay", "0"];
+    let [primary, replica] = [(); 2].map(|()| Server::with_options(1, &options));
+    follow(&mut connect(replica.address()), primary.address());
+    let [mut writer, mut operator] = [(); 2].map(|()| connect(primary.address()));
+    replica.freeze();
+    writer
+        .queue("SET k 1")
+        .queue("WAIT 1 0")
+        .send()
+        .expect("the server reads");
+    until("the writer waits", || {
+        count(&mut operator, "clients", "blocked_clients") == 1
+    });
+    for line in [
+        "MULTI",
+        "CLIENT PAUSE 600000 ALL",
+        "CLIENT PAUSE 600000 WRITE",
+        "EXEC",
+    ] {
+        ask(&mut operator, line);
+    }
+    operator.queue("GET k").send().expect("the server reads");
+    replica.thaw();
+    assert_eq!(flush(&mut writer)[1].number(), Some(1));
+    assert!(operator.is_silent_for(Duration::from_millis(50)));
 }

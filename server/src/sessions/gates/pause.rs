@@ -27,7 +27,8 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let core = &candidate.core;
     let is_held = match core.sessions.pause.what(core.context.steady) {
         None => false,
-        Some(Paused::All) => true,
+        // Without its acknowledgements a replica would time out, and WAIT would not end.
+        Some(Paused::All) => !candidate.connection.is_replica(),
         // Within MULTI, a write is held although it would only be queued.
         Some(Paused::Writes) => candidate.has_any(WRITES),
     };
