@@ -297,3 +297,14 @@ fn a_full_table_makes_room_for_the_keys_in_use() {
         .sum();
     assert!((200..400).contains(&total), "{total}");
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn no_client_has_the_id_zero() {
+    let server = Server::start(1);
+    let reply = ask(
+        &mut connect(server.address()),
+        "CLIENT TRACKING ON REDIRECT 0",
+    );
+    assert!(reply.to_string().contains("does not exist"), "{reply}");
+}

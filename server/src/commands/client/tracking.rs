@@ -49,7 +49,7 @@ pub(super) const TRACKING: Command = row(
 
 fn tracking(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let options = TrackingOptions::read(args)?;
-    let Some(id) = options.redirect.filter(|id| *id != 0) else {
+    let Some(id) = options.redirect else {
         return switch(call, args, options, None, reply);
     };
     if id == call.connection.id {
