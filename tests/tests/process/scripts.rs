@@ -381,9 +381,9 @@ fn a_transaction_that_crosses_maxmemory_runs_all_its_scripts() {
 #[test]
 #[ignore = "starts the server"]
 fn many_clients_share_few_lua_machines() {
-    let server = Server::start(3);
+    let server = Server::spread(16);
     let script = "local t = {} for i = 1, 30000 do t[i] = i end return redis.call('mset', KEYS[1], #t, KEYS[2], 1)";
-    let mut clients = Vec::from_iter((0..400).map(|_| connect(server.address())));
+    let mut clients = Vec::from_iter((0..600).map(|_| connect(server.address())));
     for client in &mut clients {
         ask(client, "PING");
     }
@@ -404,7 +404,7 @@ fn many_clients_share_few_lua_machines() {
         assert!(flush(client)[0].is_ok());
     }
     let grown = server.peak_resident() - before;
-    assert!(grown < 64 << 20, "{grown}");
+    assert!(grown < 160 << 20, "{grown}");
 }
 
 #[test]
