@@ -12,7 +12,7 @@ use crate::commands::about::time::write_time;
 use crate::monitoring::monitor::Observers;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::pass_script_gates;
-use config::identity::{redis_version, reports_redis_8};
+use config::identity::redis_version;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::Undo;
@@ -153,9 +153,6 @@ impl Host for ScriptHost<'_, '_> {
         let command = table()
             .find_command(&args)
             .ok_or("ERR Invalid command passed to redis.acl_check_cmd()")?;
-        if reports_redis_8() && !table().row(command).arity.admits(args.len()) {
-            return Err("ERR Wrong number of args for redis.acl_check_cmd()");
-        }
         Ok(context.permissions.may_run(context.db, command, &args))
     }
 

@@ -324,34 +324,32 @@ fn a_slow_script_has_one_time_on_all_shards() {
 #[test]
 #[ignore = "starts the server"]
 fn a_restricted_user_may_check_each_command_with_few_arguments() {
-    for (version, answer) in [("7.2.4", "+true"), ("8.8.0", "Wrong number of args")] {
-        let server = Server::with_options(1, &["--redis-version", version]);
-        let client = &mut connect(server.address());
-        let names = ask(client, "COMMAND LIST");
-        assert!(
-            ask(
-                client,
-                "ACL SETUSER default resetkeys resetchannels ~a* &a*"
-            )
-            .is_ok()
-        );
-        let script = "local words = {} for word in ARGV[1]:gmatch('[^|]+') do words[#words + 1] = word end \
-        for i = 1, 6 do pcall(redis.acl_check_cmd, unpack(words)) words[#words + 1] = 1 end return 1";
-        for name in names.elements() {
-            let name = name.to_string();
-            assert_eq!(
-                eval(client, script, &[], &[name.trim_matches('"')]),
-                Reply::Integer(1)
-            );
-        }
-        let reply = eval(
+    let server = Server::start(1);
+    let client = &mut connect(server.address());
+    let names = ask(client, "COMMAND LIST");
+    assert!(
+        ask(
             client,
-            "return {ok = tostring(redis.acl_check_cmd('set'))}",
-            &[],
-            &[],
+            "ACL SETUSER default resetkeys resetchannels ~a* &a*"
+        )
+        .is_ok()
+    );
+    let script = "local words = {} for word in ARGV[1]:gmatch('[^|]+') do words[#words + 1] = word end \
+        for i = 1, 6 do pcall(redis.acl_check_cmd, unpack(words)) words[#words + 1] = 1 end return 1";
+    for name in names.elements() {
+        let name = name.to_string();
+        assert_eq!(
+            eval(client, script, &[], &[name.trim_matches('"')]),
+            Reply::Integer(1)
         );
-        assert!(reply.to_string().contains(answer), "{reply}");
     }
+    let reply = eval(
+        client,
+        "return {ok = tostring(redis.acl_check_cmd('set'))}",
+        &[],
+        &[],
+    );
+    assert_eq!(reply.to_string(), "+true");
 }
 
 #[test]
