@@ -223,18 +223,18 @@ impl<I: Item> BareTable<I> {
         }
     }
 
-    /// Returns a random item. All items are equally likely if hashes are evenly distributed.
+    /// Returns a random item. All items are equally likely, however their hashes are distributed.
     pub(crate) fn random(&self, random: &mut dyn FnMut() -> u64) -> Option<I::Ref<'_>> {
         const ATTEMPTS: usize = 1000;
         if self.len() == 0 {
             return None;
         }
         let segments = self.segments();
-        // Draws cells as if every segment had 64 buckets and rejects those that do not exist, so that all cells are
+        // Draws cells as if every segment were the largest and rejects those that do not exist, so that all cells are
         // equally likely.
-        let cells = match segments {
-            [segment] => segment.cells(),
-            _ => 64 * super::shape::BUCKET_CELLS,
+        let cells = match self {
+            BareTable::Small(segment) => segment.cells(),
+            BareTable::Large(directory) => directory.most_cells(),
         };
         for _ in 0..ATTEMPTS {
             let segment = &segments[below(random(), segments.len())];
@@ -245,9 +245,19 @@ impl<I: Item> BareTable<I> {
                 return Some(item);
             }
         }
-        segments
-            .iter()
-            .find_map(|segment| (0..segment.cells()).find_map(|cell| segment.at(cell)))
+        // Nearly all positions are empty, as after removals in the order of a scan.
+        let mut number = below(random(), self.len());
+        for segment in segments {
+            match number.checked_sub(segment.len() as usize) {
+                Some(rest) => number = rest,
+                None => {
+                    return (0..segment.cells())
+                        .filter_map(|cell| segment.at(cell))
+                        .nth(number);
+                }
+            }
+        }
+        None
     }
 
     /// Divides the cells into as many parts as there are items, and visits the cells of some parts. Each item belongs to exactly

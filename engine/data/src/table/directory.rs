@@ -28,6 +28,8 @@ pub(crate) struct Directory<I: Item> {
     len: usize,
     /// Memory of all segments in bytes.
     segment_bytes: usize,
+    /// No segment has more cells than this. It falls only when the directory changes its depth.
+    most_cells: usize,
 }
 
 impl<I: Item + Clone> Clone for Directory<I> {
@@ -46,6 +48,7 @@ impl<I: Item> Directory<I> {
         Directory {
             len: segment.len() as usize,
             segment_bytes: segment.shape().bytes(),
+            most_cells: segment.cells(),
             positions: vec![segment],
             depth: 0,
             deepest: 1,
@@ -63,6 +66,7 @@ impl<I: Item> Directory<I> {
         Directory {
             deepest: positions.len() as u32,
             segment_bytes: positions.len() * shape.bytes(),
+            most_cells: positions[0].cells(),
             positions,
             depth,
             len: 0,
@@ -104,6 +108,15 @@ impl<I: Item> Directory<I> {
         &self.positions
     }
 
+    /// An upper bound of the cells of one segment.
+    pub(crate) fn most_cells(&self) -> usize {
+        self.most_cells
+    }
+
+    fn recount_cells(&mut self) {
+        self.most_cells = self.positions.iter().map(Segment::cells).max().unwrap_or(0);
+    }
+
     /// Removes the last segment that has items. After the first call, lookups are invalid.
     pub(crate) fn pop_segment(&mut self) -> Option<Segment<I>> {
         loop {
@@ -131,6 +144,7 @@ impl<I: Item> Directory<I> {
         self.segment_bytes =
             self.segment_bytes + shape.bytes() - self.segment(hash).shape().bytes();
         self.segment_mut(hash).reshape(shape, seed);
+        self.most_cells = self.most_cells.max(self.segment(hash).cells());
     }
 
     fn can_split(&self, depth: u8) -> bool {
@@ -149,6 +163,7 @@ impl<I: Item> Directory<I> {
         let whole = std::mem::replace(&mut self.positions[first], Segment::empty(depth));
         self.segment_bytes -= whole.shape().bytes();
         let [lower, upper] = whole.split(seed);
+        self.most_cells = self.most_cells.max(lower.cells()).max(upper.cells());
         self.segment_bytes += lower.shape().bytes() + upper.shape().bytes();
         self.set_depths(first, 2 * half, depth + 1);
         self.positions[first] = lower;
@@ -168,6 +183,7 @@ impl<I: Item> Directory<I> {
         }
         self.depth += 1;
         self.deepest = 0;
+        self.recount_cells();
     }
 
     fn set_depths(&mut self, first: usize, count: usize, depth: u8) {
@@ -203,6 +219,7 @@ impl<I: Item> Directory<I> {
         self.set_depths(first, 2 * width, depth - 1);
         self.segment_bytes -= lower.shape().bytes() + upper.shape().bytes();
         self.positions[first] = Segment::merge(lower, upper, seed);
+        self.most_cells = self.most_cells.max(self.positions[first].cells());
         self.segment_bytes += self.positions[first].shape().bytes();
         if depth == self.depth {
             self.deepest -= 2;
@@ -232,6 +249,7 @@ impl<I: Item> Directory<I> {
             .iter()
             .filter(|segment| segment.depth() == self.depth);
         self.deepest = deepest.count() as u32;
+        self.recount_cells();
     }
 
     /// Removes the only segment, or returns None if there are several.
@@ -258,6 +276,7 @@ impl<I: Item> Directory<I> {
             let segment = &self.positions[at];
             let width = 1 << (self.depth - segment.depth());
             assert_eq!(at % width, 0);
+            assert!(segment.cells() <= self.most_cells);
             for other in &self.positions[at + 1..at + width] {
                 assert_eq!((other.len(), other.depth()), (0, segment.depth()));
             }

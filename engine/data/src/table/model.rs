@@ -228,3 +228,27 @@ fn a_scan_of_any_step_size_meets_each_item_once() {
         assert_eq!(met.len(), table.len());
     }
 }
+
+/// The items of one page of a scan share a prefix of their hashes.
+#[test]
+#[cfg_attr(miri, ignore = "needs many items")]
+fn items_with_similar_hashes_are_drawn_equally_often() {
+    const ITEMS: usize = 700;
+    const DRAWS: usize = 25;
+    let mut table = Table::new(HashSeed(11));
+    let names = (0u64..).map(u64::to_le_bytes);
+    let similar =
+        names.filter(|name| super::hash::Probe::new(name, HashSeed(11)).hash() >> 56 == 0);
+    similar
+        .take(ITEMS)
+        .for_each(|name| assert!(add(&mut table, &name)));
+    let mut random = Random::new(1);
+    let mut counts = HashMap::<_, usize>::new();
+    for _ in 0..ITEMS * DRAWS {
+        *counts
+            .entry(table.random(&mut random).unwrap().bytes())
+            .or_default() += 1;
+    }
+    assert_eq!(counts.len(), ITEMS);
+    assert!(counts.values().all(|count| *count < 3 * DRAWS));
+}
