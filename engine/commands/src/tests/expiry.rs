@@ -2,6 +2,7 @@
 
 use crate::driver::{LATER, run, run_later, shard};
 use engine::budget::Budget;
+use engine::shard::DbIndex;
 use engine::shard::eviction::Room;
 use engine::time::Stamp;
 
@@ -46,4 +47,24 @@ fn a_batch_ends_when_it_has_given_an_index_a_step_of_work() {
     shard.update_indexes(Stamp(u64::MAX), &mut Budget::new(usize::MAX));
     assert_eq!(shard.expire_some(LATER, 32), 1);
     assert!(shard.is_expiry_behind());
+}
+
+#[test]
+fn hashes_with_one_repeated_deadline_need_a_bounded_schedule() {
+    const KEYS: usize = 1000;
+    let mut shard = shard();
+    for turn in 0..40 * KEYS {
+        let key = turn % KEYS;
+        run(&mut shard, &format!("DEL {{h}}{key}"));
+        run(
+            &mut shard,
+            &format!("HSETEX {{h}}{key} PX 500 FIELDS 1 f v"),
+        );
+    }
+    let bytes = shard.database(DbIndex(0)).table_bytes();
+    assert!(bytes < 150 * KEYS, "{bytes}");
+    for _ in 0..KEYS {
+        shard.expire_some(LATER, 32);
+    }
+    assert!(shard.database(DbIndex(0)).is_empty());
 }

@@ -532,7 +532,7 @@ impl Database {
         if self.wheel.len() <= 2 * self.expiring + STALE_ALLOWED {
             return;
         }
-        for due in self.wheel.take_for_sweep() {
+        for due in self.wheel.take_for_sweep(self.expiring) {
             let time = self.wheel.time_of(due.key);
             let wheel = &mut self.wheel;
             for_each_scheduled(
@@ -541,7 +541,7 @@ impl Database {
                 due.key,
                 &mut |mut entry, expiry| {
                     if entry.mark() == WheelMark::Early || due.is_for(expiry) || expiry <= time {
-                        wheel.insert(due.key, expiry);
+                        wheel.put_back(&due, expiry);
                         entry.set_mark(WheelMark::Exact);
                     }
                 },
@@ -552,7 +552,7 @@ impl Database {
     /// Schedules a check for expired fields of the hash at `key`.
     pub fn wake_for_fields(&mut self, key: Key<'_>, at: UnixMillis) {
         self.field_wheel.insert(KeyId::of(&key), at);
-        for due in self.field_wheel.sweep_now_and_then() {
+        for due in self.field_wheel.sweep_now_and_then(self.len) {
             let wheel = &mut self.field_wheel;
             for_each_match(&mut self.chunks, self.seed, due.key, &mut |entry| {
                 let _ = wheel.put_back(&due, entry);
@@ -572,7 +572,7 @@ impl Database {
                 return false;
             }
             let mut found = false;
-            for due in self.field_wheel.sweep() {
+            for due in self.field_wheel.sweep(self.len) {
                 let wheel = &mut self.field_wheel;
                 for_each_match(&mut self.chunks, self.seed, due.key, &mut |entry| {
                     found |= wheel.put_back(&due, entry);

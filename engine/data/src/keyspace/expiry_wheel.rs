@@ -12,6 +12,11 @@
 //! gets another expiry. It is dropped when it is due, or by a sweep that runs when stale positions outnumber the keys.
 //! 24 bits store the exact millisecond in levels 0 to 3 (50 days ahead). Later times are rounded down to a span, and
 //! their positions are checked early.
+//!
+//! A key that loses its expiry and gets the same one again has two equal positions, which both look valid. So the sweep
+//! of a [crowded](is_crowded) wheel remembers the positions that it has kept in a bucket, and drops their duplicates.
+
+use std::collections::BTreeSet;
 
 use super::key::Key;
 use super::window::Window;
@@ -27,6 +32,13 @@ const TIME_BITS: u32 = 24;
 const LATEST: u64 = (1 << (8 * LEVELS)) - 1;
 /// Number of positions in a chunk, which a sweep processes at once.
 const CHUNK: usize = 128;
+/// About the bytes that the sweep needs to remember a position.
+const KEPT_BYTES: usize = 16;
+
+/// True if there are more positions for so many keys than a sweep leaves unless they are duplicates.
+pub(super) fn is_crowded(positions: usize, keys: usize) -> bool {
+    positions > 3 * keys + 64 * CHUNK
+}
 
 /// Identifies a key by its slot and 26 bits of its hash. Several keys can have the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -249,6 +261,32 @@ struct Sweep {
     level: usize,
     bucket: usize,
     chunks_left: Option<usize>,
+    /// The positions of this bucket that were put back since the wheel was found crowded.
+    /// Invariant: equal positions in the chunks that are left were inserted before that, so no key depends on them.
+    kept: Option<BTreeSet<u64>>,
+}
+
+impl Sweep {
+    /// Keeps the invariant of `kept`. To be called before the newest position of a bucket is removed or moved.
+    #[inline]
+    fn before_pop(&mut self, level: usize, bucket: usize, held: &Bucket) {
+        if let Some(kept) = &mut self.kept
+            && self.level == level
+            && self.bucket == bucket
+            && let Some(held) = &held.0
+        {
+            let mut full = held.full.iter();
+            let newest = held.last.last().or_else(|| full.next_back()?.last());
+            if let Some(newest) = newest {
+                kept.remove(newest);
+            }
+            // A chunk that is no longer full takes new positions.
+            self.chunks_left = self.chunks_left.min(Some(full.len()));
+            if self.chunks_left == Some(0) {
+                self.kept = None;
+            }
+        }
+    }
 }
 
 impl ExpiryWheel {
@@ -260,7 +298,7 @@ impl ExpiryWheel {
                 + size_of_val(level.buckets.values())
                 + filled as usize * size_of::<Positions>()
         });
-        of_levels.sum()
+        of_levels.sum::<usize>() + self.sweep.kept.as_ref().map_or(0, BTreeSet::len) * KEPT_BYTES
     }
 
     /// Number of positions, including stale ones.
@@ -278,6 +316,14 @@ impl ExpiryWheel {
             .get_or_insert_with(Level::new)
             .push(bucket, position);
         self.len += 1;
+    }
+
+    /// Schedules a key again whose position the last [`ExpiryWheel::take_for_sweep`] has returned.
+    pub(super) fn put_back(&mut self, due: &Due, at: UnixMillis) {
+        if let Some(kept) = &mut self.sweep.kept {
+            kept.insert(pack(due.key, self.sweep.level, due.from.0 as u64));
+        }
+        self.insert(due.key, at);
     }
 
     /// Returns the level, the bucket and the packed position for a key that is due at `at`.
@@ -388,6 +434,8 @@ impl ExpiryWheel {
 
     fn pop(&mut self, level: usize, bucket: usize) -> Option<u64> {
         let found = self.levels[level].as_mut()?;
+        self.sweep
+            .before_pop(level, bucket, found.buckets.at(bucket));
         let position = found.buckets.at(bucket).pop();
         found.note_emptied(bucket);
         self.len -= usize::from(position.is_some());
@@ -409,6 +457,8 @@ impl ExpiryWheel {
                     number -= held;
                     continue;
                 }
+                self.sweep
+                    .before_pop(level, bucket, found.buckets.at(bucket));
                 let position = found.buckets.at(bucket).take(number)?;
                 found.note_emptied(bucket);
                 self.len -= 1;
@@ -431,14 +481,15 @@ impl ExpiryWheel {
         }
     }
 
-    /// Removes one chunk of positions and returns it without duplicates. The caller inserts the valid ones again.
+    /// Removes one chunk of positions and returns it without duplicates. The caller puts the valid ones back.
     /// Successive calls cover the whole wheel in turn.
-    pub(super) fn take_for_sweep(&mut self) -> Vec<Due> {
+    pub(super) fn take_for_sweep(&mut self, is_crowded: bool) -> Vec<Due> {
         for _ in 0..=LEVELS {
             let Sweep {
                 level,
                 bucket,
                 chunks_left,
+                ..
             } = self.sweep;
             let start = self.start_of(level, bucket);
             let Some(found) = self.levels[level].as_deref_mut() else {
@@ -469,7 +520,7 @@ impl ExpiryWheel {
                         Some(bucket) => Sweep {
                             level,
                             bucket,
-                            chunks_left: None,
+                            ..Sweep::default()
                         },
                         None => Sweep {
                             level: (level + 1) % LEVELS,
@@ -483,6 +534,10 @@ impl ExpiryWheel {
             self.len -= chunk.len();
             chunk.sort_unstable();
             chunk.dedup();
+            if is_crowded || self.sweep.kept.is_some() {
+                let kept = self.sweep.kept.get_or_insert_default();
+                chunk.retain(|position| !kept.contains(position));
+            }
             return chunk
                 .into_iter()
                 .map(|position| unpack(position, level, start))
@@ -642,7 +697,7 @@ mod tests {
         }
         let mut seen = 0;
         for _ in 0..2000 {
-            seen += wheel.take_for_sweep().len();
+            seen += wheel.take_for_sweep(false).len();
         }
         assert_eq!((seen, wheel.len()), (1000, 0));
     }

@@ -6,7 +6,7 @@
 //! are due or swept.
 
 use super::entry::EntryMut;
-use super::expiry_wheel::{Due, KeyId, Step};
+use super::expiry_wheel::{Due, KeyId, Step, is_crowded};
 use super::wheels::Wheels;
 use crate::key::partition::{Partition, Partitioning};
 use crate::time::UnixMillis;
@@ -18,6 +18,8 @@ use crate::value::hash::Hash;
 const STALE_ALLOWED: usize = 4096;
 /// Number of insertions after which a chunk of 128 positions is swept. Thus sweeping keeps up with insertions.
 const SWEEP_EVERY: u32 = 128;
+/// The same for a crowded wheel, which has to shrink.
+const SWEEP_CROWDED_EVERY: u32 = 32;
 
 /// Schedule of expiring hash fields.
 pub(super) struct FieldWheel {
@@ -64,18 +66,23 @@ impl FieldWheel {
     }
 
     /// Removes a chunk of positions for inspection if a sweep is due. The caller passes them to
-    /// [`FieldWheel::put_back`], which keeps the valid ones.
-    pub(super) fn sweep_now_and_then(&mut self) -> Vec<Due> {
-        if self.since_sweep < SWEEP_EVERY || self.wheel.len() <= STALE_ALLOWED {
+    /// [`FieldWheel::put_back`], which keeps the valid ones. The database has `keys` keys.
+    pub(super) fn sweep_now_and_then(&mut self, keys: usize) -> Vec<Due> {
+        let period = if is_crowded(self.len(), keys) {
+            SWEEP_CROWDED_EVERY
+        } else {
+            SWEEP_EVERY
+        };
+        if self.since_sweep < period || self.wheel.len() <= STALE_ALLOWED {
             return Vec::new();
         }
         self.since_sweep = 0;
-        self.wheel.take_for_sweep()
+        self.wheel.take_for_sweep(keys)
     }
 
     /// Removes a chunk of positions for inspection, like [`FieldWheel::sweep_now_and_then`], but always.
-    pub(super) fn sweep(&mut self) -> Vec<Due> {
-        self.wheel.take_for_sweep()
+    pub(super) fn sweep(&mut self, keys: usize) -> Vec<Due> {
+        self.wheel.take_for_sweep(keys)
     }
 
     /// Inserts a swept position again if it is the valid one of this entry. Returns true if the entry is a hash with
@@ -83,7 +90,7 @@ impl FieldWheel {
     pub(super) fn put_back(&mut self, due: &Due, entry: EntryMut<'_>) -> bool {
         if let Some(alarm) = cold_alarm(&entry) {
             if due.is_for(alarm) || alarm <= self.wheel.time_of(due.key) {
-                self.wheel.insert(due.key, alarm);
+                self.wheel.put_back(due, alarm);
             }
             return true;
         }
@@ -98,7 +105,7 @@ impl FieldWheel {
         if let Some(alarm) = alarm
             && (due.is_for(alarm) || alarm <= self.wheel.time_of(due.key))
         {
-            self.wheel.insert(due.key, alarm);
+            self.wheel.put_back(due, alarm);
         }
         true
     }

@@ -467,17 +467,30 @@ fn no_insertion_or_removal_moves_many_entries() {
 /// Keys that are repeatedly deleted and set again with an expiry leave stale positions, which must not accumulate.
 #[test]
 fn stale_positions_are_swept() {
+    assert_positions_stay_few(1000, |turn| 86_400_000 + turn);
+}
+
+#[test]
+fn positions_for_one_repeated_deadline_are_swept() {
+    assert_positions_stay_few(4000, |_| 86_400_000);
+}
+
+fn assert_positions_stay_few(keys: u64, deadline: fn(i64) -> i64) {
     let mut db = Database::new(SEED);
     let mut dice = Dice(5);
     for turn in 0..300_000i64 {
-        let name = format!("lock:{}", dice.below(1000));
+        let name = format!("lock:{}", dice.below(keys));
+        // Eviction reorders the positions.
+        if turn % 16 == 0 {
+            db.random_expiring(|| dice.roll(), |_| {});
+        }
         if turn % 3 == 0 {
             db.delete(key(name.as_bytes()));
         } else {
             db.put(
                 key(name.as_bytes()),
                 NewValue::Int(turn),
-                Some(UnixMillis(86_400_000 + turn)),
+                Some(UnixMillis(deadline(turn))),
                 0,
             );
         }

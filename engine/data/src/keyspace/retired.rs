@@ -159,7 +159,7 @@ impl Retired {
             } else if let Some(chunk) = self.chunks.pop() {
                 self.slots = chunk.into_tables();
             } else if self.wheel.len() > 0 {
-                self.wheel.take_for_sweep();
+                self.wheel.take_for_sweep(self.wheel.len());
                 freed += 8;
             } else if let Some(records) = self.large_keys.last_mut() {
                 match records.pop_last() {

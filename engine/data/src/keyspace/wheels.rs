@@ -1,7 +1,7 @@
 //! The [expiry wheels](super::expiry_wheel) of a database. Each partition has its own, so that it
 //! can move to another core in constant time.
 
-use super::expiry_wheel::{Due, ExpiryWheel, KeyId, Step};
+use super::expiry_wheel::{Due, ExpiryWheel, KeyId, Step, is_crowded};
 use crate::key::partition::{ByPartition, Partition, Partitioning};
 use crate::random::GOLDEN_STEP;
 use crate::table::bare_table::below;
@@ -50,6 +50,11 @@ impl Wheels {
             wheel.step(self.time);
         }
         wheel.insert(key, at);
+        self.len += 1;
+    }
+
+    pub(super) fn put_back(&mut self, due: &Due, at: UnixMillis) {
+        self.wheels.at_slot(due.key.slot()).put_back(due, at);
         self.len += 1;
     }
 
@@ -122,11 +127,14 @@ impl Wheels {
         })
     }
 
-    /// Wheels take turns in proportion to their positions.
-    pub(super) fn take_for_sweep(&mut self) -> Vec<Due> {
+    /// Wheels take turns in proportion to their positions. At most `keys` keys need one.
+    pub(super) fn take_for_sweep(&mut self, keys: usize) -> Vec<Due> {
+        let is_crowded = is_crowded(self.len, keys);
         self.swept = self.swept.wrapping_add(GOLDEN_STEP);
         let partition = self.partition_at(self.swept);
-        partition.map_or_else(Vec::new, |it| self.change(it, ExpiryWheel::take_for_sweep))
+        partition.map_or_else(Vec::new, |partition| {
+            self.change(partition, |wheel| wheel.take_for_sweep(is_crowded))
+        })
     }
 
     /// Takes all positions, and keeps the time.
