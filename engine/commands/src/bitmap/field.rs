@@ -1,7 +1,6 @@
 //! BITFIELD and BITFIELD_RO: integers of any width in a string.
 
 use super::bit::EVENT;
-use super::bit_offset::BitOffset;
 use super::field_operation::{Action, FieldOperation};
 use crate::string::stored::raw;
 use engine::command::args::Args;
@@ -98,10 +97,18 @@ fn bitfield(
         return read(context, args.at(1), &operations, reply);
     }
     if let Some(mut string) = context.edit_string(args.at(1))? {
-        let offsets = operations.iter().map(|operation| operation.offset);
-        let first = offsets.min().map_or(0, BitOffset::byte);
-        let bytes = string.bytes_mut_in(first..needed);
-        let changed = run(&operations, needed, bytes, reply);
+        let grows = string.get().len() < needed;
+        if grows {
+            string.part_mut(needed..needed);
+        }
+        // A script or a snapshot saves the bytes of each write, and not those between them.
+        for write in operations
+            .iter()
+            .filter(|operation| operation.action != Action::Get)
+        {
+            string.bytes_mut_in(write.offset.byte()..write.bytes_needed());
+        }
+        let changed = run(&operations, string.bytes_mut_in(0..0), reply).max(usize::from(grows));
         if changed > 0 {
             string.counts(changed);
             string.commit(EVENT);
@@ -110,23 +117,16 @@ fn bitfield(
         }
         return Ok(());
     }
-    let mut bytes = Vec::new();
-    let changed = run(&operations, needed, &mut bytes, reply);
+    let mut bytes = vec![0; needed];
+    let changed = run(&operations, &mut bytes, reply).max(1);
     context.put(args.at(1), raw(bytes), Ttl::Clear, EVENT);
     context.counts(changed);
     Ok(())
 }
 
-/// Runs all operations. Returns the number of operations that changed the string, at least 1 if the string grew.
-fn run(
-    operations: &[FieldOperation],
-    needed: usize,
-    bytes: &mut Vec<u8>,
-    reply: &mut ReplyWriter<'_>,
-) -> usize {
-    let grows = bytes.len() < needed;
+/// Runs all operations. Returns the number of operations that changed the string.
+fn run(operations: &[FieldOperation], bytes: &mut [u8], reply: &mut ReplyWriter<'_>) -> usize {
     let mut changed = 0;
-    bytes.resize(needed.max(bytes.len()), 0);
     reply.array(operations.len());
     for operation in operations {
         let Some((new, answer)) = operation.outcome(bytes) else {
@@ -139,7 +139,7 @@ fn run(
         }
         reply.integer(answer);
     }
-    changed.max(usize::from(grows))
+    changed
 }
 
 fn read(

@@ -23,7 +23,7 @@ pub(super) const APPEND: Command = Command {
     docs: Docs::new(
         "string",
         "2.0.0",
-        "O(1) amortized, as the buffer doubles whenever it is full",
+        "O(1) amortized, as the buffer grows in proportion to its size",
         "Appends to the string at a key, or creates the key",
     )
     .arguments(&[
@@ -46,9 +46,8 @@ fn append(
     if let Some(mut string) = context.edit_string(key)? {
         let end = string.get().len();
         check_length(&limits, end as u64, tail.len() as u64)?;
-        let bytes = string.bytes_mut_in(end..end);
-        bytes.extend_from_slice(tail);
-        reply.count(bytes.len());
+        string.part_mut(end..end + tail.len()).copy_from_slice(tail);
+        reply.count(end + tail.len());
         string.commit(EVENT);
         return Ok(());
     }

@@ -6,6 +6,7 @@ mod changes;
 mod expiry;
 mod garbage;
 mod heads;
+mod memory;
 mod own_expiries;
 mod snapshot;
 mod table;

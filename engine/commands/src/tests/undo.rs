@@ -50,6 +50,7 @@ const COMMANDS: &[&str] = &[
     "DELEX T IFNE E", "DELEX K", "DELIFEQ T E", "SET T E IFNE E", "MSETEX 2 T E T N PX 400", "INCREX T UBOUND N PX 300",
     "SET T E", "SET T N PX 400", "MSET T E T N", "INCR T", "DECR T", "INCRBY T I", "DECRBY T I", "INCRBYFLOAT T 0.5",
     "APPEND T E", "SETRANGE T N E", "SETRANGE T 400 E", "SETBIT T 4000 1", "SETBIT T N 1", "BITFIELD T INCRBY u8 N N",
+    "BITFIELD T SET u8 N N GET u8 900 INCRBY i13 3995 I SET u4 N N",
     "GETDEL T", "GETEX T PX 300", "PFADD T E", "PFCOUNT T",
     "BF.RESERVE B 0.1 2", "BF.ADD B E", "BF.MADD B E E E", "BF.INSERT B CAPACITY 1 ITEMS E E", "BF.LOADCHUNK B 9 E",
     "CF.RESERVE cf 4", "CF.ADD cf E", "CF.ADDNX cf E", "CF.INSERT cf CAPACITY 4 ITEMS E E", "CF.INSERTNX cf ITEMS E E", "CF.DEL cf E",
@@ -294,9 +295,18 @@ fn a_record_refuses_commands_when_it_is_full_and_those_without_keys() {
     run(&mut shard, "SETRANGE k 3000000 x");
     shard.begin_recording(None);
     assert!(!run_recorded(&mut shard, NOW, "FLUSHDB"));
-    let line = "BITFIELD k SET u8 8 1 SET u8 16000000 1";
+    let line = &format!("SETRANGE k 1 {}", "x".repeat(2_000_000));
     let done = (0..100).take_while(|_| run_recorded(&mut shard, NOW, line));
     assert_eq!(done.count(), MAX_PART_BYTES.div_ceil(2_000_000));
+}
+
+#[test]
+fn the_bytes_between_two_bit_fields_are_not_saved() {
+    let mut shard = shard();
+    run(&mut shard, "SETRANGE k 3000000 x");
+    shard.begin_recording(None);
+    let line = "BITFIELD k SET u8 8 1 SET u8 16000000 1";
+    assert!((0..100).all(|_| run_recorded(&mut shard, NOW, line)));
 }
 
 #[test]

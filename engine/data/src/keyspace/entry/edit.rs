@@ -165,6 +165,8 @@ impl<'a> EntryMut<'a> {
     /// Returns a range of the string's bytes for changes, after appending zeros if it is too short.
     /// Afterwards the string has the encoding "raw". A short one stays in its entry unless it grows.
     pub fn into_part_mut(self, part: Range<usize>) -> &'a mut [u8] {
+        /// A longer string grows by a sixteenth, as its spare room counts towards `maxmemory`.
+        const MAX_DOUBLED_BYTES: usize = 1 << 20;
         let entry = self.entry();
         if entry.header().kind() == Kind::InlineRaw
             && let (start, len) = entry.run_at(entry.value_at())
@@ -175,6 +177,9 @@ impl<'a> EntryMut<'a> {
             return &mut bytes[part];
         }
         let bytes = self.into_bytes_mut(part.clone());
+        if part.end > bytes.capacity().max(MAX_DOUBLED_BYTES) {
+            bytes.reserve_exact((part.end - bytes.len()).max(bytes.len() / 16));
+        }
         bytes.resize(bytes.len().max(part.end), 0);
         &mut bytes[part]
     }
