@@ -138,10 +138,20 @@ impl Nodes {
         self.tidy();
     }
 
-    /// Removes the nodes that have become empty.
-    pub(super) fn remove_empty(&mut self) {
-        self.ring.retain(|node| node.len() > 0);
-        self.bytes = self.ring.iter().map(Node::allocated).sum();
+    /// Removes the nodes of a range that have become empty.
+    pub(super) fn remove_empty(&mut self, among: Range<usize>) {
+        let mut end = among.start;
+        for at in among.clone() {
+            if self.ring[at].len() > 0 {
+                self.ring.swap(end, at);
+                end += 1;
+            }
+        }
+        self.bytes -= self
+            .ring
+            .drain(end..among.end)
+            .map(|node| node.allocated())
+            .sum::<usize>();
         self.tidy();
     }
 

@@ -265,7 +265,8 @@ impl Quicklist {
     }
 
     pub(super) fn remove_equal(&mut self, from: End, wanted: &Wanted<'_>, max: usize) -> usize {
-        let (count, mut left, mut has_empty) = (self.nodes.len(), max, false);
+        let (count, mut left) = (self.nodes.len(), max);
+        let mut emptied = count..0;
         for step in 0..count {
             let at = match from {
                 End::Front => step,
@@ -277,11 +278,13 @@ impl Quicklist {
             if self.nodes[at].find(wanted).is_some() {
                 let mut node = self.nodes.change(at);
                 left -= node.remove_equal(from, wanted, left);
-                has_empty |= node.len() == 0;
+                if node.len() == 0 {
+                    emptied = emptied.start.min(at)..emptied.end.max(at + 1);
+                }
             }
         }
-        if has_empty {
-            self.nodes.remove_empty();
+        if !emptied.is_empty() {
+            self.nodes.remove_empty(emptied);
         }
         self.len -= max - left;
         max - left
