@@ -75,6 +75,26 @@ impl<T: Allocated> Summed<T> {
         self.changed = index;
     }
 
+    /// Inserts a part before `index`.
+    pub fn insert(&mut self, index: usize, part: T) {
+        self.unchanged_bytes = self.allocated();
+        self.changed = index;
+        let mut parts = std::mem::take(&mut self.parts).into_vec();
+        parts.reserve_exact(1);
+        parts.insert(index, part);
+        self.parts = parts.into();
+    }
+
+    /// Removes the part at `index`.
+    pub fn remove(&mut self, index: usize) {
+        let bytes = self.allocated() - self.parts[index].allocated();
+        let mut parts = std::mem::take(&mut self.parts).into_vec();
+        parts.remove(index);
+        self.unchanged_bytes = bytes - parts.first().map_or(0, T::allocated);
+        self.changed = 0;
+        self.parts = parts.into();
+    }
+
     /// Returns the parts.
     pub fn into_vec(self) -> Vec<T> {
         self.parts.into_vec()

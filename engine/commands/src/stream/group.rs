@@ -67,7 +67,7 @@ pub(super) const XGROUP: Command = container(
 
 const CREATE: Command = Command {
     head: Head::write("create", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect::by_copy(Some(|args, _| {
+        .effect(WriteEffect::in_place(Some(|args, _| {
             Options::parse(args, true).and(check_count(args, 8))
         })))
         .requires(Requires::ForOptions(release_of_options)),
@@ -94,7 +94,7 @@ const CREATE: Command = Command {
 
 const SETID: Command = Command {
     head: Head::write("setid", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect::by_copy(Some(|args, _| {
+        .effect(WriteEffect::in_place(Some(|args, _| {
             Options::parse(args, false).and(check_count(args, 7))
         })))
         .requires(Requires::ForOptions(release_of_options)),
@@ -114,7 +114,7 @@ const SETID: Command = Command {
 
 const DESTROY: Command = Command {
     head: Head::write("destroy", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect::by_copy(None)),
+        .effect(WriteEffect::in_place(None)),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::DELETE))],
@@ -131,7 +131,7 @@ const DESTROY: Command = Command {
 
 const CREATECONSUMER: Command = Command {
     head: Head::write("createconsumer", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect::by_copy(None)),
+        .effect(WriteEffect::in_place(None)),
     arity: Arity::Exactly(5),
     docs: Docs::new(
         "stream",
@@ -146,7 +146,7 @@ const CREATECONSUMER: Command = Command {
 
 const DELCONSUMER: Command = Command {
     head: Head::write("delconsumer", Needs::Stream(pieces::none), Route::ByKey)
-        .effect(WriteEffect::by_copy(None)),
+        .effect(WriteEffect::in_place(None)),
     arity: Arity::Exactly(5),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::DELETE))],
@@ -284,6 +284,7 @@ fn create(
         if guard.group(group.name()).is_some() {
             return Err(NAME_TAKEN);
         }
+        guard.keep_group(group.name());
         guard.add_group(group);
         options.log(args, &mut guard);
         guard.note(Some(event));
@@ -335,6 +336,8 @@ fn set_id(
     };
     let entries_read = options.entries_read_of(&guard);
     options.log(args, &mut guard);
+    // No consumer changes, so any name serves.
+    guard.keep_progress(args.at(3), b"");
     if let Some(group) = guard.group_mut(args.at(3)) {
         group.last_delivered = last;
         group.entries_read = entries_read;
@@ -350,6 +353,7 @@ fn destroy(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let mut guard = context.edit::<Stream>(args.at(2))?.ok_or(NEEDS_KEY)?;
+    guard.keep_group(args.at(3));
     let was_there = guard.remove_group(args.at(3));
     if was_there {
         guard.note(Some(Event::stream("xgroup-destroy")));
@@ -367,6 +371,7 @@ fn create_consumer(
 ) -> Result<(), CommandError> {
     let now = context.now();
     let mut guard = with_group(context, args)?;
+    guard.keep_progress(args.at(3), args.at(4));
     let group = guard.group_mut(args.at(3));
     let made = group.and_then(|group| group.create_consumer(args.at(4), now));
     if made.is_some() {
@@ -384,6 +389,7 @@ fn delete_consumer(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let mut guard = with_group(context, args)?;
+    guard.keep_consumer(args.at(3), args.at(4));
     let group = guard.group_mut(args.at(3));
     let pending = group.and_then(|group| group.remove_consumer(args.at(4)));
     if pending.is_some() {

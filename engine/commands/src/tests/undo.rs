@@ -41,6 +41,7 @@ const COMMANDS: &[&str] = &[
     "XADD X 1-* E E", "XADD X 1-* f E", "XADD X 1-* f E", "XADD X 1-* f E", "XADD X MAXLEN N 1-* f E",
     "XADD X MAXLEN ~ N 1-* f E", "XTRIM X MAXLEN N", "XTRIM X MINID D", "XTRIM X MINID ~ D", "XDEL X D D D", "XSETID X D",
     "XGROUP CREATE X G 0 MKSTREAM", "XGROUP CREATE X G 0", "XGROUP DELCONSUMER X G C", "XGROUP SETID X G 0",
+    "XGROUP DESTROY X G", "XGROUP CREATECONSUMER X G C",
     "XREADGROUP GROUP G C COUNT 3 STREAMS X >", "XREADGROUP GROUP G C STREAMS X 0", "XACK X G D D D",
     "XCLAIM X G C 0 D D FORCE LASTID D", "XAUTOCLAIM X G C 0 D COUNT 2",
     "XDELEX X DELREF IDS 2 D D", "XDELEX X ACKED IDS 2 D D", "XACKDEL X G DELREF IDS 2 D D", "XACKDEL X G ACKED IDS 2 D D",
@@ -240,7 +241,7 @@ fn undone_commands_leave_the_former_state() {
     let seeds = std::env::var("UNDO_SEEDS").map_or(40, |seeds| seeds.parse().unwrap());
     let mut kinds = BTreeSet::new();
     (0..seeds).for_each(|seed| run_seed(seed, &mut kinds));
-    assert_eq!(kinds.len(), 17, "each kind of step is undone: {kinds:?}");
+    assert_eq!(kinds.len(), 18, "each kind of step is undone: {kinds:?}");
 }
 
 /// A shard in which each key of [`COMMANDS`] holds a value that is too large to be copied.
@@ -323,4 +324,17 @@ fn a_long_string_is_replaced_without_a_copy() {
     let record = shard.end_recording().unwrap();
     shard.roll_back(record);
     assert_eq!(address(&shard), before);
+}
+
+#[test]
+fn a_collection_of_few_large_elements_is_not_copied() {
+    let mut shard = shard();
+    for field in 0..20 {
+        run(
+            &mut shard,
+            &format!("HSET h {field} {}", "x".repeat(60_000)),
+        );
+    }
+    shard.begin_recording(None);
+    assert!(!run_recorded(&mut shard, NOW, "RENAME h other"));
 }

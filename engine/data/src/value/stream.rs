@@ -311,10 +311,7 @@ impl Stream {
         match self.search_group(group.name()) {
             Ok(_) => false,
             Err(index) => {
-                self.resize_groups(|groups| {
-                    groups.reserve_exact(1);
-                    groups.insert(index, group);
-                });
+                self.groups.insert(index, group);
                 true
             }
         }
@@ -325,7 +322,7 @@ impl Stream {
         self.note_group(name);
         match self.search_group(name) {
             Ok(index) => {
-                self.resize_groups(|groups| drop(groups.remove(index)));
+                self.groups.remove(index);
                 true
             }
             Err(_) => false,

@@ -216,6 +216,30 @@ impl Guard<'_, Stream> {
         }
     }
 
+    /// Saves a group that is about to be removed, or the absence of one that is about to be created.
+    pub fn keep_group(&mut self, name: &[u8]) {
+        if let Some((stream, mut steps)) = self.steps(|_| true) {
+            let stored = steps.record.store(name);
+            steps.push(Former::Group(
+                stored,
+                stream.group(name).cloned().map(Box::new),
+            ));
+        }
+    }
+
+    /// Saves a consumer that is about to be removed, with its pending entries.
+    pub fn keep_consumer(&mut self, name: &[u8], consumer: &[u8]) {
+        if let Some((stream, _)) = self.steps(|_| true)
+            && let Some(group) = stream.group(name)
+            && let Some(number) = group.consumers().find(consumer)
+        {
+            let pending = group.consumers().at(number).pending.iter();
+            let ids: Vec<StreamId> = pending.map(|(id, _)| id).collect();
+            self.keep_pending(name, ids);
+            self.keep_progress(name, consumer);
+        }
+    }
+
     /// Saves the position of a group, and a consumer that is about to be created or to become active.
     pub fn keep_progress(&mut self, name: &[u8], consumer: &[u8]) {
         if let Some((stream, mut steps)) = self.steps(|_| true)

@@ -10,6 +10,8 @@ use crate::value::ValueRef;
 
 /// Maximum number of elements of a collection that is copied.
 const MOST_ELEMENTS: usize = 512;
+/// Maximum number of bytes of a collection that is copied.
+const MOST_COLLECTION_BYTES: usize = 1 << 20;
 /// Maximum number of bytes of a string that is copied.
 const MOST_BYTES: usize = 64 << 10;
 
@@ -20,7 +22,11 @@ pub fn is_too_large(value: ValueRef<'_>) -> bool {
         // A copy shares its memory with the original.
         ValueRef::Json(_) => false,
         ValueRef::Paged(_) => value.may_have_pieces(),
-        _ => value.elements() > MOST_ELEMENTS || value.may_have_pieces(),
+        _ => {
+            value.elements() > MOST_ELEMENTS
+                || value.collection_bytes() > MOST_COLLECTION_BYTES
+                || value.may_have_pieces()
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use crate::value::collection::Variant;
 use crate::value::hash::{NewExpiry, Rules};
 use crate::value::list::{End, Excerpt};
 use crate::value::stream::Stream;
-use crate::value::stream::group::{Pending, Progress};
+use crate::value::stream::group::{Group, Pending, Progress};
 use crate::value::stream::id::StreamId;
 use crate::value::stream::node::Node;
 use crate::value::stream::producers::Change;
@@ -60,6 +60,8 @@ pub(in crate::shard) enum Former {
     Mark(Mark),
     /// A node of a stream, with its first id.
     Node(StreamId, Node),
+    /// A whole group, with its name.
+    Group(Stored, Option<Box<Group>>),
     /// The position of a group, and the times of the consumer with the second name.
     Progress(Stored, Stored, Progress),
     /// An entry that a group has delivered.
@@ -76,6 +78,7 @@ impl Former {
             Former::Nodes(excerpt) => excerpt.allocated(),
             Former::Bits(mark) => mark.allocated(),
             Former::Node(_, node) => node.allocated(),
+            Former::Group(_, Some(group)) => group.allocated(),
             _ => 0,
         }
     }
@@ -167,6 +170,8 @@ impl Former {
             Former::Mark(mark) => stream.rewind(mark),
             Former::Producers(change) => stream.revert(change),
             Former::Node(first, node) => stream.restore_node(first, node),
+            Former::Group(name, None) => drop(stream.remove_group(&stored[name])),
+            Former::Group(_, Some(group)) => drop(stream.add_group(*group)),
             Former::Progress(group, consumer, progress) => {
                 let group = stream.group_mut(&stored[group]).expect(RESTORED);
                 group.restore_progress(&stored[consumer], progress);

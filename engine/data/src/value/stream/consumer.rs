@@ -33,6 +33,8 @@ pub struct Consumers {
     /// Length of all names in bytes.
     name_bytes: usize,
     slots: Vec<Option<Consumer>>,
+    /// The empty slots. The last is used first, so a consumer gets its number back when changes are undone in reverse order.
+    free: Vec<ConsumerNumber>,
     order: Vec<ConsumerNumber>,
 }
 
@@ -85,9 +87,9 @@ impl Consumers {
         let Err(index) = self.search(name) else {
             return None;
         };
-        let slot = match self.slots.iter().position(Option::is_none) {
-            Some(free) if self.order.len() < self.slots.len() => free,
-            _ => {
+        let slot = match self.free.pop() {
+            Some(free) => free.0 as usize,
+            None => {
                 // Many groups have one consumer, and a vector would begin with room for four.
                 self.slots.reserve_exact(usize::from(self.slots.is_empty()));
                 self.slots.push(None);
@@ -111,6 +113,7 @@ impl Consumers {
         let index = self.search(name).ok()?;
         self.name_bytes -= name.len();
         let number = self.order.remove(index);
+        self.free.push(number);
         self.slots[number.0 as usize].take()
     }
 
@@ -122,7 +125,7 @@ impl Consumers {
     /// Heap memory in bytes, without the pending IDs.
     pub fn allocated(&self) -> usize {
         self.slots.capacity() * size_of::<Option<Consumer>>()
-            + self.order.capacity() * size_of::<ConsumerNumber>()
+            + (self.order.capacity() + self.free.capacity()) * size_of::<ConsumerNumber>()
             + self.name_bytes
     }
 }

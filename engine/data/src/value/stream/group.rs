@@ -345,10 +345,13 @@ impl Group {
         }
     }
 
-    /// Returns to an earlier [`Group::progress`]. Removes the consumer if it did not exist then.
+    /// Returns to an earlier [`Group::progress`]. Removes or creates the consumer if necessary.
     pub fn restore_progress(&mut self, consumer: &[u8], progress: Progress) {
         self.last_delivered = progress.last_delivered;
         self.entries_read = progress.entries_read;
+        if let Some((seen, _)) = progress.consumer {
+            self.consumers.create(consumer, seen);
+        }
         match progress.consumer.zip(self.consumers.find(consumer)) {
             Some((times, number)) => {
                 let consumer = self.consumers.at_mut(number);
