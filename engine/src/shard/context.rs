@@ -753,10 +753,14 @@ impl<'a> ShardContext<'a> {
             eviction,
             ..
         } = &mut *self.shard;
-        let expiry = |old: Option<UnixMillis>| match ttl {
-            Ttl::Clear => None,
-            Ttl::Keep => old.filter(|at| *at > due_by),
-            Ttl::At(at) => Some(at),
+        let was_due = Cell::new(false);
+        let expiry = |old: Option<UnixMillis>| {
+            was_due.set(old.is_some_and(|at| at <= due_by));
+            match ttl {
+                Ttl::Clear => None,
+                Ttl::Keep => old.filter(|_| !was_due.get()),
+                Ttl::At(at) => Some(at),
+            }
         };
 
         let was_there = databases[db].put_with(
@@ -766,19 +770,22 @@ impl<'a> ShardContext<'a> {
             #[inline(always)]
             |old| match (own_access, old) {
                 (Some(own), _) => own,
-                (None, Some(old)) => access::touched(
+                (None, Some(old)) if !was_due.get() => access::touched(
                     old,
                     limits,
                     now,
                     random,
                     eviction.hit_counter(self.db, key.bytes()),
                 ),
-                (None, None) => access::fresh(limits, now),
+                (None, _) => access::fresh(limits, now),
             },
         );
         if !was_there {
             eviction.note_created(self.db, key);
             self.shard.notify(self.db, key, Event::NEW);
+        } else if was_due.get() {
+            self.shard
+                .report_replaced_expired(self.db, key, due_by, ttl);
         }
         self.shard.collect_discarded(self.db);
         self.shard.commit(self.db, key, event);

@@ -1,5 +1,6 @@
 //! Active expiry: deletes expired keys and hash fields that no command accesses, in slices short enough for a tick.
 
+use super::context::Ttl;
 use super::{DbIndex, Shard};
 use crate::effect::event::Event;
 use crate::keyspace::entry::EntryMut;
@@ -238,6 +239,27 @@ impl Shard {
         if !self.keeps_expired(now) {
             self.expire(db, key);
         }
+    }
+
+    /// Reports the expiry of a key that a write has just replaced without a look at it.
+    #[cold]
+    pub(super) fn report_replaced_expired(
+        &mut self,
+        db: DbIndex,
+        key: Key<'_>,
+        now: UnixMillis,
+        ttl: Ttl,
+    ) {
+        if self.keeps_expired(now) {
+            return;
+        }
+        self.stats.expired += 1;
+        // A replay would keep the past expiry. Other writes leave nothing of the old key.
+        if matches!(ttl, Ttl::Keep) {
+            self.log.expired(db, key.bytes(), self.limits.lazy_expire);
+        }
+        self.commit_unasked(db, key, Event::EXPIRED);
+        self.notify(db, key, Event::NEW);
     }
 
     /// Deletes an expired key.
