@@ -532,8 +532,18 @@ impl<'a> ShardContext<'a> {
         &'s mut self,
         key: &'s [u8],
     ) -> Result<Option<Guard<'s, T>>, CommandError> {
+        self.edit_fields(key, [])
+    }
+
+    /// As [`ShardContext::edit`], for a write to these fields of a hash. Those that have expired are deleted first.
+    #[inline]
+    pub fn edit_fields<'s, 'f, T: Collection>(
+        &'s mut self,
+        key: &'s [u8],
+        fields: impl IntoIterator<Item = &'f [u8]>,
+    ) -> Result<Option<Guard<'s, T>>, CommandError> {
         let key = self.key(key);
-        match self.collection_at::<T>(key)? {
+        match self.collection_at::<T>(key, fields)? {
             None => Ok(None),
             // SAFETY: the collection was found at this key.
             Some(value) => Ok(Some(unsafe { self.guard(key, value, false) })),
@@ -547,8 +557,18 @@ impl<'a> ShardContext<'a> {
         &'s mut self,
         key: &'s [u8],
     ) -> Result<Guard<'s, T>, CommandError> {
+        self.edit_or_create_fields(key, [])
+    }
+
+    /// As [`ShardContext::edit_or_create`], with the `fields` of [`ShardContext::edit_fields`].
+    #[inline]
+    pub fn edit_or_create_fields<'s, 'f, T: Collection>(
+        &'s mut self,
+        key: &'s [u8],
+        fields: impl IntoIterator<Item = &'f [u8]>,
+    ) -> Result<Guard<'s, T>, CommandError> {
         let key = self.key(key);
-        if let Some(value) = self.collection_at::<T>(key)? {
+        if let Some(value) = self.collection_at::<T>(key, fields)? {
             // SAFETY: the collection was found at this key.
             return Ok(unsafe { self.guard(key, value, false) });
         }
@@ -590,7 +610,11 @@ impl<'a> ShardContext<'a> {
     /// Finds a key that is about to change, with one table lookup. Deletes an expired key, and updates the access bits
     /// of others.
     #[inline(always)]
-    fn handle_of(&mut self, key: Key<'_>) -> Option<EntryHandle> {
+    fn handle_of<'f>(
+        &mut self,
+        key: Key<'_>,
+        fields: impl IntoIterator<Item = &'f [u8]>,
+    ) -> Option<EntryHandle> {
         let Shard {
             databases,
             limits,
@@ -606,6 +630,8 @@ impl<'a> ShardContext<'a> {
         }
         if entry.entry().has_due_fields(self.due_by) {
             self.outlives_fields(key);
+            self.shard
+                .expire_named_fields(self.db, key, self.due_by, &mut fields.into_iter());
             let database = self.shard.database_mut(self.db);
             return database.get_mut(key).map(EntryMut::handle);
         }
@@ -631,12 +657,13 @@ impl<'a> ShardContext<'a> {
     }
 
     #[inline(always)]
-    fn collection_at<T: Collection>(
+    fn collection_at<'f, T: Collection>(
         &mut self,
         key: Key<'_>,
+        fields: impl IntoIterator<Item = &'f [u8]>,
     ) -> Result<Option<NonNull<T>>, CommandError> {
         self.shard.keep_for_queries(self.db, key);
-        let Some(handle) = self.handle_of(key) else {
+        let Some(handle) = self.handle_of(key, fields) else {
             return Ok(None);
         };
         // SAFETY: the place was taken just now, and the shard is borrowed exclusively.
@@ -654,7 +681,7 @@ impl<'a> ShardContext<'a> {
         key: &'s [u8],
     ) -> Result<Option<StringGuard<'s>>, CommandError> {
         let key = self.key(key);
-        let Some(handle) = self.handle_of(key) else {
+        let Some(handle) = self.handle_of(key, []) else {
             // The handler may create the string next.
             self.shard.keep_whole(self.db, key);
             return Ok(None);

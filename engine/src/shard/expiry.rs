@@ -6,8 +6,9 @@ use crate::effect::event::Event;
 use crate::keyspace::entry::EntryMut;
 use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
-use crate::value::ValueMut;
 use crate::value::collection::Collection;
+use crate::value::hash::Hash;
+use crate::value::{ValueMut, ValueRef};
 
 /// Maximum number of expired fields that are deleted when a command accesses their hash. Further ones are hidden and
 /// left to active expiry.
@@ -197,9 +198,65 @@ impl Shard {
         }
     }
 
+    /// Deletes the expired fields among those that a write names. They are hidden here, but a replay of the write would see them.
+    #[cold]
+    pub(super) fn expire_named_fields(
+        &mut self,
+        db: DbIndex,
+        key: Key<'_>,
+        now: UnixMillis,
+        names: &mut dyn Iterator<Item = &[u8]>,
+    ) {
+        const EVER: UnixMillis = UnixMillis(i64::MIN);
+        if self.keeps_expired(now) {
+            return;
+        }
+        let entry = self.databases[db.0 as usize]
+            .get(key)
+            .filter(|entry| entry.has_due_fields(now));
+        let Some(ValueRef::Hash(hash)) = entry.and_then(|entry| entry.hot_value()) else {
+            return;
+        };
+        let due: Vec<&[u8]> = names
+            .filter(|name| hash.get(name, now).is_none() && hash.get(name, EVER).is_some())
+            .collect();
+        // The look before this call has saved a packed hash as a whole.
+        if let Some(record) = self
+            .undo
+            .as_deref_mut()
+            .filter(|record| !record.has_whole(db, key))
+        {
+            due.iter()
+                .for_each(|name| record.keep_field(db, key, hash, name));
+        }
+        self.expire_fields_by(db, key, now, |hash, report| {
+            let mut gone = 0;
+            for name in due {
+                if hash.remove(name, EVER) {
+                    report(name);
+                    gone += 1;
+                }
+            }
+            gone
+        });
+    }
+
     /// Deletes up to `most` expired fields of a hash, and the hash itself if it becomes empty. Returns the number of
     /// fields.
     fn expire_fields(&mut self, db: DbIndex, key: Key<'_>, now: UnixMillis, most: usize) -> usize {
+        self.expire_fields_by(db, key, now, |hash, report| {
+            hash.expire_some(now, most, report)
+        })
+    }
+
+    /// Logs and announces the expiry of the fields that `remove` removes, reports and counts.
+    fn expire_fields_by(
+        &mut self,
+        db: DbIndex,
+        key: Key<'_>,
+        now: UnixMillis,
+        remove: impl FnOnce(&mut Hash, &mut dyn FnMut(&[u8])) -> usize,
+    ) -> usize {
         self.command_time = now;
         self.keep_for_queries(db, key);
         let needs_names = self.log.is_read || self.reports_fields();
@@ -208,12 +265,11 @@ impl Shard {
             return 0;
         };
         let mut names = Vec::new();
-        let gone = hash.expire_some(now, most, &mut |name| {
+        let gone = remove(hash, &mut |name| {
             if needs_names {
                 names.push(name.to_vec());
             }
         });
-        debug_assert!(gone <= most, "{gone} of {most} fields went");
         let (is_empty, alarm) = (hash.is_empty(), hash.take_alarm());
         if let Some(at) = alarm {
             self.database_mut(db).wake_for_fields(key, at);

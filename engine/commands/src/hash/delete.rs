@@ -49,7 +49,7 @@ fn hdel(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let Some(mut hash) = context.edit::<Hash>(args.at(1))? else {
+    let Some(mut hash) = context.edit_fields::<Hash>(args.at(1), args.skip(2).iter())? else {
         reply.integer(0);
         return Ok(());
     };

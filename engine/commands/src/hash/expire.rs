@@ -184,7 +184,7 @@ fn expire(
     )?;
     let (condition, names) = type_first(condition_and_names(args), context, args)?;
     reply.array(names.len());
-    let Some(mut hash) = context.edit::<Hash>(key)? else {
+    let Some(mut hash) = context.edit_fields::<Hash>(key, names.iter())? else {
         names
             .iter()
             .for_each(|_| reply.integer(Outcome::Missing as i64));

@@ -43,7 +43,7 @@ fn hincrbyfloat(
     let by = LongDouble::parse(args.at(3)).ok_or(CommandError::NOT_A_FLOAT)?;
     // Refuses infinity: `checked_add` fails for it even with zero.
     LongDouble::ZERO.checked_add(by).ok_or(NOT_FINITE)?;
-    let mut hash = context.edit_or_create::<Hash>(key)?;
+    let mut hash = context.edit_or_create_fields::<Hash>(key, [name])?;
     let (old, expiry) = match hash.get_timed(name, hash.due_by()) {
         Some((value, expiry)) => {
             let old = value.with_bytes(LongDouble::parse).ok_or(NOT_A_FLOAT)?;

@@ -35,7 +35,7 @@ fn hgetdel(
 ) -> Result<(), CommandError> {
     let (key, names) = (args.at(1), type_first(names(args, 2), context, args)?);
     reply.array(names.len());
-    let Some(mut hash) = context.edit::<Hash>(key)? else {
+    let Some(mut hash) = context.edit_fields::<Hash>(key, names.iter())? else {
         names.iter().for_each(|_| reply.null());
         return Ok(());
     };

@@ -74,7 +74,7 @@ fn hgetex(
 ) -> Result<(), CommandError> {
     let (change, names) = type_first(parse(args, context.now()), context, args)?;
     let key = args.at(1);
-    let Some(mut hash) = context.edit::<Hash>(key)? else {
+    let Some(mut hash) = context.edit_fields::<Hash>(key, names.iter())? else {
         reply.array(names.len());
         names.iter().for_each(|_| reply.null());
         return Ok(());

@@ -41,7 +41,7 @@ fn hincrby(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let (name, by) = (args.at(2), integer(args.at(3))?);
-    let mut hash = context.edit_or_create::<Hash>(args.at(1))?;
+    let mut hash = context.edit_or_create_fields::<Hash>(args.at(1), [name])?;
     let old = match hash.get(name, hash.due_by()) {
         Some(value) => value.as_int().ok_or(NOT_AN_INTEGER)?,
         None => 0,

@@ -44,7 +44,7 @@ fn hpersist(
 ) -> Result<(), CommandError> {
     let names = type_first(names(args, 2), context, args)?;
     reply.array(names.len());
-    let Some(mut hash) = context.edit::<Hash>(args.at(1))? else {
+    let Some(mut hash) = context.edit_fields::<Hash>(args.at(1), names.iter())? else {
         names.iter().for_each(|_| reply.integer(MISSING));
         return Ok(());
     };

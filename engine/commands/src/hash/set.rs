@@ -90,7 +90,10 @@ pub(crate) fn set_pairs(
         let name = String::from_utf8_lossy(args.at(0)).to_ascii_lowercase();
         return Err(CommandError::arity(name));
     }
-    let mut hash = context.edit_or_create::<Hash>(args.at(1))?;
+    let mut hash = context.edit_or_create_fields::<Hash>(
+        args.at(1),
+        (2..args.len()).step_by(2).map(|at| args.at(at)),
+    )?;
     hash.keep_fields(args.skip(2).iter().step_by(2));
     let (fields, mut rules) = with_rules(&mut hash);
     fields.expect(args.len() / 2 - 1, &mut rules);
@@ -105,7 +108,7 @@ fn hsetnx(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let mut hash = context.edit_or_create::<Hash>(args.at(1))?;
+    let mut hash = context.edit_or_create_fields::<Hash>(args.at(1), [args.at(2)])?;
     let is_new = hash.get(args.at(2), hash.due_by()).is_none();
     if is_new {
         hash.keep_fields([args.at(2)]);

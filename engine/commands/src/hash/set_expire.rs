@@ -141,7 +141,7 @@ fn hsetex(
 ) -> Result<(), CommandError> {
     let options = Options::parse(args, context.now())?;
     let key = args.at(1);
-    let mut hash = context.edit_or_create::<Hash>(key)?;
+    let mut hash = context.edit_or_create_fields::<Hash>(key, options.pairs.iter().step_by(2))?;
     if !options.are_met(&hash) {
         hash.leave();
         reply.integer(0);

@@ -1,8 +1,10 @@
 //! Active expiry.
 
-use crate::driver::{LATER, run, run_later, shard};
+use crate::driver::{LATER, run, run_later, shard, words};
 use engine::budget::Budget;
+use engine::effect::log_form::LogForm;
 use engine::shard::DbIndex;
+use engine::shard::Shard;
 use engine::shard::eviction::Room;
 use engine::time::Stamp;
 
@@ -67,4 +69,72 @@ fn hashes_with_one_repeated_deadline_need_a_bounded_schedule() {
         shard.expire_some(LATER, 32);
     }
     assert!(shard.database(DbIndex(0)).is_empty());
+}
+
+/// Runs a write after the expiries, and replays its log on `replica` before them, where nothing is hidden.
+fn write_and_replay(primary: &mut Shard, replica: &mut Shard, line: &str) {
+    primary.log.is_read = true;
+    let changes = primary.changes;
+    run_later(primary, line);
+    let (expired, form) = primary.log.take();
+    let own = match form {
+        LogForm::Verbatim if primary.changes - changes > expired.len() as u64 => vec![words(line)],
+        LogForm::Verbatim => Vec::new(),
+        LogForm::Instead(commands) => commands,
+    };
+    for entry in expired.into_iter().map(|(_, entry)| entry).chain(own) {
+        let texts = Vec::from_iter(entry.as_args().iter().map(String::from_utf8_lossy));
+        run(replica, &texts.join(" "));
+    }
+}
+
+#[test]
+fn a_write_that_replaces_an_expired_key_expires_it() {
+    for write in [
+        "SET k new KEEPTTL",
+        "SET k new",
+        "MSET k new",
+        "SETEX k 99 new",
+    ] {
+        let [mut primary, mut replica] = [shard(), shard()];
+        run(&mut primary, "SET k old PX 10");
+        run(&mut replica, "SET k old PX 10");
+        write_and_replay(&mut primary, &mut replica, write);
+        assert_eq!(primary.stats.expired, 1, "{write}");
+        assert!(run_later(&mut replica, "GET k").contains("new"), "{write}");
+    }
+}
+
+#[test]
+fn writes_to_hidden_fields_have_the_same_effect_in_a_replay() {
+    let pairs = String::from_iter((0..1100).map(|field| format!(" {field} 1")));
+    for write in [
+        "HINCRBY h f 1",
+        "HINCRBYFLOAT h f 1",
+        "HSETNX h f 1",
+        "HSET h f 1",
+        "HDEL h f live",
+        "HPERSIST h FIELDS 2 f live",
+        "HSETEX h FNX KEEPTTL FIELDS 1 f 1",
+        "HEXPIRE h 50 FIELDS 2 f live",
+        "HGETEX h PERSIST FIELDS 2 f live",
+        "HGETDEL h FIELDS 2 f live",
+    ] {
+        let mut shards = [shard(), shard()];
+        for shard in &mut shards {
+            run(shard, &format!("HSETEX h PX 10 FIELDS 1100{pairs}"));
+            run(shard, "HSETEX h PX 20 FIELDS 1 f 5");
+            run(shard, "HSETEX h EX 99 FIELDS 1 live 5");
+        }
+        let [primary, replica] = &mut shards;
+        write_and_replay(primary, replica, write);
+        assert_eq!(primary.stats.expired_fields, 1001, "{write}");
+        for read in ["HMGET h f live", "HPEXPIRETIME h FIELDS 2 f live"] {
+            assert_eq!(
+                run_later(primary, read),
+                run_later(replica, read),
+                "{write}"
+            );
+        }
+    }
 }
