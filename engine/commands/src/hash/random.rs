@@ -12,6 +12,7 @@ use engine::random::Random;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::context::ShardContext;
 use engine::time::UnixMillis;
+use engine::value::collection::Collection;
 use engine::value::hash::Hash;
 use std::collections::HashSet;
 
@@ -81,6 +82,11 @@ fn hrandfield(
     Ok(())
 }
 
+/// True if single draws are fast, as at least half of a table's fields have not expired.
+fn suits_draws(hash: &Hash, live_len: usize) -> bool {
+    hash.is_table() && live_len >= hash.len() / 2
+}
+
 /// Number and form of the requested fields.
 #[derive(Clone, Copy)]
 enum Choice {
@@ -145,7 +151,7 @@ impl FieldWriter<'_, '_> {
     fn distinct(&mut self, hash: &Hash, len: usize, count: usize) {
         let count = count.min(len);
         self.open(count as u64);
-        if hash.is_table() && count.saturating_mul(FIELDS_PER_DRAW) <= len {
+        if suits_draws(hash, len) && count.saturating_mul(FIELDS_PER_DRAW) <= len {
             return self.pick(hash, count);
         }
         // Selection sampling: each field is chosen with probability `wanted / left`.
@@ -178,7 +184,7 @@ impl FieldWriter<'_, '_> {
     fn repeated(&mut self, hash: &Hash, len: usize, count: u64) {
         let count = if len == 0 { 0 } else { count };
         self.open(count);
-        if hash.is_table() {
+        if suits_draws(hash, len) {
             for _ in 0..count {
                 if let Some(field) = hash.random(self.now, &mut self.random) {
                     self.show(field);

@@ -138,3 +138,14 @@ fn writes_to_hidden_fields_have_the_same_effect_in_a_replay() {
         }
     }
 }
+
+#[test]
+fn random_fields_among_many_expired_ones_take_one_pass() {
+    let mut shard = shard();
+    let pairs = String::from_iter((0..5000).map(|field| format!(" gone{field} 1")));
+    run(&mut shard, &format!("HSETEX h PX 10 FIELDS 5000{pairs}"));
+    run(&mut shard, "HSET h live 1");
+    // With a pass for each field, this would visit two billion.
+    let reply = run_later(&mut shard, "HRANDFIELD h -300000");
+    assert_eq!(reply.matches("live").count(), 300_000);
+}
