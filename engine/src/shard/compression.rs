@@ -22,7 +22,7 @@ use survey::{Shares, Survey};
 use super::eviction::Room;
 use super::eviction::sample::{Names, Scored, sort_by_score};
 use super::{DbIndex, Shard};
-use crate::keyspace::entry::{Dictionary, PlainCopy};
+use crate::keyspace::entry::{Dictionary, EntryMut, PlainCopy};
 use crate::keyspace::{Database, Entry, Key};
 use crate::limits::Compress;
 use crate::order::ShardId;
@@ -95,6 +95,8 @@ pub(super) struct Compression {
     recent_long_values: VecDeque<u64>,
     /// The compressed value that was read last.
     copy: Option<PlainCopy>,
+    /// The last key that a write of this tick has made plain while memory was overfull.
+    expanded: Option<(DbIndex, Box<[u8]>)>,
 }
 
 impl Compression {
@@ -289,6 +291,7 @@ impl Shard {
         };
         self.compression.resumes_at = self.compression.resumes_at.min(bytes + bytes / parts);
         self.compression.copy = None;
+        self.compression.expanded = None;
         self.publish_backlog();
     }
 
@@ -432,6 +435,30 @@ impl Shard {
             self.backlogs().has_compressed.store(true, Relaxed);
         }
         Some(())
+    }
+
+    /// Makes the compressed value of a key plain.
+    #[cold]
+    pub(super) fn expand_for_write(&mut self, db: DbIndex, key: Key<'_>) -> Option<EntryMut<'_>> {
+        self.limit_expansion(db, key);
+        self.database_mut(db).get_mut(key)
+    }
+
+    /// To be called before a write leaves a plain value at `key`. From about 5 % above `maxmemory`, compresses that of the
+    /// previous call. A transaction, a script or a batch of a log could otherwise expand all data within one tick.
+    #[cold]
+    pub(super) fn limit_expansion(&mut self, db: DbIndex, key: Key<'_>) {
+        let Some(threshold) = self.compression_threshold() else {
+            return;
+        };
+        self.publish_growth();
+        if self.used_memory().saturating_sub(threshold) > threshold / 8
+            && let Some((last_db, last_key)) =
+                self.compression.expanded.replace((db, key.bytes().into()))
+            && (last_db != db || *last_key != *key.bytes())
+        {
+            self.compress_now(last_db, Key::new(&last_key, self.seed));
+        }
     }
 
     /// The entry of a key in a form that can be read, unless it is cold.

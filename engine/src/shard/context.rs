@@ -623,7 +623,7 @@ impl<'a> ShardContext<'a> {
             undo,
             ..
         } = &mut *self.shard;
-        let mut entry = databases[self.db.0 as usize].get_mut(key)?;
+        let mut entry = databases[self.db.0 as usize].get_mut_as_stored(key)?;
         if entry.expiry().is_some_and(|at| at <= self.due_by) {
             self.shard.expire_seen(self.db, key, self.due_by);
             return None;
@@ -652,6 +652,12 @@ impl<'a> ShardContext<'a> {
                 }
                 entry.set_access(new);
             }
+        }
+        if entry.entry().is_compressed() {
+            return self
+                .shard
+                .expand_for_write(self.db, key)
+                .map(EntryMut::handle);
         }
         Some(entry.handle())
     }
@@ -707,6 +713,11 @@ impl<'a> ShardContext<'a> {
         own_access: Option<u32>,
         event: Event,
     ) {
+        // RENAME, MOVE and COPY store the plain form of a compressed value.
+        if matches!(value, NewValue::Owned(_)) && self.shard.compression_threshold().is_some() {
+            let key = self.key(key);
+            self.shard.limit_expansion(self.db, key);
+        }
         self.put_inline(key, value, ttl, own_access, event);
     }
 

@@ -305,3 +305,33 @@ fn a_long_bitmap_stays_plain_beside_a_long_text() {
     assert!(ask(&mut client, "SET more 1").to_string().contains("OOM"));
     assert_eq!(count(&mut client, "memory", "compressed_keys"), 1);
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn short_writes_in_one_transaction_do_not_expand_all_values() {
+    const HASHES: u64 = 600;
+    let (primary, mut client) = start(2, "");
+    let (replica, mut follower) = start(2, "");
+    follow(&mut follower, primary.address());
+    let text = "hello,world;".repeat(16_000);
+    for key in 0..HASHES {
+        assert_eq!(
+            ask(&mut client, &format!("HSET {key} text {text}")),
+            Reply::Integer(1)
+        );
+        if key % 20 == 0 {
+            ask(&mut client, "WAIT 1 0");
+        }
+    }
+    for write in ["HINCRBY # n 1", "RENAME # {#}new"] {
+        client.queue("MULTI");
+        for key in 0..HASHES {
+            client.queue(&write.replace('#', &key.to_string()));
+        }
+        settle(&mut client);
+        assert_eq!(ask(&mut client, "EXEC").elements().len() as u64, HASHES);
+        ask(&mut client, "WAIT 1 0");
+        assert_within_formula(&primary, &[]);
+        assert_within_formula(&replica, &[]);
+    }
+}

@@ -198,14 +198,20 @@ impl Database {
     /// starts a point-in-time read of its value. A compressed value becomes plain.
     #[inline]
     pub fn get_mut(&mut self, key: Key<'_>) -> Option<EntryMut<'_>> {
-        if self.walk.is_some() {
-            self.for_walk(key, Walk::before_change);
-        }
-        let mut entry = self.get_to_resize(key)?;
+        let mut entry = self.get_mut_as_stored(key)?;
         if entry.entry().is_compressed() {
             entry.expand();
         }
         Some(entry)
+    }
+
+    /// As [`Database::get_mut`], but the caller has to expand a compressed value.
+    #[inline]
+    pub fn get_mut_as_stored(&mut self, key: Key<'_>) -> Option<EntryMut<'_>> {
+        if self.walk.is_some() {
+            self.for_walk(key, Walk::before_change);
+        }
+        self.get_to_resize(key)
     }
 
     /// Returns the entry of a key for changes that keep its contents and its size, such as of its access clock.
