@@ -23,6 +23,8 @@ pub(super) struct Progress {
     time: UnixMillis,
     /// True if the batch has left work that needs no lock: due keys, or positions of keys that are gone.
     is_behind: bool,
+    /// True if the batch was left out, as during the replay of an AOF.
+    is_skipped: bool,
 }
 
 impl Shard {
@@ -33,6 +35,11 @@ impl Shard {
 
     fn expires_actively(&self) -> bool {
         self.active_expire && !self.limits.is_importing
+    }
+
+    /// True if expired keys and fields are deleted without any command.
+    pub(super) fn is_expiry_running(&self, now: UnixMillis) -> bool {
+        self.expires_actively() && !self.keeps_expired(now) && !self.expiry.is_skipped
     }
 
     /// True if keys or fields may have expired between the last batch and `now`.
@@ -48,6 +55,7 @@ impl Shard {
 
     /// Lets eviction and writers go on while no batches run.
     pub fn skip_expiry(&mut self, now: UnixMillis) {
+        self.expiry.is_skipped = true;
         self.expiry.time = now;
         self.expiry.is_behind = false;
         self.eviction.publish_dead_keys(false);
@@ -68,6 +76,7 @@ impl Shard {
         is_free: impl Fn(&[u8]) -> bool,
     ) -> usize {
         self.databases.forget_vacant(now);
+        self.expiry.is_skipped = false;
         self.expiry.time = now;
         self.expiry.is_behind = false;
         let gone = if !self.expires_actively() {

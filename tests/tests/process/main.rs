@@ -64,6 +64,7 @@ mod tiered_pages;
 mod tiered_queues;
 mod tiered_reads;
 mod tiered_series;
+mod tiered_writers;
 mod tiering;
 mod tools;
 mod tracking;

@@ -245,8 +245,7 @@ impl Tier {
             self.begin_pass(db, entry.key());
             return false;
         }
-        // Active expiry would fetch such a hash again.
-        leaves && !entry.has_due_fields(now)
+        leaves
     }
 
     fn end_lap(&mut self, shards: &Eviction, now: UnixMillis) -> Offloading {
@@ -281,9 +280,11 @@ impl Shard {
         if let Some(bytes) = self.shed_some(&is_free) {
             return Offloading::Moved(bytes);
         }
+        let is_expiry_running = self.is_expiry_running(now);
+        let first_staged = self.databases.len() as u32;
         let tier = tier_of(&mut self.tier);
         // Databases take turns, so that a sample has values of all.
-        let staged = self.stage.numbered_mut(self.databases.len() as u32);
+        let staged = self.stage.numbered_mut(first_staged);
         let all = self.databases.numbered_mut(0).chain(staged);
         let Some((database, db)) = all
             .filter(|(database, _)| database.hand().is_some())
@@ -307,9 +308,17 @@ impl Shard {
         let mut visit = |entry: Entry<'_>| {
             warnings.extend(tier.warning_about(db, entry));
             let is_awaited = || self.waiting.needs(DbIndex(db), entry.key());
+            // Active expiry would fetch such a hash again. Where it does not run, the deletions may wait behind held writes.
+            let expires_soon = || {
+                is_expiry_running
+                    && db < first_staged
+                    && entry.has_due_fields(now)
+                    && !self.hidden.hides(entry.key())
+            };
             if tier.meet(entry, &step, is_awaited, || {
                 is_free(Key::new(entry.key(), self.seed))
-            }) {
+            }) && !expires_soon()
+            {
                 chosen.push(entry.key());
             }
         };
