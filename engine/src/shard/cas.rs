@@ -25,8 +25,6 @@ pub const MAX_TOKEN_BYTES: usize = GENERATIONS * 2 * GENERATION.next_power_of_tw
 pub struct Token {
     /// The number that clients compare.
     pub number: u64,
-    /// True if a client has invalidated the value.
-    pub is_stale: bool,
     /// True if a client was chosen to compute the value again.
     pub is_won: bool,
 }

@@ -1,4 +1,5 @@
 //! Items as keys: a string if the client's flags are 0, else a hash with the fields `v` (data) and `f` (flags).
+//! An item with a [`Mark`] is such a hash with the further field `m`.
 //!
 //! Changes are logged as commands of Redis, so files and replicas need not know of memcached.
 
@@ -24,10 +25,36 @@ const LATEST_EXPIRY: i64 = 1 << 48;
 /// Fewest bytes that the two names, the flags and the data's lengths take in a listpack.
 const LEAST_PACKED_FIELDS: usize = 10;
 
+/// The reason why an item's data is not valid. It is part of the item, so it lasts as long, also in files and on replicas.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mark {
+    /// A client has invalidated the data.
+    Stale,
+    /// A miss has created the item, and its client computes the data.
+    Placeholder,
+}
+
+impl Mark {
+    /// The value of the field `m`: the flag that `mg` returns.
+    fn letter(self) -> &'static [u8] {
+        match self {
+            Mark::Stale => b"X",
+            Mark::Placeholder => b"Z",
+        }
+    }
+
+    fn of(field: Element<'_>) -> Option<Mark> {
+        [Mark::Stale, Mark::Placeholder]
+            .into_iter()
+            .find(|mark| field.with_bytes(|letter| letter == mark.letter()))
+    }
+}
+
 #[derive(Clone, Copy)]
 pub(super) struct Item<'a> {
     pub(super) data: Element<'a>,
     pub(super) flags: u32,
+    pub(super) mark: Option<Mark>,
     pub(super) expiry: Option<UnixMillis>,
 }
 
@@ -43,12 +70,16 @@ pub(super) fn expiry(lifetime: i64, now: UnixMillis) -> Option<UnixMillis> {
 impl<'a> Item<'a> {
     /// Errors: WRONGTYPE, if the key has another value.
     pub(super) fn of(entry: Entry<'a>, now: UnixMillis) -> Result<Self, CommandError> {
+        let mark = match entry.value() {
+            ValueRef::Hash(hash) if hash.len() == 3 => hash.get(b"m", now).and_then(Mark::of),
+            _ => None,
+        };
         let found = match entry.value() {
             ValueRef::String(StringRef::Int(number)) => Some((Element::Int(number), 0)),
             ValueRef::String(StringRef::Embedded(bytes) | StringRef::Raw(bytes)) => {
                 Some((Element::Bytes(bytes), 0))
             }
-            ValueRef::Hash(hash) if hash.len() == 2 => {
+            ValueRef::Hash(hash) if hash.len() == 2 || mark.is_some() => {
                 let flags = hash
                     .get(b"f", now)
                     .and_then(|flags| flags.as_int()?.try_into().ok());
@@ -60,6 +91,7 @@ impl<'a> Item<'a> {
         Ok(Item {
             data,
             flags,
+            mark,
             expiry: entry.expiry(),
         })
     }
@@ -72,13 +104,14 @@ pub(super) fn put(
     data: &[u8],
     flags: u32,
     expiry: Option<UnixMillis>,
+    mark: Option<Mark>,
 ) {
     if expiry.is_some_and(|at| at <= context.now()) {
         return delete(context, key);
     }
     let (ttl, mut digits) = (expiry.map_or(Ttl::Clear, Ttl::At), itoa::Buffer::new());
     let at = digits.format(expiry.map_or(0, |at| at.0)).as_bytes();
-    if flags == 0 {
+    if flags == 0 && mark.is_none() {
         context.put(key, NewValue::from_bytes(data), ttl, Event::SET);
         let words: [&[u8]; 5] = [b"SET", key, data, b"PXAT", at];
         return context
@@ -95,6 +128,10 @@ pub(super) fn put(
     ]
     .into_iter()
     .for_each(|word| pack.push_back(word));
+    if let Some(mark) = mark {
+        pack.push_back(&b"m"[..]);
+        pack.push_back(mark.letter());
+    }
     let (now, limits) = (context.now(), &context.limits().values.clone());
     let hash = Hash::from_listpack(
         pack,
@@ -104,7 +141,7 @@ pub(super) fn put(
             random: context.random(),
         },
     );
-    let value = Value::Hash(Box::new(hash.expect("the two fields differ")));
+    let value = Value::Hash(Box::new(hash.expect("the fields differ")));
     if context.log().is_read {
         let payload = payload::dump(value.as_ref(), Version::V10, false);
         context

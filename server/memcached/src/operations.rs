@@ -8,7 +8,7 @@ use engine::shard::cas::Token;
 use engine::shard::context::ShardContext;
 use engine::time::UnixMillis;
 
-use super::item::{self, Item};
+use super::item::{self, Item, Mark};
 use super::request::{Mode, Operation, Request, number};
 use engine::shard::stats::ShardStats;
 
@@ -27,6 +27,7 @@ struct Facts {
     flags: u32,
     expiry: Option<UnixMillis>,
     idle: u64,
+    mark: Option<Mark>,
     token: Token,
 }
 
@@ -132,7 +133,9 @@ impl Execution<'_, '_, '_> {
         let found = self.facts()?;
         let mut facts = match (found, request.vivify) {
             (Some(facts), _) => facts,
-            (None, Some(lifetime)) => self.put(b"", 0, item::expiry(lifetime, now)),
+            (None, Some(lifetime)) => {
+                self.put_marked(b"", 0, item::expiry(lifetime, now), Some(Mark::Placeholder))
+            }
             (None, None) => {
                 self.context.look(key);
                 return if request.has(b'q') {
@@ -152,9 +155,8 @@ impl Execution<'_, '_, '_> {
             && self
                 .expiry_at(b'R', facts)
                 .is_some_and(|at| Some(at) < limit);
-        let Token {
-            is_stale, is_won, ..
-        } = facts.token;
+        let is_stale = facts.mark == Some(Mark::Stale);
+        let is_won = facts.token.is_won;
         let wins = !is_won && (found.is_none() || is_stale || ends_soon);
         if wins || is_won || request.has(b'c') {
             facts.token = Token {
@@ -214,12 +216,16 @@ impl Execution<'_, '_, '_> {
             (None, Mode::Replace) => return self.refuse(NOT_STORED),
             (None, _) if is_joined && lifetime.is_none() => return self.refuse(NOT_STORED),
             (Some(old), _) if self.is_outdated(old) => {
-                if is_joined || !request.has(b'I') || request.compare > Some(old.token.number) {
+                if is_joined
+                    || !request.has(b'I')
+                    || request.compare > Some(self.issue_token().number)
+                {
                     return self.refuse(EXISTS);
                 }
-                let facts = self.put(data, request.client_flags, old.expiry);
+                let facts =
+                    self.put_marked(data, request.client_flags, old.expiry, Some(Mark::Stale));
                 Facts {
-                    token: self.change_token(true, old.token.is_won),
+                    token: self.change_token(old.token.is_won),
                     ..facts
                 }
             }
@@ -253,11 +259,15 @@ impl Execution<'_, '_, '_> {
             return self.refuse(EXISTS);
         }
         let (empties, invalidates) = (self.request.has(b'x'), self.request.has(b'I'));
+        let mark = invalidates.then_some(Mark::Stale);
         if empties {
-            self.put(b"", self.request.client_flags, old.expiry);
+            self.put_marked(b"", self.request.client_flags, old.expiry, mark);
+        } else if invalidates && old.mark != mark {
+            let data = self.data()?;
+            self.put_marked(&data, old.flags, old.expiry, mark);
         }
         if invalidates {
-            self.change_token(true, false);
+            self.change_token(false);
             self.renew();
         } else if !empties {
             item::delete(self.context, self.key);
@@ -345,6 +355,7 @@ impl Execution<'_, '_, '_> {
             data,
             flags,
             expiry,
+            mark,
         } = Item::of(entry, now)?;
         let idle = if has_times {
             idle_millis(entry.access(), now) / 1000
@@ -356,7 +367,11 @@ impl Execution<'_, '_, '_> {
             flags,
             expiry,
             idle,
-            token,
+            mark,
+            token: Token {
+                is_won: token.is_won || mark == Some(Mark::Placeholder),
+                ..token
+            },
         }))
     }
 
@@ -377,19 +392,34 @@ impl Execution<'_, '_, '_> {
     }
 
     fn put(&mut self, data: &[u8], flags: u32, expiry: Option<UnixMillis>) -> Facts {
-        item::put(self.context, self.key, data, flags, expiry);
-        let needs_token = self.request.has(b'c') || self.request.new_token.is_some();
-        let token = if needs_token {
-            self.change_token(false, false)
-        } else {
-            Token::default()
-        };
+        self.put_marked(data, flags, expiry, None)
+    }
+
+    fn put_marked(
+        &mut self,
+        data: &[u8],
+        flags: u32,
+        expiry: Option<UnixMillis>,
+        mark: Option<Mark>,
+    ) -> Facts {
+        item::put(self.context, self.key, data, flags, expiry, mark);
         Facts {
             size: data.len(),
             flags,
             expiry,
             idle: 0,
-            token,
+            mark,
+            token: self.token_after_write(),
+        }
+    }
+
+    /// A new token, if the request needs one.
+    fn token_after_write(&mut self) -> Token {
+        let needs_token = self.request.has(b'c') || self.request.new_token.is_some();
+        if needs_token {
+            self.change_token(false)
+        } else {
+            Token::default()
         }
     }
 
@@ -412,7 +442,7 @@ impl Execution<'_, '_, '_> {
         token
     }
 
-    fn change_token(&mut self, is_stale: bool, is_won: bool) -> Token {
+    fn change_token(&mut self, is_won: bool) -> Token {
         let (now, tokens) = (
             self.context.now(),
             self.context.shard().watch.tokens(self.key),
@@ -421,11 +451,7 @@ impl Execution<'_, '_, '_> {
             .request
             .new_token
             .unwrap_or_else(|| tokens.fresh(now).number);
-        let token = Token {
-            number,
-            is_stale,
-            is_won,
-        };
+        let token = Token { number, is_won };
         tokens.set(self.key, token);
         token
     }
