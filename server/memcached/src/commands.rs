@@ -14,7 +14,7 @@ use engine::time::UnixMillis;
 
 use super::item::expiry;
 use super::operations::Execution;
-use super::request::{BAD_LINE, BAD_TIME, Operation, Request, number};
+use super::request::{BAD_LINE, BAD_TIME, Mode, Operation, Request, number};
 
 /// The rows of the commands that run on shards.
 pub const FAMILY: &[&Command] = &[&READ, &CHANGE, &STORE];
@@ -66,7 +66,12 @@ const CHANGE: Command = Command {
     ..READ
 };
 const STORE: Command = Command {
-    head: Head::write(STORE_NAME, Needs::Value, Route::ByKey).effect(WriteEffect {
+    head: Head::write(
+        STORE_NAME,
+        Needs::ValueIf(|args| !is_plain_set(args)),
+        Route::ByKey,
+    )
+    .effect(WriteEffect {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
@@ -85,6 +90,16 @@ const STORE: Command = Command {
     run: Run::OneShard(|context, args, reply| run(STORE_NAME, context, args, reply)),
     ..CHANGE
 };
+
+/// True if a command stores an item whatever its key holds. It checks `maxmemory` itself, as a refusal deletes the old item.
+pub fn is_plain_set(args: &Args<'_>) -> bool {
+    args.is(0, STORE_NAME)
+        && args.get(2).is_some_and(|line| {
+            Request::parse(line).is_ok_and(|request| {
+                request.operation == Operation::Store(Mode::Set) && request.compare.is_none()
+            })
+        })
+}
 
 /// Name of the command that runs a request.
 pub(super) fn command_for(request: &Request<'_>) -> &'static str {

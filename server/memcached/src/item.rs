@@ -151,6 +151,12 @@ pub(super) fn put(
     context.put(key, NewValue::Owned(value), ttl, Event::hash("hset"));
 }
 
+/// Replaces a string by `data`, which is that string followed by `tail`. Only the tail is logged.
+pub(super) fn put_appended(context: &mut ShardContext<'_>, key: &[u8], data: &[u8], tail: &[u8]) {
+    context.put(key, NewValue::from_bytes(data), Ttl::Keep, Event::SET);
+    context.log().instead(&[b"APPEND", key, tail]);
+}
+
 pub(super) fn delete(context: &mut ShardContext<'_>, key: &[u8]) {
     if context.delete(key, Event::DEL) {
         context.log().instead(&[b"DEL", key]);

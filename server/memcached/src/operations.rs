@@ -6,7 +6,9 @@ use engine::resp::reply::ReplyWriter;
 use engine::shard::access::idle_millis;
 use engine::shard::cas::Token;
 use engine::shard::context::ShardContext;
+use engine::shard::eviction::Room;
 use engine::time::UnixMillis;
+use engine::value::Type;
 
 use super::item::{self, Item, Mark};
 use super::request::{Mode, Operation, Request, number};
@@ -199,6 +201,7 @@ impl Execution<'_, '_, '_> {
         let is_joined = matches!(mode, Mode::Append | Mode::Prepend);
         // A plain `set` replaces a value of any type.
         let old = if mode == Mode::Set && request.compare.is_none() {
+            self.check_room()?;
             None
         } else {
             self.facts()?
@@ -233,13 +236,7 @@ impl Execution<'_, '_, '_> {
                 if old.size + data.len() > largest {
                     return self.refuse(NOT_STORED);
                 }
-                let former = self.data()?;
-                let parts = if mode == Mode::Append {
-                    [&former, data]
-                } else {
-                    [data, &former]
-                };
-                self.put(&parts.concat(), old.flags, old.expiry)
+                self.join(mode, data, old)?
             }
             _ => self.put(
                 data,
@@ -249,6 +246,40 @@ impl Execution<'_, '_, '_> {
         };
         self.context.shard().stats.total_items += 1;
         self.confirm("STORED", b"cs", facts)
+    }
+
+    /// Refuses a plain `set` if memory is full. The old value must not be served in place of the new one.
+    fn check_room(&mut self) -> Done {
+        if self.context.shard().room() != Room::Exhausted {
+            return Ok(());
+        }
+        let error = self.context.shard().out_of_memory().clone();
+        item::delete(self.context, self.key);
+        Err(error)
+    }
+
+    /// Adds data at one end of the item.
+    fn join(&mut self, mode: Mode, data: &[u8], old: Facts) -> Result<Facts, CommandError> {
+        let former = self.data()?;
+        let parts = if mode == Mode::Append {
+            [&former, data]
+        } else {
+            [data, &former]
+        };
+        let joined = parts.concat();
+        let is_string = self
+            .context
+            .peek_outline(self.key)
+            .is_some_and(|entry| entry.value_type() == Type::String);
+        if mode != Mode::Append || !is_string {
+            return Ok(self.put(&joined, old.flags, old.expiry));
+        }
+        item::put_appended(self.context, self.key, &joined, data);
+        Ok(Facts {
+            size: joined.len(),
+            token: self.token_after_write(),
+            ..old
+        })
     }
 
     fn delete(&mut self) -> Done {

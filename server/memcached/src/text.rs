@@ -331,6 +331,9 @@ impl Translation<'_> {
             (b"stats", Some(b"reset")) => {
                 self.send(&[b"CONFIG", b"RESETSTAT"], Expected::Success("RESET"))
             }
+            (b"cache_memlimit", Some(limit)) if number::<u64>(limit, UNKNOWN)? < 8 => {
+                self.say("MEMLIMIT_TOO_SMALL cannot set maxbytes to less than 8m")
+            }
             (b"cache_memlimit", Some(limit)) => self.send(
                 &[b"CONFIG", b"SET", b"maxmemory", &[limit, b"mb"].concat()],
                 Expected::Success("OK"),

@@ -30,7 +30,9 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let context = &candidate.core.context;
     match context.engine.shard_ref().room() {
         Room::Exhausted
-            if needs_memory(candidate) && !context.process.storage.loading.is_under_way() =>
+            if needs_memory(candidate)
+                && !memcached::is_plain_set(candidate.args)
+                && !context.process.storage.loading.is_under_way() =>
         {
             match candidate.connection.pipeline.is_idle() {
                 true => Err(context.engine.shard_ref().out_of_memory().clone().into()),
