@@ -6,6 +6,7 @@
 //! - The values that a command needs are in memory, see [`crate::command::value_use`].
 //! - All keys of a command belong to this shard, as the planner has checked.
 
+mod expiries;
 mod moving;
 
 use crate::value::Type;
@@ -436,7 +437,7 @@ impl<'a> ShardContext<'a> {
     }
 
     #[inline]
-    fn renew_access(&mut self, key: Key<'_>) {
+    fn renew_access(&mut self, key: Key<'_>) -> Option<Entry<'_>> {
         let (db, now) = (self.db.0 as usize, self.now);
         let Shard {
             databases,
@@ -446,21 +447,21 @@ impl<'a> ShardContext<'a> {
             undo,
             ..
         } = &mut *self.shard;
-        if let Some(mut entry) = databases[db].get_to_touch(key) {
-            let bits = access::touched(
-                entry.access(),
-                limits,
-                now,
-                random,
-                eviction.hit_counter(self.db, key.bytes()),
-            );
-            if let Some(record) = undo
-                && bits != entry.access()
-            {
-                record.keep_access(self.db, key, entry.access());
-            }
-            entry.set_access(bits);
+        let mut entry = databases[db].get_to_touch(key)?;
+        let bits = access::touched(
+            entry.access(),
+            limits,
+            now,
+            random,
+            eviction.hit_counter(self.db, key.bytes()),
+        );
+        if let Some(record) = undo
+            && bits != entry.access()
+        {
+            record.keep_access(self.db, key, entry.access());
         }
+        entry.set_access(bits);
+        Some(entry.into_entry())
     }
 
     /// Prefetches the keys of a command, and runs its handler, which reads them one after the other. The first key is
@@ -851,44 +852,5 @@ impl<'a> ShardContext<'a> {
         self.shard.remove_now(self.db, key);
         self.shard.commit(self.db, key, event);
         true
-    }
-
-    /// Sets or removes the expiry of `key`. Returns true if the key exists.
-    pub fn set_expiry(&mut self, key: &[u8], expiry: Option<UnixMillis>, event: Event) -> bool {
-        let key = self.key(key);
-        if !self.alive(key) {
-            return false;
-        }
-        self.replace_expiry(key, expiry, event);
-        true
-    }
-
-    /// Sets the expiry of `key` if it exists, and `allows` is true for its present expiry. Returns true if so.
-    #[inline]
-    pub fn set_expiry_if(
-        &mut self,
-        key: &[u8],
-        at: UnixMillis,
-        allows: impl FnOnce(Option<UnixMillis>) -> bool,
-    ) -> bool {
-        let key = self.key(key);
-        let Some(entry) = self.shard.database(self.db).get(key) else {
-            return false;
-        };
-        let present = entry.expiry();
-        let may_be_gone =
-            present.is_some_and(|at| at <= self.due_by) || entry.has_due_fields(self.due_by);
-        let is_allowed = (!may_be_gone || self.alive(key)) && allows(present);
-        if is_allowed {
-            self.replace_expiry(key, Some(at), Event::EXPIRE);
-        }
-        is_allowed
-    }
-
-    fn replace_expiry(&mut self, key: Key<'_>, expiry: Option<UnixMillis>, event: Event) {
-        self.shard.keep_for_queries(self.db, key);
-        self.shard.keep_expiry(self.db, key);
-        self.shard.database_mut(self.db).set_expiry(key, expiry);
-        self.shard.commit(self.db, key, event);
     }
 }

@@ -42,6 +42,7 @@ fn move_key(
     if target == context.db() {
         return Err(CommandError::SAME_OBJECT);
     }
+    context.touch_quietly(key);
     let taken = context.in_db(target, |context| context.exists(key));
     let parcel = if taken { None } else { context.detach(key) };
     let moved = parcel.is_some();

@@ -74,6 +74,7 @@ pub(super) const RENAMENX: Command = Command {
 };
 
 fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {
+    context.touch_quietly(args.at(key));
     match key {
         SOURCE => context
             .detach(args.at(key))

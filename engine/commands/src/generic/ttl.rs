@@ -116,6 +116,7 @@ fn persist(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let key = args.at(1);
+    context.touch_quietly(key);
     let expires = context
         .peek_outline(key)
         .is_some_and(|entry| entry.expiry().is_some());

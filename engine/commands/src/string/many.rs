@@ -147,6 +147,7 @@ pub(super) const MSETNX: Command = Command {
 
 fn find(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {
     if context.exists(args.at(key)) {
+        context.touch_quietly(args.at(key));
         Payload::Present
     } else {
         Payload::Nothing

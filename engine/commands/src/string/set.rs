@@ -117,6 +117,9 @@ fn set_in_general(
         options.condition != Condition::Always && context.exists(key)
     };
     let mut allowed = options.condition.allows(present);
+    if present && !allowed && !options.returns_old {
+        context.touch_quietly(key);
+    }
     if allowed && let Some((comparison, operand)) = options.comparison {
         let old = context.edit_string(key)?;
         allowed = comparison.holds(old.as_ref().map(|old| old.get()), args.at(operand))?;
@@ -230,6 +233,8 @@ fn setnx(
     let absent = !context.exists(args.at(1));
     if absent {
         store(context, args.at(1), from_argument(args, 2), Ttl::Clear);
+    } else {
+        context.touch_quietly(args.at(1));
     }
     reply.integer(absent.into());
     Ok(())

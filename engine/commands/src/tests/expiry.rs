@@ -149,3 +149,23 @@ fn random_fields_among_many_expired_ones_take_one_pass() {
     let reply = run_later(&mut shard, "HRANDFIELD h -300000");
     assert_eq!(reply.matches("live").count(), 300_000);
 }
+
+#[test]
+fn writes_that_keep_the_value_count_as_a_use() {
+    for write in [
+        "EXPIRE k 99",
+        "EXPIRE k 99 XX",
+        "PERSIST k",
+        "RENAME other k",
+        "SETNX k 2",
+        "SET k 2 NX",
+        "MSETNX k 2",
+    ] {
+        let mut shard = shard();
+        run(&mut shard, "MSET k 1 other 1");
+        let fresh = run(&mut shard, "OBJECT IDLETIME k");
+        assert_ne!(run_later(&mut shard, "OBJECT IDLETIME k"), fresh);
+        run_later(&mut shard, write);
+        assert_eq!(run_later(&mut shard, "OBJECT IDLETIME k"), fresh, "{write}");
+    }
+}
