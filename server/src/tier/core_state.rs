@@ -2,6 +2,7 @@
 
 use super::deferred_reads::DeferredReads;
 use super::holds_data;
+use super::stall::Stall;
 use crate::core::context::CoreContext;
 use crate::monitoring::latency::note_latency;
 use crate::monitoring::to_micros;
@@ -47,6 +48,7 @@ pub(crate) struct CoreTier {
     /// True while clients of this core wait for memory.
     pub(super) has_waiting_writers: bool,
     pub(super) deferred: DeferredReads,
+    pub(super) stall: Option<Stall>,
 }
 
 fn holds_keys(context: &CoreContext) -> bool {

@@ -9,6 +9,7 @@ use crate::sessions::Connection;
 use crate::sessions::core_state::CoreSessions;
 use engine::order::{DeferredRead, ShardId};
 use engine::ordered::OrderedMap;
+use engine::time::SteadyMillis;
 use runtime::net::ConnId;
 use std::collections::VecDeque;
 
@@ -30,6 +31,7 @@ struct Read {
     /// Place of its command in the pipeline.
     place: u32,
     bytes: usize,
+    deferred_at: SteadyMillis,
 }
 
 /// Passes the reads that this shard has deferred to the cores of their clients.
@@ -48,6 +50,17 @@ pub(super) fn announce(context: &mut CoreContext) {
 impl DeferredReads {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// The clients whose next read was deferred at this time or earlier.
+    pub(super) fn waiting_since(&self, time: SteadyMillis) -> Vec<ConnId> {
+        let late = self.0.iter().filter(|(_, reads)| {
+            reads
+                .waiting
+                .front()
+                .is_some_and(|read| read.deferred_at <= time)
+        });
+        late.map(|(conn, _)| *conn).collect()
     }
 
     fn add(&mut self, context: &CoreContext, shard: ShardId, reads: Vec<DeferredRead>) {
@@ -72,6 +85,7 @@ impl DeferredReads {
                     id,
                     place,
                     bytes,
+                    deferred_at: context.steady,
                 },
             );
         }

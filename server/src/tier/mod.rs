@@ -10,6 +10,7 @@ mod core_state;
 mod deferred_reads;
 pub(crate) mod gates;
 pub(crate) mod io;
+mod stall;
 
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -25,7 +26,8 @@ use runtime::net::ConnId;
 pub(crate) const MODULE: Module = Module {
     before_clients: |core| {
         if core.tier.is_some() {
-            continue_commands(core)
+            continue_commands(core);
+            stall::check(core);
         }
     },
     before_flush: |core| {

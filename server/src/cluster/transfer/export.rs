@@ -148,7 +148,7 @@ fn end_snapshot(core: &mut ServerCore, name: JobName, outcome: Outcome) {
     };
     let why = match outcome {
         Outcome::Saved => return running.is_sending = false,
-        Outcome::TooLarge => "The copy needs more than snapshot-memory-limit",
+        Outcome::TooLarge => "The copy needs more than snapshot-memory-limit or tier-max-size",
         Outcome::Failed | Outcome::GivenUp => "The snapshot of the slots was aborted",
     };
     let fault = running.link.lock().fault.clone();

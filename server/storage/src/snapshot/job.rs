@@ -152,7 +152,7 @@ pub enum Outcome {
     Saved,
     /// The disk or a connection failed. The log has the error.
     Failed,
-    /// The memory held back by the snapshot exceeded `snapshot-memory-limit`.
+    /// The memory held back by the snapshot exceeded `snapshot-memory-limit`, or its old values filled the tier.
     TooLarge,
     /// The snapshot was cancelled.
     GivenUp,

@@ -245,6 +245,14 @@ impl Transfer {
         }
     }
 
+    /// Cancels the snapshot, as the old values that it keeps fill the files of the tier.
+    pub fn give_up_for_tier(&self) {
+        if !self.is_too_large.swap(true, Ordering::Relaxed) {
+            tracing::warn!("Snapshot aborted: writers wait, as its old values fill tier-max-size");
+            self.give_up();
+        }
+    }
+
     fn sent(&self, chunk: &Chunk) {
         let bytes = chunk.bytes.len();
         self.add_buffers(chunk.bytes.capacity() as i64 - ROOM as i64);

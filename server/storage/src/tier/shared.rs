@@ -93,6 +93,8 @@ pub struct SharedTier {
     sums: Figures<AtomicU64>,
     offloads: AtomicBool,
     holds_writes: AtomicBool,
+    /// Number of times that `holds_writes` has changed.
+    hold_changes: AtomicU64,
     /// For each trouble, the times at which it was last seen and logged.
     troubles: Mutex<[Option<(SteadyMillis, SteadyMillis)>; 3]>,
 }
@@ -102,6 +104,12 @@ impl SharedTier {
     #[inline]
     pub fn holds_writes(&self) -> bool {
         self.holds_writes.load(Relaxed)
+    }
+
+    /// While writers wait, a number that tells this wait from earlier ones.
+    #[inline]
+    pub fn hold(&self) -> Option<u64> {
+        self.holds_writes().then(|| self.hold_changes.load(Relaxed))
     }
 
     /// True while cores move values to the disk.
@@ -166,7 +174,11 @@ impl SharedTier {
         };
         let offloads = switch(&self.offloads, used, 90, true);
         let taken = used + self.sums.leaving_bytes.load(Relaxed);
-        switch(&self.holds_writes, taken, 100, can_help).is_some() || offloads == Some(true)
+        let has_changed = switch(&self.holds_writes, taken, 100, can_help).is_some();
+        if has_changed {
+            self.hold_changes.fetch_add(1, Relaxed);
+        }
+        has_changed || offloads == Some(true)
     }
 
     /// Records a trouble for INFO, and logs it.
