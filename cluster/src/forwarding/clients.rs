@@ -6,14 +6,12 @@ use std::sync::Arc;
 use engine::order::UnblockReason;
 use engine::resp::reply::Protocol;
 use engine::shard::DbIndex;
-use engine::time::SteadyMillis;
 
 use super::caching::{Cache, Tracking};
 use super::jobs::Jobs;
-use super::links::Origin;
 use super::parts::Parts;
 use super::watch::Watch;
-use super::{Action, Forwarder};
+use super::{Action, Forwarder, Writes};
 
 /// ID of a client, which is never reused. Its lower 31 bits are a small index that no other client
 /// of the core has at the same time.
@@ -86,33 +84,6 @@ pub struct Sender<'a> {
     pub client: ClientId,
     /// Its state, which must not change while it has jobs.
     pub identity: &'a Arc<Identity>,
-}
-
-/// The record of a client's writes, which it takes along to another core.
-#[derive(Clone, Debug, Default)]
-pub struct Writes {
-    /// The servers with writes that no WAIT has confirmed.
-    pub(super) servers: Vec<Origin>,
-    /// Time of the reply to the last write.
-    pub(super) last_at: SteadyMillis,
-}
-
-impl Writes {
-    /// The record of a client that connects now. It may just have written by another connection.
-    pub fn new(now: SteadyMillis) -> Writes {
-        Writes {
-            servers: Vec::new(),
-            last_at: now,
-        }
-    }
-
-    /// Records that a server has accepted a write.
-    pub(super) fn note(&mut self, origin: &Origin) {
-        // An earlier process at the same address stays, as its writes may be lost.
-        if !self.servers.iter().any(|known| known.node == origin.node) {
-            self.servers.push(origin.clone());
-        }
-    }
 }
 
 /// Summary of the state that ties a client to its core.

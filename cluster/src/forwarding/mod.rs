@@ -43,6 +43,7 @@ mod split;
 mod topology;
 mod watch;
 pub mod wire;
+mod writes;
 
 use engine::time::SteadyMillis;
 use replication::ReplicationId;
@@ -51,7 +52,7 @@ pub use action::{Action, Counter, Frame};
 use agenda::Agenda;
 pub use caching::Tracking;
 use clients::Clients;
-pub use clients::{ClientId, Identity, Load, Password, Sender, Writes};
+pub use clients::{ClientId, Identity, Load, Password, Sender};
 pub use event::{Event, Facts, Settings};
 pub use everywhere::Reach;
 use feeds::Feeds;
@@ -68,6 +69,7 @@ pub use split::{Division, Split};
 use topology::Topology;
 pub use topology::{Address, Goal, Node, Owners, Tls};
 pub use watch::{WatchError, WatchRoute};
+pub use writes::Writes;
 
 /// The sending end of forwarding on one core.
 #[derive(Default)]
@@ -179,6 +181,12 @@ impl Forwarder {
         self.freshness = Freshness::default();
         for client in self.clients.iter_mut() {
             client.note_new_owners();
+            // The end of a shortcut changes only the way to the primary.
+            if self.shortcut.is_none() {
+                client
+                    .writes
+                    .note_replaced(|node| former.is_owner(node) && !self.topology.is_owner(node));
+            }
             if client.load() != Load::default() {
                 self.agenda.add(client.id, self.now);
             }
@@ -197,8 +205,9 @@ impl Forwarder {
 
     /// Returns to this replica's own primary.
     fn end_shortcut(&mut self) {
-        if self.shortcut.take().is_some() {
+        if self.shortcut.is_some() {
             self.update_topology();
+            self.shortcut = None;
         }
     }
 

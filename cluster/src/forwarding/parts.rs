@@ -65,8 +65,8 @@ impl Forwarder {
         let servers = self
             .writes(sender.client)
             .into_iter()
-            .flat_map(|it| &it.servers);
-        let mut goals: Vec<_> = servers.map(|it| Goal::Node(it.node.clone())).collect();
+            .flat_map(|writes| writes.unconfirmed(&wanted));
+        let mut goals: Vec<_> = servers.map(|node| Goal::Node(node.clone())).collect();
         if goals.is_empty() {
             goals = self.topology.all_primaries();
         }
@@ -149,17 +149,11 @@ impl Client {
             (Scope::Writes(wanted), Goal::Node(node), JobKind::Wait(nothing))
                 if !is_error(reply) =>
             {
-                let is_lost = !origin.is_some_and(|origin| self.writes.servers.contains(origin));
-                if is_lost {
-                    reply = nothing;
+                if !topology.is_owner(node) {
+                    self.writes.note_replaced(|written| written == node);
                 }
-                if is_lost
-                    || counts(reply)
-                        .iter()
-                        .zip(wanted)
-                        .all(|(count, wanted)| count >= wanted)
-                {
-                    self.writes.servers.retain(|origin| origin.node != *node);
+                if !self.writes.take_reply(node, origin, wanted, reply) {
+                    reply = nothing;
                 }
             }
             _ => {}
@@ -182,7 +176,10 @@ impl Client {
                 all.take(&replies, topology, now)
             }
             Scope::Writes(_) if replies.is_empty() => Next::Reply(Vec::new()),
-            Scope::Writes(_) => Next::Reply(merged(Merge::Least, &replies, job.writes)),
+            Scope::Writes(wanted) => {
+                replies.extend(self.writes.confirmations(wanted));
+                Next::Reply(merged(Merge::Least, &replies, job.writes))
+            }
         };
         match next {
             Next::Reply(reply) => {

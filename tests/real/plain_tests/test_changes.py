@@ -229,7 +229,13 @@ class Pair(PlainTest):
         self.primary.options += ["--dbfilename", "other.rdb"]
         self.primary.start()
         until("the replica", lambda: self.servers.is_online(self.replica))
-        self.assertEqual(self.client.all("WAIT 1 0", "INCR n", "WAIT 1 0"), [0, 1, 1])
+        self.assertEqual(self.client.all("WAIT 1 0", "WAIT 1 0", "INCR n", "WAIT 1 0"), [0, 0, 1, 1])
+
+    def test_a_confirmed_write_does_not_spoil_waits_after_a_switch(self) -> None:
+        self.assertEqual(self.client("INCR n", "WAIT 1 0"), 1)
+        self.primary.ask("FAILOVER")
+        until("the switch", lambda: self.replica.primary_port() is None)
+        self.assertEqual(self.client("INCR n", "WAIT 1 0"), 1)
 
     def test_a_scan_and_a_timeout_go_on_after_a_switch(self) -> None:
         keys = {f"{A}{number}" for number in range(500)}

@@ -208,6 +208,9 @@ class InCluster(OneServer, PlainTest):
         # MIGRATE has a key on both nodes for a moment.
         self.compare_with_redis(self.moving(self.servers.move_by_keys), left_out="DBSIZE")
 
+    def test_a_weaker_wait_does_not_confirm_a_write(self) -> None:
+        self.assertEqual(self.connect(self.front)(f"SET {C} 1", "WAIT 0 0", f"SET {A} 1", "WAIT 1 200"), 0)
+
     def test_functions_and_flushes_reach_a_primary_without_slots(self) -> None:
         self.empty_the_third()
         client = self.connect(self.front)

@@ -136,7 +136,7 @@ impl World {
             3 => (vec![Kind::Watch, Kind::Read, watched], vec![key]),
             4 => (vec![Kind::Watch, Kind::Watch, Kind::Unwatch], vec![key]),
             5 => (vec![Kind::Everywhere], Vec::new()),
-            6 => (vec![Kind::Wait], Vec::new()),
+            6 => (vec![Kind::Wait; 1 + self.below(2)], Vec::new()),
             7..9 => (vec![Kind::Read], several),
             9..12 => (vec![Kind::Write], several),
             12..15 => (vec![Kind::Script], vec![key]),

@@ -35,6 +35,13 @@ impl Kind {
     }
 }
 
+/// A server between two of its restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Process {
+    pub(super) server: usize,
+    pub(super) restarts: u64,
+}
+
 /// A command of a client.
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -43,6 +50,8 @@ pub(super) struct Entry {
     pub(super) keys: Vec<usize>,
     /// The keys that it has written.
     written: Vec<usize>,
+    /// The processes that have run it, and have reported no copy to its client since.
+    pub(super) uncopied: Vec<Process>,
     pub(super) reply: Option<Reply>,
 }
 
@@ -109,6 +118,7 @@ impl Ledger {
             kind,
             keys,
             written: Vec::new(),
+            uncopied: Vec::new(),
             reply: None,
         });
         self.commands.len() - 1
@@ -147,6 +157,29 @@ impl Ledger {
         }
     }
 
+    /// Records that a process has answered a WAIT with 1.
+    pub(super) fn note_copy(&mut self, wait: usize, process: Process) {
+        let client = self.commands[wait].client;
+        for entry in self.commands[..wait]
+            .iter_mut()
+            .filter(|entry| entry.client == client)
+        {
+            entry.uncopied.retain(|other| *other != process);
+        }
+    }
+
+    /// True if an acknowledged write of the last series before a WAIT has no copy. An earlier WAIT
+    /// may have reported the loss of older writes.
+    fn lacks_copy(&self, wait: usize) -> bool {
+        self.commands[..wait]
+            .iter()
+            .rev()
+            .filter(|entry| entry.client == self.commands[wait].client)
+            .skip_while(|entry| !entry.kind.writes())
+            .take_while(|entry| entry.kind != Kind::Wait)
+            .any(|entry| matches!(entry.reply, Some(Reply::Ran(_))) && !entry.uncopied.is_empty())
+    }
+
     /// Records the reply to a command.
     pub(super) fn answer(&mut self, command: usize, bytes: &[u8]) {
         let entry = &self.commands[command];
@@ -164,6 +197,9 @@ impl Ledger {
                 Some(Reply::NoEffect)
             }
             Kind::Watch | Kind::Unwatch => has_code("+OK").then_some(Reply::NoEffect),
+            Kind::Wait if has_code(":1") && self.lacks_copy(command) => {
+                return self.blame(Violation::FalseConfirmation, command);
+            }
             Kind::Everywhere | Kind::Wait => has_code(":").then_some(Reply::NoEffect),
             _ => self.runs_in(bytes, command).map(Reply::Ran),
         };

@@ -41,6 +41,8 @@ pub enum Violation {
     WrongServer,
     /// A transaction has run without its watch, or with that of another client.
     WrongWatch,
+    /// WAIT has confirmed a write whose server has reported no copy.
+    FalseConfirmation,
     /// A replica has served a read without a write of the same client.
     StaleRead,
     /// Jobs, links or counted bytes are left at the end.

@@ -9,7 +9,7 @@ use engine::resp::elements::{array_elements, bulk, element_len};
 use engine::time::SteadyMillis;
 
 use super::changes::{key_named, slot_of, tag_of};
-use super::ledger::Kind;
+use super::ledger::{Kind, Process};
 use super::server::history;
 use super::world::World;
 use super::{Fault, Figure, Violation};
@@ -211,9 +211,21 @@ impl World {
                 _ => {}
             }
         }
+        let process = Process {
+            server,
+            restarts: self.servers[server].process,
+        };
+        if kind.writes() {
+            self.ledger.commands[call.command].uncopied.push(process);
+        }
         match kind {
             Kind::Watch => status("OK"),
-            Kind::Everywhere | Kind::Wait => Progress::Done(b":1\r\n".to_vec()),
+            Kind::Wait if self.one_in(3) => Progress::Done(b":0\r\n".to_vec()),
+            Kind::Wait => {
+                self.ledger.note_copy(call.command, process);
+                Progress::Done(b":1\r\n".to_vec())
+            }
+            Kind::Everywhere => Progress::Done(b":1\r\n".to_vec()),
             _ => Progress::Done(self.record(call)),
         }
     }
