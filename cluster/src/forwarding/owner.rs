@@ -4,11 +4,12 @@
 use std::sync::Arc;
 
 use engine::command::error::CommandError;
+use engine::ordered::OrderedMap;
 
 use super::wire::{Redirection, Refusal};
 use super::{Address, Tls};
 use crate::redirect;
-use crate::slots::Slot;
+use crate::slots::{Slot, SlotSet};
 use crate::view::View;
 
 /// State of a link at the owner's end.
@@ -79,6 +80,54 @@ impl IncomingLink {
     pub fn refuse(&mut self, refusal: &Refusal) -> Vec<u8> {
         self.0 = Stage::Fenced;
         refusal.line().into_bytes()
+    }
+}
+
+/// For each slot, how often it has begun to leave this node. From then on its keys may change
+/// elsewhere, which a watch on this node does not notice.
+#[derive(Clone, Debug, Default)]
+pub struct Departures(Vec<u32>);
+
+impl Departures {
+    /// Counts the slots that a new view opens, pauses or takes away.
+    pub fn note(&mut self, former: &View, view: &View) {
+        for slot in whole_slots(former).difference(&whole_slots(view)).iter() {
+            self.0.resize(Slot::COUNT.into(), 0);
+            self.0[slot.index()] = self.of(slot).wrapping_add(1);
+        }
+    }
+
+    fn of(&self, slot: Slot) -> u32 {
+        self.0.get(slot.index()).copied().unwrap_or(0)
+    }
+}
+
+/// The slots whose keys can change only on this node.
+fn whole_slots(view: &View) -> SlotSet {
+    let open: SlotSet = view.migrating.keys().copied().collect();
+    view.mine
+        .union(&view.claiming)
+        .difference(&view.paused)
+        .difference(&open)
+}
+
+/// The slots in which a connection watches keys, with their [`Departures`] at that time.
+#[derive(Clone, Debug, Default)]
+pub struct WatchedSlots(OrderedMap<Slot, u32>);
+
+impl WatchedSlots {
+    /// Adds the slot of a key that is watched from now on.
+    pub fn add(&mut self, slot: Slot, departures: &Departures) {
+        self.0.entry(slot).or_insert_with(|| departures.of(slot));
+    }
+
+    /// A reason not to run the connection's transaction.
+    pub fn obstacle(&self, departures: &Departures) -> Option<Refusal> {
+        let has_moved = self
+            .0
+            .iter()
+            .any(|(slot, count)| departures.of(*slot) != *count);
+        has_moved.then(|| Refusal::Later("a watched key may have moved".to_owned()))
     }
 }
 

@@ -14,6 +14,7 @@ use crate::sessions::Hold;
 use bus::exchange::{Asker, Duty, ToBus, ToCore};
 use bus::settings::endpoint_kind;
 use cluster::definitions::Fetch;
+use cluster::forwarding::owner::Departures;
 use cluster::machine::{Facts, Needs, Order, SlotChange};
 use cluster::redirect::{Access, Refusal, Route, Service};
 use cluster::routing::{LocalView, each_key};
@@ -38,6 +39,8 @@ pub(crate) struct CoreCluster {
     pub(crate) view: LocalView,
     /// Time of the last view that has changed this node's slots.
     pub(crate) slots_changed_at: SteadyMillis,
+    /// Equal on all cores, as a client may move between WATCH and EXEC.
+    pub(crate) departures: Departures,
     /// Turns of commands on slots that are being moved.
     pub(super) open_slots: OpenSlots,
     /// True if publishers wait until the bus thread has taken earlier messages.
@@ -73,6 +76,7 @@ impl CoreCluster {
         CoreCluster {
             view: Rc::new(Arc::new(View::unserved())),
             slots_changed_at: SteadyMillis(0),
+            departures: Departures::default(),
             open_slots: OpenSlots::default(),
             has_held_publishers: false,
             spreading: 0,
@@ -301,6 +305,7 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
         view.me.map(|id| id.as_bytes().to_vec());
     let view = Rc::new(view);
     let former = std::mem::replace(&mut node(&mut core.cluster).view, view.clone());
+    node(&mut core.cluster).departures.note(&former, &view);
     if !view.has_same_slots(&former) {
         node(&mut core.cluster).slots_changed_at = core.context.steady;
     }
@@ -328,6 +333,7 @@ pub(super) fn copy_view(core: &mut ServerCore, first: &ServerCore) {
         // Each core needs an `Rc` of its own.
         own.view = Rc::new(Arc::clone(&first.view));
         own.slots_changed_at = first.slots_changed_at;
+        own.departures.clone_from(&first.departures);
         own.has_script_grace = first.has_script_grace;
         set_script_view(core);
     }

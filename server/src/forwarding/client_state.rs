@@ -3,7 +3,7 @@
 use super::core_state::{CoreForwarding, current};
 use crate::core::context::CoreContext;
 use crate::sessions::{Connection, Hold};
-use cluster::forwarding::owner::IncomingLink;
+use cluster::forwarding::owner::{IncomingLink, WatchedSlots};
 use cluster::forwarding::{ClientId, Event, Identity, Load, Password, Sender, Tracking, Writes};
 use engine::resp::reply::Protocol;
 use engine::time::SteadyMillis;
@@ -27,6 +27,7 @@ enum Role {
 #[derive(Clone, Debug, Default)]
 struct Link {
     state: IncomingLink,
+    watched: WatchedSlots,
     /// None for a link of this server to itself.
     grant: Option<Grant>,
     /// Set for a feed: the revision of the users that allows all its subscriptions.
@@ -40,6 +41,7 @@ struct Plain {
     identity: Arc<Identity>,
     /// A copy for code that has only the connection.
     load: Load,
+    watched: WatchedSlots,
     /// Set until the machine of this core knows the client.
     arrival: Option<Writes>,
     /// True until the machine knows that the watch has ended.
@@ -142,6 +144,21 @@ impl ClientForwarding {
     pub(super) fn watches(&self) -> bool {
         self.as_plain()
             .is_some_and(|plain| plain.load.watches && !plain.has_unwatched)
+    }
+
+    /// The slots of its last watch on this server.
+    pub(super) fn watched_slots(&self) -> Option<&WatchedSlots> {
+        match self.0.as_deref()? {
+            Role::Plain(Plain { watched, .. }) | Role::Link(Link { watched, .. }) => Some(watched),
+            Role::OwnLink => None,
+        }
+    }
+
+    pub(super) fn watched_slots_mut(&mut self) -> Option<&mut WatchedSlots> {
+        match self.0.as_deref_mut()? {
+            Role::Plain(Plain { watched, .. }) | Role::Link(Link { watched, .. }) => Some(watched),
+            Role::OwnLink => None,
+        }
     }
 
     /// A state of the same kind, for the stand-in of a client that moves to another core.

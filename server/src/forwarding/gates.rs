@@ -283,6 +283,10 @@ pub(crate) fn revise(
             subscribers::delay_reply(candidate);
             return Ok(());
         }
+        Ok(()) if class == Class::Watch => {
+            transaction::note_watch(candidate);
+            return Ok(());
+        }
         Err(Stop::Admitted) => return Ok(()),
         // On a link the hold would delay other slots, and for a client it would ignore `plain-timeout`.
         Err(Stop::Hold(Hold::Cluster)) => &CHANGING_OWNER,

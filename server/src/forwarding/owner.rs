@@ -3,7 +3,7 @@
 
 use super::class::Class;
 use super::core_state::address_of_primary;
-use super::subscribers;
+use super::{subscribers, transaction};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::cluster::scan::scan_by_slots;
 use crate::core::ServerCore;
@@ -347,13 +347,14 @@ pub(super) fn state_of(core: &ServerCore) -> Owner<'_> {
 /// A reason not to run a command here that the gates of the main port don't know.
 #[inline]
 pub(super) fn obstacle(candidate: &Candidate<'_>) -> Option<Refusal> {
-    state_of(candidate.core).obstacle(|needs_whole| {
+    let refusal = state_of(candidate.core).obstacle(|needs_whole| {
         candidate.for_each(|command, args| {
             if is_script(command) || Class::of(command) == Class::Watch {
                 each_key(command, args, |key| needs_whole(Slot::of(key)));
             }
         });
-    })
+    });
+    refusal.or_else(|| transaction::broken_watch(candidate))
 }
 
 /// Refuses a command of a link.

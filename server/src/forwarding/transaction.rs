@@ -9,8 +9,9 @@ use crate::sessions::Connection;
 use crate::sessions::gates::{Candidate, Stop};
 use crate::sessions::transaction::watch::end_watch;
 use acl::check::{Occasion, admit};
-use cluster::forwarding::wire::null_array;
+use cluster::forwarding::wire::{Refusal, null_array};
 use cluster::forwarding::{Event, Goal, SEVERAL_NODES, WatchError, WatchRoute};
+use cluster::slots::Slot;
 use engine::command::error::CommandError;
 use engine::command::id::Known;
 
@@ -59,6 +60,34 @@ pub(super) fn watch(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         true => Ok(()),
         false => Err(forward(candidate, goal)),
     }
+}
+
+/// Records the slots of a WATCH that runs on this server.
+pub(super) fn note_watch(candidate: &mut Candidate<'_>) {
+    let client = &mut *candidate.connection;
+    if let Some(cluster) = &candidate.core.cluster
+        && let Some(watched) = client.forwarding.watched_slots_mut()
+    {
+        if client.transaction.watched_keys() == 0 {
+            *watched = Default::default();
+        }
+        for key in candidate.args.iter().skip(1) {
+            watched.add(Slot::of(key), &cluster.departures);
+        }
+    }
+}
+
+/// Refuses EXEC if a watched key may have changed on another node.
+#[inline]
+pub(super) fn broken_watch(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let client = &*candidate.connection;
+    if client.transaction.watched_keys() == 0 || !candidate.command.is(Known::Exec) {
+        return None;
+    }
+    client
+        .forwarding
+        .watched_slots()?
+        .obstacle(&candidate.core.cluster.as_ref()?.departures)
 }
 
 /// Decides about EXEC.

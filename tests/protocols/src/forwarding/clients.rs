@@ -145,6 +145,12 @@ impl World {
             _ => (vec![Kind::Write], vec![key]),
         };
         for kind in kinds {
+            // The other key of the slot may move before the one that is written.
+            let keys = if kind == Kind::Watch {
+                vec![(key + KEYS / 2) % KEYS]
+            } else {
+                keys.clone()
+            };
             let command = self.ledger.add(client, kind, keys.clone());
             let server = self.clients[client].server;
             self.trace(format_args!(

@@ -27,11 +27,13 @@ pub enum Fault {
     EarlyLocalReads,
     /// A replica serves reads of a slot whose keys are leaving its primary.
     LeavingSlotsRead,
+    /// A watch stays valid when its slot begins to move.
+    WatchKept,
 }
 
 impl Fault {
     /// Faults that the checks must detect, each with its consequence.
-    pub const NOTICEABLE: [(Fault, Violation); 10] = [
+    pub const NOTICEABLE: [(Fault, Violation); 11] = [
         (Fault::WritesAsReads, Violation::RepeatedWrite),
         (Fault::RefusalAfterWrite, Violation::RepeatedWrite),
         (Fault::NoFence, Violation::Overtaking),
@@ -42,5 +44,6 @@ impl Fault {
         (Fault::ClientKept, Violation::Leak),
         (Fault::EarlyLocalReads, Violation::StaleRead),
         (Fault::LeavingSlotsRead, Violation::StaleRead),
+        (Fault::WatchKept, Violation::WrongWatch),
     ];
 }

@@ -1,7 +1,7 @@
 //! The main port of a server, which runs the commands of links and of its own clients.
 
 use cluster::describe::EndpointKind;
-use cluster::forwarding::owner::{IncomingLink, Request, Verdict, is_transient};
+use cluster::forwarding::owner::{IncomingLink, Request, Verdict, WatchedSlots, is_transient};
 use cluster::forwarding::wire::{RESUMED, Refusal, welcome};
 use cluster::redirect::{self, Access, Presence, Route, Service};
 use engine::command::error::CommandError;
@@ -46,8 +46,13 @@ struct Begun {
     is_in_multi: bool,
     queued: Option<Call>,
     blocked: Option<Call>,
-    /// The client whose key it watches.
-    watcher: Option<usize>,
+    watch: Option<Watch>,
+}
+
+struct Watch {
+    client: usize,
+    key: usize,
+    slots: WatchedSlots,
 }
 
 impl Session {
@@ -140,7 +145,7 @@ impl World {
     fn control(&mut self, server: usize, begun: &mut Begun, word: &[u8]) -> Progress {
         match word {
             b"MULTI" => begun.is_in_multi = true,
-            b"UNWATCH" => begun.watcher = None,
+            b"UNWATCH" => begun.watch = None,
             b"ASKING" => {
                 begun.is_asking = true;
                 self.figures.count(Figure::Asking);
@@ -167,20 +172,37 @@ impl World {
     }
 
     fn run_on_link(&mut self, server: usize, begun: &mut Begun, call: Call) -> Progress {
+        if self.ledger.commands[call.command].kind != Kind::Watch
+            && let Some(watch) = &begun.watch
+            && let Some(refusal) = watch.slots.obstacle(&self.servers[server].departures)
+        {
+            return Progress::Refused(refusal);
+        }
         let progress = self.run_call(server, &call);
         let entry = &self.ledger.commands[call.command];
         let (kind, client) = (entry.kind, entry.client);
         match (&progress, kind) {
             (Progress::Refused(_), _) => {}
             (Progress::Blocked, _) => begun.blocked = Some(call),
-            (_, Kind::Watch) => begun.watcher = Some(client),
+            (_, Kind::Watch) => {
+                let key = call.keys[0];
+                let mut slots = WatchedSlots::default();
+                slots.add(slot_of(key), &self.servers[server].departures);
+                begun.watch = Some(Watch { client, key, slots });
+            }
             _ if self.strikes(Fault::ReplyOmitted) => return NO_REPLY,
             _ if self.strikes(Fault::RefusalAfterWrite) => {
                 return Progress::Refused(Refusal::NoScript);
             }
             _ => {
                 let is_watched = kind == Kind::Transaction { is_watched: true };
-                if begun.watcher.take() != is_watched.then_some(client) {
+                let watch = begun.watch.take();
+                let view = self.servers[server].as_owner().view;
+                let has_left = watch.as_ref().is_some_and(|watch| {
+                    !self.layout.has_key(server, watch.key)
+                        || view.is_some_and(|view| view.is_open(slot_of(watch.key)))
+                });
+                if has_left || watch.map(|watch| watch.client) != is_watched.then_some(client) {
                     self.ledger.blame(Violation::WrongWatch, call.command);
                 } else if is_watched {
                     self.figures.count(Figure::Watched);

@@ -1,6 +1,6 @@
 //! A server: its forwarder, its knowledge of the owners, and its copy of the data.
 
-use cluster::forwarding::owner::{Owner, Role};
+use cluster::forwarding::owner::{Departures, Owner, Role};
 use cluster::forwarding::wire::write_words;
 use cluster::forwarding::{
     Action, Counter, Coverage, Division, Event, Facts, Forwarder, Identity, Owners, Tls,
@@ -18,6 +18,7 @@ use super::{Fault, Figure, Violation};
 pub(super) struct Server {
     pub(super) forwarder: Forwarder,
     owners: Owners,
+    pub(super) departures: Departures,
     /// Version of the layout that it knows.
     version: u64,
     /// Number of its restarts.
@@ -101,6 +102,11 @@ impl World {
         self.trace(format_args!("server {server} learns the owners"));
         let owners = self.layout.owners_for(server, self.fault);
         let state = &mut self.servers[server];
+        if let (Owners::Cluster(former), Owners::Cluster(view)) = (&state.owners, &owners)
+            && self.fault != Fault::WatchKept
+        {
+            state.departures.note(former, view);
+        }
         (state.owners, state.version) = (owners.clone(), self.layout.version);
         self.handle(server, Event::Configured(self.settings, owners));
     }

@@ -1,0 +1,26 @@
+"""State that spans commands, such as watches, waits and subscriptions, at the owner of a slot and at another node."""
+
+from cluster_nodes import DARTER, open_slot, until
+from common import THIRDS, A, PlainTest
+from resp_link import tag_of
+
+
+class TwoNodes(PlainTest):
+    """`owner` has the keys with the tag A. `clients` has a client of each node."""
+
+    def setUp(self) -> None:
+        self.cluster = self.new_servers()
+        self.cluster.form([DARTER] * 2)
+        self.owner, self.other = self.cluster.nodes
+        self.clients = [self.connect(node) for node in self.cluster.nodes]
+
+    def test_a_watch_fails_when_its_slot_opens(self) -> None:
+        stays = tag_of(1)
+        unaffected = [self.connect(node) for node in self.cluster.nodes]
+        for client, bystander in zip(self.clients, unaffected):
+            client(f"WATCH {A}lock")
+            bystander(f"WATCH {A}lock", "UNWATCH", f"WATCH {stays}lock")
+        open_slot(THIRDS[0], self.owner, self.other, [])
+        self.connect(self.owner)(f"SET {A}lock taken")
+        replies = [client("MULTI", f"INCR {stays}", "EXEC") for client in self.clients + unaffected]
+        self.assertEqual(replies, [None, None, [1], [2]])
