@@ -2,7 +2,7 @@
 
 from cluster_nodes import DARTER, open_slot, until
 from common import THIRDS, A, PlainTest
-from resp_link import tag_of
+from resp_link import ReplyError, tag_of
 
 
 class TwoNodes(PlainTest):
@@ -24,3 +24,10 @@ class TwoNodes(PlainTest):
         self.connect(self.owner)(f"SET {A}lock taken")
         replies = [client("MULTI", f"INCR {stays}", "EXEC") for client in self.clients + unaffected]
         self.assertEqual(replies, [None, None, [1], [2]])
+
+    def test_trimslots_spares_a_slot_that_is_being_imported(self) -> None:
+        self.clients[0](f"SET {A} 1")
+        open_slot(THIRDS[0], self.owner, self.other, [A])
+        with self.assertRaisesRegex(ReplyError, "is served by this node"):
+            self.other.ask("TRIMSLOTS", "RANGES", 1, THIRDS[0], THIRDS[0])
+        self.assertEqual(self.clients[0](f"GET {A}"), "1")

@@ -78,7 +78,13 @@ pub(super) const FLUSHSLOT: Command = Command {
 
 fn trim(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     require_cluster(call)?;
-    let (slots, served) = (trimmed_slots(args)?, served_slots(call.core));
+    let slots = trimmed_slots(args)?;
+    let mut served = served_slots(call.core);
+    // This node may already have the only copy of keys in slots that are arriving.
+    if let Some(cluster) = &call.core.cluster {
+        served.extend(cluster.view.importing.keys().copied());
+        served.extend(cluster.view.claiming.iter());
+    }
     match slots.iter().find(|slot| served.contains(*slot)) {
         Some(slot) => Err(CommandError::with(format!(
             "ERR the slot {} is served by this node",
