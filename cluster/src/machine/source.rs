@@ -47,7 +47,11 @@ impl Content {
                 .lines()
                 .any(|line| line.starts_with("db") && line.contains(":keys=")),
             has_log: !is_zero("aof_enabled"),
-            is_written: !is_zero("rdb_changes_since_last_save") || !is_zero("rdb_saves"),
+            is_written: match field("rdb_changes_since_start") {
+                Some(changes) => changes != "0",
+                // Redis and earlier releases only have a count that each save resets.
+                None => !is_zero("rdb_changes_since_last_save") || !is_zero("rdb_saves"),
+            },
         })
     }
 }
@@ -173,6 +177,10 @@ mod tests {
         assert_eq!(Content::parse(info), Some(content));
         for (from, to) in [("save:0", "save:3"), ("saves:0", "saves:1")] {
             assert!(Content::parse(&info.replace(from, to)).unwrap().is_written);
+        }
+        for changes in [0, 2] {
+            let saved = format!("rdb_saves:1\r\nrdb_changes_since_start:{changes}\r\n{info}");
+            assert_eq!(Content::parse(&saved).unwrap().is_written, changes > 0);
         }
         assert_eq!(
             Content::parse("master_repl_offset:0"),

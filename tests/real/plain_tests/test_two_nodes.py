@@ -31,3 +31,9 @@ class TwoNodes(PlainTest):
         with self.assertRaisesRegex(ReplyError, "is served by this node"):
             self.other.ask("TRIMSLOTS", "RANGES", 1, THIRDS[0], THIRDS[0])
         self.assertEqual(self.clients[0](f"GET {A}"), "1")
+
+    def test_a_save_neither_counts_as_a_write_nor_hides_one(self) -> None:
+        for writes in range(2):
+            self.owner.ask("SAVE")
+            self.assertEqual(self.owner.figure("rdb_changes_since_start"), writes)
+            self.clients[0](f"SET {A} 1")

@@ -79,6 +79,8 @@ fn write_saves(report: &Report, text: &mut Text) {
         .gauge("redis_rdb_current_bgsave_duration_sec");
     text.line("rdb_saves", last.count)
         .counter("redis_rdb_saves_total");
+    text.line("rdb_changes_since_start", report.sum.gauges.changes)
+        .counter("darter_changes_total");
 }
 
 /// Writes the progress of loading, if data is being loaded.
