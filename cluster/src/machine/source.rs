@@ -125,7 +125,7 @@ impl Machine {
         }
         if !std::mem::replace(&mut self.data.is_ahead, true) {
             let line = format!(
-                "{} has restarted with less data than this replica has. If no replica takes over, send CLUSTER FAILOVER FORCE \
+                "{} has restarted with less data than this replica has, or was promoted while empty. If no replica takes over, send CLUSTER FAILOVER FORCE \
                  here, or CLUSTER RESET to give the data up",
                 self.label(primary)
             );
