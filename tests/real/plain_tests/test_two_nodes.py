@@ -1,5 +1,7 @@
 """State that spans commands, such as watches, waits and subscriptions, at the owner of a slot and at another node."""
 
+import random
+
 from cluster_nodes import DARTER, open_slot, until
 from common import THIRDS, A, PlainTest
 from resp_link import ReplyError, tag_of
@@ -37,3 +39,20 @@ class TwoNodes(PlainTest):
             self.owner.ask("SAVE")
             self.assertEqual(self.owner.figure("rdb_changes_since_start"), writes)
             self.clients[0](f"SET {A} 1")
+
+    def test_random_commands_across_slots_survive_an_atomic_move(self) -> None:
+        client, dice = self.clients[0], random.Random(1)
+        client(f"RPUSH {A}list 0 1 2", *(f"SET {A}{number} 1" for number in range(200)))
+        self.owner.set("rdb-key-save-delay", 100_000)
+        self.owner.ask("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", THIRDS[0], THIRDS[0], "NODE", self.other.id)
+        until("the copy", lambda: self.owner.figure("current_save_keys_total") > 0)
+        for number in range(20):
+            weight, stays = f"{A}w{dice.randrange(3)}", tag_of(1)
+            change = dice.choice((f"RENAME {stays} {weight}", f"COPY {stays} {weight} REPLACE", f"INCR {weight}"))
+            sort = f"SORT {A}list {dice.choice(('BY', 'GET'))} {A}w* STORE {A}out{number}"
+            self.assertEqual(client(f"SET {stays} {dice.randrange(100)}", change, sort), 3)
+        reads = [f"LRANGE {A}out{number} 0 -1" for number in range(20)]
+        before = client.all(*reads)
+        self.owner.set("rdb-key-save-delay", 0)
+        until("the move", lambda: self.cluster.is_settled() and self.cluster.owner(THIRDS[0]) is self.other)
+        self.assertEqual(client.all(*reads), before)

@@ -7,7 +7,7 @@ use cluster::slots::{Slot, SlotSet};
 use engine::command::args::Args;
 use engine::command::key_arguments::found_at_all;
 use engine::command::keys::KeyFlags;
-use engine::command::spec::Run;
+use engine::command::spec::{Reach, Run};
 use engine::command::table::table;
 use engine::command::traits::Traits;
 use engine::resp::elements::{bulk, integer};
@@ -119,6 +119,8 @@ impl Tail {
         keys.retain(|(at, _)| {
             self.slots.contains(Slot::of(args.at(*at))) && !self.stale.contains(args.at(*at))
         });
+        // The patterns of SORT may name any key of the slot.
+        let may_read_stale = !self.stale.is_empty() && row.run.reach(args) != Reach::Nowhere;
         match row.run {
             _ if keys.is_empty() => {}
             _ if self.is_closed && row.has(Traits::LOGS_EXPIRY) => {}
@@ -128,7 +130,7 @@ impl Tail {
                     row.name().to_string().to_uppercase()
                 ));
             }
-            _ if keys.len() == named => self.commands.extend_from_slice(encoded),
+            _ if keys.len() == named && !may_read_stale => self.commands.extend_from_slice(encoded),
             Run::PerKey { width, .. } if args.len() == 1 + named * width => {
                 let places =
                     std::iter::once(0).chain(keys.iter().flat_map(|(at, _)| *at..at + width));
