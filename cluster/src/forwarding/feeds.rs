@@ -73,6 +73,19 @@ impl Topic {
         }
     }
 
+    /// As [`Topic::depends_on`], and also true for a pattern such as `*`, which matches notifications.
+    fn may_depend_on(&self, node: &Node, topology: &Topology) -> bool {
+        let fixed = self
+            .1
+            .split(|byte| b"*?[\\".contains(byte))
+            .next()
+            .unwrap_or_default();
+        let is_wide = self.0 == TopicKind::Pattern
+            && fixed.len() < self.1.len()
+            && (b"__key".starts_with(fixed) || b"__subkey".starts_with(fixed));
+        self.depends_on(node, topology) || is_wide && topology.is_owner(node)
+    }
+
     /// Reports the number of its subscribers. A server of revision 1 gets ordinary subscriptions.
     fn report(&self, count: usize, link: &mut Link, topology: &Topology) {
         let stem = if link.is_legacy && count == 0 {
@@ -120,7 +133,27 @@ struct Audience {
     /// Topics whose numbers the open feeds have not got yet.
     unreported: OrderedSet<Topic>,
     feeds: OrderedMap<Node, Feed>,
+    gaps: OrderedMap<Node, Gap>,
     changed_at: SteadyMillis,
+}
+
+/// A feed that has broken. Only the next feed shows whether that was a failover or restart, which
+/// subscribers outlast. If not, they are closed, as a single server closes a subscriber that loses
+/// messages.
+struct Gap {
+    process: u64,
+    /// The subscribers that have depended on the feed.
+    clients: OrderedSet<ClientId>,
+}
+
+impl Audience {
+    fn dependents(&self, node: &Node, topology: &Topology) -> OrderedSet<ClientId> {
+        let topics = self
+            .subscribers
+            .iter()
+            .filter(|(topic, _)| topic.may_depend_on(node, topology));
+        topics.flat_map(|(_, clients)| clients).copied().collect()
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -264,6 +297,9 @@ impl Forwarder {
             }
         }
         audience.unreported.clear();
+        audience
+            .gaps
+            .retain(|node, _| audience.feeds.contains_key(node) && self.topology.is_owner(node));
         is_used
     }
 
@@ -340,6 +376,36 @@ impl Forwarder {
         }
     }
 
+    /// Records that a feed is about to be closed although it is needed.
+    pub(super) fn begin_gap(&mut self, id: LinkId) {
+        if let Some(link) = self.links.all.get(&id)
+            && let Some(audience) = self.feeds.by_login.get_mut(&link.identity)
+        {
+            let gap = Gap {
+                process: link.origin.process,
+                clients: audience.dependents(&link.origin.node, &self.topology),
+            };
+            audience.gaps.insert(link.origin.node.clone(), gap);
+        }
+    }
+
+    /// Closes the subscribers that may have missed messages of the server which has answered a ping.
+    fn end_gap(&mut self, id: LinkId, out: &mut Vec<Action>) {
+        if let Some(link) = self.links.all.get(&id)
+            && let Some(audience) = self.feeds.by_login.get_mut(&link.identity)
+            && let Some(gap) = audience.gaps.remove(&link.origin.node)
+            && gap.process == link.origin.process
+        {
+            let node = &link.origin.node;
+            for client in audience.dependents(node, &self.topology) {
+                if gap.clients.contains(&client) {
+                    let error = format!("ERR Messages from {node} may have been lost");
+                    out.push(Action::Dismiss(client, error));
+                }
+            }
+        }
+    }
+
     /// Handles what a server sends on a feed.
     pub(super) fn take_from_feed(
         &mut self,
@@ -361,6 +427,7 @@ impl Forwarder {
         match words[..] {
             _ if matches!(frame, PONG | b"+PONG\r\n") || matches!(words[..], [b"pong", _]) => {
                 link.pings.pop_front();
+                self.end_gap(id, out);
                 self.feeds.touch();
             }
             [b"denied", command, name] => {
@@ -384,6 +451,9 @@ impl Forwarder {
                 }
             }
             _ if frame.starts_with(b"?") => {
+                if Refusal::parse(frame) == Refusal::Revoked {
+                    self.begin_gap(id);
+                }
                 self.links.close_with_idle(id);
                 if let (Refusal::Elsewhere(primary), None) =
                     (Refusal::parse(frame), self.owners.view())

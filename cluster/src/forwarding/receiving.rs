@@ -280,7 +280,10 @@ impl Forwarder {
         let (why, jobs) = (format!("{}: {why}", link.origin.node), link.take_expected());
         match link.usage {
             Usage::Opening(_) => return self.end_opening(id, Err(Failure::passing(why)), out),
-            Usage::Feed => out.push(Action::LogLostFeed(link.origin.node.clone(), why.clone())),
+            Usage::Feed => {
+                out.push(Action::LogLostFeed(link.origin.node.clone(), why.clone()));
+                self.begin_gap(id);
+            }
             _ => {}
         }
         self.links.close(id);

@@ -111,6 +111,19 @@ class OneServer:
         self.assertRegex(early.read(), "^-NOPERM")
         self.assertRegex(late("AUTH app word", "SUBSCRIBE __keyevent@0__:set"), "^-NOPERM")
 
+    def test_a_subscriber_that_may_have_missed_messages_is_closed(self) -> None:
+        lines = ("SUBSCRIBE c", "SUBSCRIBE __keyevent@0__:del", "PSUBSCRIBE *")
+        unaffected, *dependent = clients = [self.connect(self.front) for _ in lines]
+        for client, line in zip(clients, lines):
+            client(line)
+        asker = self.connect(self.owner)
+        until("the subscribers", lambda: asker.all("PUBSUB NUMPAT", "PUBSUB CHANNELS __*") == [1, ["__keyevent@0__:del"]])
+        self.owner.ask("CLIENT", "KILL", "NAME", "plain-port")
+        for client in dependent:
+            self.assertRegex(client.read(), "^-ERR Messages from .* lost")
+            self.assertRaises(ConnectionResetError, client.read)
+        self.assertEqual(unaffected("PING"), ["pong", ""])
+
     def test_a_frozen_server_keeps_no_client_from_subscribing(self) -> None:
         with frozen(self.owner):
             self.assertEqual(self.connect(self.front)("SUBSCRIBE c"), ["subscribe", "c", 1])
