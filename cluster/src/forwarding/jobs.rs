@@ -162,6 +162,9 @@ pub(super) struct Jobs {
     has_write: bool,
     /// True if a job was added without `plain-ordered`, which may have been set since.
     is_order_waived: bool,
+    /// Number of waiting jobs that may be sent together: 1 after a setback, and one more with each
+    /// reply. Otherwise each refusal would have the whole rest of a pipeline sent again.
+    window: Option<usize>,
     /// Version of the topology by which the jobs were sent.
     version: u64,
 }
@@ -173,6 +176,10 @@ impl Jobs {
 
     pub(super) fn has_sent(&self) -> bool {
         self.sent > 0
+    }
+
+    pub(super) fn is_window_full(&self) -> bool {
+        self.window.is_some_and(|window| self.sent >= window)
     }
 
     pub(super) fn has_write(&self) -> bool {
@@ -297,6 +304,7 @@ impl Jobs {
         );
         job.link.take()?;
         self.sent -= 1;
+        self.window = Some(1);
         self.lane = Lane::Closed;
         self.get(number)
     }
@@ -307,12 +315,14 @@ impl Jobs {
         let job = self.slot(number)?.take()?;
         self.sent -= usize::from(job.link.is_some());
         self.bytes -= job.memory();
+        self.window = self.window.map(|window| window + 1);
         while let Some(None) = self.queue.front() {
             self.queue.pop_front();
             self.first += 1;
         }
         if self.queue.is_empty() {
             (self.lane, self.has_write, self.is_order_waived) = (Lane::Empty, false, false);
+            self.window = None;
             self.queue.shrink_to(KEPT);
         }
         Some(job)

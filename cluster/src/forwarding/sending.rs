@@ -158,6 +158,14 @@ impl Forwarder {
             if is_separated {
                 break;
             }
+            if is_ordered
+                && self
+                    .clients
+                    .get(id)
+                    .is_some_and(|client| client.jobs.is_window_full())
+            {
+                break;
+            }
         }
         for (number, reply) in ended {
             self.finish(id, number, Outcome::made(reply), out);

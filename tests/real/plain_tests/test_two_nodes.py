@@ -56,3 +56,10 @@ class TwoNodes(PlainTest):
         self.owner.set("rdb-key-save-delay", 0)
         until("the move", lambda: self.cluster.is_settled() and self.cluster.owner(THIRDS[0]) is self.other)
         self.assertEqual(client.all(*reads), before)
+
+    def test_a_pipeline_on_an_open_slot_is_not_sent_again_and_again(self) -> None:
+        open_slot(THIRDS[0], self.owner, self.other, [])
+        before = self.owner.figure("total_net_input_bytes")
+        self.assertEqual(self.clients[1].all(f"GET {A}"), [None])
+        self.assertEqual(self.clients[1].all(*(f"SET {A}{number} {'x' * 100}" for number in range(100))), ["OK"] * 100)
+        self.assertLess(self.owner.figure("total_net_input_bytes") - before, 100 * 1000)
