@@ -10,7 +10,7 @@ use engine::time::SteadyMillis;
 use super::LinkId;
 use super::Settings;
 use super::topology::{Goal, Node};
-use super::wire::Redirection;
+use super::wire::{Redirection, with_last_ids};
 
 /// With this many bytes of unanswered requests, a client's next command waits.
 const MOST_BYTES: usize = 1 << 20;
@@ -292,6 +292,18 @@ impl Jobs {
         if let Some(job) = self.get(number) {
             (job.link, job.redirection) = (Some(link), None);
             self.sent += 1;
+        }
+    }
+
+    /// Lets a refused read of streams go on where it has waited.
+    pub(super) fn take_last_ids(&mut self, number: u64, refusal: &[u8]) {
+        if let Some(job) = self.get(number)
+            && let Some(request) = with_last_ids(&job.request, refusal)
+        {
+            let before = job.memory();
+            job.request = request;
+            let after = job.memory();
+            self.bytes = self.bytes - before + after;
         }
     }
 

@@ -96,6 +96,11 @@ impl Forwarder {
                 self.break_link(id, "it has sent a reply to no command", out)
             }
             _ if reply.starts_with(b"?") => {
+                if let Some(first) = link.expected().next()
+                    && let Some(client) = self.clients.get_mut(first.client)
+                {
+                    client.jobs.take_last_ids(first.job, reply);
+                }
                 self.take_refusal(id, Refusal::parse(reply), facts, out)
             }
             _ => {

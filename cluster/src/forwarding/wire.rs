@@ -20,6 +20,7 @@
 //! | `FORWARD SLOTS` | `[count, age, open]` | the node's slots, the milliseconds since they changed, and how many move by MIGRATE |
 //!
 //! A refusal is a line that begins with `?`. An error would not do: a script can write, and then return any error.
+//! The refusal of a blocked read of streams ends with `IDS id ..`, which replace `$` in the next attempt.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -30,7 +31,7 @@ use replication::ReplicationId;
 
 use super::{Address, Frame, Node};
 use crate::nodes::NodeId;
-use engine::resp::elements::{array_elements, bulk};
+use engine::resp::elements::{array_elements, bulk, element_len};
 
 /// The reply to FORWARD RESUME.
 pub const RESUMED: &[u8] = b"?RESUMED\r\n";
@@ -83,6 +84,7 @@ impl Refusal {
     /// Parses a line that begins with `?`. An unknown reason is one to try later.
     pub(super) fn parse(line: &[u8]) -> Refusal {
         let text = text_of(line);
+        let text = text.split(IDS).next().unwrap_or_default();
         match text.split(' ').collect::<Vec<_>>()[..] {
             ["NOSCRIPT"] => Refusal::NoScript,
             ["REVOKED"] => Refusal::Revoked,
@@ -100,6 +102,44 @@ impl Refusal {
             _ => Refusal::Later(text.trim_start_matches("LATER ").to_owned()),
         }
     }
+}
+
+/// Separates a refusal from the IDs of streams. Earlier releases ignore both.
+const IDS: &str = " IDS ";
+
+/// Appends to a refusal the last arguments of its command: the IDs after which it has waited.
+pub fn add_last_ids(refusal: &mut Vec<u8>, ids: &Args<'_>) {
+    // Only a word of the client can have other bytes, and the sender has that word.
+    let words = ids.iter().map(|id| {
+        if id.iter().all(u8::is_ascii_graphic) {
+            id
+        } else {
+            &b"$"[..]
+        }
+    });
+    refusal.truncate(refusal.trim_ascii_end().len());
+    refusal.extend_from_slice(IDS.as_bytes());
+    refusal.extend(Vec::from_iter(words).join(&b' '));
+    refusal.extend_from_slice(b"\r\n");
+}
+
+/// The requests of a job, with the IDs of a refusal in place of `$`. None if it names none.
+pub(super) fn with_last_ids(requests: &[u8], refusal: &[u8]) -> Option<Vec<u8>> {
+    let text = text_of(refusal);
+    let (_, ids) = text.split_once(IDS)?;
+    let mut last = requests;
+    while let Some(len) = element_len(last).filter(|len| *len < last.len()) {
+        last = &last[len..];
+    }
+    let mut words: Vec<_> = array_elements(last).into_iter().filter_map(bulk).collect();
+    for (word, id) in words.iter_mut().rev().zip(ids.rsplit(' ')) {
+        if *word == b"$" {
+            *word = id.as_bytes();
+        }
+    }
+    let mut changed = requests[..requests.len() - last.len()].to_vec();
+    write_words(&mut changed, &words);
+    Some(changed)
 }
 
 /// The text of a reply of one line.

@@ -674,7 +674,7 @@ impl Participant {
                     seat.is_barred = is_barred;
                 }
             }
-            OpKind::Leave(waiter) => answer_flag(self.leave(waiter), block),
+            OpKind::Leave(waiter) => self.leave_and_reply(waiter, &mut block.replies),
             OpKind::Rehome { waiter, home } => answer_flag(self.rehome(waiter, home), block),
             OpKind::ShardTask => {
                 if let Payload::ShardTask(task) = block.take_payload(index) {

@@ -19,6 +19,7 @@ use crate::command::table::{CommandId, table};
 use crate::command::waits::{BlockingKind, Waits};
 use crate::effect::log_position::LogPosition;
 use crate::keyspace::key::Key;
+use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
 use crate::shard::context::{Caller, ShardContext};
 use crate::shard::waiting::{Descriptor, KeyName, Seat, Waiter, WaiterId, WaiterKey};
@@ -192,6 +193,28 @@ impl Participant {
             self.locks.ties.add(&tie);
         }
         self.shard.add_waiter(waiter);
+    }
+
+    /// As [`Self::leave`]. Replies with 0 or 1, or instead of 1 with the words that the home core needs.
+    pub(super) fn leave_and_reply(&mut self, id: WaiterId, out: &mut Vec<u8>) {
+        let waiter = self
+            .shard
+            .waiting
+            .seats_of(id)
+            .next()
+            .map(|seat| seat.waiter.clone());
+        let has_left = self.leave(id);
+        let mut reply = ReplyWriter::new(out, Default::default());
+        match waiter
+            .filter(|waiter| has_left && super::waits::reports_words(waiter.command, waiter.caller))
+        {
+            Some(waiter) => {
+                let words = waiter.args.as_args();
+                reply.array(words.len());
+                words.iter().for_each(|word| reply.bulk(word));
+            }
+            None => reply.integer(has_left.into()),
+        }
     }
 
     /// Removes a blocked client. Returns false if it is not blocked here, or is being served.

@@ -54,6 +54,9 @@ pub enum Outcome {
     Reply(Vec<u8>),
     /// The reply of a single command, which is this bulk string. Only for a caller with a connection.
     Shared(SharedBytes),
+    /// The words with which a reader of streams on `plain-port` has waited, so that it can wait on
+    /// elsewhere without a gap. Its reply follows.
+    Waited(OwnedArgs),
     /// EXEC has run its commands; these are their replies.
     Executed(Vec<ExecReply>),
     /// EXEC has run nothing, as a watched key had changed.

@@ -30,7 +30,8 @@ use super::stamp::ShardId;
 use super::transaction::{Outcome, Transaction, Unit};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::table::{CommandId, table};
-use crate::resp::elements::integer;
+use crate::command::traits::Traits;
+use crate::resp::elements::{array_elements, bulk, integer};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
@@ -52,6 +53,11 @@ pub enum UnblockReason {
 
 /// The reply to a blocked client that was barred ([`Core::bar`]) when a key became ready. The server replaces it by the reason.
 pub const REFUSED: &[u8] = b"-REFUSED\r\n";
+
+/// True if an unblocked command has the outcome [`Outcome::Waited`].
+pub(super) fn reports_words(command: CommandId, caller: Caller) -> bool {
+    caller.is_of_plain_port() && table().row(command).has(Traits::BLOCK_OPTION)
+}
 
 /// State of a blocking command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -333,7 +339,12 @@ impl Core {
                 }
             }
             (OpKind::Ready, State::Waiting) => self.serve_late(id),
-            (OpKind::Leave(_), State::Leaving(shards)) if integer(reply) == Some(1) => {
+            (OpKind::Leave(_), State::Leaving(shards))
+                if integer(reply) == Some(1) || reply.starts_with(b"*") =>
+            {
+                if reply.starts_with(b"*") {
+                    wait.args = array_elements(reply).into_iter().filter_map(bulk).collect();
+                }
                 wait.state = State::Leaving(shards - 1);
                 if let (1, Some(why)) = (shards, wait.leaves) {
                     self.conclude(id, why);
@@ -554,6 +565,10 @@ impl Core {
         match why {
             UnblockReason::Timeout => reply.null_array(),
             UnblockReason::Unblocked => {
+                if reports_words(wait.command, wait.caller) && !wait.args.as_args().is_empty() {
+                    self.finished
+                        .push((wait.client, Outcome::Waited(wait.args.clone())));
+                }
                 reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
             }
             UnblockReason::Disconnected => return,

@@ -1,14 +1,16 @@
-//! Redirection of a blocked XREADGROUP whose stream has been moved.
+//! Redirection of blocked commands whose keys MIGRATE moves.
 //!
-//! MIGRATE deletes the stream, which ends the wait with NOGROUP. At that error consumers stop, or create the group anew.
+//! MIGRATE deletes a stream, which ends XREADGROUP with NOGROUP. At that error consumers stop, or create the group anew.
 
 use super::core_state::CoreCluster;
+use crate::core::ServerCore;
 use crate::sessions::Connection;
 use bus::settings::endpoint_kind;
-use cluster::routing::Spread;
+use cluster::routing::{Spread, each_key};
 use cluster::slots::Slot;
 use config::Settings;
 use engine::command::error::CommandError;
+use runtime::net::ConnId;
 
 impl CoreCluster {
     /// The redirection that replaces the reply to a blocked command, if its keys may be on another node now. If they were deleted
@@ -30,4 +32,29 @@ impl CoreCluster {
             client.socket.is_ipv6(),
         )))
     }
+}
+
+/// Routes the waits of `plain-port` again whose key is in an open slot and `may_have_left`, as the
+/// writes to a missing key go to the target. A wait for several keys stays: the target would refuse it.
+pub(crate) fn reroute_waits(
+    core: &mut ServerCore,
+    only: Option<ConnId>,
+    may_have_left: impl Fn(&[u8]) -> bool,
+) {
+    let view = core.cluster.as_ref().map(|cluster| cluster.view.clone());
+    let Some(view) = view.filter(|view| !view.migrating.is_empty()) else {
+        return;
+    };
+    core.redirect_waits(only, |client, command, args| {
+        if !client.forwarding.takes_part() {
+            return None;
+        }
+        let mut keys = 0;
+        let mut is_affected = false;
+        each_key(command, args, |key| {
+            keys += 1;
+            is_affected |= view.migrating.contains_key(&Slot::of(key)) && may_have_left(key);
+        });
+        (is_affected && keys == 1).then(|| CommandError::new("the slot is being moved"))
+    });
 }

@@ -1,5 +1,6 @@
 //! State of cluster mode on one core.
 
+use super::blocked_readers::reroute_waits;
 use super::definitions::{self, CoreDefinitions};
 use super::lost_slots::delete_lost_keys;
 use super::open_slots::{OpenSlots, use_turns};
@@ -323,6 +324,7 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
         }
     }
     redirect_blocked(core, &view, None);
+    reroute_waits(core, None, |key| !former.is_open(Slot::of(key)));
     end_subscriptions(core, |slot| former.is_served(slot) && !view.is_served(slot));
     core.context.release_all(Hold::Cluster);
 }
@@ -360,6 +362,7 @@ pub(super) fn end_script_grace(core: &mut ServerCore) {
 pub(crate) fn check_wait(core: &mut ServerCore, conn: ConnId) {
     if let Some(view) = core.cluster.as_ref().map(|cluster| cluster.view.clone()) {
         redirect_blocked(core, &view, Some(conn));
+        reroute_waits(core, Some(conn), |_| true);
     }
 }
 

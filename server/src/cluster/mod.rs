@@ -12,7 +12,7 @@
 //! - All cores take a new view at the same position of the global order, before the duties and replies that come with it.
 //! - Duties run one after the other, in the order of the state machine's actions.
 
-mod blocked_readers;
+pub(crate) mod blocked_readers;
 pub(crate) mod core_state;
 mod definitions;
 mod duties;

@@ -126,6 +126,9 @@ impl ServerCore {
                 }
                 Outcome::Reply(reply) => self.answer(client, reply),
                 Outcome::Shared(string) => answer_shared(&mut self.context, client, string),
+                Outcome::Waited(words) => {
+                    crate::forwarding::gates::note_waited(self, client, words)
+                }
                 Outcome::Executed(pieces) => self.assemble(client, pieces),
                 Outcome::Aborted => {
                     self.scripting.forget_cross_shard_run(client);

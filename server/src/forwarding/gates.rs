@@ -10,12 +10,14 @@ use crate::sessions::Hold;
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use cluster::forwarding::owner::is_transient;
-use cluster::forwarding::wire::{long_cursor, write_args, write_control, write_words};
+use cluster::forwarding::wire::{
+    add_last_ids, long_cursor, write_args, write_control, write_words,
+};
 use cluster::forwarding::{Command, Decision, Event, Goal, JobKind, LocalRead, Sender};
 use cluster::routing::{Kind, each_key};
 use cluster::slots::Slot;
 use config::identity::reports_redis_8;
-use engine::command::args::Args;
+use engine::command::args::{Args, OwnedArgs};
 use engine::command::cursor;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -24,6 +26,8 @@ use engine::command::scan_options;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::command::timeout::Timeout;
+use engine::command::traits::Traits;
+use engine::order::block::Client;
 use runtime::net::ConnId;
 use storage::replication::replica::following::ReplicationRole;
 
@@ -325,6 +329,17 @@ pub(crate) fn revise(
     }
 }
 
+/// Keeps the words of a blocked command, in which IDs have replaced `$`, for [`revise_wait`].
+pub(crate) fn note_waited(core: &mut ServerCore, client: Client, words: OwnedArgs) {
+    if let Some(connection) = core
+        .context
+        .connections
+        .get_mut(ConnId::from_bits(client.connection))
+    {
+        connection.pending.block(words);
+    }
+}
+
 /// Handles a command that was blocked on this server, which no longer owns its data. Returns its reply, unless it waits on.
 pub(crate) fn revise_wait(
     core: &mut ServerCore,
@@ -338,7 +353,16 @@ pub(crate) fn revise_wait(
     }
     if client.forwarding.is_link() {
         let refusal = owner::state_of(core).refusal_for(error);
-        reply = Some(owner::fence(&mut core.context, &mut client, &refusal));
+        let mut line = owner::fence(&mut core.context, &mut client, &refusal);
+        if let Some(command) = client.last_command
+            && table().row(command).has(Traits::BLOCK_OPTION)
+        {
+            let args = client.pending.args();
+            let mut streams = 0;
+            each_key(command, &args, |_| streams += 1);
+            add_last_ids(&mut line, &args.skip(args.len() - streams));
+        }
+        reply = Some(line);
     } else if let (Some(command), Some(blocked)) = (client.last_command, &mut client.blocked) {
         if Class::of(command) == Class::Wait {
             reply = Some(parts::unconfirmed(command).to_vec());

@@ -1,6 +1,7 @@
 //! Steps of MIGRATE on the core of its client.
 
 use super::core_state::CoreMigration;
+use crate::cluster::blocked_readers::reroute_waits;
 use crate::cluster::open_slots::between_commands_on;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -252,7 +253,11 @@ fn end_moving(
     }
     if !moving.options.copies {
         let mover = moving.mover;
+        let options = moving.options.clone();
         let open = move |core: &mut ServerCore| {
+            reroute_waits(core, None, |key| {
+                options.keys.iter().any(|moved| **moved == *key)
+            });
             core.migration.blocks.remove(mover);
             core.context.release_all(Hold::WriteBlock);
             core.migration.resume_moves(&mut core.context);

@@ -20,7 +20,7 @@ impl PendingCommand {
     }
 
     /// Notes a blocked command.
-    pub(super) fn block(&mut self, args: OwnedArgs) {
+    pub(crate) fn block(&mut self, args: OwnedArgs) {
         self.0.get_or_insert_default().args = args;
     }
 

@@ -25,22 +25,28 @@ def list_each_other(nodes: list) -> bool:
 class Changes(PlainTest):
     @contextlib.contextmanager
     def waiting(self, nodes: list):
-        """A client of each node is blocked, one watches and one is subscribed while the owner of the tag A changes."""
+        """A client of each node is blocked, one reads a stream, one watches and one is subscribed while the owner of the tag A changes."""
         blocked, watchers, subscribers = ([self.connect(node) for node in nodes] for _ in range(3))
         for client, watcher, subscriber in zip(blocked, watchers, subscribers):
             client.send(f"BLPOP {A}jobs 0")
             watcher(f"WATCH {A}watched")
             subscriber(f"SSUBSCRIBE {A}")
-        until("blocked clients", lambda: sum(node.figure("blocked_clients") for node in nodes) >= 2 * len(nodes) - 1)
+        readers = [self.connect(node) for node in nodes]
+        for reader in readers:
+            reader.send(f"XREAD BLOCK 0 STREAMS {A}log $")
+        until("blocked clients", lambda: sum(node.figure("blocked_clients") for node in nodes) >= 2 * (2 * len(nodes) - 1))
         yield
         other = self.connect(nodes[0])
+        entry = other(f"XADD {A}log * f v")
+        for reader in readers:
+            self.assertEqual(reader.read(), [[f"{A}log", [[entry, ["f", "v"]]]]])
         other(f"INCR {A}watched", f"RPUSH {A}jobs" + " job" * len(nodes))
         for client, watcher, subscriber in zip(blocked, watchers, subscribers):
             self.assertEqual(client.read(), [f"{A}jobs", "job"])
             self.assertIsNone(watcher("MULTI", f"INCR {A}watched", "EXEC"))
             until("a message", lambda: other(f"SPUBLISH {A} news") >= 0 and select.select([subscriber.socket], [], [], 0)[0])
             self.assertEqual(subscriber.read(), ["smessage", A, "news"])
-        for client in blocked + watchers + subscribers:
+        for client in blocked + readers + watchers + subscribers:
             client.close()
 
     def test_a_cluster(self) -> None:

@@ -3,7 +3,7 @@
 import random
 
 from cluster_nodes import DARTER, open_slot, until
-from common import THIRDS, A, PlainTest
+from common import THIRDS, A, PlainTest, await_figure
 from resp_link import ReplyError, tag_of
 
 
@@ -63,3 +63,28 @@ class TwoNodes(PlainTest):
         self.assertEqual(self.clients[1].all(f"GET {A}"), [None])
         self.assertEqual(self.clients[1].all(*(f"SET {A}{number} {'x' * 100}" for number in range(100))), ["OK"] * 100)
         self.assertLess(self.owner.figure("total_net_input_bytes") - before, 100 * 1000)
+
+    def test_waits_follow_their_keys_while_the_slot_is_open(self) -> None:
+        writer, workers = self.connect(self.owner), [self.connect(node) for node in self.cluster.nodes]
+        writer(f"XADD {A} 1 f v")
+        for reader, worker in zip(self.clients, workers):
+            reader.send(f"XREAD BLOCK 0 STREAMS {A} $")
+            worker.send(f"BLPOP {A}jobs 0")
+        await_figure(self.owner, "blocked_clients", 4)
+        open_slot(THIRDS[0], self.owner, self.other, [A])
+        writer(f"XADD {A} 2 f v", f"RPUSH {A}jobs job job")
+        for reader, worker in zip(self.clients, workers):
+            self.assertEqual(reader.read(), [[A, [["2-0", ["f", "v"]]]]])
+            self.assertEqual(worker.read(), [f"{A}jobs", "job"])
+
+    def test_a_reader_of_streams_gets_the_entries_from_the_time_of_a_move(self) -> None:
+        writer = self.connect(self.owner)
+        writer(f"XADD {A} 1 f v", f"XADD {A}quiet 5 f v")
+        for reader in self.clients:
+            reader.send(f"XREAD BLOCK 0 STREAMS {A} {A}quiet {A}missing $ $ 7")
+        await_figure(self.owner, "blocked_clients", 2)
+        open_slot(THIRDS[0], self.owner, self.other, [A])
+        writer(f"XADD {A} 2 f v")
+        self.cluster.move_by_keys(THIRDS[0], self.owner, self.other)
+        for reader in self.clients:
+            self.assertEqual(reader.read(), [[A, [["2-0", ["f", "v"]]]]])

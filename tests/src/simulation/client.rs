@@ -316,6 +316,7 @@ impl Client {
     ) {
         let reply = match outcome {
             Outcome::Reply(reply) => reply,
+            Outcome::Waited(_) => unreachable!("the simulation has no plain-port"),
             Outcome::Shared(_) => unreachable!("the simulation has no large strings"),
             Outcome::Aborted => {
                 self.cross_shard_run
