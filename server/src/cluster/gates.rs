@@ -58,7 +58,14 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         || candidate.connection.transaction.is_open() && kind != Kind::EndOfMulti;
     let is_asking = candidate.connection.cluster.begin_command(lasts);
     let mut spread = Spread::default();
-    candidate.for_each(|command, args| spread.add(command, args));
+    candidate.for_each(|command, args| {
+        // On `plain-port` every node serves every sharded channel.
+        if Kind::of(command) != Kind::ShardSubscription
+            || !candidate.connection.forwarding.is_plain()
+        {
+            spread.add(command, args);
+        }
+    });
     let core = &mut *candidate.core;
     let (Some(cluster), Some(bus)) = (&mut core.cluster, &core.context.process.cluster) else {
         return Ok(());

@@ -237,7 +237,13 @@ pub(super) fn keep_script(core: &ServerCore, command: CommandId, args: &Args<'_>
     let (text, retention) = match row.known() {
         _ if row.script_by() == Some(ScriptBy::Text) => (args.at(1), Retention::Evictable),
         Some(Known::ScriptLoad) => (args.at(2), Retention::Permanent),
-        Some(Known::ScriptFlush) => return core.context.process.scripting.cache.flush(),
+        // The owner refuses other arguments.
+        Some(Known::ScriptFlush)
+            if args.len() == 2
+                || args.len() == 3 && (args.is(2, "sync") || args.is(2, "async")) =>
+        {
+            return core.context.process.scripting.cache.flush();
+        }
         _ => return,
     };
     // The owner reports a script that does not compile.

@@ -88,3 +88,11 @@ class TwoNodes(PlainTest):
         self.cluster.move_by_keys(THIRDS[0], self.owner, self.other)
         for reader in self.clients:
             self.assertEqual(reader.read(), [[A, [["2-0", ["f", "v"]]]]])
+
+    def test_invalid_commands_do_not_reveal_the_cluster(self) -> None:
+        at_owner, elsewhere = (client("MULTI", f"SSUBSCRIBE {A}", "EXEC") for client in self.clients)
+        self.assertEqual(elsewhere, at_owner)
+        client = self.connect(self.owner)
+        script = client('SCRIPT LOAD "return 1"')
+        self.assertRegex(client("SCRIPT FLUSH bogus"), "^-ERR")
+        self.assertEqual(client(f"EVALSHA {script} 1 {A}"), 1)
