@@ -41,6 +41,8 @@ pub enum ToBus {
     Arrived(Arrival),
     /// A command that changes the cluster.
     Order(Asker, Order, Facts),
+    /// Requests [`ToCore::Obeyed`].
+    ConfirmOrders,
     /// A command that describes it.
     Question(Asker, Question),
     /// The HTTP thread needs a description.
@@ -90,6 +92,8 @@ pub enum ToCore {
     Deliver(Publication, bool),
     /// The answer to [`ToBus::Question`].
     Describe(Asker, Question, Box<Description>),
+    /// The last view has the effects of all orders before [`ToBus::ConfirmOrders`].
+    Obeyed,
     /// The keys of these slots are to be deleted.
     Lost(SlotSet),
     /// Work on the data of an atomic move.

@@ -4,7 +4,7 @@ use super::blocked_readers::reroute_waits;
 use super::definitions::{self, CoreDefinitions};
 use super::lost_slots::delete_lost_keys;
 use super::open_slots::{OpenSlots, use_turns};
-use super::slot_keys::count_in_slot;
+use super::orders::{end_order_pause, pass_order};
 use super::transfer::{Export, Import, begin_task, continue_transfer};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -12,11 +12,11 @@ use crate::pubsub::changes::{Cause, commit_changes};
 use crate::pubsub::{Kind, Ports, Scope};
 use crate::replication::replica::link::{kill_link, take_verdict};
 use crate::sessions::Hold;
-use bus::exchange::{Asker, Duty, ToBus, ToCore};
+use bus::exchange::{Duty, ToBus, ToCore};
 use bus::settings::endpoint_kind;
 use cluster::definitions::Fetch;
 use cluster::forwarding::owner::Departures;
-use cluster::machine::{Facts, Needs, Order, SlotChange};
+use cluster::machine::{Order, SlotChange};
 use cluster::redirect::{Access, Refusal, Route, Service};
 use cluster::routing::{LocalView, each_key};
 use cluster::slots::{Slot, SlotSet};
@@ -26,7 +26,6 @@ use engine::command::flags::Flags;
 use engine::command::table::table;
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
-use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 use runtime::net::ConnId;
 use runtime::waiting::Waiting;
@@ -48,6 +47,8 @@ pub(crate) struct CoreCluster {
     pub(super) has_held_publishers: bool,
     /// On core 0: number of views that not all cores have taken yet.
     pub(super) spreading: usize,
+    /// On core 0: number of orders for which writes are paused.
+    pub(super) pausing_orders: usize,
     /// On core 0: duties that have not begun.
     pub(super) duties: VecDeque<Duty>,
     /// On core 0: true until the data on disk is loaded.
@@ -81,6 +82,7 @@ impl CoreCluster {
             open_slots: OpenSlots::default(),
             has_held_publishers: false,
             spreading: 0,
+            pausing_orders: 0,
             duties: VecDeque::new(),
             is_starting: true,
             is_on_duty: false,
@@ -185,40 +187,6 @@ pub(crate) fn order_cluster(core: &mut ServerCore, order: Order, waiting: Waitin
     }
 }
 
-/// Sends an operator's command with the facts about keys that it depends on.
-fn pass_order(core: &mut ServerCore, order: Order, waiting: Waiting) {
-    let needs = order.needs();
-    let send = move |core: &mut ServerCore, waiting, has_keys| {
-        let asker = Asker {
-            core: core.context.me(),
-            waiting,
-        };
-        tell_bus(
-            &core.context,
-            ToBus::Order(asker, order, Facts { has_keys }),
-        );
-    };
-    match needs {
-        Needs::Nothing => send(core, waiting, false),
-        Needs::KeysIn(slot) => count_in_slot(core, slot, waiting, |core, waiting, count| {
-            send(core, waiting, count > 0);
-        }),
-        Needs::Keys => {
-            let has_keys = |core: &mut ServerCore| {
-                !core
-                    .context
-                    .engine
-                    .shard_ref()
-                    .database(DbIndex(0))
-                    .is_empty()
-            };
-            core.context.ask_each(has_keys, move |core, found| {
-                send(core, waiting, found.contains(&true));
-            });
-        }
-    }
-}
-
 /// Does the work of cluster mode at the end of a tick.
 #[inline]
 pub(super) fn run_cluster(core: &mut ServerCore) {
@@ -295,6 +263,7 @@ fn take_bus_messages(core: &mut ServerCore) {
             ToCore::Fetch(request) => definitions::catch_up(core, request),
             ToCore::Verdict(attempt, verdict) => take_verdict(core, attempt, verdict),
             ToCore::Transfer(name, task) => begin_task(core, name, task),
+            ToCore::Obeyed => end_order_pause(core),
             ToCore::Unlink => _ = kill_link(core),
             ToCore::Duty(duty) => node(&mut core.cluster).take_duty(&mut core.context, duty),
         }

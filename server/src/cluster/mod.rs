@@ -20,6 +20,7 @@ pub(crate) mod gates;
 mod local_server;
 mod lost_slots;
 pub(crate) mod open_slots;
+mod orders;
 pub(crate) mod slot_keys;
 pub(crate) mod source;
 pub(crate) mod transfer;

@@ -30,6 +30,8 @@ pub enum Reason {
     Shutdown,
     /// Failover: a replica takes over when it has received all data.
     Failover,
+    /// A node gives up slots, which have to stay empty until all cores know it.
+    EmptySlots,
 }
 
 /// Pause for one reason, or none.
@@ -43,7 +45,7 @@ struct Period {
 /// Pauses for all reasons.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pause {
-    periods: [Period; 3],
+    periods: [Period; 4],
 }
 
 impl Pause {

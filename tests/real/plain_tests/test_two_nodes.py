@@ -1,9 +1,11 @@
 """State that spans commands, such as watches, waits and subscriptions, at the owner of a slot and at another node."""
 
+import contextlib
 import random
+import time
 
-from cluster_nodes import DARTER, open_slot, until
-from common import THIRDS, A, PlainTest, await_figure
+from cluster_nodes import DARTER, PATIENCE, open_slot, until
+from common import THIRDS, A, Client, PlainTest, await_figure
 from resp_link import ReplyError, tag_of
 
 
@@ -96,3 +98,12 @@ class TwoNodes(PlainTest):
         script = client('SCRIPT LOAD "return 1"')
         self.assertRegex(client("SCRIPT FLUSH bogus"), "^-ERR")
         self.assertEqual(client(f"EVALSHA {script} 1 {A}"), 1)
+
+    def test_a_slot_is_either_given_away_or_written(self) -> None:
+        operator, writer = (self.enterContext(contextlib.closing(Client(self.owner.port, PATIENCE))) for _ in range(2))
+        successor = self.other.id
+        for slot in range(40):
+            key = tag_of(slot)
+            operator.send(f"CLUSTER SETSLOT {slot} NODE {successor}")
+            time.sleep(slot % 10 / 20_000)
+            self.assertCountEqual([writer(f"SET {key} 1") == "OK", operator.read() == "OK"], [True, False])

@@ -296,6 +296,7 @@ impl Bus {
                 self.for_core
                     .push(ToCore::Describe(asker, question, description));
             }
+            ToBus::ConfirmOrders => self.for_core.push(ToCore::Obeyed),
             ToBus::Inspect(answer) => answer(self.describe().overview),
             ToBus::Publish(publication, is_sharded) => self.on(Event::Published {
                 publication,
