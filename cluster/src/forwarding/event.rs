@@ -34,6 +34,8 @@ pub enum Event<'a> {
     Wait(Sender<'a>, Command, Vec<i64>),
     /// This server runs a write of the client itself.
     WroteHere(ClientId),
+    /// The client's next command may publish on the server of this goal.
+    Publishing(Sender<'a>, &'a Goal),
     /// The timeout of the client's blocked job has passed.
     TimedOut(ClientId),
     /// The client's blocked job is to end early.

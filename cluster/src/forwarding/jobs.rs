@@ -33,6 +33,8 @@ pub enum JobKind {
     Watch,
     /// SCRIPT KILL or FUNCTION KILL, which must not wait behind the script.
     Kill,
+    /// FORWARD RECEIPT, whose reply is not for the client.
+    Receipt,
     /// A command that may block on keys.
     Blocking,
     /// WAIT or WAITAOF, with the reply which says that nothing is confirmed.

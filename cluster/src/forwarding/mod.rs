@@ -37,6 +37,7 @@ mod links;
 mod local_reads;
 pub mod owner;
 mod parts;
+mod publishers;
 mod receiving;
 mod sending;
 mod split;
@@ -121,6 +122,7 @@ impl Forwarder {
                     client.writes.note(&Origin::HERE);
                 }
             }
+            Event::Publishing(sender, goal) => self.prepare_publishing(sender, goal),
             Event::TimedOut(client) => self.cancel_wait(client, None),
             Event::Cancelled(client, why) => self.cancel_wait(client, Some(why)),
             Event::Watch(client, goal) => self.watch(client, goal),

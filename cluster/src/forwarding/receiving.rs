@@ -154,6 +154,7 @@ impl Forwarder {
             (kind, _, Some(link)) if kind.needs_lease() => self.links.release(link),
             _ => {}
         }
+        client.update_publisher(&job, &outcome, self.now);
         if client.parts.is_some() {
             if let Some(merged) =
                 client.take_part(&job, number, &outcome, (&self.topology, self.now))
@@ -164,7 +165,7 @@ impl Forwarder {
             && let Some(reply) = with_short_cursor(outcome.bytes())
         {
             out.push(Action::Reply(id, job.place, Frame::Made(reply)));
-        } else {
+        } else if job.kind != JobKind::Receipt {
             out.push(Action::Reply(id, job.place, outcome.frame));
         }
         if client.jobs.is_empty() {

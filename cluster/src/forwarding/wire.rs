@@ -18,6 +18,7 @@
 //! | `FORWARD PING` | the push `[pong]` | all earlier requests have had their effect |
 //! | `FORWARD CACHING` | none | as CLIENT CACHING YES |
 //! | `FORWARD SLOTS` | `[count, age, open]` | the node's slots, the milliseconds since they changed, and how many move by MIGRATE |
+//! | `FORWARD RECEIPT` | `+RECENT` if the node has just published, else `+OK` | all nodes have its messages. Earlier releases reply with an error |
 //!
 //! A refusal is a line that begins with `?`. An error would not do: a script can write, and then return any error.
 //! The refusal of a blocked read of streams ends with `IDS id ..`, which replace `$` in the next attempt.

@@ -9,11 +9,13 @@ use engine::time::SteadyMillis;
 use super::Node;
 use super::links::Origin;
 use super::parts::counts;
+use super::publishers::Publisher;
 
 /// The record of a client's writes, which it takes along to another core.
 #[derive(Clone, Debug, Default)]
 pub struct Writes {
     servers: Vec<Written>,
+    pub(super) publisher: Option<Publisher>,
     /// Time of the reply to the last write.
     pub(super) last_at: SteadyMillis,
 }

@@ -264,6 +264,7 @@ impl Machine {
         contact.outdated = contact.outdated.saturating_sub(1);
         contact.unanswered = contact.unanswered.saturating_sub(1);
         contact.replied_offset = Some(header.offset).filter(|_| !contact.is_starting);
+        self.take_receipt(sender);
         self.introduce_myself(sender);
         if is_current {
             self.take_acknowledgement(sender);

@@ -49,6 +49,7 @@ mod overview;
 mod ownership;
 mod packet;
 mod probation;
+mod receipts;
 mod replica_migration;
 mod restart;
 mod role;
@@ -132,6 +133,7 @@ pub struct Machine {
     restart: Restart,
     members: members::Members,
     absent: absent::Absent,
+    receipts: receipts::Receipts,
     downtime: Option<downtime::Downtime>,
     /// Server that has not named its id, and waits for the primary's reply on the bus.
     unconfirmed: Option<Source>,
@@ -207,6 +209,7 @@ impl Machine {
         if self.view_is_old {
             self.update_moves();
         }
+        self.step_receipts();
         self.step_restart();
         self.step_transfers(is_tick);
         self.step_manual_failover();

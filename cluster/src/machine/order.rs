@@ -73,6 +73,8 @@ pub enum Order {
     },
     /// CLUSTER SAVECONFIG.
     SaveConfig,
+    /// FORWARD RECEIPT.
+    Receipt,
     /// DEBUG DROP-CLUSTER-PACKET-FILTER.
     Ignore(Option<Kind>),
     /// DEBUG CLUSTERLINK KILL.
@@ -130,6 +132,9 @@ fn refuse<T>(why: &str) -> Result<T, String> {
 impl Machine {
     /// Carries out a command. If it extends this node's claim to slots, the reply waits until that is durable.
     pub(super) fn obey(&mut self, client: ClientId, order: Order, facts: Facts) {
+        if order == Order::Receipt {
+            return self.receipts.queued.push(client);
+        }
         let must_save = order == Order::SaveConfig;
         let is_meet = matches!(order, Order::Meet(_));
         let reply = self.apply(order, facts);
@@ -194,7 +199,7 @@ impl Machine {
                 return refuse("CLUSTER RESET can't be called with master nodes containing keys");
             }
             Order::Reset { is_hard } => self.reset(is_hard),
-            Order::SaveConfig => {}
+            Order::SaveConfig | Order::Receipt => {}
             Order::Ignore(kind) => self.ignored = kind,
             Order::CloseLinks { node, to, from } => self.close_links_of(&node, to, from)?,
         }

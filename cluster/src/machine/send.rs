@@ -154,6 +154,7 @@ impl Machine {
         let body = if is_sharded {
             Body::PublishShard(publication)
         } else {
+            self.receipts.note_message(self.now.steady);
             Body::Publish(publication)
         };
         let header = self.header();

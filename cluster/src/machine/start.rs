@@ -89,6 +89,7 @@ impl Machine {
                 None => Restart::Done,
             },
             unconfirmed: None,
+            receipts: Default::default(),
             election: Election::default(),
             collisions: 0,
             probation: None,

@@ -3,7 +3,7 @@
 use super::class::Class;
 use super::client_state::{client_id, sender};
 use super::core_state::current;
-use super::{owner, parts, subscribers, transaction};
+use super::{owner, parts, publishers, subscribers, transaction};
 use crate::core::ServerCore;
 use crate::scripting::cache::Retention;
 use crate::sessions::Hold;
@@ -56,6 +56,12 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let may_follow = class == Class::Subscription && candidate.row().flags.contains(Flags::PUBSUB);
     if !may_follow && *candidate.connection.forwarding.unconfirmed() > 0 {
         return Err(Stop::Hold(Hold::Forwarding));
+    }
+    if is_cluster
+        && (matches!(class, Class::Exec | Class::Publish)
+            || matches!(candidate.row().run, Run::Script))
+    {
+        publishers::keep_order(candidate)?;
     }
     match class {
         Class::Cluster => Err(NO_CLUSTER.into()),

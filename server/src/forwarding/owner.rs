@@ -18,6 +18,7 @@ use crate::sessions::lifecycle::TOO_MANY_CLIENTS;
 use crate::sessions::socket::Admission;
 use crate::sessions::transaction::watch::end_watch;
 use crate::sessions::users::{admit_command, note_wrong_password};
+use bus::exchange::Asker;
 use bus::settings::tls_between_servers;
 use cluster::commands::scan::slot_of_cursor;
 use cluster::forwarding::owner::{Owner, Request, Role, Verdict};
@@ -144,6 +145,16 @@ fn forward(
             reply.integer(if view.claiming.is_empty() { age } else { 0 });
             reply.count(view.migrating.len() + view.importing.len());
             Ok(Answered::Now)
+        }
+        (Some(_), 2) if args.is(1, "receipt") && call.core.cluster.is_some() => {
+            let asker = Asker {
+                core: call.core.context.me(),
+                waiting: call.waiting,
+            };
+            call.core
+                .pubsub
+                .request_receipt(&mut call.core.context, asker);
+            Ok(Answered::Later)
         }
         (Some(_), 2) if args.is(1, "offset") => {
             ask_all_and_merge_log(

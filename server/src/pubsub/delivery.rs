@@ -166,6 +166,7 @@ impl CorePubsub {
                         .iter()
                         .for_each(|change| self.subscriptions.change(conn, change));
                 }
+                Item::Receipt(asker) => crate::forwarding::publishers::pass_to_bus(context, *asker),
                 Item::Fence(conn) => open_fence(context, conn),
                 Item::Relocated { stand_in, client } => end_stand_in(context, stand_in, client),
             }

@@ -245,7 +245,7 @@ impl Directory {
     }
 
     /// True if a keyspace notification of the core `reader` could have recipients.
-    pub(super) fn has_global_names(&self, reader: ShardId) -> bool {
+    pub(crate) fn has_global_names(&self, reader: ShardId) -> bool {
         self.by_kind.read(reader, |by_kind| {
             [Kind::Channel, Kind::Pattern]
                 .into_iter()

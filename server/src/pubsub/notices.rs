@@ -46,6 +46,20 @@ impl CorePubsub {
         );
     }
 
+    /// Queues FORWARD RECEIPT behind the messages for the bus.
+    pub(crate) fn request_receipt(
+        &mut self,
+        context: &mut CoreContext,
+        asker: bus::exchange::Asker,
+    ) {
+        let entry = Entry {
+            position: context.engine.take_message_position(),
+            origin: context.me(),
+            item: Item::Receipt(Box::new(asker)),
+        };
+        self.send_entry(ShardId(0), entry);
+    }
+
     /// Sends the pending notices of this shard.
     #[inline]
     pub(super) fn publish_notices(&mut self, context: &mut CoreContext) {

@@ -27,6 +27,8 @@ pub(super) enum Item {
     Changes(ConnId, Box<[Change]>),
     /// The client's oldest fence opens, as it has got all earlier messages.
     Fence(ConnId),
+    /// FORWARD RECEIPT goes to the bus, which has got all earlier messages.
+    Receipt(Box<bus::exchange::Asker>),
     /// All later pushes go to the new core of a client, and not to its stand-in.
     Relocated {
         stand_in: ConnId,
@@ -51,7 +53,7 @@ impl Entry {
         size_of::<Entry>()
             + match &self.item {
                 Item::Message(message, _) => size_of::<Message>() + message.frame().len(),
-                Item::Changes(..) | Item::Fence(_) | Item::Relocated { .. } => 0,
+                Item::Changes(..) | Item::Fence(_) | Item::Receipt(_) | Item::Relocated { .. } => 0,
             }
     }
 

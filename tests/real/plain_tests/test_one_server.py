@@ -124,6 +124,18 @@ class OneServer:
             self.assertRaises(ConnectionResetError, client.read)
         self.assertEqual(unaffected("PING"), ["pong", ""])
 
+    def test_the_messages_of_a_client_keep_their_order(self) -> None:
+        dice = random.Random(os.environ.get("SEED", "1"))
+        client, subscribers = self.connect(self.front), [self.connect(node) for node in self.servers.nodes]
+        for subscriber in subscribers:
+            subscriber("SUBSCRIBE c")
+        ways = ("PUBLISH c #", "MULTI;INCR @;PUBLISH c #;EXEC", "WATCH @;MULTI;PUBLISH c #;EXEC", "EVAL \"redis.call('publish', 'c', ARGV[1])\" 1 @ #")
+        numbers = list(map(str, range(80)))
+        steps = [dice.choice(ways).replace("@", dice.choice((A, B, C))).replace("#", number) for number in numbers]
+        client(*";".join(steps).split(";"))
+        for subscriber in subscribers:
+            self.assertEqual([subscriber.read()[2] for _ in numbers], numbers)
+
     def test_a_frozen_server_keeps_no_client_from_subscribing(self) -> None:
         with frozen(self.owner):
             self.assertEqual(self.connect(self.front)("SUBSCRIBE c"), ["subscribe", "c", 1])
