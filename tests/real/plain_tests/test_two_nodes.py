@@ -42,18 +42,30 @@ class TwoNodes(PlainTest):
             self.assertEqual(self.owner.figure("rdb_changes_since_start"), writes)
             self.clients[0](f"SET {A} 1")
 
-    def test_random_commands_across_slots_survive_an_atomic_move(self) -> None:
-        client, dice = self.clients[0], random.Random(1)
-        client(f"RPUSH {A}list 0 1 2", *(f"SET {A}{number} 1" for number in range(200)))
+    def begin_slow_move(self) -> None:
+        self.clients[0](*(f"SET {A}{number} 1" for number in range(200)))
         self.owner.set("rdb-key-save-delay", 100_000)
         self.owner.ask("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", THIRDS[0], THIRDS[0], "NODE", self.other.id)
         until("the copy", lambda: self.owner.figure("current_save_keys_total") > 0)
+
+    def test_a_move_fails_rather_than_lose_the_samples_of_a_rule(self) -> None:
+        self.clients[0](f"TS.CREATE {A}raw", f"TS.CREATE {tag_of(1)}")
+        self.begin_slow_move()
+        self.clients[0](f"RENAME {tag_of(1)} {A}sum", f"TS.CREATERULE {A}raw {A}sum AGGREGATION sum 10")
+        until("the failure", lambda: "has got a rule" in str(self.owner.ask("CLUSTER", "GETSLOTMIGRATIONS")))
+        self.owner.set("rdb-key-save-delay", 0)
+
+    def test_random_commands_across_slots_survive_an_atomic_move(self) -> None:
+        client, dice = self.clients[0], random.Random(1)
+        client(f"RPUSH {A}list 0 1 2", f"TS.CREATE {A}raw", f"TS.CREATE {A}sum", f"TS.CREATERULE {A}raw {A}sum AGGREGATION sum 10")
+        self.begin_slow_move()
         for number in range(20):
             weight, stays = f"{A}w{dice.randrange(3)}", tag_of(1)
             change = dice.choice((f"RENAME {stays} {weight}", f"COPY {stays} {weight} REPLACE", f"INCR {weight}"))
             sort = f"SORT {A}list {dice.choice(('BY', 'GET'))} {A}w* STORE {A}out{number}"
             self.assertEqual(client(f"SET {stays} {dice.randrange(100)}", change, sort), 3)
-        reads = [f"LRANGE {A}out{number} 0 -1" for number in range(20)]
+        client(f"SET {stays} 1", f"RENAME {stays} {A}new", f"RENAME {A}raw {A}new", f"TS.ADD {A}new 1 1", f"TS.ADD {A}new 11 1")
+        reads = [f"LRANGE {A}out{number} 0 -1" for number in range(20)] + [f"TS.RANGE {A}sum - +"]
         before = client.all(*reads)
         self.owner.set("rdb-key-save-delay", 0)
         until("the move", lambda: self.cluster.is_settled() and self.cluster.owner(THIRDS[0]) is self.other)

@@ -5,9 +5,10 @@
 
 use cluster::slots::{Slot, SlotSet};
 use engine::command::args::Args;
+use engine::command::flags::{Acl, Flags};
 use engine::command::key_arguments::found_at_all;
 use engine::command::keys::KeyFlags;
-use engine::command::spec::{Reach, Run};
+use engine::command::spec::{Command, Reach, Run};
 use engine::command::table::table;
 use engine::command::traits::Traits;
 use engine::resp::elements::{bulk, integer};
@@ -91,6 +92,30 @@ impl Tail {
         Ok(())
     }
 
+    /// Keeps a time series with rules from becoming stale. The target would skip its writes, which
+    /// also change keys that they don't name.
+    fn keep_rules_whole(&mut self, row: &Command, args: &Args<'_>) -> Result<(), String> {
+        if self.stale.is_empty() || row.relation().is_none() || row.keys.len() != 2 {
+            return Ok(());
+        }
+        let [from, to] = [args.at(1), args.at(2)];
+        if self.stale.contains(from) == self.stale.contains(to) || Slot::of(from) != Slot::of(to) {
+            return Ok(());
+        }
+        if row.flags.contains(Flags::RELATES_KEYS) && row.acl.contains(Acl::TIMESERIES) {
+            return Err(
+                "A series that a command across slots has changed has got a rule. Try again"
+                    .to_owned(),
+            );
+        }
+        // RENAME replaces the whole value, so the target can follow.
+        if row.acl.contains(Acl::KEYSPACE) && self.stale.remove(to) {
+            self.stale_bytes -= to.len() + STALE_KEY;
+            encode(&[b"UNLINK", to], &mut self.commands);
+        }
+        Ok(())
+    }
+
     #[inline]
     fn add_command(&mut self, args: &Args<'_>, encoded: &[u8]) -> Result<(), String> {
         let id = table()
@@ -101,10 +126,7 @@ impl Tail {
         let mut keys = match row.run {
             Run::Session(_) | Run::Publish(_) => return Ok(()),
             // All primaries get such a change anyway.
-            _ if row
-                .flags
-                .contains(engine::command::flags::Flags::DEFINES_INDEX) =>
-            {
+            _ if row.flags.contains(Flags::DEFINES_INDEX) => {
                 return Ok(());
             }
             Run::EveryShard { .. } => {
@@ -115,6 +137,7 @@ impl Tail {
             }
             _ => found_at_all(row, args),
         };
+        self.keep_rules_whole(row, args)?;
         let named = keys.len();
         keys.retain(|(at, _)| {
             self.slots.contains(Slot::of(args.at(*at))) && !self.stale.contains(args.at(*at))
