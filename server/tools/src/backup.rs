@@ -74,6 +74,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         } else {
             Method::Replication
         },
+        avoids_backlog: arguments.seconds == 0,
         whole_cluster: arguments.cluster,
         target: arguments.target.target(),
         follow: Duration::from_secs(arguments.seconds),
@@ -114,10 +115,27 @@ fn write_in_any_way(
 ) -> Result<(PathBuf, Vec<String>), String> {
     let with = |method| BackupOptions {
         method,
+        avoids_backlog: false,
         ..wanted.clone()
     };
     let is_replicated = wanted.method == Method::Replication;
-    let failure = match write(place, folder, wanted, progress) {
+    let mut result = write(place, folder, wanted, progress);
+    if let Err(Failure::NoRoom(why)) = &result {
+        progress.say(format_args!("No snapshot: {why}"));
+        let scan = BackupOptions {
+            method: Method::Scan,
+            ..wanted.clone()
+        };
+        match write(place, folder, &scan, progress) {
+            Ok(written) => return Ok(written),
+            Err(Failure::NoRoom(why)) => {
+                progress.say(format_args!("Asking for a snapshot after all, as {why}"))
+            }
+            Err(later) => return Err(format!("{why}. Key by key: {}", String::from(later))),
+        }
+        result = write(place, folder, &with(Method::Replication), progress);
+    }
+    let failure = match result {
         Ok(written) => return Ok(written),
         Err(Failure::Other(why))
             if is_replicated && wanted.follow.is_zero() && has_failed_to_save(&wanted.endpoint) =>
@@ -177,8 +195,8 @@ fn check_server(client: &mut Client, wanted: &BackupOptions) -> Result<(), Failu
         && Memory::of(&info).is_some_and(|memory| !memory.bears_full_sync())
     {
         let why = "the server is too full for the replication backlog that a snapshot creates";
-        if wanted.follow.is_zero() {
-            return Err(Failure::NoSnapshot(why.to_owned()));
+        if wanted.avoids_backlog {
+            return Err(Failure::NoRoom(why.to_owned()));
         }
         complain(format_args!(
             "{why}, so its writes may evict up to repl-backlog-size of keys"

@@ -34,6 +34,37 @@ class Harm(ImportTest):
             copy.ask("DEL", "", *{*copy.ask("KEYS", "*")} - {*source.ask("KEYS", "*")})
             self.assert_import(0, source, copy, "--verify")
 
+    def nearly_full_cache(self, creation: str) -> Node:
+        """Has 1.5 MB of room, and the key `large`. The script `creation` makes it, and may use `long`, which has 100 KB."""
+        source = self.cluster.server(REDIS8, ["--maxmemory-policy", "volatile-lru", "--latency-tracking", "no", "--rdbcompression", "no"])
+        source.ask("EVAL", "for i = 1, 500 do redis.call('SETEX', i, 9999, string.rep('c', 10000)) end", 0)
+        source.ask("EVAL", f"local long = string.rep('l', 100000) {creation}", 0)
+        source.ask("CONFIG", "SET", "maxmemory", figure(source, "used_memory") + 1_500_000)
+        return source
+
+    def assert_harmless(self, source: Node, status: int, *words: object) -> str:
+        with repeating(source, "GET 1"):
+            text = self.assert_tool(status, *words)
+        self.assertEqual(figure(source, "evicted_keys"), 0, text)
+        return text
+
+    def test_no_value_is_read_whole_without_room(self) -> None:
+        for words, import_status in (
+            ("'XADD', 'large', '*', 'f'", 0),
+            ("'XADD', 'large', 'IDMP', 'p', i, '*', 'f'", 3),
+            ("'ARSET', 'large', i", 0),
+            ("'HSETEX', 'large', 'EX', 9999, 'FIELDS', 1, i", 0),
+        ):
+            with self.subTest(words=words):
+                source, target = self.nearly_full_cache(f"for i = 1, 80 do redis.call({words}, long) end"), self.cluster.server(DARTER)
+                for option in ("--once", "--verify"):
+                    self.assert_harmless(source, import_status, "import", source.address, "--to", target.address, option)
+                source.ask("ACL", "SETUSER", "scanner", "on", ">p", "~*", "+@all", "-psync")
+                backup = ["backup", source.folder / "backups", "--from"]
+                self.assertIn('maxmemory: 1 key, "large"', self.assert_harmless(source, 3, *backup, f"redis://scanner:p@{source.address}"))
+                source.ask("CONFIG", "SET", "repl-backlog-size", "4mb")
+                self.assertIn("a snapshot after all", self.assert_harmless(source, 0, *backup, source.address))
+
     def test_busy_values_are_not_sent_for_each_write(self) -> None:
         source, target = self.pair()
         link = self.connect(source)

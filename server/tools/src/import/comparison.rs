@@ -123,6 +123,11 @@ impl Comparison<'_> {
 
     fn compare_pieces(&mut self, large: Weighed) -> Result<bool> {
         let Some(pieces) = Pieces::open(self.source, &large)? else {
+            if large.bytes > self.source.max_reply_bytes(&large.key) {
+                // No difference is known, and no copy is possible. The verdict names the key.
+                self.notes.losses.add(dump::NO_ROOM.to_owned(), &large.key);
+                return Ok(true);
+            }
             return Ok(self.compare_dumps(&Batch::of(large))? == [Some(true)]);
         };
         self.notes.streams.note_hidden(&large.key, pieces.hidden);

@@ -19,6 +19,9 @@ const ELEMENT_BYTES: u64 = 256;
 const SAMPLES: &[u8] = b"100000";
 /// Number of times that a changing value is read in pieces before one DUMP reads it whole.
 const ATTEMPTS_IN_PIECES: usize = 3;
+/// The loss of the values for which the source would evict many other keys.
+pub(crate) const NO_ROOM: &str =
+    "values that must be read whole, and exceed the room below the source's maxmemory";
 
 /// A key with the estimated size of its value.
 pub(crate) struct Weighed {
@@ -79,7 +82,7 @@ impl Sorted {
 
 pub(crate) enum Dump {
     Missing,
-    /// The server refuses it, or Darter does not know its format. Names the kind of such values.
+    /// The server refuses it or has no room for it, or Darter does not know its format. Names the kind of such values.
     Unreadable(String),
     Value(Dumped),
 }
@@ -217,12 +220,18 @@ pub(crate) fn receive(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
 
 /// The values of a batch, in the order of its keys.
 pub(crate) fn read(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
+    if let [key] = &batch.keys[..]
+        && batch.estimated_bytes > side.max_reply_bytes(key)
+    {
+        return Ok(vec![Dump::Unreadable(NO_ROOM.to_owned())]);
+    }
     request(side, batch)?;
     receive(side, batch)
 }
 
 /// A whole value, as it was at one moment. If the source has no room for its DUMP, it is read in pieces, unless it keeps changing.
 pub(crate) fn read_large(side: &mut Side, large: Weighed) -> Result<Dump> {
+    side.look_at_memory()?;
     for _ in 0..ATTEMPTS_IN_PIECES {
         if side.throttle.has_room_for(large.bytes)
             || !is_done(side.ask(&large.key, &[b"WATCH", &large.key.name])?)

@@ -180,6 +180,8 @@ impl<'k> Pieces<'k> {
             Kind::Hash if side.features.may_expire_fields && !side.features.has_field_expiries => {
                 return Ok(None);
             }
+            // A document is a single piece.
+            Kind::Json if *bytes > side.max_reply_bytes(key) => return Ok(None),
             Kind::Stream => match StreamHead::read(side, key)? {
                 None => return Ok(None),
                 head => head,

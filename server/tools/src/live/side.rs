@@ -272,6 +272,11 @@ impl Side {
         self.throttle.note_memory(servers)
     }
 
+    /// [`Throttle::max_reply_bytes`] of the key's server.
+    pub(crate) fn max_reply_bytes(&self, key: &Key) -> u64 {
+        self.throttle.max_reply_bytes(self.owner(key))
+    }
+
     /// The numbers of the primaries.
     pub(crate) fn nodes(&self) -> std::ops::Range<usize> {
         0..self.nodes.len()

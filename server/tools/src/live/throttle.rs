@@ -34,6 +34,8 @@ pub(crate) struct Memory {
     /// `maxmemory`; 0 for no limit.
     limit: u64,
     room: u64,
+    /// True if it evicts keys to make room for a reply.
+    evicts: bool,
     evicted_keys: u64,
     keys: u64,
     /// Changes with each write, but not with an eviction.
@@ -57,6 +59,15 @@ impl Memory {
             } else {
                 limit.saturating_sub(used)
             },
+            evicts: field(info, "maxmemory_policy").is_some_and(|policy| {
+                policy.starts_with("allkeys")
+                    || policy.starts_with("volatile")
+                        && info
+                            .split(",expires=")
+                            .skip(1)
+                            .any(|count| !count.starts_with('0'))
+            }) && field(info, "role") != Some("slave")
+                && field(info, "darter_version").is_none(),
             evicted_keys: figure(info, "evicted_keys").unwrap_or(0),
             // Redis 8 also has lines such as `db0_distrib_strings_sizes`.
             keys: counts(info, "db")
@@ -171,6 +182,17 @@ impl Throttle {
     /// True if the source can spare the memory for one reply of this size.
     pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
         bytes <= self.spare_bytes()
+    }
+
+    /// Size in bytes of the largest reply that a server may be asked for, if smaller ones won't do. It displaces at most 1 % of the
+    /// data, or 1 MiB.
+    pub(super) fn max_reply_bytes(&self, node: usize) -> u64 {
+        match self.servers.get(node) {
+            Some(Some(memory)) if memory.evicts => memory
+                .room
+                .saturating_add((memory.limit / 100).max(LARGE_BYTES)),
+            _ => u64::MAX,
+        }
     }
 
     /// Number of keys that the source has evicted in intervals without writes. The tool is taken to have caused these evictions.

@@ -34,8 +34,10 @@ pub(super) struct Brought {
 pub(crate) enum Failure {
     /// The server has no PSYNC.
     NoReplication,
-    /// It refuses a snapshot to this user, can't make one, or has no room for it. Its keys may still be readable.
+    /// It refuses a snapshot to this user, or can't make one. Its keys may still be readable.
     NoSnapshot(String),
+    /// The method would make it evict keys. Only with [`BackupOptions::avoids_backlog`].
+    NoRoom(String),
     /// The final message for the user.
     Other(String),
 }
@@ -56,7 +58,7 @@ impl From<Failure> for String {
     fn from(failure: Failure) -> Self {
         match failure {
             Failure::NoReplication => "the server does not replicate".to_owned(),
-            Failure::NoSnapshot(why) | Failure::Other(why) => why,
+            Failure::NoSnapshot(why) | Failure::NoRoom(why) | Failure::Other(why) => why,
         }
     }
 }
@@ -88,6 +90,8 @@ pub(super) enum Method {
 pub(super) struct BackupOptions {
     pub(super) endpoint: Endpoint,
     pub(super) method: Method,
+    /// True while a scan is preferred to a snapshot whose replication backlog would displace keys.
+    pub(super) avoids_backlog: bool,
     /// True to copy all primaries of the server's cluster.
     pub(super) whole_cluster: bool,
     /// Time for which the log is recorded, too.

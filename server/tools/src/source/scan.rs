@@ -65,7 +65,7 @@ impl Source for Scan<'_> {
                 &definitions.dictionaries,
             )
             .map_err(unwritten)?;
-        copy_keys(&mut side, &mut snapshot, &mut losses, progress)?;
+        copy_keys(&mut side, &mut snapshot, &mut losses, self.wanted, progress)?;
         side.check_layout()?;
         origin.left_out = snapshot.finish().map_err(unwritten)?;
         origin
@@ -93,8 +93,9 @@ fn copy_keys(
     side: &mut Side,
     snapshot: &mut Merge<impl Write>,
     losses: &mut Losses,
+    wanted: &BackupOptions,
     progress: &mut ProgressLine,
-) -> Result<()> {
+) -> Result<(), Failure> {
     // SCAN may repeat a key, and a snapshot must not.
     let mut seen = Seen::default();
     let mut scanner = Scanner::begin(side)?;
@@ -105,6 +106,11 @@ fn copy_keys(
         }
         match dump {
             Dump::Missing => {}
+            Dump::Unreadable(what) if what == dump::NO_ROOM && wanted.avoids_backlog => {
+                return Err(Failure::NoRoom(format!(
+                    "the server has no room for the DUMP of {key}"
+                )));
+            }
             Dump::Unreadable(what) => losses.add(what, key),
             Dump::Value(dumped) => {
                 dumped
@@ -117,7 +123,7 @@ fn copy_keys(
                     .map_err(Trouble::Final)?;
             }
         }
-        Ok::<_, Trouble>(())
+        Ok(())
     };
     while let Some(mut keys) = scanner.next(side)? {
         keys.retain(|key| seen.insert(key));

@@ -139,7 +139,8 @@ impl<'s> Session<'s> {
                 self.progress.say(format_args!("No snapshot: {why}"));
                 None
             }
-            Some(Err(Failure::NoReplication | Failure::NoSnapshot(_))) | None => None,
+            Some(Err(Failure::NoReplication | Failure::NoSnapshot(_) | Failure::NoRoom(_)))
+            | None => None,
         };
         let reader = if first.is_some() {
             "from a snapshot"
