@@ -65,6 +65,15 @@ class Harm(ImportTest):
                 source.ask("CONFIG", "SET", "repl-backlog-size", "4mb")
                 self.assertIn("a snapshot after all", self.assert_harmless(source, 0, *backup, source.address))
 
+    def test_large_elements_after_small_ones_are_read_in_small_pieces(self) -> None:
+        for words in ("'RPUSH', 'large'", "'ZADD', 'large', i", "'XADD', 'large', '*', 'f'", "'ARSET', 'large', i"):
+            with self.subTest(words=words):
+                source = self.nearly_full_cache(f"for i = 1, 620 do redis.call({words}, i > 600 and i .. long .. long or i) end")
+                # An eviction needs a command at the right moment. This limit shows each large reply.
+                source.ask("CONFIG", "SET", "client-output-buffer-limit", "normal 1500000 0 0")
+                target = self.cluster.server(DARTER)
+                self.assert_harmless(source, 0, "import", source.address, "--to", target.address, "--once")
+
     def test_busy_values_are_not_sent_for_each_write(self) -> None:
         source, target = self.pair()
         link = self.connect(source)

@@ -19,6 +19,8 @@ use persistence::rdb::payload::seal;
 use persistence::rdb::writer::Writer;
 
 const MAX_ELEMENTS: usize = 4000;
+/// The size in bytes that each further element is assumed to have, while large ones are known to lie ahead.
+const LARGE_ELEMENT_BYTES: u64 = 1 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -42,6 +44,9 @@ pub(crate) struct Pieces<'k> {
     pub(crate) hidden: Hidden,
     /// The mean size of an element in bytes. Small elements at the start of a value say nothing about the later ones.
     element_bytes: usize,
+    /// The number of the elements that are not read yet, and their memory on the server.
+    unread_elements: u64,
+    unread_bytes: u64,
     stream: Option<StreamHead>,
     /// Start of the next piece: an index, a cursor or an ID. None at the end.
     position: Option<String>,
@@ -65,6 +70,16 @@ impl Kind {
             Kind::Stream => b"XLEN",
             Kind::Array => b"ARCOUNT",
             Kind::Json => b"EXISTS",
+        }
+    }
+
+    /// Bytes of memory that a server needs for an element besides its text, roughly.
+    fn element_overhead(self) -> usize {
+        match self {
+            Kind::String | Kind::Json | Kind::Stream => 0,
+            Kind::List => 4,
+            Kind::Array => 16,
+            Kind::Set | Kind::Hash | Kind::SortedSet => 100,
         }
     }
 
@@ -194,6 +209,8 @@ impl<'k> Pieces<'k> {
             kind,
             hidden,
             element_bytes: (bytes / length.unsigned_abs().max(1)) as usize,
+            unread_elements: length.unsigned_abs(),
+            unread_bytes: *bytes,
             stream,
             position: Some("0".to_owned()),
             count: 1,
@@ -250,7 +267,22 @@ impl<'k> Pieces<'k> {
         }
         let element_bytes = self.element_bytes.max(size / rows.len().max(1)).max(1);
         self.count = (piece_bytes / element_bytes).clamp(1, MAX_ELEMENTS.min(4 * count));
+        self.allow_for_large_elements(rows.len(), size, source.max_reply_bytes(self.key));
         Ok(Some(Piece { request, rows }))
+    }
+
+    /// Keeps the next piece short if the rest of the value is much heavier than the last piece, of `count` elements and `size` bytes,
+    /// suggests. The large elements may all lie side by side.
+    fn allow_for_large_elements(&mut self, count: usize, size: usize, max_reply_bytes: u64) {
+        let memory = (size + count * self.kind.element_overhead()) as u64;
+        self.unread_elements = self.unread_elements.saturating_sub(count as u64);
+        self.unread_bytes = self.unread_bytes.saturating_sub(memory);
+        let expected = memory.saturating_mul(self.unread_elements) / count.max(1) as u64;
+        if self.unread_bytes.saturating_sub(expected) > max_reply_bytes {
+            self.count = self
+                .count
+                .min((max_reply_bytes / LARGE_ELEMENT_BYTES).max(1) as usize);
+        }
     }
 
     /// The expiry of each field of a hash, or a negative number. Empty for other values.
