@@ -4,7 +4,7 @@
 //! Invariant: the manifest is read again after all files were opened, and must not have changed. Open files stay readable even
 //! if the server deletes them, and every prefix of a log is a state that the server had.
 
-use super::{Brought, Failure, Source, origin};
+use super::{Brought, DETACHED, Failure, Source, origin};
 use crate::now;
 use crate::progress::ProgressLine;
 use crate::reach::client::{Client, text_of};
@@ -86,8 +86,7 @@ impl Files {
         }
         let mut origin = origin(client)?;
         if client.info("replication", "master_link_status")?.as_deref() == Some("down") {
-            let gap = "the writes since this replica lost the link to its primary";
-            origin.left_out.push(gap.to_owned());
+            origin.left_out.push(DETACHED.to_owned());
         }
         let made = match origin.appendonly {
             true => copy_log(self, client, &folder, draft, progress)?,

@@ -19,6 +19,9 @@ use persistence::moment::Moment;
 use persistence::snapshot::conversion::Target;
 use std::time::Duration;
 
+/// The gap in a backup of a replica without a link. Such a replica refuses a snapshot.
+const DETACHED: &str = "the writes since this replica lost the link to its primary";
+
 /// Result of copying a server's data.
 pub(super) struct Brought {
     /// Server from which the data comes.

@@ -1,7 +1,7 @@
 //! Backup source: SCAN and DUMP, for a server or cluster that allows no replication. Each key is whole, and of its own moment.
 
 use super::link::unwritten;
-use super::{BackupOptions, Brought, Failure, Source, origin};
+use super::{BackupOptions, Brought, DETACHED, Failure, Source, origin};
 use crate::live::definitions::{Definitions, Detail};
 use crate::live::dump::{self, Dump};
 use crate::live::losses::Losses;
@@ -15,6 +15,7 @@ use crate::progress::ProgressLine;
 use crate::reach::client::Client;
 use crate::reach::identity::{Mode, Role};
 use crate::reach::locator::Locator;
+use crate::reach::reply::field;
 use persistence::backup::draft::Draft;
 use persistence::rdb::format::Version;
 use persistence::snapshot::merge::Merge;
@@ -52,6 +53,7 @@ impl Source for Scan<'_> {
         }
         progress.say("The keys are read one after the other, and not at one instant");
         origin.copied_from = Some(now().to_string());
+        let was_detached = is_detached(&mut side)?;
         let mut losses = Losses::default();
         let detail = Detail::common_to(&[&side]);
         let definitions = Definitions::read(&mut side, detail)?;
@@ -68,6 +70,9 @@ impl Source for Scan<'_> {
         copy_keys(&mut side, &mut snapshot, &mut losses, self.wanted, progress)?;
         side.check_layout()?;
         origin.left_out = snapshot.finish().map_err(unwritten)?;
+        if was_detached || is_detached(&mut side)? {
+            origin.left_out.push(DETACHED.to_owned());
+        }
         origin
             .left_out
             .extend(losses.lines().into_iter().chain(definitions.unread));
@@ -87,6 +92,17 @@ impl Source for Scan<'_> {
             fault: None,
         })
     }
+}
+
+/// True if one of the servers is a replica without a link. It may be empty, or of any age.
+fn is_detached(side: &mut Side) -> Result<bool> {
+    for node in side.nodes() {
+        let info = side.info(node, "replication")?.unwrap_or_default();
+        if field(&info, "master_link_status").is_some_and(|status| status != "up") {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn copy_keys(
