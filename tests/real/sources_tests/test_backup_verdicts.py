@@ -1,6 +1,8 @@
 """A backup is called whole only if it has all writes from before the command, by whichever method it is made."""
 
-from cluster_nodes import DARTER, until
+import subprocess
+
+from cluster_nodes import DARTER, PATIENCE, until
 from common import REDIS8, run
 from importing import ImportTest, figure
 
@@ -21,3 +23,17 @@ class Verdicts(ImportTest):
             for method in ([reader], [replica.address, "--files"]):
                 self.assertIn("lost the link", self.assert_tool(3, *backup, *method))
             self.assertTrue(good.exists())
+
+    def test_a_backup_does_not_join_an_earlier_snapshot(self) -> None:
+        for program, size in ((REDIS8, 1), (DARTER, 1), (DARTER, 2)):
+            with self.subTest(program=program, size=size):
+                source, target = self.nodes(program, size)[0], self.cluster.server(DARTER)
+                run(source, "DEBUG POPULATE 10 {b}; CONFIG SET repl-diskless-sync no rdb-key-save-delay 100000")
+                origin = ["--from", source.address, *["--cluster"] * (size > 1)]
+                with subprocess.Popen([DARTER, "backup", source.folder / "first", *origin], stdout=subprocess.DEVNULL) as first:
+                    until("the first snapshot", lambda: first.poll() is not None or figure(source, "rdb_bgsave_in_progress"))
+                    source.ask("SET", "b", "acknowledged")
+                    self.assert_tool(0, "backup", source.folder / "second", *origin)
+                    self.assertEqual(first.wait(PATIENCE), 0)
+                self.assert_tool(0, "restore", source.folder / "second", "--server", target.address)
+                self.assertEqual(target.ask("GET", "b"), "acknowledged")

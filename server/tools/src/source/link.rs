@@ -29,6 +29,8 @@ const STARTING_TIME: Duration = Duration::from_secs(1);
 /// Time after which a stream that has not begun is acknowledged again. An idle server sends a PING every ten seconds.
 const STARTING_PAUSE: Duration = Duration::from_secs(15);
 const ACKNOWLEDGEMENT_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval of the looks at a server that is saving.
+const SAVE_POLL: Duration = Duration::from_millis(50);
 
 /// The kind of full sync that a tool requests: with or without the replication stream after the snapshot.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -81,10 +83,34 @@ fn accepts(client: &mut Client, words: &[&[u8]]) -> Result<bool, String> {
     Ok(!matches!(client.ask(words)?, Value::Error(_)))
 }
 
+/// Waits for the end of the snapshot that the server is making now. A full sync may join that snapshot, which lacks the writes since
+/// its start. Offsets don't show that, as they stand still on a server without a backlog.
+fn await_running_save(client: &mut Client) -> Result<(), String> {
+    let mut look = || -> Result<String, String> {
+        Ok(client
+            .info_section("persistence")?
+            .required()
+            .unwrap_or_default())
+    };
+    let age = |info: &str| figure(info, "rdb_current_bgsave_time_sec");
+    let begun_saves = |info: &str| figure(info, "rdb_saves");
+    let mut info = look()?;
+    while figure(&info, "rdb_bgsave_in_progress") == Some(1) {
+        std::thread::sleep(SAVE_POLL);
+        let earlier = std::mem::replace(&mut info, look()?);
+        // The next save may have begun at once.
+        if age(&info) < age(&earlier) || begun_saves(&info) != begun_saves(&earlier) {
+            break;
+        }
+    }
+    Ok(())
+}
+
 impl Link {
     /// Requests a full sync, and waits until the server begins its snapshot.
     pub(crate) fn open(mut client: Client, request: Request) -> Result<Link, Failure> {
         let is_identified = client.identify()?.is_some();
+        await_running_save(&mut client)?;
         let info = client
             .info_section("default")?
             .required()

@@ -13,9 +13,8 @@ use engine::effect::stream::encode;
 use persistence::aof::folder::Folder;
 use persistence::aof::manifest::Manifest;
 use persistence::backup::draft::Draft;
-use persistence::disk::Disk;
+use persistence::moment::Moment;
 use persistence::snapshot::reader::{Record, SnapshotReader};
-use std::path::Path;
 use std::time::Duration;
 use storage::log::json_source::{ANNOTATION, Author};
 
@@ -58,9 +57,17 @@ impl Source for Stream<'_> {
             false => Request::SnapshotAndStream,
         };
         let mut link = Link::open(client, request)?;
-        let made = now();
+        let asked = now();
         if request == Request::SnapshotOnly {
             receive(&mut link, draft, &names.snapshot, progress)?;
+            // Without INFO the link may have joined an earlier snapshot, and only the header tells its time.
+            let header = server
+                .is_none()
+                .then(|| Header::read(draft, &names.snapshot));
+            let made = header
+                .flatten()
+                .and_then(|header| header.made)
+                .map_or(asked, |made| made.min(asked));
             (origin.replication_id, origin.replication_offset) =
                 link.start.map(|start| (start.id, start.offset)).unzip();
             return Ok(Brought {
@@ -76,14 +83,14 @@ impl Source for Stream<'_> {
         })?;
         origin.recorded_from = Some(now().to_string());
         let mut file = draft.create(&inside(&increment)).map_err(unwritten)?;
-        let header =
-            Header::read(draft.disk(), &draft.folder().join(inside(&base))).unwrap_or_default();
+        let header = Header::read(draft, &inside(&base)).unwrap_or_default();
+
         file.write(&header.preface).map_err(unwritten)?;
         draft.reserve().map_err(unwritten)?;
         let start = link.start.clone().or(header.position);
         let offset = start.as_ref().map_or(0, |start| start.offset);
         let server_offset = || self.offset_of(&server.filter(|_| start.is_some())?, &address);
-        let recording = Recorder::new(file, offset, made).follow(
+        let recording = Recorder::new(file, offset, asked).follow(
             &mut link,
             self.follow,
             server_offset,
@@ -111,23 +118,27 @@ impl Source for Stream<'_> {
     }
 }
 
-/// The fields of a snapshot's header that describe the replication stream after the snapshot.
+/// The fields of a snapshot's header that tell its time, and describe the replication stream after it.
 #[derive(Default)]
 struct Header {
     /// The start of the AOF: the database in which the stream continues, and the source of its JSON writes. A replica passes on the
     /// stream of its primary, which does not select the database again.
     preface: Vec<u8>,
     position: Option<Position>,
+    made: Option<Moment>,
 }
 
 impl Header {
     /// None if the snapshot is unreadable, which its check then reports.
-    fn read(disk: &dyn Disk, snapshot: &Path) -> Option<Header> {
+    fn read(draft: &Draft<'_>, name: &str) -> Option<Header> {
+        let disk = draft.disk();
+        let snapshot = &draft.folder().join(name);
         let (source, size) = (disk.open(snapshot).ok()?, disk.size(snapshot).ok()?);
         let mut reader = SnapshotReader::new(source, size, u32::MAX, false).ok()?;
         let mut preface = Vec::new();
         let mut author = Author::default();
         let mut id = None;
+        let mut made = None;
         let mut offset = None;
         while let Ok(Record::Aux(name, text)) = reader.next_record() {
             let text = String::from_utf8_lossy(&text);
@@ -137,6 +148,7 @@ impl Header {
                     let words: OwnedArgs = [b"SELECT", text.as_bytes()].into_iter().collect();
                     encode(&words.as_args(), &mut preface);
                 }
+                b"ctime" => made = text.parse().ok().map(Moment),
                 b"repl-id" => id = Some(text.into_owned()),
                 b"repl-offset" => offset = text.parse().ok(),
                 _ => {}
@@ -146,7 +158,11 @@ impl Header {
             preface.extend(format!("{ANNOTATION}{}\r\n", author.of_stream().name()).as_bytes());
         }
         let position = id.zip(offset).map(|(id, offset)| Position { id, offset });
-        Some(Header { preface, position })
+        Some(Header {
+            preface,
+            position,
+            made,
+        })
     }
 }
 
