@@ -1,5 +1,6 @@
 """A backup is called whole only if it has all writes from before the command, by whichever method it is made."""
 
+import resource
 import subprocess
 
 from cluster_nodes import DARTER, PATIENCE, until
@@ -37,3 +38,10 @@ class Verdicts(ImportTest):
                     self.assertEqual(first.wait(PATIENCE), 0)
                 self.assert_tool(0, "restore", source.folder / "second", "--server", target.address)
                 self.assertEqual(target.ask("GET", "b"), "acknowledged")
+
+    def test_the_files_of_a_failing_aof_are_not_whole(self) -> None:
+        source = self.cluster.server(DARTER, ["--appendonly", "yes"])
+        run(self.connect(source), "SET a 1; WAITAOF 1 0 0")
+        resource.prlimit(source.process.pid, resource.RLIMIT_FSIZE, (20000, 20000))
+        source.ask("SET", "acknowledged", "a" * 30000)
+        self.assertIn("could not append", self.assert_tool(3, "backup", source.folder / "backups", "--files", "--from", source.address))

@@ -9,11 +9,13 @@ use crate::now;
 use crate::progress::ProgressLine;
 use crate::reach::client::{Client, text_of};
 use crate::reach::location::Address;
+use crate::reach::reply::{field, figure};
 use data::resp::value::Value;
 use persistence::aof::folder::{Folder, FolderFault};
 use persistence::aof::manifest::{Listed, Manifest};
 use persistence::aof::scanner::{LogFault, LogScanner, Unit};
 use persistence::backup::draft::Draft;
+use persistence::backup::inventory::Origin;
 use persistence::disk::RealDisk;
 use runtime::clock::Instant;
 use std::fs::{File, Metadata};
@@ -28,7 +30,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(100);
 /// Time limit for a snapshot or a rewrite.
 const TIMEOUT: Duration = Duration::from_secs(3600);
 /// Time limit for written commands to reach the file.
-const LOG_TIMEOUT: Duration = Duration::from_secs(5);
+const LOG_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of attempts to open files that the server is changing.
 const TRIES: usize = 20;
 
@@ -89,7 +91,7 @@ impl Files {
             origin.left_out.push(DETACHED.to_owned());
         }
         let made = match origin.appendonly {
-            true => copy_log(self, client, &folder, draft, progress)?,
+            true => copy_log(self, client, &folder, &mut origin, draft, progress)?,
             false => copy_snapshot(client, &folder, draft, progress)?,
         };
         Ok(Brought {
@@ -172,6 +174,7 @@ fn copy_log(
     source: &Files,
     client: &mut Client,
     folder: &Path,
+    origin: &mut Origin,
     draft: &mut Draft<'_>,
     progress: &mut ProgressLine,
 ) -> Result<persistence::moment::Moment, String> {
@@ -186,11 +189,12 @@ fn copy_log(
             is_zero(client, field)
         })?;
     }
-    // Commands answered before now should be in the file, unless the disk is too slow.
-    let _ = wait(client, LOG_TIMEOUT, |client| {
-        is_zero(client, "aof_buffer_length")
-    });
-    let (made, aof) = (now(), Folder::new(folder.join(&inner), &name));
+    let made = now();
+    if !await_buffered_writes(client)? {
+        let gap = "the last writes, which the server could not append to its AOF";
+        origin.left_out.push(gap.to_owned());
+    }
+    let aof = Folder::new(folder.join(&inner), &name);
     // Darter holds this lock while it uses the files. Redis has none.
     if client.info("server", "darter_version")?.is_some()
         && matches!(aof.lock(&RealDisk), Ok(Some(_)))
@@ -217,6 +221,27 @@ fn copy_log(
     let written = draft.write(&name, manifest.text().as_bytes());
     written.map_err(|error| format!("can't write {name}: {error}"))?;
     Ok(made)
+}
+
+/// Waits until the AOF has the writes that were answered until now. Returns false if the disk refuses them, or is too slow.
+fn await_buffered_writes(client: &mut Client) -> Result<bool, String> {
+    let began = Instant::now();
+    let mut needed_size = u64::MAX;
+    while began.elapsed() < LOG_TIMEOUT {
+        let info = client.info_section("persistence")?.required()?;
+        if field(&info, "aof_last_write_status") == Some("err") {
+            break;
+        }
+        let [size, buffered] =
+            ["aof_current_size", "aof_buffer_length"].map(|name| figure(&info, name).unwrap_or(0));
+        // The buffer of a busy server is never empty. A rewrite may shrink the AOF.
+        needed_size = needed_size.min(size.saturating_add(buffered));
+        if size >= needed_size {
+            return Ok(true);
+        }
+        std::thread::sleep(ASK_AGAIN);
+    }
+    Ok(false)
 }
 
 /// As [`pin`], but fails unless the files have the size that the server reports for its AOF.
