@@ -87,6 +87,9 @@ fn annotation(input: &[u8]) -> Result<Next, Malformed> {
     }
 }
 
+/// The annotation after which the last timestamp no longer tells the time of the commands.
+pub const END_OF_TIMESTAMPS: &str = "#NO-TS\r\n";
+
 /// Time of an annotation, in seconds since 1970. `None` if the annotation is not a timestamp.
 pub fn timestamp(annotation: &[u8]) -> Option<i64> {
     let digits = annotation.trim_ascii_end().strip_prefix(b"#TS:")?;

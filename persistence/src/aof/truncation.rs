@@ -12,12 +12,13 @@ use std::fmt;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use super::commands::timestamp;
+use super::commands::{END_OF_TIMESTAMPS, timestamp};
 use super::folder::Folder;
 use super::journal::{JournalFault, needed_repair};
 use super::manifest::Manifest;
 use super::repair::{Repair, set_aside, side_file_of};
 use super::scanner::{LogFault, LogScanner, Unit};
+use super::units::Role;
 use crate::disk::Disk;
 use crate::moment::Moment;
 use crate::snapshot::LoadFault;
@@ -32,7 +33,7 @@ pub enum TruncationFault {
     Damaged(PathBuf),
     /// The AOF begins later, at this time.
     TooEarly(Moment),
-    /// It has commands, but no timestamps.
+    /// It has writes without timestamps, which may be from before or after that time.
     NoTimestamps,
 }
 
@@ -57,9 +58,9 @@ impl fmt::Display for TruncationFault {
                 f,
                 "it has nothing before {first}, when it was begun or rewritten. Restore a backup"
             ),
-            TruncationFault::NoTimestamps => {
-                f.write_str("it has no timestamps: its server had aof-timestamp-enabled no")
-            }
+            TruncationFault::NoTimestamps => f.write_str(
+                "it has no timestamps for that time: its server had aof-timestamp-enabled no",
+            ),
         }
     }
 }
@@ -80,7 +81,11 @@ pub(crate) struct Reach {
     pub(crate) end: Option<u64>,
     /// First timestamp.
     pub(crate) first: Option<Moment>,
-    has_commands: bool,
+    /// True if there are writes after the last timestamp up to the given time.
+    pub(crate) has_last_writes: bool,
+    /// True if no timestamp applies to some of these writes, so that they may be later.
+    pub(crate) has_untimed_writes: bool,
+    has_open_timestamp: bool,
 }
 
 impl Reach {
@@ -92,8 +97,14 @@ impl Reach {
     ) -> Result<(), LogFault> {
         while self.end.is_none() {
             let time = match scanner.next_unit()? {
-                Unit::Command(..) => {
-                    self.has_commands = true;
+                Unit::Command(Role::Alone(_) | Role::Exec, _) => {
+                    self.has_last_writes = true;
+                    self.has_untimed_writes |= !self.has_open_timestamp;
+                    continue;
+                }
+                Unit::Command(..) => continue,
+                Unit::Annotation(line) if line == END_OF_TIMESTAMPS.as_bytes() => {
+                    self.has_open_timestamp = false;
                     continue;
                 }
                 Unit::Annotation(line) => timestamp(line).map(Moment),
@@ -103,6 +114,10 @@ impl Reach {
             if time.is_some_and(|time| time > until) {
                 // Leaves out a transaction that is not complete at that time.
                 self.end = Some(scanner.offset().min(scanner.whole()));
+            } else if time.is_some() {
+                self.has_open_timestamp = true;
+                self.has_last_writes = false;
+                self.has_untimed_writes = false;
             }
         }
         Ok(())
@@ -196,14 +211,15 @@ fn find_cut(
             (Some(0), Some(first)) if first > until && base_time.is_none() => {
                 return Err(TruncationFault::TooEarly(first));
             }
+            (Some(_), _) if reach.has_untimed_writes => break,
             (Some(offset), _) => return Ok(Some(Cut { file, offset })),
             (None, _) => {}
         }
     }
-    match reach.has_commands && reach.first.is_none() {
-        true => Err(TruncationFault::NoTimestamps),
-        false => Ok(None),
+    if reach.has_untimed_writes {
+        return Err(TruncationFault::NoTimestamps);
     }
+    Ok(None)
 }
 
 /// The snapshot with which a file may begin.
@@ -334,6 +350,8 @@ mod tests {
         for (log, reason) in [
             (FIRST, "nothing before"),
             ("*1\r\n$4\r\nPING\r\n", "no timestamps"),
+            ("*1\r\n$4\r\nPING\r\n#TS:200\r\n", "no timestamps"),
+            ("#TS:1\r\n#NO-TS\r\n*1\r\n$4\r\nPING\r\n", "no timestamps"),
             ("#TS:1\r\n?#TS:200\r\n", "is damaged"),
         ] {
             disk.put(path, log.as_bytes());

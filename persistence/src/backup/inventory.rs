@@ -4,6 +4,7 @@
 //!   format = 1
 //!   made = "2026-11-21T21:06:43Z"          time of the state; with a log, the time of its end
 //!   appendonly = false                     true if the server keeps an append-only file
+//!   timestamps = true                      only for a copy of that file: the server's aof-timestamp-enabled
 //!   source = "127.0.0.1:6379"
 //!   version = "7.2.4"
 //!   shards = 2
@@ -58,6 +59,8 @@ pub struct Origin {
     /// True if the server keeps an append-only file.
     #[serde(default)]
     pub appendonly: bool,
+    /// The server's `aof-timestamp-enabled`, if its AOF was copied.
+    pub timestamps: Option<bool>,
     /// Address of the server.
     pub source: String,
     /// Version that the server reports.
@@ -269,6 +272,7 @@ mod tests {
                 version: "7.2.4".to_owned(),
                 shards: Some(2),
                 appendonly: true,
+                timestamps: Some(true),
                 replication_id: Some("8a4f".to_owned()),
                 replication_offset: Some(12),
                 recorded_from: Some("2026-11-21T20:06:44Z".to_owned()),

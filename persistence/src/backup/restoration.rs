@@ -50,7 +50,7 @@ pub enum RestoreFault {
         /// Start of the recording.
         to: Moment,
     },
-    /// The log contains no timestamps, so a point in time cannot be found.
+    /// The log has writes without timestamps, which may be from before or after the requested time.
     NoTimes,
 }
 
@@ -70,7 +70,7 @@ impl fmt::Display for RestoreFault {
             }
             RestoreFault::NoTimes => write!(
                 f,
-                "the log of this backup has no timestamps: its server had aof-timestamp-enabled no"
+                "the log of this backup has no timestamps for that time: its server had aof-timestamp-enabled no"
             ),
         }
     }
@@ -146,28 +146,39 @@ impl Restoration<'_> {
                 self.check_start(made)?;
                 self.check_recording(made)?;
                 start_is_known = true;
+            } else {
+                // A base of commands has its time in an annotation.
+                let mut reach = Reach::default();
+                start_is_known = self.extend(&mut reach, &base).is_ok()
+                    && reach.first.is_some()
+                    && reach.end.is_none()
+                    && !reach.has_untimed_writes;
             }
             self.copy(&base, &base, None, draft)?;
         }
         let increments: Vec<String> = manifest.increments.iter().map(path_of).collect();
-        let mut knows_time = self.until.is_none_or(|until| until == self.inventory.made);
+        let mut reach = Reach::default();
         for (index, name) in increments.iter().enumerate() {
-            let reach = self.reach(name)?;
+            self.extend(&mut reach, name)?;
             if let (Some(first), false) = (reach.first, start_is_known) {
                 self.check_start(first)?;
                 start_is_known = true;
             }
-            knows_time |= reach.first.is_some();
             self.copy(name, name, reach.end, draft)?;
             if reach.end.is_some() {
                 manifest.increments.truncate(index + 1);
                 break;
             }
         }
-        match knows_time {
-            true => write(path, &manifest, draft),
-            false => Err(RestoreFault::NoTimes),
+        // Redis does not note in its AOF where the timestamps end.
+        let has_untimed_end = self.inventory.origin.timestamps == Some(false)
+            && reach.end.is_none()
+            && reach.has_last_writes;
+        let is_earlier = self.until.is_some_and(|until| until != self.inventory.made);
+        if is_earlier && (!start_is_known || reach.has_untimed_writes || has_untimed_end) {
+            return Err(RestoreFault::NoTimes);
         }
+        write(path, &manifest, draft)
     }
 
     /// Fails if the backup begins at a later time than the requested one.
@@ -225,16 +236,15 @@ impl Restoration<'_> {
         }
     }
 
-    /// Finds the position in an increment where later writes begin.
-    fn reach(&self, name: &str) -> Result<Reach, RestoreFault> {
+    /// Finds the position in the next file of the log where later writes begin.
+    fn extend(&self, reach: &mut Reach, name: &str) -> Result<(), RestoreFault> {
         let fault = |error| RestoreFault::Disk(name.to_owned(), error);
-        let mut reach = Reach::default();
         let Some(until) = self.until else {
-            return Ok(reach);
+            return Ok(());
         };
         let source = self.disk.open(&self.folder.join(name)).map_err(fault)?;
         match reach.extend(&mut LogScanner::new(source, 0), until) {
-            Ok(()) => Ok(reach),
+            Ok(()) => Ok(()),
             Err(LogFault::Disk(error)) => Err(fault(error)),
             Err(LogFault::Damaged(_) | LogFault::CutShort) => {
                 Err(RestoreFault::Backup(BackupFault::Changed(name.to_owned())))

@@ -175,3 +175,13 @@ fn a_snapshot_can_be_restored_with_and_without_a_log() {
         assert_eq!(read(&disk, "data/dump.rdb").is_some(), !appendonly);
     }
 }
+
+#[test]
+fn the_last_writes_have_no_time_if_timestamps_were_turned_off() {
+    let disk = MemoryDisk::default();
+    let mut inventory = logged(&disk);
+    inventory.origin.timestamps = Some(false);
+    let late = restore(&disk, &inventory, true, Some(350));
+    assert!(matches!(late, Err(RestoreFault::NoTimes)));
+    restore(&disk, &inventory, true, Some(250)).expect("a timestamp follows");
+}

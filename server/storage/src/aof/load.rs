@@ -16,6 +16,7 @@ use engine::order::ShardId;
 use engine::order::core::Queued;
 use engine::shard::DbIndex;
 use engine::value::json::Source;
+use persistence::aof::commands::{END_OF_TIMESTAMPS, timestamp};
 use persistence::aof::folder::{Folder, FolderFault};
 use persistence::aof::manifest::Manifest;
 use persistence::aof::repair::{Repair, hides_commands};
@@ -28,6 +29,7 @@ use runtime::clock::Instant;
 use std::cell::Cell;
 use std::io::Read;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 /// Number of steps that are passed to core 0 at once.
 const RUN: usize = 512;
@@ -309,6 +311,13 @@ impl FileLoader<'_> {
                 Ok(Unit::Annotation(line)) => {
                     self.json_source
                         .update(|old| json_source::of_annotation(line).unwrap_or(old));
+                    let is_timestamp = timestamp(line).is_some();
+                    if is_timestamp || line == END_OF_TIMESTAMPS.as_bytes() {
+                        let state = &self.loader.storage.append_only;
+                        state
+                            .has_open_timestamp
+                            .store(is_timestamp, Ordering::Relaxed);
+                    }
                     if notes.read(line).is_err() {
                         let (name, offset) = (self.name, scanner.offset());
                         tracing::warn!(

@@ -46,6 +46,8 @@ pub struct AppendOnlyState {
     has_failed: AtomicBool,
     /// True while a repair is postponed, and no write has been refused for that.
     pub is_failure_harmless: AtomicBool,
+    /// True if a reader would apply an earlier timestamp to the next command.
+    pub(super) has_open_timestamp: AtomicBool,
     report: Mutex<Report>,
     settings: Mutex<Option<Arc<Settings>>>,
     /// Number of log marks handed out so far.

@@ -194,6 +194,8 @@ fn copy_log(
         let gap = "the last writes, which the server could not append to its AOF";
         origin.left_out.push(gap.to_owned());
     }
+    let timestamps = client.parameter("aof-timestamp-enabled");
+    origin.timestamps = timestamps.ok().map(|setting| setting == "yes");
     let aof = Folder::new(folder.join(&inner), &name);
     // Darter holds this lock while it uses the files. Redis has none.
     if client.info("server", "darter_version")?.is_some()

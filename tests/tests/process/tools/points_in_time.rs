@@ -148,3 +148,64 @@ fn a_flushall_is_cut_off_after_a_shutdown_and_after_a_kill() {
         );
     }
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn only_times_with_timestamps_or_without_writes_are_restored() {
+    let scene = Scene::new("timestamp-gaps");
+    let (mut server, mut client) = start(&format!("--dir {} --appendonly yes", scene.path("")));
+    let (target, mut copy) = start("");
+    let backups = scene.path("backups");
+    let back_up = |server: &Server| {
+        expect(
+            &format!("backup {backups} --files --from {}", server.address()),
+            0,
+            "whole",
+        )
+    };
+    let restore = |time: u64| {
+        format!(
+            "restore {backups} --to {time} --server {} --replace",
+            target.address()
+        )
+    };
+    // The empty base of a new AOF has no time.
+    run(&mut client, "BGREWRITEAOF");
+    until("the rewrite has ended", || {
+        ["aof_rewrite_scheduled", "aof_rewrite_in_progress"]
+            .iter()
+            .all(|name| info(&mut client, "persistence", name) == "0")
+    });
+    let quiet = finish_second();
+    back_up(&server);
+    expect(&restore(quiet), 0, "0 keys");
+    fs::remove_dir_all(&backups).expect("it exists");
+    let steps = ["no", "yes", "no", "yes", "restart", "yes"];
+    let times = steps.map(|step| {
+        if step == "restart" {
+            server.terminate();
+            until("the server has ended", || !server.is_alive());
+            server.restart();
+            client = loaded(&server);
+        } else {
+            run(
+                &mut client,
+                &format!("CONFIG SET aof-timestamp-enabled {step}"),
+            );
+        }
+        run(&mut client, "INCR steps");
+        settle(&mut client)
+    });
+    back_up(&server);
+    for (index, time) in times.into_iter().enumerate() {
+        if steps[index] == "yes" {
+            expect(&restore(time), 0, "The data is from");
+            assert_eq!(
+                ask(&mut copy, "GET steps").to_string(),
+                format!("\"{}\"", index + 1)
+            );
+        } else {
+            expect(&restore(time), 1, "no timestamps");
+        }
+    }
+}

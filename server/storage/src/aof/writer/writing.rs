@@ -5,6 +5,7 @@
 use crate::aof::repair;
 use crate::aof::writer::refusal::Step;
 use crate::aof::writer::{SECOND, Writer};
+use persistence::aof::commands::END_OF_TIMESTAMPS;
 use runtime::clock::{Instant, since_epoch};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -121,8 +122,12 @@ impl Writer {
         let Some(pending) = self.pending.front_mut().filter(|it| !it.bytes.is_empty()) else {
             return Ok(());
         };
-        if settings.append_only.aof_timestamp_enabled && self.noted_at != now {
-            let note = format!("#TS:{now}\r\n").into_bytes();
+        let is_enabled = settings.append_only.aof_timestamp_enabled;
+        let is_open = &self.storage.append_only.has_open_timestamp;
+        if is_enabled != is_open.load(Ordering::Relaxed) || is_enabled && self.noted_at != now {
+            is_open.store(is_enabled, Ordering::Relaxed);
+            let end = if is_enabled { "" } else { END_OF_TIMESTAMPS };
+            let note = format!("#TS:{now}\r\n{end}").into_bytes();
             if let Some(excerpt) = &mut pending.excerpt {
                 excerpt.shift(note.len());
             }
