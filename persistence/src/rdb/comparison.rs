@@ -13,12 +13,15 @@ use engine::value::stream::group::Group;
 use engine::value::stream::producers::Producers;
 use std::ops::Bound;
 
+/// Milliseconds by which the times of deliveries and consumers may differ. A copy in pieces computes them from idle times, which are
+/// late by the delay of a reply.
+const TIME_TOLERANCE: u64 = 2000;
+
 /// An element of a value, with all that belongs to it.
 type Row = Vec<Vec<u8>>;
 
 /// True if both have the same elements at the time `now`, with the expiries of fields, the state of consumer groups and producers,
-/// and the open buckets of rules. The times at which consumers were seen don't count, as reads change them. A payload that can't
-/// be read equals only its own bytes.
+/// and the open buckets of rules. A payload that can't be read equals only its own bytes.
 pub fn are_equal(one: &[u8], other: &[u8], now: UnixMillis) -> bool {
     if verify(one, Check::Length).ok() == verify(other, Check::Length).ok() {
         return true;
@@ -29,6 +32,28 @@ pub fn are_equal(one: &[u8], other: &[u8], now: UnixMillis) -> bool {
     let (one, other) = (one.as_ref(), other.as_ref());
     one.value_type() == other.value_type()
         && rows(one, now).is_some_and(|found| rows(other, now) == Some(found))
+        && group_times(one)
+            .iter()
+            .zip(group_times(other))
+            .all(|(one, other)| one.0.abs_diff(other.0) <= TIME_TOLERANCE)
+}
+
+/// The times from which the pending entries and the consumers of a stream count as idle. Workers take over jobs by them.
+fn group_times(value: ValueRef<'_>) -> Vec<UnixMillis> {
+    let mut times = Vec::new();
+    if let ValueRef::Stream(stream) = value {
+        for group in stream.groups() {
+            let owned = group
+                .pending()
+                .iter()
+                .filter(|(_, entry)| !entry.is_released());
+            times.extend(owned.map(|(_, entry)| entry.delivered));
+            let mut consumers = Vec::from_iter(group.consumers().iter());
+            consumers.cold_sort_by_key(|consumer| consumer.name());
+            times.extend(consumers.iter().map(|consumer| consumer.seen));
+        }
+    }
+    times
 }
 
 /// True for a hash whose fields have all expired by `now`. Its server may still dump it, but no client sees it.

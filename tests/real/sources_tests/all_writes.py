@@ -33,7 +33,7 @@ XADD $stream 1-* @ #; XADD $stream 1-* @ #; XADD $stream 1-* @ <long>; XDEL $str
 XGROUP CREATE $stream g|h 0 MKSTREAM; XGROUP DESTROY $stream h; XGROUP SETID $stream g|h 1-#; XGROUP CREATECONSUMER|DELCONSUMER $stream g|h @
 XREADGROUP GROUP g|h @ COUNT 3 STREAMS $stream >; XREADGROUP GROUP g @ STREAMS $stream >|0; XACK $stream g|h 1-#; XCLAIM $stream g @ 0 1-#
 XAUTOCLAIM $stream g @ 0 0 COUNT 2; XDELEX $stream KEEPREF|ACKED IDS 1 1-#; XACKDEL $stream g KEEPREF IDS 1 1-#; XNACK $stream g FAIL IDS 1 1-#
-XCFGSET $stream IDMP-MAXSIZE 10#; XIDMPRECORD $stream @ # 1-#
+XCLAIM $stream g|h a 0 1-0 1-1 1-# IDLE 0|9000000 JUSTID; XCFGSET $stream IDMP-MAXSIZE 10#; XIDMPRECORD $stream @ # 1-#
 ARSET|ARMSET|ARINSERT $array # @; ARSET $array 1#00 <long>; ARRING $array 9 @; ARSEEK|ARDEL $array #; ARDELRANGE $array # #
 VADD $vectors VALUES 2 # 1 @; VSETATTR $vectors @ {"n":#}; VREM $vectors @
 JSON.SET $json $ [#,true,"a",[#]]; JSON.MSET $json $ [#,false,"b",[]]; JSON.NUMINCRBY|JSON.NUMMULTBY|JSON.NUMPOWBY $json $[0] 2; JSON.MERGE $json $[0] #
@@ -59,7 +59,7 @@ OF_DATABASES = "MOVE $any 0|1|2; COPY $any $other DB 0|1|2"
 # The following are rare, as they delete much or are slow. The first go to each primary of a cluster.
 OF_EACH_NODE = "FUNCTION LOAD REPLACE <library>; FUNCTION DELETE library#; FUNCTION RESTORE <functions> REPLACE; FUNCTION FLUSH; FLUSHDB|FLUSHALL"
 RARE = """
-SETRANGE $text 1200000 @; CLUSTER FLUSHSLOT <slot>; MC.FLUSH 0
+SETRANGE $text 1200000 @; XADD $stream 1-* <half> <half>; CLUSTER FLUSHSLOT <slot>; MC.FLUSH 0
 FT.CREATE documents|index PREFIX 1 hash SCHEMA a TEXT; FT.ALTER index SCHEMA ADD @ TAG; FT.SYNUPDATE index # @ @; FT.DROP index KEEPDOCS
 FT.DROPINDEX index DD; FT.ALIASADD|FT.ALIASUPDATE alias index; FT.ALIASDEL alias; FT.DICTADD|FT.DICTDEL dictionary @
 """
@@ -124,6 +124,9 @@ class Writes:
                     return LATE + dice.randrange(1000)
                 case "<long>":
                     return dice.randbytes(dice.choice([40, 4000, 9000])).hex()
+                case "<half>":
+                    # Two of these make a value that is read in pieces.
+                    return "a" * 530_000
                 case "<time>":
                     self.time += 1
                     return self.time - dice.choice([0, 0, 0, 9, 90])
@@ -177,15 +180,16 @@ class KeyState(NamedTuple):
 
 
 def stream_state(link: BinaryLink, key: str) -> Any:
-    """All that has no time in it. A server that lacks IDMP counts as one without such entries."""
+    """Of times it has only whether an entry is idle for long. A server that lacks IDMP counts as one without such entries."""
     info = by_name(link.ask("XINFO", "STREAM", key, "FULL", "COUNT", 0))
     groups = {
         group["name"]: ([(id, owner, count) for id, owner, _, count in group["pending"]], {by_name(consumer)["name"] for consumer in group["consumers"]})
         for group in map(by_name, info["groups"])
     }
+    idle = {group: [id for id, *_ in link.ask("XPENDING", key, group, "IDLE", 8000000, "-", "+", 1000)] for group in groups}
     counts = [info[name] for name in ("last-generated-id", "max-deleted-entry-id", "entries-added")]
     # The other streams have IDs of 1970, whose tokens have expired. Each server removes those at its own time.
-    return counts, groups, info.get("idmp-maxsize", 100), key.startswith("events") and info.get("iids-tracked", 0)
+    return counts, groups, idle, info.get("idmp-maxsize", 100), key.startswith("events") and info.get("iids-tracked", 0)
 
 
 def hidden_state(link: BinaryLink, key: str) -> Any:

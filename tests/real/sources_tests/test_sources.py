@@ -239,6 +239,18 @@ class UnnamedState(ImportTest):
         self.assertEqual(by_name(target.ask("XINFO", "STREAM", "large"))["idmp-duration"], 86400)
         self.assert_same([source], [target])
 
+    def test_a_renewed_claim_arrives_in_small_and_large_streams(self) -> None:
+        for entries in (1, 30):
+            source, target = self.pair()
+            run(source, f"XADD jobs 1-* a {'b' * 50000};" * entries + "XGROUP CREATE jobs g 0; XREADGROUP GROUP g me COUNT 1 STREAMS jobs >")
+            ageing = "XCLAIM jobs g me 0 1-0 IDLE 9000000 JUSTID"
+            run(source, ageing)
+            running = self.start(source, target)
+            run(source, "XCLAIM jobs g me 0 1-0 JUSTID")
+            self.assertEqual((running.switch(), run(target, "XPENDING jobs g IDLE 8000000 - + 1")), (0, [[]]))
+            run(target, ageing)
+            self.assertIn('differs: "jobs"', self.assert_import(3, source, target, "--verify"))
+
     def test_a_flushed_slot_and_a_dropped_index_are_seen(self) -> None:
         self.cluster.form([VALKEY])
         source, target = self.cluster.nodes[0], self.cluster.server(DARTER)

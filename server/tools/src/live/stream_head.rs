@@ -52,14 +52,15 @@ struct Counters {
 
 struct Pending {
     id: u128,
-    idle: i64,
+    delivered: i64,
     deliveries: i64,
 }
 
 #[derive(Default)]
 struct Consumer {
-    idle: i64,
-    inactive: i64,
+    seen: i64,
+    /// -1 if it has never got an entry.
+    active: i64,
     pending: Vec<u128>,
 }
 
@@ -172,6 +173,11 @@ impl StreamHead {
     }
 }
 
+/// The start of an idle time that the server has just reported.
+fn time_before(idle: i64) -> i64 {
+    unix_now().0.saturating_sub(idle)
+}
+
 /// Reads and encodes one group. Returns false if an entry is pending without a consumer.
 fn write_group(
     side: &mut Side,
@@ -184,11 +190,16 @@ fn write_group(
     for consumer in elements(side.ask(key, &[b"XINFO", b"CONSUMERS", &key.name, &name])?)? {
         let pairs = elements(consumer)?;
         let idle = number(&pairs, "idle").unwrap_or(0);
+        let inactive = number(&pairs, "inactive").unwrap_or(idle);
         consumers.insert(
             word(&pairs, "name").unwrap_or_default(),
             Consumer {
-                idle,
-                inactive: number(&pairs, "inactive").unwrap_or(idle),
+                seen: time_before(idle),
+                active: if inactive < 0 {
+                    -1
+                } else {
+                    time_before(inactive)
+                },
                 pending: Vec::new(),
             },
         );
@@ -216,13 +227,13 @@ fn write_group(
             consumers.entry(owner).or_default().pending.push(id);
             pending.push(Pending {
                 id,
-                idle: integer(idle)?,
+                delivered: time_before(integer(idle)?),
                 deliveries: integer(deliveries)?,
             });
             next = id.checked_add(1);
         }
     }
-    let (now, delivered) = (unix_now().0, id_in(group, "last-delivered-id")?);
+    let delivered = id_in(group, "last-delivered-id")?;
     writer.string(&name);
     writer.number((delivered >> 64) as u64);
     writer.number(delivered as u64);
@@ -230,18 +241,14 @@ fn write_group(
     writer.number(pending.len() as u64);
     for entry in pending {
         writer.raw(&entry.id.to_be_bytes());
-        writer.millis(now.saturating_sub(entry.idle));
+        writer.millis(entry.delivered);
         writer.number(entry.deliveries.cast_unsigned());
     }
     writer.number(consumers.len() as u64);
     for (name, consumer) in consumers {
         writer.string(&name);
-        writer.millis(now.saturating_sub(consumer.idle));
-        writer.millis(if consumer.inactive < 0 {
-            -1
-        } else {
-            now - consumer.inactive
-        });
+        writer.millis(consumer.seen);
+        writer.millis(consumer.active);
         writer.number(consumer.pending.len() as u64);
         consumer
             .pending
