@@ -285,6 +285,28 @@ class Parts(ImportTest):
         running.expect("has lost most keys")
         self.assertEqual((running.wait(PATIENCE), target.ask("DBSIZE")), (1, 301))
 
+    def test_a_small_server_that_restarts_empty_stops_the_import(self) -> None:
+        for is_pool in (True, False):
+            large, small = [self.cluster.server(REDIS8) for _ in range(2)] if is_pool else self.nodes(REDIS8, 2)
+            target = self.cluster.server(DARTER)
+            run(large, "DEBUG POPULATE 100 {b}")
+            run(small, "SET a 1")
+            others = [small.address] * is_pool
+
+            def restart(node: Node) -> None:
+                node.stop()
+                node.start()
+                until("the cluster", lambda: is_pool or all("state:ok" in server.ask("CLUSTER", "INFO") for server in (large, small)))
+
+            self.start(large, target, *others).kill()
+            # The small server is not blamed for these keys.
+            run(large, "DEL {b}:1 {b}:2; SAVE")
+            restart(large)
+            self.start(large, target, *others).kill()
+            restart(small)
+            self.assertIn("has lost most keys", self.assert_import(1, large, target, *others, "--once"))
+            self.assertEqual(target.ask("DBSIZE"), 99)
+
     def test_a_database_becomes_the_first_of_a_cluster(self) -> None:
         for size in (1, 2):
             sources, targets = self.nodes(VALKEY, size, ["--cluster-databases", "4"]), self.nodes(DARTER, 2)

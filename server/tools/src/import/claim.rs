@@ -1,10 +1,13 @@
 //! The right to overwrite a target. An import deletes all keys that its source lacks, so it takes only an empty target, or one
-//! that it has marked with `import-from` before: with the selected keys, the source's address, a checksum of its run IDs, and the time.
+//! that it has marked with `import-from` before: with the selected keys, the source's address, a checksum of its run IDs, the time,
+//! and a checksum of each run ID.
 
 use super::SAME_SERVER;
+use super::comparison::only_on_target;
 use crate::complain;
 use crate::live::census::{count_selected, databases};
 use crate::live::definitions::{Definitions, Detail};
+use crate::live::scan::Scanner;
 use crate::live::side::Side;
 use crate::live::{Result, Trouble};
 use crate::reach::client::{Client, Credentials, text_of};
@@ -85,10 +88,44 @@ fn has_data(source: &mut Side, target: &mut Side) -> Result<bool> {
     Ok(of_source.would_replace(&of_target, detail))
 }
 
-/// True if the source has fewer keys than the target, by more than half of what one of its servers held.
-fn has_lost_keys(source: &mut Side, target: &mut Side) -> Result<bool> {
-    let copied = count_selected(target)?;
-    Ok(count_selected(source)? < copied - copied / (2 * source.nodes().len() as u64))
+/// The word in the mark that names the process of one server. None if the server hides its run ID.
+fn process_word(source: &Side, node: usize) -> Option<String> {
+    let run_id = &source.identity(node)?.run_id;
+    Some(format!(" {:016x}", crc64(0, run_id.as_bytes())))
+}
+
+/// True if a server that may have restarted since the `mark` has less than half of the keys that the target has from it.
+fn has_lost_keys(source: &mut Side, target: &mut Side, mark: &str) -> Result<bool> {
+    if source.nodes().len() == 1 {
+        return Ok(count_selected(source)? < count_selected(target)?.div_ceil(2));
+    }
+    // For each server, its lost keys minus its present ones. Servers may differ in size by any factor.
+    let mut deficits = vec![0i64; source.nodes().len()];
+    let mut scanner = Scanner::begin(target)?;
+    while let Some(keys) = scanner.next(target)? {
+        let surplus = only_on_target(source, target, keys)?;
+        for lost in surplus.iter().filter(|surplus| surplus.is_alive) {
+            if source.is_pool() {
+                // Nothing tells which server had the key.
+                deficits.iter_mut().for_each(|deficit| *deficit += 1);
+            } else {
+                deficits[source.owner(&lost.key)] += 1;
+            }
+        }
+    }
+    let is_new =
+        |node: &usize| process_word(source, *node).is_none_or(|word| !mark.contains(&word));
+    let new_nodes = Vec::from_iter(source.nodes().filter(is_new));
+    let mut scanner = Scanner::begin(source)?;
+    while new_nodes.iter().any(|node| deficits[*node] > 0) {
+        let Some(keys) = scanner.next(source)? else {
+            return Ok(true);
+        };
+        source.begin_batch(&keys)?;
+        source.throttle.pay(keys.len() as u64);
+        keys.iter().for_each(|key| deficits[source.owner(key)] -= 1);
+    }
+    Ok(false)
 }
 
 impl Claim {
@@ -118,7 +155,8 @@ impl Claim {
             self.source,
             crc64(0, source.run_ids().concat().as_bytes())
         );
-        let mark = format!("{origin}{}", unix_now().0);
+        let mut mark = format!("{origin}{}", unix_now().0);
+        mark.extend(source.nodes().filter_map(|node| process_word(source, node)));
         if let Some(why) = self.obstacle(source, target, &origin)? {
             self.mark = None;
             return Err(Trouble::Final(why.to_owned()));
@@ -169,7 +207,7 @@ impl Claim {
         Ok(match stored {
             // Dragonfly has no run IDs, so it may always have restarted.
             Some(mark) if mark.starts_with(origin) && !source.run_ids().is_empty() => None,
-            Some(mark) if mark.starts_with(&self.source) => has_lost_keys(source, target)?.then_some(
+            Some(mark) if mark.starts_with(&self.source) => has_lost_keys(source, target, &mark)?.then_some(
                 "the source has lost most keys of a server, perhaps in a restart. The target keeps them, unless you add --replace",
             ),
             Some(_) if !target.selection.is_whole() => Some("another import into the target is unfinished. Wait for its end, or add --replace to take over"),
