@@ -83,6 +83,8 @@ impl Replayer {
     fn load_and_save(&mut self, progress: &mut ProgressLine) -> io::Result<()> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(OPTIONS.split_whitespace());
+        // That file is for the real server, and may name its directory, its password or its primary.
+        command.env_remove("DARTER_DEFAULTS");
         command.arg("--unixsocket").arg(&self.socket);
         command.current_dir(&self.folder).stdin(Stdio::null());
         // After a kill of the tool, the server would otherwise run for ever.

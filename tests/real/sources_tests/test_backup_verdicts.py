@@ -1,7 +1,9 @@
 """A backup is called whole only if it has all writes from before the command, by whichever method it is made."""
 
+import os
 import resource
 import subprocess
+import unittest.mock
 
 from cluster_nodes import DARTER, PATIENCE, until
 from common import REDIS8, run
@@ -45,3 +47,13 @@ class Verdicts(ImportTest):
         resource.prlimit(source.process.pid, resource.RLIMIT_FSIZE, (20000, 20000))
         source.ask("SET", "acknowledged", "a" * 30000)
         self.assertIn("could not append", self.assert_tool(3, "backup", source.folder / "backups", "--files", "--from", source.address))
+
+    def test_a_restore_ignores_the_defaults_of_the_real_server(self) -> None:
+        source = self.cluster.server(DARTER, ["--appendonly", "yes"])
+        backups, real, defaults = (source.folder / name for name in ("backups", "real", "defaults"))
+        self.assert_tool(0, "backup", backups, "--files", "--from", source.address)
+        real.mkdir()
+        defaults.write_text(f"dir {real}\nrequirepass secret\n")
+        with unittest.mock.patch.dict(os.environ, DARTER_DEFAULTS=str(defaults)):
+            self.assert_tool(0, "restore", backups, "--into", source.folder / "restored")
+        self.assertEqual([*real.iterdir()], [])
