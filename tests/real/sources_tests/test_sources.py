@@ -342,3 +342,18 @@ class Parts(ImportTest):
             source.ask("DEL", "app:2")
             running.expect('after the switch: 1 key, "app:2"')
         self.assertEqual(running.log.read_text().count("NOT COPIED"), 1)
+
+    def test_the_targets_own_writes_are_not_late(self) -> None:
+        source, target = self.pair()
+        selected = self.connect(source)
+        streams = "XADD small * a b;" + f"XADD large * a {'b' * 50000};" * 30 + "XGROUP CREATE small g 0; XGROUP CREATE large g 0"
+        run(selected, f"SELECT 3; SET count 1; {streams}")
+        run(source, "XADD other * a b; XGROUP CREATE other g 0")
+        running = self.start(source, target, "--db", "3:0", "--once", "--watch", PATIENCE, wait_for="Watching")
+        run(target, "INCR count; SET new 1; XADD small * a b; XADD large * a b")
+        run(source, "INCR count; SET new 1; XREADGROUP GROUP g me STREAMS other >")
+        run(selected, "SET late 1")
+        running.expect('after the switch: 1 key, "late"')
+        self.assertEqual(running.log.read_text().count("NOT COPIED"), 1)
+        run(selected, "XREADGROUP GROUP g me COUNT 1 STREAMS small large > >")
+        running.expect("\nNOT COPIED: the source ran XREADGROUP after the switch: 2 keys")

@@ -1,6 +1,7 @@
 //! Finds the keys that differ between the two sides for a client: by their whole values and their expiries. What has expired does
 //! not count, as each server removes it at its own time.
 
+use super::fingerprints::Fingerprints;
 use super::streams::Streams;
 use crate::live::dump::{self, Batch, Dump, Life, Weighed};
 use crate::live::losses::Losses;
@@ -13,7 +14,7 @@ use persistence::rdb::comparison::{are_equal, has_expired};
 use runtime::clock::unix_now;
 
 /// The difference in milliseconds up to which expiries count as equal, if the source tells only the time that is left.
-const TOLERANCE: u64 = 2000;
+pub(super) const TOLERANCE: u64 = 2000;
 /// Milliseconds by which a server's clock may be ahead of the tool's.
 const CLOCK_SKEW: i64 = 250;
 
@@ -22,13 +23,30 @@ const CLOCK_SKEW: i64 = 250;
 pub(super) struct Notes {
     pub(super) streams: Streams,
     pub(super) losses: Losses,
+    pub(super) fingerprints: Fingerprints,
     /// Number of hashes whose fields have all expired. Their server counts them as keys without an expiry until it removes them.
     pub(super) lapsed_hashes: u64,
 }
 
 impl Notes {
+    /// The notes for a copy from this source.
+    pub(super) fn new(source: &Side) -> Notes {
+        let mut notes = Notes::default();
+        if !source.selection.is_whole() {
+            notes.fingerprints = Fingerprints::recording();
+        }
+        notes
+    }
+
+    /// Notes a key of the source that is read in pieces.
+    pub(super) fn add_large(&mut self, key: &Key, pieces: &Pieces<'_>) {
+        self.streams.note_hidden(key, pieces.hidden);
+        self.fingerprints.note_large(key, pieces.stream.as_ref());
+    }
+
     /// Notes the present state of a key of the source.
     pub(super) fn add(&mut self, key: &Key, dump: &Dump) {
+        self.fingerprints.note_dump(key, dump);
         match dump {
             Dump::Missing => self.forget(key),
             Dump::Unreadable(_) => {}
@@ -45,6 +63,7 @@ impl Notes {
 
     pub(super) fn forget(&mut self, key: &Key) {
         self.streams.forget(key);
+        self.fingerprints.forget(key);
         self.losses.forget(key);
     }
 }
@@ -56,7 +75,7 @@ pub(super) struct Comparison<'c> {
 }
 
 /// The time up to which keys and fields count as expired.
-fn horizon() -> UnixMillis {
+pub(super) fn horizon() -> UnixMillis {
     UnixMillis(unix_now().0 + CLOCK_SKEW)
 }
 
@@ -130,7 +149,7 @@ impl Comparison<'_> {
             }
             return Ok(self.compare_dumps(&Batch::of(large))? == [Some(true)]);
         };
-        self.notes.streams.note_hidden(&large.key, pieces.hidden);
+        self.notes.add_large(&large.key, &pieces);
         Ok(self.has_same_life(&large.key)? && pieces.equals(self.source, self.target, horizon)?)
     }
 

@@ -74,9 +74,9 @@ pub(super) fn survey(source: &mut Side, losses: &mut Losses) -> Result<()> {
 impl Copier {
     pub(super) fn new(source: Side, target: Side) -> Self {
         Copier {
+            notes: Notes::new(&source),
             source,
             target,
-            notes: Notes::default(),
             resting: Resting::new(),
             databases: OrderedSet::new(),
             recent: VecDeque::new(),
@@ -260,7 +260,7 @@ impl Copier {
                 .for_each(|what| self.notes.losses.add(what, key));
             return Ok(());
         };
-        self.notes.streams.note_hidden(key, pieces.hidden);
+        self.notes.add_large(key, &pieces);
         pieces.copy(&mut self.source, &mut self.target)?;
         match dump::life(&mut self.source, key)? {
             Life::Gone => self.delete(key),

@@ -19,6 +19,7 @@ mod counters;
 mod events;
 mod feed;
 mod files;
+mod fingerprints;
 mod proof;
 mod resting;
 mod session;

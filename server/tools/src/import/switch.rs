@@ -4,10 +4,12 @@ use super::changes::ANY_DB;
 use super::copier::Copier;
 use super::counters::Counters;
 use super::feed::{Feed, Way};
+use super::fingerprints::{Fingerprints, Written};
 use super::streams::Scope;
 use crate::key_list::KeyList;
-use crate::live::Result;
+use crate::live::{Key, Result};
 use crate::{complain, say};
+use data::ordered::OrderedSet;
 use nix::sys::signal::{SigSet, Signal};
 use runtime::clock::Instant;
 use std::io::{IsTerminal, stdin};
@@ -94,9 +96,13 @@ pub(super) fn report_late_writes(
     }
     let began = Instant::now();
     let mut has_writes = false;
+    let at_switch = AtSwitch {
+        fingerprints: copier.notes.fingerprints.take(),
+        evictions: counters.evictions,
+    };
     while began.elapsed() < time {
         std::thread::sleep(Duration::from_secs(1));
-        match report_new_writes(copier, feed, &mut counters) {
+        match report_new_writes(copier, feed, &at_switch, &mut counters) {
             Ok(has_new) => has_writes |= has_new,
             Err(trouble) => {
                 complain(format_args!(
@@ -110,7 +116,18 @@ pub(super) fn report_late_writes(
     has_writes
 }
 
-fn report_new_writes(copier: &mut Copier, feed: &Feed, counters: &mut Counters) -> Result<bool> {
+/// The source's state at the switch.
+struct AtSwitch {
+    fingerprints: Fingerprints,
+    evictions: u64,
+}
+
+fn report_new_writes(
+    copier: &mut Copier,
+    feed: &Feed,
+    at_switch: &AtSwitch,
+    counters: &mut Counters,
+) -> Result<bool> {
     let now = counters.read_again(&mut copier.source)?;
     let commands = now.writes_since(counters);
     *counters = now;
@@ -119,26 +136,52 @@ fn report_new_writes(copier: &mut Copier, feed: &Feed, counters: &mut Counters) 
         return Ok(false);
     }
     feed.catch_up()?;
-    let mut keys = feed.changes().take(usize::MAX);
-    if !copier.source.selection.is_whole() && feed.way != Way::Passes {
-        // The writers of the other keys go on.
-        keys = copier.changed(&keys, Scope::of(&commands, feed.way))?;
-        if keys.is_empty() && !commands.iter().any(|name| feed.way.misses_keys_of(name)) {
-            return Ok(false);
+    let announced = feed.changes().take(usize::MAX);
+    let tell = |verdict: &str, keys: &[Key]| {
+        let mut list = KeyList::default();
+        keys.iter()
+            .for_each(|key| list.add(&key.name, if key.db == ANY_DB { 0 } else { key.db }));
+        if counters.are_known {
+            let commands = commands.join(", ").to_uppercase();
+            say(format_args!(
+                "{verdict}: the source ran {commands} after the switch{list}"
+            ));
+        } else {
+            say(format_args!(
+                "{verdict}: changed or expired on the source after the switch{list}"
+            ));
+        }
+    };
+    if copier.source.selection.is_whole() {
+        let has_writes = counters.are_known || !announced.is_empty();
+        if has_writes {
+            tell("NOT COPIED", &announced);
+        }
+        return Ok(has_writes);
+    }
+    // The writers of the other keys go on.
+    let differing = copier.changed(&announced, Scope::of(&commands, feed.way))?;
+    let present = copier.notes.fingerprints.take();
+    let names = OrderedSet::from_iter(announced.iter().map(|key| &key.name));
+    let has_evicted = counters.evictions != at_switch.evictions;
+    let mut written = Vec::new();
+    let mut doubtful = Vec::new();
+    for key in differing {
+        let is_announced = names.contains(&&key.name);
+        match present.written_since(&at_switch.fingerprints, &key, is_announced, has_evicted) {
+            Written::No => {}
+            Written::Perhaps => doubtful.push(key),
+            Written::Yes => written.push(key),
         }
     }
-    let mut list = KeyList::default();
-    keys.iter()
-        .for_each(|key| list.add(&key.name, if key.db == ANY_DB { 0 } else { key.db }));
-    match counters.are_known {
-        true => say(format_args!(
-            "NOT COPIED: the source ran {} after the switch{list}",
-            commands.join(", ").to_uppercase()
-        )),
-        false if keys.is_empty() => return Ok(false),
-        false => say(format_args!(
-            "NOT COPIED: changed or expired on the source after the switch{list}"
-        )),
+    if !written.is_empty() {
+        tell("NOT COPIED", &written);
     }
-    Ok(true)
+    let has_doubts = !doubtful.is_empty()
+        || feed.way == Way::Passes
+        || commands.iter().any(|name| feed.way.misses_keys_of(name));
+    if has_doubts {
+        tell("PERHAPS NOT COPIED", &doubtful);
+    }
+    Ok(has_doubts || !written.is_empty())
 }

@@ -10,7 +10,7 @@ pub(crate) mod seen;
 pub(crate) mod selection;
 mod series;
 pub(crate) mod side;
-mod stream_head;
+pub(crate) mod stream_head;
 pub(crate) mod throttle;
 pub(crate) mod types;
 

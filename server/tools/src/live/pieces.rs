@@ -47,7 +47,7 @@ pub(crate) struct Pieces<'k> {
     /// The number of the elements that are not read yet, and their memory on the server.
     unread_elements: u64,
     unread_bytes: u64,
-    stream: Option<StreamHead>,
+    pub(crate) stream: Option<StreamHead>,
     /// Start of the next piece: an index, a cursor or an ID. None at the end.
     position: Option<String>,
     /// Number of elements to ask for.

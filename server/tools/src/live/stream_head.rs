@@ -15,7 +15,8 @@ use runtime::clock::unix_now;
 /// An empty stream has no nodes, and its length, three IDs and the count of added entries are 0.
 const NO_ENTRIES: [u8; 9] = [0; 9];
 
-pub(super) struct StreamHead {
+#[derive(Clone)]
+pub(crate) struct StreamHead {
     counters: Counters,
     /// As in a payload.
     groups: Vec<u8>,
@@ -43,7 +44,7 @@ impl Idempotence {
     }
 }
 
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 struct Counters {
     last_id: u128,
     max_deleted: u128,
@@ -139,7 +140,7 @@ impl StreamHead {
     }
 
     /// True if a `copy` has the same state.
-    pub(super) fn is_matched_by(&self, copy: &StreamHead) -> bool {
+    pub(crate) fn is_matched_by(&self, copy: &StreamHead) -> bool {
         self.counters == copy.counters && are_equal(&self.payload(), &copy.payload(), unix_now())
     }
 

@@ -269,7 +269,7 @@ impl<'s> Session<'s> {
         let began = Instant::now();
         let counters = self.counters.clone();
         self.feed.changes().needs_pass = false;
-        self.copier.notes = Notes::default();
+        self.copier.notes = Notes::new(&self.copier.source);
         self.last_pass = None;
         let compared = if count_keys(&mut self.copier.target)? > 0 {
             Compared::Values
