@@ -134,7 +134,7 @@ impl Receiver {
 }
 
 impl Upload {
-    /// Connects to all primaries. The selected databases or slots must be empty, unless the upload `replaces` keys.
+    /// Connects to all primaries. No selected key may exist, unless the upload `replaces` keys.
     pub(super) fn begin(
         endpoint: Endpoint,
         selection: Selection,
@@ -457,7 +457,7 @@ fn has_keys(target: &mut Side) -> Result<bool> {
             .required()?
             .iter()
             .any(|keys| *keys > 0)),
-        None => Ok(census::count_keys(target)? > 0),
+        None => Ok(census::count_selected(target)? > 0),
     }
 }
 

@@ -10,7 +10,7 @@ from typing import Any
 from cluster_nodes import DARTER
 from common import LATE, REDIS8, VALKEY, BinaryLink, run
 from importing import ImportTest, fill
-from resp_link import ReplyError
+from resp_link import ReplyError, slot_of
 
 
 def strings(*texts: object) -> bytes:
@@ -58,6 +58,16 @@ class Files(ImportTest):
         self.assertIn("unpack it", self.assert_tool(2, "check", source.folder))
         (aof := source.folder / "with.aof").write_bytes(plain + more)
         self.assertIn("further bytes", self.assert_tool(1, "restore", aof, "--server", target.address, "--replace"))
+
+    def test_only_selected_keys_of_the_target_are_in_the_way(self) -> None:
+        source, target = self.pair([])
+        run(source, "MSET a 1 b 2; SAVE")
+        run(target, "SET other 1")
+        file = source.folder / "dump.rdb"
+        for status in (0, 1):
+            self.assert_tool(status, "import", file, "--to", target.address, "--match", "a*")
+            self.assert_tool(status, "restore", file, "--server", target.address, "--slots", slot_of("b"))
+        self.assertEqual(target.ask("DBSIZE"), 3)
 
     def test_a_compressed_file_of_valkey_loads(self) -> None:
         source, target = self.pair([], VALKEY)
