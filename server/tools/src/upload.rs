@@ -424,6 +424,11 @@ impl Upload {
             target.nodes().try_for_each(|node| {
                 text_of(target.ask_node(node, words)?)
                     .map(drop)
+.map_err(|why| {
+ if why.contains("Function ") && why.contains("already exists") {
+ format!("{why} in another library: find that with FUNCTION LIST, and remove it with FUNCTION DELETE")
+ } else { why }
+})
                     .map_err(Trouble::Final)
             })
         })?;

@@ -69,6 +69,16 @@ class Files(ImportTest):
             self.assert_tool(status, "restore", file, "--server", target.address, "--slots", slot_of("b"))
         self.assertEqual(target.ask("DBSIZE"), 3)
 
+    def test_the_remedy_for_a_moved_function_is_named(self) -> None:
+        source, target = self.pair([])
+        for server, name in ((source, "old"), (target, "new")):
+            server.ask("FUNCTION", "LOAD", f"#!lua name={name}\nredis.register_function('one', function() return 1 end)")
+        source.ask("SAVE")
+        restore = ["restore", source.folder / "dump.rdb", "--server", target.address, "--replace"]
+        self.assertIn("FUNCTION DELETE", self.assert_tool(1, *restore))
+        run(target, "FUNCTION DELETE new")
+        self.assert_tool(0, *restore)
+
     def test_a_compressed_file_of_valkey_loads(self) -> None:
         source, target = self.pair([], VALKEY)
         fill([source], 20)
