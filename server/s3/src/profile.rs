@@ -77,9 +77,11 @@ impl Profile {
             ("AWS_CONFIG_FILE", "config"),
             ("AWS_SHARED_CREDENTIALS_FILE", "credentials"),
         ] {
-            let Some(path) =
-                variable(name).or_else(|| Some(format!("{}/.aws/{file}", variable("HOME")?)))
-            else {
+            // The home of a service's user may be /dev/null, or closed to that user.
+            let default = variable("HOME")
+                .map(|home| format!("{home}/.aws/{file}"))
+                .filter(|path| std::path::Path::new(path).is_file());
+            let Some(path) = variable(name).or(default) else {
                 continue;
             };
             match read_file(&path) {
