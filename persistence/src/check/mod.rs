@@ -21,7 +21,7 @@ pub use snapshot::SnapshotFacts;
 
 use crate::backup::inventory::Inventory;
 use crate::disk::Disk;
-use crate::snapshot::reader::is_snapshot;
+use crate::snapshot::reader::{is_empty_or_mark, is_snapshot};
 
 /// Contents of a valid file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,7 +124,15 @@ impl Inspector<'_> {
         let (facts, reader) = self.read_snapshot(path, source, bytes)?;
         let end = reader.offset();
         let (read, source) = reader.into_rest();
-        if end == bytes {
+        // In a file of a manifest, a server would take the mark for commands. An error of the disk shows again below.
+        let has_only_mark = || {
+            position == ManifestPosition::Alone
+                && matches!(
+                    self.disk.open_at(path, end).and_then(is_empty_or_mark),
+                    Ok(true)
+                )
+        };
+        if end == bytes || has_only_mark() {
             return Ok(Contents::Snapshot(facts));
         }
         let rest = io::Cursor::new(read).chain(source);

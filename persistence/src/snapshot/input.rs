@@ -44,6 +44,15 @@ enum Form<R: Read> {
     Zstd(ZstdDecoder<Packed<R>>),
 }
 
+/// True if the bytes after a snapshot are none, or only the mark that ends a diskless sync. `redis-cli --rdb -` can't remove that
+/// mark from a pipe.
+pub fn is_empty_or_mark(rest: impl Read) -> io::Result<bool> {
+    const MARK_BYTES: usize = 40;
+    let mut bytes = Vec::new();
+    rest.take(MARK_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    Ok(bytes.is_empty() || bytes.len() == MARK_BYTES && bytes.iter().all(u8::is_ascii_hexdigit))
+}
+
 impl<R: Read> Input<R> {
     /// Finds the form of a file. The bytes of the snapshot that this takes go to the empty `buffer`.
     pub(super) fn open(mut file: R, buffer: &mut Vec<u8>) -> Result<Self, LoadFault> {
@@ -87,12 +96,10 @@ impl<R: Read> Input<R> {
         Some(u64::MAX - file.limit())
     }
 
-    /// Reads to the end of the compressed data, where its checksum is. `unparsed` is the number of bytes that were read beyond the
+    /// Reads to the end of the compressed data, where its checksum is. `unparsed` are the bytes that were read beyond the
     /// snapshot. No reader would get to see such bytes, so they are an error.
-    pub(super) fn finish(&mut self, unparsed: usize) -> io::Result<()> {
-        if matches!(self.form, Form::Plain(_))
-            || io::copy(self, &mut io::sink())? == 0 && unparsed == 0
-        {
+    pub(super) fn finish(&mut self, unparsed: &[u8]) -> io::Result<()> {
+        if matches!(self.form, Form::Plain(_)) || is_empty_or_mark(unparsed.chain(self))? {
             return Ok(());
         }
         Err(io::Error::other(
@@ -216,7 +223,7 @@ mod tests {
         let mut bytes = Vec::new();
         let mut input = Input::open(file, &mut bytes).ok()?;
         input.read_to_end(&mut bytes).ok()?;
-        input.finish(0).ok().map(|()| bytes)
+        input.finish(&[]).ok().map(|()| bytes)
     }
 
     proptest! {

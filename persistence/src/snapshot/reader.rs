@@ -14,6 +14,7 @@ use std::ops::Range;
 
 use engine::time::UnixMillis;
 
+pub use super::input::is_empty_or_mark;
 use super::input::{Input, is_compressed};
 use super::load_fault::LoadFault;
 use crate::rdb::crc64::crc64;
@@ -352,7 +353,7 @@ impl<R: Read> SnapshotReader<R> {
                 Parsed::Dictionaries(all) => return Ok(Record::Dictionaries(all)),
                 Parsed::End => {
                     self.check_end()?;
-                    self.source.finish(self.buffer.len() - self.at)?;
+                    self.source.finish(&self.buffer[self.at..])?;
                     self.is_at_end = true;
                     return Ok(Record::End);
                 }

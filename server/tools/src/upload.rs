@@ -22,7 +22,7 @@ use engine::time::UnixMillis;
 use persistence::disk::Disk;
 use persistence::rdb::format::ValueType;
 use persistence::snapshot::LoadFault;
-use persistence::snapshot::reader::{RawKey, Record, SnapshotReader};
+use persistence::snapshot::reader::{RawKey, Record, SnapshotReader, is_empty_or_mark};
 use runtime::clock::Instant;
 use std::collections::HashSet;
 use std::hash::BuildHasher;
@@ -95,6 +95,15 @@ impl Snapshot<'_> {
 
 fn unreadable(fault: impl Into<LoadFault>) -> String {
     format!("can't read the snapshot: {}", fault.into())
+}
+
+/// True if a file of `size` bytes has data after the snapshot that was read.
+fn has_further_data(reader: SnapshotReader<impl Read>, size: u64) -> std::io::Result<bool> {
+    if reader.offset() >= size {
+        return Ok(false);
+    }
+    let (buffered, rest) = reader.into_rest();
+    Ok(!is_empty_or_mark(buffered.as_slice().chain(rest))?)
 }
 
 fn key_of(raw: &RawKey<'_>) -> Key {
@@ -280,7 +289,7 @@ impl Upload {
             }
             progress.show("reading", reader.offset(), size);
         }
-        if reader.offset() < size {
+        if has_further_data(reader, size).map_err(unreadable)? {
             if !snapshot.drops_missing_types {
                 return Err("further bytes follow the snapshot. If they are the commands of an AOF, start a server with that file".to_owned());
             }

@@ -79,6 +79,19 @@ class Files(ImportTest):
         run(target, "FUNCTION DELETE new")
         self.assert_tool(0, *restore)
 
+    def test_a_piped_file_of_redis_cli_ends_with_a_mark(self) -> None:
+        source, target = self.pair([])
+        run(source, "SET a 1; SAVE")
+        file = source.folder / "dump.rdb"
+        piped = file.read_bytes() + b"0123456789abcdef0123" * 2
+        for content in (piped, gzip.compress(piped)):
+            file.write_bytes(content)
+            self.assert_tool(0, "check", file)
+            self.assert_tool(0, "import", file, "--to", target.address, "--replace")
+            self.assert_tool(0, "restore", file, "--server", target.address, "--replace")
+        file.write_bytes(piped + b"0")
+        self.assert_tool(1, "check", file)
+
     def test_a_compressed_file_of_valkey_loads(self) -> None:
         source, target = self.pair([], VALKEY)
         fill([source], 20)
