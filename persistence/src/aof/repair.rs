@@ -9,7 +9,7 @@
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use super::commands::{CommandReader, Next};
+use super::commands::{CommandReader, END_OF_TIMESTAMPS, Next};
 use crate::disk::{Disk, folder_of, store};
 
 /// Number of bytes at the end of a file in which [`hides_commands`] searches.
@@ -25,6 +25,8 @@ pub struct Repair {
     pub(super) kept: u64,
     /// True while the file has a torn end after `kept`.
     pub(super) is_torn: bool,
+    /// True if `kept` is within a command or transaction, which `missing` completes.
+    pub(super) is_continued: bool,
     /// Bytes that are to follow `kept`.
     pub(super) missing: Vec<u8>,
 }
@@ -36,7 +38,16 @@ impl Repair {
             path: path.to_owned(),
             kept,
             is_torn: true,
+            is_continued: false,
             missing: Vec::new(),
+        }
+    }
+
+    /// Keeps the file's last timestamp, which may be hours older, from applying to the appended commands.
+    pub fn end_timestamps(&mut self) {
+        // An annotation would break a half-written command. That write has a current timestamp anyway.
+        if !self.missing.is_empty() && !self.is_continued {
+            self.missing.splice(..0, END_OF_TIMESTAMPS.bytes());
         }
     }
 

@@ -293,6 +293,7 @@ impl Tail {
             path: self.path.clone(),
             kept: whole + continued as u64,
             is_torn,
+            is_continued: continued > 0,
             missing,
         })
     }

@@ -218,6 +218,23 @@ fn timestamps_in_the_file_are_skipped_and_a_torn_one_is_cut_off() {
 }
 
 #[test]
+fn the_end_of_timestamps_is_never_noted_within_a_command() {
+    let mut server = Server::new(1, 2);
+    server.write(0, 0, 3);
+    for byte in server.merge().bytes.to_vec() {
+        let disk = server.kill();
+        let mut repair = needed_repair(&disk, &folder(), &manifest(&disk))
+            .expect("the journal applies")
+            .expect("a byte is missing");
+        repair.end_timestamps();
+        repair.apply(&disk, |_| ()).expect("the disk works");
+        let repaired = log(&disk);
+        assert_eq!(whole_units(&repaired), repaired);
+        server.append(&[byte]);
+    }
+}
+
+#[test]
 fn files_that_another_program_has_changed_stay_as_they_are() {
     let mut server = Server::new(1, 2);
     server.write(0, 0, 1);

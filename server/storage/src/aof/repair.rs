@@ -19,11 +19,15 @@ pub(crate) fn apply_journal(
     disk: &dyn Disk,
     folder: &Folder,
     manifest: &Manifest,
+    has_timestamps: bool,
 ) -> Result<Option<Repair>, String> {
     let path = folder.journal_path();
     let shown = path.display();
     match needed_repair(disk, folder, manifest) {
-        Ok(repair) => {
+        Ok(mut repair) => {
+            if has_timestamps && let Some(repair) = &mut repair {
+                repair.end_timestamps();
+            }
             if let Some(postponed) = repair.and_then(|it| apply_or_postpone(disk, it)) {
                 return Ok(Some(postponed));
             }

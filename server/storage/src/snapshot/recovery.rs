@@ -290,7 +290,8 @@ fn apply_journal(
     manifest: &Manifest,
 ) -> Result<LogEnd, String> {
     let folder = aof::load::folder(settings);
-    let repair = aof::repair::apply_journal(&*storage.disk, &folder, manifest)?;
+    let has_timestamps = settings.append_only.aof_timestamp_enabled;
+    let repair = aof::repair::apply_journal(&*storage.disk, &folder, manifest, has_timestamps)?;
     Ok(LogEnd {
         repair,
         ..LogEnd::default()

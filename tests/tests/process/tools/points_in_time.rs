@@ -209,3 +209,34 @@ fn only_times_with_timestamps_or_without_writes_are_restored() {
         }
     }
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn writes_from_the_journal_do_not_get_an_earlier_time() {
+    let scene = Scene::new("journal-times");
+    let (mut server, mut client) = start(&format!(
+        "--dir {} --appendonly yes --aof-timestamp-enabled yes",
+        scene.path("")
+    ));
+    run(&mut client, "SET orders 1");
+    let before = settle(&mut client);
+    run(&mut client, "DEBUG AOF-FLUSH-SLEEP 600000000; DEL orders");
+    server.kill();
+    until("the server has ended", || !server.is_alive());
+    server.restart();
+    loaded(&server);
+    let backups = scene.path("backups");
+    expect(
+        &format!("backup {backups} --files --from {}", server.address()),
+        0,
+        "whole",
+    );
+    expect(
+        &format!(
+            "restore {backups} --to {before} --into {}",
+            scene.path("data")
+        ),
+        1,
+        "no timestamps",
+    );
+}
