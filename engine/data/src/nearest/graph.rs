@@ -338,7 +338,7 @@ impl Graph {
         }
     }
 
-    fn has(&self, id: u32, layer: usize) -> bool {
+    pub(super) fn has(&self, id: u32, layer: usize) -> bool {
         self.nodes.contains(id) && (layer == 0 || self.links(id).level() >= layer)
     }
 

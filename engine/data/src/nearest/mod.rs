@@ -23,6 +23,11 @@ pub trait Space {
     /// The distance, which must be symmetric.
     fn distance(&self, one: &Self::Point, other: &Self::Point) -> f32;
 
+    /// Further nodes at which each walk begins, as few links may lead to them.
+    fn landmarks(&self) -> &[u32] {
+        &[]
+    }
+
     /// The memory that a distance reads.
     fn bytes(point: &Self::Point) -> &[u8];
 

@@ -130,6 +130,11 @@ impl Walk {
             self.seen = IdSet::with_room(graph.end());
             self.seen.insert(start.id());
             self.offer(start, &mut accepts);
+            for &id in space.landmarks() {
+                if graph.has(id, self.layer) && self.seen.insert(id) {
+                    self.offer(Near::of(space, target, id), &mut accepts);
+                }
+            }
         }
         let (pause, mut unseen) = (self.visited().saturating_add(nodes), Vec::with_capacity(32));
         while let Some(Reverse(next)) = self.open.pop() {

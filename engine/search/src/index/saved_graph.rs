@@ -17,7 +17,7 @@ use data::table::hash::{HashSeed, hash};
 
 use super::vectors::Vectors;
 use crate::Budget;
-use crate::schema::{Definition, Kind};
+use crate::schema::{Definition, Kind, Metric};
 
 /// Has to change with the format, and with the fingerprints of vectors.
 const REVISION: HashSeed = HashSeed(1);
@@ -27,6 +27,10 @@ const HEADER_BYTES: usize = CHECKSUM_BYTES + 12;
 const CHUNK_BYTES: usize = 16 << 10;
 /// Higher ids are not restored, as the table of their new ids would be large however few they are.
 const MAX_ID: u32 = 1 << 30;
+/// Begins a graph whose links suit vectors of any length. It has the form of a node above [`MAX_ID`], which all releases skip.
+const ANY_LENGTH_MARK: [u8; 17] = *b"\xff\xff\xff\xffanylngth\0\0\x01\0\0";
+/// A graph for IP without that mark is linked anew if the squares of two vectors differ by more than this factor.
+const MAX_UNMARKED_RATIO: f64 = 1.05;
 
 /// Equal for fields that can use each other's graphs. None for a field without vectors.
 pub(crate) fn label(definition: &Definition, field: usize) -> Option<u64> {
@@ -55,6 +59,9 @@ pub(crate) fn write_chunk(vectors: &Vectors, label: u64, from: &mut u32) -> Opti
     let mut out = vec![0; CHECKSUM_BYTES];
     out.extend(label.to_le_bytes());
     out.extend(from.to_le_bytes());
+    if *from == 0 {
+        out.extend(ANY_LENGTH_MARK);
+    }
     while out.len() < CHUNK_BYTES
         && let Some(id) = graph.nodes().next(*from)
     {
@@ -128,6 +135,11 @@ pub(crate) struct Restoration {
     /// The id from which `ids` is incomplete.
     unlisted: Option<u32>,
     chunks: VecDeque<Chunk>,
+    /// See [`ANY_LENGTH_MARK`].
+    suits_any_length: bool,
+    /// The extremes among the listed vectors, except those of zeros.
+    min_square: f64,
+    max_square: f64,
     /// For a saved id, the present one plus one.
     new_ids: Column<u32>,
     restored: Vec<Restored>,
@@ -140,6 +152,11 @@ impl Restoration {
         Restoration {
             ids: Default::default(),
             unlisted: Some(0),
+            suits_any_length: chunks
+                .first()
+                .is_some_and(|chunk| chunk.bytes[HEADER_BYTES..].starts_with(&ANY_LENGTH_MARK)),
+            min_square: f64::INFINITY,
+            max_square: 0.0,
             chunks: chunks.into(),
             new_ids: Column::default(),
             restored: Vec::new(),
@@ -164,9 +181,20 @@ impl Restoration {
             budget.spend(100);
             if let Some(from) = self.unlisted {
                 self.unlisted = vectors.waiting.next(from).map(|id| {
-                    self.ids.insert(vectors.points.point(id).fingerprint, id);
+                    let point = vectors.points.point(id);
+                    self.ids.insert(point.fingerprint, id);
+                    if point.square > 0.0 {
+                        self.min_square = self.min_square.min(point.square);
+                        self.max_square = self.max_square.max(point.square);
+                    }
                     id + 1
                 });
+                if !self.suits_any_length
+                    && vectors.points.shape.metric == Metric::InnerProduct
+                    && self.max_square > self.min_square * MAX_UNMARKED_RATIO
+                {
+                    return true;
+                }
             } else if !self.chunks.is_empty() {
                 if self.restore_node(vectors, budget).is_none() {
                     self.chunks.pop_front();

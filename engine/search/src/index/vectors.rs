@@ -28,6 +28,10 @@ use crate::schema::{Algorithm, Field, Metric, Shape};
 const MAX_UNLINKED_AT_ONCE: usize = 4;
 /// The work of finding or adding the node for one of several vectors.
 const NODE_WORK: usize = 300;
+/// Most nodes in [`Points::landmarks`].
+const MAX_LANDMARKS: usize = 8;
+/// For [`LinkSpace`], no vector has a smaller square, so that a vector of zeros has finite distances.
+const MIN_SQUARE: f64 = 1e-30;
 
 /// The vector of a query.
 pub(crate) struct Probe {
@@ -67,7 +71,7 @@ pub(crate) struct Point {
     sketch: Sketch,
     bytes: Box<[u8]>,
     /// The product of the first vector with itself.
-    square: f64,
+    pub(super) square: f64,
     /// A hash of the key and of the vector's source that is the same on all servers. An unchanged vector keeps its
     /// links, and a saved graph names its nodes by it.
     pub(super) fingerprint: u64,
@@ -97,9 +101,33 @@ pub(crate) struct Points {
     /// By node.
     column: Column<Point>,
     uppers: Uppers,
+    /// Linked nodes with the longest vectors for IP, or the shortest for L2, the most extreme first. Such a vector
+    /// answers many queries, but has no more links than any other.
+    landmarks: Vec<u32>,
 }
 
 impl Points {
+    fn link_space(&self) -> LinkSpace<'_> {
+        LinkSpace { points: self }
+    }
+
+    /// One node for each length is enough, as the insertions of the others have begun there.
+    fn offer_landmark(&mut self, node: u32) {
+        let sign = match self.shape.metric {
+            Metric::Cosine => return,
+            Metric::Euclidean => 1.0,
+            Metric::InnerProduct => -1.0,
+        };
+        let rank = |node: u32| sign * self.column[node].square;
+        let order = |other: &u32| rank(*other).total_cmp(&rank(node));
+        if rank(node).is_finite()
+            && let Err(place) = self.landmarks.binary_search_by(order)
+        {
+            self.landmarks.insert(place, node);
+            self.landmarks.truncate(MAX_LANDMARKS);
+        }
+    }
+
     pub(crate) fn sketches(&self) -> Sketches<'_> {
         Sketches { points: self }
     }
@@ -218,6 +246,10 @@ impl Space for Points {
         self.between(one, &other.bytes, other.square) as f32
     }
 
+    fn landmarks(&self) -> &[u32] {
+        &self.landmarks
+    }
+
     #[inline]
     fn bytes(point: &Point) -> &[u8] {
         &point.bytes
@@ -252,6 +284,10 @@ impl Space for Sketches<'_> {
         }
     }
 
+    fn landmarks(&self) -> &[u32] {
+        &self.points.landmarks
+    }
+
     #[inline]
     fn bytes(point: &Point) -> &[u8] {
         if point.sketch.bytes.is_empty() {
@@ -263,6 +299,50 @@ impl Space for Sketches<'_> {
 
     fn are_equal(one: &Point, other: &Point) -> bool {
         one.bytes == other.bytes
+    }
+}
+
+/// The distances by which nodes choose their links: for L2 and IP, the squared Euclidean distance divided by both lengths.
+///
+/// By the field's own metric, all nodes would want the same few neighbours: the longest vectors with IP, and the shortest with L2.
+/// Links are mutual, so those nodes would be full, and have no links among each other. This distance grows only with the angle and
+/// with the ratio of the lengths, so it favours no length. For vectors of one length it has the order of the field's metric.
+struct LinkSpace<'a> {
+    points: &'a Points,
+}
+
+impl Space for LinkSpace<'_> {
+    type Point = Point;
+
+    #[inline(always)]
+    fn point(&self, id: u32) -> &Point {
+        &self.points.column[id]
+    }
+
+    #[inline]
+    fn distance(&self, one: &Point, other: &Point) -> f32 {
+        let shape = &self.points.shape;
+        if shape.metric == Metric::Cosine {
+            return self.points.sketches().distance(one, other);
+        }
+        let squared = match one.sketch.squared_distance(&other.sketch) {
+            Some(squared) => squared.into(),
+            None => shape.scalar.squared_distance(&one.bytes, &other.bytes),
+        };
+        (squared / (one.square.max(MIN_SQUARE) * other.square.max(MIN_SQUARE)).sqrt()) as f32
+    }
+
+    fn landmarks(&self) -> &[u32] {
+        &self.points.landmarks
+    }
+
+    #[inline]
+    fn bytes(point: &Point) -> &[u8] {
+        Sketches::bytes(point)
+    }
+
+    fn are_equal(one: &Point, other: &Point) -> bool {
+        Sketches::are_equal(one, other)
     }
 }
 
@@ -336,6 +416,7 @@ impl Vectors {
                 owners: Owners::default(),
                 column: Column::default(),
                 uppers: Uppers::default(),
+                landmarks: Vec::new(),
             },
             graph,
             outside: IdSet::default(),
@@ -493,7 +574,14 @@ impl Vectors {
         self.points.owners.release(node);
         self.waiting.remove(node);
         if let Some(graph) = &mut self.graph {
-            graph.remove(node, &self.points.sketches());
+            if self.points.landmarks.contains(&node) {
+                self.points.landmarks.retain(|other| *other != node);
+                // Its neighbours have similar lengths.
+                for &neighbour in graph.links(node).layer(0) {
+                    self.points.offer_landmark(neighbour);
+                }
+            }
+            graph.remove(node, &self.points.link_space());
         }
     }
 
@@ -519,6 +607,7 @@ impl Vectors {
     pub(super) fn note_linked(&mut self, node: u32) {
         if let Some(id) = self.points.owners.document_of(node) {
             self.waiting.remove(node);
+            self.points.offer_landmark(node);
             self.update_outside(id);
         }
     }
@@ -570,7 +659,7 @@ impl Vectors {
             budget.spend(BATCH * self.points.cost());
             if self.graph().choose_neighbours(
                 &mut linking.insertion,
-                &self.points.sketches(),
+                &self.points.link_space(),
                 BATCH,
             ) {
                 budget.spend(2 * BATCH * self.points.cost());
@@ -593,7 +682,7 @@ impl Vectors {
             && let Some(graph) = &mut self.graph
         {
             // A saved graph may have left the node with too few links.
-            graph.remove(id, &self.points.sketches());
+            graph.remove(id, &self.points.link_space());
             if graph.finish_insertion(&mut linking.insertion) {
                 self.note_linked(id);
             }

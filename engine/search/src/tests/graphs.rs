@@ -232,3 +232,125 @@ fn the_unchanged_vectors_of_a_document_keep_their_links() {
     );
     assert_eq!(keys(&reply), ["7"]);
 }
+
+/// An index of these vectors, with a graph in `v` and none in `flat`.
+fn with_flat_twin(metric: &str, vectors: &[Vec<f32>]) -> Data {
+    let mut data = Data::default();
+    let shape = format!(
+        "TYPE FLOAT32 DIM {} DISTANCE_METRIC {metric}",
+        vectors[0].len()
+    );
+    let create = format!(
+        "FT.CREATE i ON JSON SCHEMA $ AS v VECTOR HNSW 8 {shape} EF_CONSTRUCTION 50 $ AS flat VECTOR FLAT 6 {shape}"
+    );
+    data.define(Verb::Create, &create).unwrap();
+    for (number, vector) in vectors.iter().enumerate() {
+        data.set(number, Some(&format!("{vector:?}")));
+    }
+    data
+}
+
+fn ten_nearest(data: &mut Data, field: &str, target: &[f32]) -> Vec<String> {
+    let mut command = words(&format!(
+        "FT.SEARCH i `*=>[KNN 10 @{field} $q]` NOCONTENT DIALECT 2 PARAMS 2 q"
+    ));
+    command.push(&Vec::from_iter(
+        target.iter().flat_map(|number| number.to_le_bytes()),
+    ));
+    let plan = Plan::parse(
+        Request::Search,
+        &command.as_args(),
+        data.catalog(),
+        Settings::default(),
+    );
+    keys(&data.run(
+        data.query(plan.unwrap(), Protocol::Resp2),
+        1 << 30,
+        |_, _| (),
+    ))
+}
+
+/// Numbers around `mean`, times a common factor from 1 to `spread`.
+fn scaled_vector(random: &mut Random, dimensions: usize, mean: f64, spread: f64) -> Vec<f32> {
+    let factor = spread.powf(random.unit() * random.unit());
+    Vec::from_iter((0..dimensions).map(|_| (factor * (mean + random.unit() - 0.5)) as f32))
+}
+
+#[test]
+fn walks_find_vectors_of_any_length_also_after_deletions() {
+    let random = &mut Random::new(1);
+    for (metric, dimensions, mean, spread) in [
+        ("IP", 64, 0.5, 1.0),
+        ("IP", 16, 0.4, 8.0),
+        ("IP", 64, 0.0, 8.0),
+        ("L2", 64, 0.0, 0.1),
+        ("COSINE", 16, 0.4, 8.0),
+    ] {
+        let mut vector = || scaled_vector(random, dimensions, mean, spread);
+        let mut data = with_flat_twin(metric, &Vec::from_iter((0..VECTORS).map(|_| vector())));
+        data.work(usize::MAX);
+        for deleted in [0, VECTORS / 5] {
+            (0..deleted).for_each(|number| data.set(number, None));
+            let mut right = 0;
+            for target in (0..20).map(|_| vector()) {
+                let exact = ten_nearest(&mut data, "flat", &target);
+                let found = ten_nearest(&mut data, "v", &target);
+                right += found.iter().filter(|key| exact.contains(key)).count();
+            }
+            assert!(
+                right >= 170,
+                "{metric} {mean} {spread} {deleted}: {right} of 200"
+            );
+        }
+    }
+}
+
+#[test]
+fn walks_find_an_early_vector_of_an_extreme_length() {
+    let random = &mut Random::new(1);
+    for (metric, extreme, target) in [("IP", 1000.0, [1.0, 0.1]), ("L2", 0.0, [0.1, 0.1])] {
+        let mut vectors = Vec::from_iter((0..VECTORS).map(|_| scaled_vector(random, 2, 1.0, 1.0)));
+        vectors[0] = vec![0.0, extreme];
+        let mut data = with_flat_twin(metric, &vectors);
+        data.work(usize::MAX);
+        assert!(
+            ten_nearest(&mut data, "v", &target).contains(&"0".into()),
+            "{metric}"
+        );
+    }
+}
+
+#[test]
+fn a_graph_of_an_earlier_release_is_restored_unless_it_has_inner_products_of_unequal_lengths() {
+    for (metric, growth, is_earlier, restored) in [
+        ("IP", 1.0, false, 50),
+        ("IP", 1.0, true, 0),
+        ("IP", 0.0, true, 50),
+        ("L2", 1.0, true, 50),
+    ] {
+        let on_spiral = |angle: f32| {
+            Vec::from([angle.sin(), angle.cos()].map(|number| number * (1.0 + growth * angle)))
+        };
+        let vectors = Vec::from_iter((0..50_u8).map(f32::from).map(on_spiral));
+        let first = with_flat_twin(metric, &vectors);
+        first.work(usize::MAX);
+        let mut chunk = first
+            .registry
+            .export_graphs(&mut GraphExport::default())
+            .unwrap();
+        if is_earlier {
+            // Removes the mark after the header.
+            chunk.drain(20..37);
+            let checksum = hash(&chunk[8..], HashSeed(1));
+            chunk[..8].copy_from_slice(&checksum.to_le_bytes());
+        }
+        let data = with_flat_twin(metric, &vectors);
+        assert!(data.registry.offer_graph(chunk));
+        data.registry.restore_graphs(|| false);
+        while data.registry.has_work() {
+            data.work(10_000);
+        }
+        assert_eq!(data.registry.restored(), restored, "{metric} {growth}");
+        assert_eq!(data.registry.linked(), 50);
+    }
+}
