@@ -35,13 +35,6 @@ impl Typos {
         }
     }
 
-    /// The length of the shortest start of `other` that no continuation brings near the word.
-    pub(crate) fn hopeless_start(&self, other: &[u8]) -> Option<usize> {
-        let mut ends =
-            (1..=other.len()).filter(|end| other.get(*end).is_none_or(|next| next & 0xc0 != 0x80));
-        ends.find(|end| edits(&other[..*end], &self.word, self.allowed, true).is_none())
-    }
-
     /// As [`Typos::in_word`], for the most similar start of `other`.
     pub fn in_prefix(&self, other: &[u8]) -> Option<usize> {
         edits(&self.word, other, self.allowed, true)

@@ -53,7 +53,7 @@ pub(super) const SUGGET: Command = row(
     Flags::READONLY,
     get,
     docs(
-        "O(N) for N texts with the prefix",
+        "Usually O(M log N) for M results among N texts",
         "Suggests texts that begin with a prefix",
         &[
             Argument::key(),

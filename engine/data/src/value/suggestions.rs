@@ -1,7 +1,9 @@
 //! A dictionary of suggestions, which complete what a user types (FT.SUGADD).
 
+mod completion;
+mod tree;
+
 use crate::value::Encoding;
-use std::collections::BinaryHeap;
 use std::ops::Bound;
 
 use super::collection::Collection;
@@ -9,7 +11,7 @@ use crate::defrag::Mover;
 use crate::ids::Roster;
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
-use crate::typos::Typos;
+use completion::Completion;
 
 /// Separates the two parts of a name. It occurs in no UTF-8.
 const SEPARATOR: u8 = 0xff;
@@ -33,11 +35,14 @@ pub enum Piece<'a> {
     Suggestion(Suggestion<'a>),
 }
 
+/// Scores and payloads. A name is the text in lower case, [`SEPARATOR`], and the text itself.
+type Entries = Roster<(f32, Box<[u8]>)>;
+
 /// The value of a key of the type `trietype0`.
 #[derive(Clone, Debug, Default)]
 pub struct Suggestions {
-    /// Scores and payloads. A name is the text in lower case, [`SEPARATOR`], and the text itself.
-    roster: Roster<(f32, Box<[u8]>)>,
+    roster: Entries,
+    tree: tree::Node,
     payload_bytes: usize,
     /// The length at the start of the point-in-time read, until the reader has it.
     past_len: Option<usize>,
@@ -49,15 +54,6 @@ fn folded(text: &[u8]) -> Vec<u8> {
         .flat_map(char::to_lowercase)
         .collect::<String>()
         .into()
-}
-
-/// The first name after all that begin with this UTF-8.
-fn after(start: &[u8]) -> Vec<u8> {
-    let mut name = start.to_vec();
-    if let Some(last) = name.last_mut() {
-        *last += 1;
-    }
-    name
 }
 
 fn name_of(text: &[u8]) -> Vec<u8> {
@@ -98,12 +94,18 @@ impl Suggestions {
     ) {
         self.remove(text);
         self.payload_bytes += size_class(payload.len());
-        self.roster.add(&name_of(text), (score, payload.into()));
+        let id = self.roster.add(&name_of(text), (score, payload.into()));
+        self.tree.insert(&self.roster, id, score, text.len());
     }
 
     /// Removes a suggestion, if it exists.
     pub fn remove(&mut self, text: &[u8]) {
-        if let Some((_, (_, payload))) = self.roster.remove(&name_of(text)) {
+        let name = name_of(text);
+        if self.roster.find(&name).is_none() {
+            return;
+        }
+        self.tree.remove(&self.roster, &name);
+        if let Some((_, (_, payload))) = self.roster.remove(&name) {
             self.payload_bytes -= size_class(payload.len());
         }
     }
@@ -120,52 +122,9 @@ impl Suggestions {
         self.from(b"").map(|it| it.1)
     }
 
-    /// The best `count` completions. As in Redis, a typo and each further byte lower the score.
+    /// The best `count` completions. Equal scores come in the order of [`Suggestions::iter`].
     pub fn complete(&self, typed: &[u8], allows_typo: bool, count: usize) -> Vec<Suggestion<'_>> {
-        let typos = Typos::new(folded(typed), allows_typo.into());
-        let (mut best, mut all) = (
-            BinaryHeap::new(),
-            self.from(if allows_typo { b"" } else { typos.word() }),
-        );
-        while let Some((
-            small,
-            Suggestion {
-                text,
-                score,
-                payload,
-            },
-        )) = all.next()
-        {
-            let Some(edits) = typos.in_prefix(small) else {
-                if !allows_typo {
-                    break;
-                }
-                // Skips all texts that begin with as many mistakes.
-                if let Some(len) = typos.hopeless_start(small) {
-                    all = self.from(&after(&small[..len]));
-                }
-                continue;
-            };
-            let score = if small == typos.word() {
-                i32::MAX as f32
-            } else {
-                (f64::from(score) * (-2.0 * edits as f64).exp()) as f32
-            };
-            let score =
-                (f64::from(score) / (1.0 + text.len().abs_diff(typed.len()) as f64).sqrt()) as f32;
-            best.push((crate::nearest::Near::new(-score, 0), text, payload));
-            if best.len() > count {
-                best.pop();
-            }
-        }
-        best.into_sorted_vec()
-            .into_iter()
-            .map(|(rank, text, payload)| Suggestion {
-                text,
-                score: -rank.distance(),
-                payload,
-            })
-            .collect()
+        Completion::new(self, typed, allows_typo).best(count)
     }
 
     /// Continues the point-in-time read. Returns true if there is more; otherwise the read has ended.
@@ -196,11 +155,14 @@ impl Collection for Suggestions {
     }
 
     fn allocated(&self) -> usize {
-        size_class(size_of::<Self>()) + self.roster.allocated() + self.payload_bytes
+        size_class(size_of::<Self>())
+            + self.roster.allocated()
+            + self.len() * tree::ENTRY_BYTES
+            + self.payload_bytes
     }
 
     fn release_some(&mut self, elements: usize) -> bool {
-        self.roster.release_some(elements)
+        (0..elements).any(|_| self.tree.release_leaf()) && self.roster.release_some(elements)
     }
 
     fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
