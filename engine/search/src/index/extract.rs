@@ -14,7 +14,7 @@ use crate::text::Language;
 /// The meaning of a value's bytes.
 #[derive(Clone, Copy, PartialEq, Hash)]
 pub(super) enum Encoding {
-    /// No bytes: a field with INDEXMISSING has no value.
+    /// No bytes: the document lacks a field with INDEXMISSING. JSON's `null` counts as present.
     Missing,
     /// A string that is the only value of its field, and no element of an array.
     WholeText,
@@ -118,11 +118,9 @@ impl Extract {
     fn add_field(&mut self, number: usize, field: &Field, document: Document<'_>) -> Result {
         let first = self.pieces.len();
         let mut result = Ok(());
-        let mut is_missing = true;
         let mut matches = 0;
         let mut is_string = false;
         document.find(&field.path, |found| {
-            is_missing &= found.is_null();
             is_string = found.is_string();
             matches += 1;
             result = match found
@@ -136,7 +134,7 @@ impl Extract {
             };
             result.is_ok()
         })?;
-        if is_missing && field.has(Flag::IndexMissing) {
+        if matches == 0 && field.has(Flag::IndexMissing) {
             self.push(number, Encoding::Missing, &[]);
         } else if matches == 1
             && is_string

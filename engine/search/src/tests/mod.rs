@@ -7,6 +7,7 @@ mod graphs;
 mod inputs;
 mod limits;
 mod matching;
+mod meanings;
 mod read_views;
 mod related_words;
 mod sharing;

@@ -1,0 +1,35 @@
+//! The meaning of rare values and forms of queries.
+
+use super::*;
+
+fn index_of(fields: &str, documents: &[&str]) -> Data {
+    let mut data = Data::default();
+    data.define(
+        Verb::Create,
+        &format!("FT.CREATE i ON JSON SCHEMA {fields}"),
+    )
+    .unwrap();
+    for (number, document) in documents.iter().enumerate() {
+        data.set(number, Some(document));
+    }
+    data
+}
+
+fn ask(data: &mut Data, request: Request, line: &str) -> Vec<u8> {
+    let plan = data.plan(request, &format!("FT i {line}")).unwrap();
+    data.run(data.query(plan, Protocol::Resp2), 1, |_, _| ())
+}
+
+/// The keys that FT.SEARCH finds, joined by blanks.
+fn found(data: &mut Data, line: &str) -> String {
+    keys(&ask(data, Request::Search, line)).join(" ")
+}
+
+#[test]
+fn null_is_not_missing() {
+    for kind in ["TEXT", "TAG", "NUMERIC", "GEO"] {
+        let documents = [r#"{"k":null}"#, r#"{"k":[null]}"#, "{}"];
+        let data = &mut index_of(&format!("$.k AS k {kind} INDEXMISSING"), &documents);
+        assert_eq!(found(data, "ismissing(@k) DIALECT 2"), "2", "{kind}");
+    }
+}
