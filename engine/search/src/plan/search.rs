@@ -55,9 +55,7 @@ impl<'a> Options<'a> {
                 b"WITHSORTKEYS" => options.shows_sort_keys = true,
                 b"INKEYS" => {
                     let keys = words.counted()?.rest();
-                    if !keys.is_empty() {
-                        options.clauses.push(Clause::Keys(keys.iter().collect()));
-                    }
+                    options.clauses.push(Clause::Keys(keys.iter().collect()));
                 }
                 b"FILTER" => options.clauses.push(Clause::Range(
                     field(words.word()?, Kind::Numeric)?,

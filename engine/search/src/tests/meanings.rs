@@ -33,3 +33,21 @@ fn null_is_not_missing() {
         assert_eq!(found(data, "ismissing(@k) DIALECT 2"), "2", "{kind}");
     }
 }
+
+#[test]
+fn a_restriction_that_nothing_meets_is_not_dropped() {
+    let data = &mut index_of("$.t AS t TEXT $.u AS u TEXT", &[r#"{"t":"one","u":"two"}"#]);
+    for (line, expected) in [
+        ("one INKEYS 0", ""),
+        ("* INKEYS 0", ""),
+        ("`@t:$a two` PARAMS 2 a the DIALECT 2", ""),
+        ("-$a PARAMS 2 a the DIALECT 2", "0"),
+        ("`@t:the two` DIALECT 2", "0"),
+        ("@t:(@u:two)", ""),
+        ("@t:(x|@u:two)", ""),
+        ("@t|u:(@u:two)", "0"),
+        ("@t:(x)|@u:two", "0"),
+    ] {
+        assert_eq!(found(data, line), expected, "{line}");
+    }
+}

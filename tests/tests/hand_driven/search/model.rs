@@ -103,7 +103,7 @@ impl Dice {
                     .any(|it| test(it))
             })
         };
-        match self.below(11) {
+        match self.below(12) {
             0 => (
                 format!("@t:{word}"),
                 Box::new(move |it| {
@@ -140,6 +140,7 @@ impl Dice {
                 format!("@n:[({low} {}]", 2 * low),
                 Box::new(move |it| number(it).is_some_and(|it| it > low && it <= 2 * low)),
             ),
+            10 => (format!("@t:(@u:{word})"), Box::new(|_| false)),
             _ => (
                 format!("@v:[VECTOR_RANGE {low} $q]"),
                 Box::new(move |it| distance(it).is_some_and(|it| it <= low)),

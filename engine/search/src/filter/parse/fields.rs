@@ -117,14 +117,19 @@ impl Parser<'_> {
                         .field(name, "TEXT")?
                         .map_or(0, |_| self.reading.bit_of(&name.text));
                 }
-                self.fields &= self.reading.fields;
-                let clause = if self.reading.dialect == 1 {
-                    self.union()
-                } else {
-                    self.unary()
-                };
+                self.fields &= self.allowed_fields;
+                let allowed = self.allowed_fields;
+                if matches!(self.peek(), Some(b'(' | b'@')) {
+                    self.allowed_fields = self.fields;
+                }
+                let mut clause = self.unary()?;
+                // In `@a:x|@b:y`, the second field replaces the first.
+                self.allowed_fields = allowed;
+                if self.reading.dialect == 1 {
+                    clause = self.union_after(clause)?;
+                }
                 self.fields = outer;
-                clause
+                Ok(clause)
             }
         }
     }

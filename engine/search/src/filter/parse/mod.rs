@@ -60,6 +60,8 @@ pub(crate) struct Parser<'a> {
     at: usize,
     /// The text fields of the innermost `@field:`.
     fields: u128,
+    /// The text fields that a further `@field:` can choose from.
+    allowed_fields: u128,
     depth: usize,
     clauses: usize,
     bytes: usize,
@@ -77,6 +79,7 @@ impl<'a> Parser<'a> {
             text,
             at: 0,
             fields: reading.fields,
+            allowed_fields: reading.fields,
             depth: 0,
             clauses: 0,
             bytes: text.len(),
@@ -261,19 +264,27 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn union(&mut self) -> Parsed {
-        let mut all = Operands::default();
-        loop {
-            all.add_alternative(if self.reading.dialect == 1 {
-                self.unary()?
-            } else {
-                self.intersection()?
-            });
-            if self.peek() != Some(b'|') {
-                return Ok(all.join(Clause::Or));
-            }
-            self.at += 1;
+    fn alternative(&mut self) -> Parsed {
+        if self.reading.dialect == 1 {
+            self.unary()
+        } else {
+            self.intersection()
         }
+    }
+
+    fn union(&mut self) -> Parsed {
+        let first = self.alternative()?;
+        self.union_after(first)
+    }
+
+    fn union_after(&mut self, first: Option<Clause>) -> Parsed {
+        let mut all = Operands::default();
+        all.add(first);
+        while self.peek() == Some(b'|') {
+            self.at += 1;
+            all.add_alternative(self.alternative()?);
+        }
+        Ok(all.join(Clause::Or))
     }
 
     fn intersection(&mut self) -> Parsed {

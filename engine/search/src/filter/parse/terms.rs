@@ -138,6 +138,7 @@ impl<'a> Parser<'a> {
                 .map(Some);
         }
         let has_star = self.take_adjacent("*");
+        let is_parameter = self.rest().starts_with(b"$");
         let word = match self.quoted() {
             Some(text) if !has_star && !self.rest().starts_with(b"*") => return self.phrase(text),
             Some(text) => {
@@ -158,7 +159,10 @@ impl<'a> Parser<'a> {
             return self.affix(scope, word, has_star, ends_with_star).map(Some);
         }
         let mut all = Operands::default();
-        all.add(self.expanded(word)?);
+        // As in Redis, a parameter is never left out, or its value could widen a filter.
+        if is_parameter || !self.is_left_out(&word) {
+            all.add(self.expanded(word)?);
+        }
         while self.reading.dialect == 1
             && self.peek().is_some()
             && let end = word_end(self.text, self.at)
@@ -166,22 +170,23 @@ impl<'a> Parser<'a> {
             && self.text.get(end) != Some(&b'*')
         {
             let word = self.normal_word()?;
-            all.add(self.expanded(word)?);
+            if !self.is_left_out(&word) {
+                all.add(self.expanded(word)?);
+            }
         }
         Ok(all_of(all, self.reading.proximity))
     }
 
     fn is_left_out(&self, word: &[u8]) -> bool {
-        !self.reading.keeps_stop_words && self.reading.definition.is_stop_word(word)
+        !word.is_empty()
+            && !self.reading.keeps_stop_words
+            && self.reading.definition.is_stop_word(word)
     }
 
     /// A word with its stem, its sound and its synonyms.
     fn expanded(&mut self, word: Vec<u8>) -> Parsed {
         if word.is_empty() {
             return self.phrase(b"");
-        }
-        if self.is_left_out(&word) {
-            return Ok(None);
         }
         let first = self.filter.terms.len();
         self.push_term(None, &word);
