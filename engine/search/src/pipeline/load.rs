@@ -172,21 +172,25 @@ impl Loader<'_> {
         let Some(mut found) = document.first(path)? else {
             return Ok(Value::Missing);
         };
+        let is_sortable = field.is_some_and(|field| field.has(Flag::Sortable));
         // As in Redis, the only value of a SORTABLE field gets no array around it.
         let is_bare = self.shows_all_matches
-            && field.is_some_and(|field| field.has(Flag::Sortable))
+            && is_sortable
             && found.elements().is_none()
             && has_one_match(document, path)?;
-        if is_bare
+        // Steps see the text of any other array, as after LOAD.
+        let takes_first = form == Form::Sortable
+            && (is_sortable || field.is_some_and(|field| field.kind == Kind::Numeric));
+        if (takes_first || self.shows_all_matches)
+            && let Some(first) = found.elements().and_then(|mut elements| elements.next())
+        {
+            found = first;
+        }
+        if (is_bare || takes_first && !self.shows_all_matches)
             && !found.is_string()
             && let Some(boolean) = found.tag()
         {
             return Ok(Value::Text(boolean.into()));
-        }
-        if (form == Form::Sortable || self.shows_all_matches)
-            && let Some(first) = found.elements().and_then(|mut it| it.next())
-        {
-            found = first;
         }
         let is_numeric =
             self.definition.is_json || field.is_some_and(|it| it.kind == Kind::Numeric);

@@ -239,6 +239,11 @@ impl<'a> Builder<'a> {
             {
                 Some(Load::Nothing)
             }
+            Load::Field(field, _)
+                if definition.is_json && definition.fields[field].has(Flag::Sortable) =>
+            {
+                Some(Load::Field(field, Form::Sortable))
+            }
             Load::Path(..) if !loads_all => None,
             load => Some(load),
         };

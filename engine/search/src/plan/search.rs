@@ -6,7 +6,7 @@ use crate::arguments::Arguments;
 use crate::error::{Result, error, shown};
 use crate::filter::{Clause, circle, interval};
 use crate::pipeline::{Form, Load, Sort, SortKey, Step};
-use crate::schema::{Hint, Kind};
+use crate::schema::{Flag, Hint, Kind};
 use crate::settings::MAX_CLAUSES;
 use data::ordered::ColdSort;
 
@@ -160,12 +160,22 @@ fn choose_content(builder: &mut Builder<'_>, returned: Vec<Arguments<'_>>) -> Re
     });
     for (source, name) in wanted {
         let definition = builder.reading.definition;
+        let shows_sorted_tag = |number: usize| {
+            let field = &definition.fields[number];
+            definition.is_json
+                && builder.reading.dialect < 3
+                && field.has(Flag::Sortable)
+                && matches!(field.kind, Kind::Tag { .. })
+        };
         let load = match early
             .iter()
             .find(|shown| shown.name == source)
             .map(|shown| &builder.loads[shown.column])
         {
             Some(Load::Distance(target)) => Load::Distance(*target),
+            Some(load @ Load::Field(field, _)) if loads_all && shows_sorted_tag(*field) => {
+                load.clone()
+            }
             Some(Load::Field(field, _)) if loads_all => {
                 Load::Path(definition.fields[*field].path.clone(), Form::Returned)
             }

@@ -51,3 +51,36 @@ fn a_restriction_that_nothing_meets_is_not_dropped() {
         assert_eq!(found(data, line), expected, "{line}");
     }
 }
+
+/// The last value in the reply of FT.AGGREGATE. Null is `$-1`.
+fn last_value(data: &mut Data, steps: &str) -> String {
+    let reply = ask(data, Request::Aggregate, &format!("* {steps}"));
+    String::from_utf8_lossy(&reply)
+        .lines()
+        .last()
+        .unwrap()
+        .into()
+}
+
+#[test]
+fn steps_see_the_tag_of_a_sortable_field_and_the_json_of_another() {
+    for (value, sortable, other) in [
+        ("true", "true", "1"),
+        ("false", "false", "0"),
+        (r#"["x","y"]"#, "x", r#"["x","y"]"#),
+    ] {
+        let data = &mut index_of(
+            "$.k AS s TAG SORTABLE $.k AS o TAG",
+            &[&format!(r#"{{"k":{value}}}"#)],
+        );
+        assert_eq!(last_value(data, "GROUPBY 1 @s"), sortable);
+        assert_eq!(
+            last_value(data, &format!("FILTER @s=='{sortable}'")),
+            sortable
+        );
+        assert_eq!(last_value(data, "LOAD * GROUPBY 1 @s"), sortable);
+        let reply = ask(data, Request::Search, "* SORTBY s");
+        assert_eq!(keys(array_elements(&reply)[2])[..2], ["s", sortable]);
+        assert_eq!(last_value(data, "GROUPBY 1 @o"), other);
+    }
+}
