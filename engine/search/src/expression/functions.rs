@@ -4,10 +4,9 @@ use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
 use data::geo::{Position, distance};
-use jiff::fmt::strtime;
-use jiff::{Timestamp, ZonedDateTime, tz::TimeZone};
 
 use super::Value;
+use super::time::{self, Moment};
 use crate::arguments::float;
 use crate::error::{Result, error};
 
@@ -22,7 +21,7 @@ type Operands<'a> = [Cow<'a, Value>];
 enum Body {
     Math(fn(f64) -> f64),
     /// Takes seconds since 1970.
-    Time(fn(&ZonedDateTime) -> i64),
+    Time(fn(&Moment) -> i64),
     /// The number of arguments, and a function that returns None if they are invalid.
     Other(RangeInclusive<usize>, fn(&Operands<'_>) -> Option<Value>),
 }
@@ -44,16 +43,19 @@ static FUNCTIONS: &[Function] = &[
     Function("day", Time(|at| rounded(at, 86400))),
     Function(
         "month",
-        Time(|at| rounded(at, 86400) - i64::from(at.day() - 1) * 86400),
+        Time(|at| rounded(at, 86400) - i64::from(at.calendar.day() - 1) * 86400),
     ),
-    Function("year", Time(|at| at.year().into())),
+    Function("year", Time(|at| at.year())),
     Function(
         "dayofweek",
-        Time(|at| at.weekday().to_sunday_zero_offset().into()),
+        Time(|at| at.calendar.weekday().to_sunday_zero_offset().into()),
     ),
-    Function("dayofmonth", Time(|at| at.day().into())),
-    Function("dayofyear", Time(|at| i64::from(at.day_of_year()) - 1)),
-    Function("monthofyear", Time(|at| i64::from(at.month()) - 1)),
+    Function("dayofmonth", Time(|at| at.calendar.day().into())),
+    Function(
+        "dayofyear",
+        Time(|at| i64::from(at.calendar.day_of_year()) - 1),
+    ),
+    Function("monthofyear", Time(|at| i64::from(at.calendar.month()) - 1)),
     Function("timefmt", Other(1..=2, format_time)),
     Function("parsetime", Other(2..=2, parse_time)),
     Function(
@@ -119,7 +121,7 @@ impl Function {
             Time(compute) => Ok(operands[0]
                 .number()
                 .filter(|it| *it >= 0.0)
-                .and_then(time)
+                .and_then(Moment::at)
                 .map_or(Value::Null, |at| Value::Number(compute(&at) as f64))),
             Other(_, compute) => compute(operands)
                 .ok_or_else(|| error!("Invalid arguments for function '{}'", self.0)),
@@ -127,16 +129,8 @@ impl Function {
     }
 }
 
-fn time(seconds: f64) -> Option<ZonedDateTime> {
-    Some(
-        Timestamp::from_second(seconds as i64)
-            .ok()?
-            .to_zoned_datetime(TimeZone::UTC),
-    )
-}
-
-fn rounded(at: &ZonedDateTime, seconds: i64) -> i64 {
-    at.timestamp().as_second() / seconds * seconds
+fn rounded(at: &Moment, seconds: i64) -> i64 {
+    at.seconds / seconds * seconds
 }
 
 fn format_time(operands: &Operands<'_>) -> Option<Value> {
@@ -144,12 +138,9 @@ fn format_time(operands: &Operands<'_>) -> Option<Value> {
         .get(1)
         .map_or(Some(&b"%FT%TZ"[..]), |it| it.text())
         .filter(|it| it.len() <= 1024)?;
-    let text = operands[0].number().and_then(time).and_then(|at| {
-        let posix = strtime::Config::new().custom(strtime::PosixCustom::new());
-        strtime::BrokenDownTime::from(&at)
-            .to_string_with_config(&posix, format)
-            .ok()
-    });
+    let text = operands[0]
+        .number()
+        .and_then(|seconds| Moment::at(seconds)?.format(format));
     Some(
         text.filter(|it| !it.is_empty())
             .map_or(Value::Null, |it| Value::Text(it.into())),
@@ -157,18 +148,8 @@ fn format_time(operands: &Operands<'_>) -> Option<Value> {
 }
 
 fn parse_time(operands: &Operands<'_>) -> Option<Value> {
-    let parts = strtime::BrokenDownTime::parse_prefix(operands[1].text()?, operands[0].text()?);
-    let at = parts.and_then(|(mut parts, _)| {
-        if parts.to_date().is_err() {
-            parts.set_year(parts.year().or(Some(1900)))?;
-            parts.set_month(parts.month().or(Some(1)))?;
-            parts.set_day(parts.day().or(Some(1)))?;
-        }
-        parts
-            .to_timestamp()
-            .or_else(|_| TimeZone::UTC.to_timestamp(parts.to_datetime()?))
-    });
-    Some(at.map_or(Value::Null, |at| Value::Number(at.as_second() as f64)))
+    let seconds = time::parse(operands[0].text()?, operands[1].text()?);
+    Some(seconds.map_or(Value::Null, |seconds| Value::Number(seconds as f64)))
 }
 
 fn recased(value: &Value, convert: fn(&str) -> String) -> Value {

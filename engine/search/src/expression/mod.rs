@@ -3,6 +3,7 @@
 
 mod functions;
 mod parse;
+mod time;
 mod value;
 
 use std::borrow::Cow;

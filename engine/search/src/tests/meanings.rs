@@ -84,3 +84,64 @@ fn steps_see_the_tag_of_a_sortable_field_and_the_json_of_another() {
         assert_eq!(last_value(data, "GROUPBY 1 @o"), other);
     }
 }
+
+#[test]
+fn parsetime_reads_the_forms_of_strptime() {
+    let data = &mut Data::with(1);
+    for (text, format) in [
+        ("2024-01-02T03:04:05Z", "%FT%T%z"),
+        ("2024-01-02T03:04:05.25+00:00", "%FT%T%.f%z"),
+        ("2024-01-02T05:34:05+0230", "%FT%T%z"),
+        ("Fri, 02 Jan 2024 03:04:05 GMT", "%A, %d %B %Y %T %Z"),
+        ("2 JANUARY 24 3:4:5", "%Od %b %Ey %X"),
+        ("20240102030405 and more", "%Y%m%d%H%M%S"),
+    ] {
+        assert_eq!(
+            last_value(data, &format!("APPLY `parsetime('{text}','{format}')`")),
+            "1704164645",
+            "{text}"
+        );
+    }
+    for text in ["", "2024-13-01", "2024-01", "2024/01/02"] {
+        assert_eq!(
+            last_value(data, &format!("APPLY parsetime('{text}','%F')")),
+            "$-1"
+        );
+    }
+}
+
+#[test]
+fn parsetime_reads_what_timefmt_writes() {
+    let data = &mut Data::with(1);
+    let mut random = data::random::Random::new(1);
+    for format in [
+        "%c",
+        "%x %X",
+        "%D %r",
+        "%C%y %j %R:%S",
+        "%G %V %u %T",
+        "%Y %U %a %T %Z",
+        "%Y %W %w %T%z",
+        "%s",
+    ]
+    .repeat(30)
+    {
+        let seconds = random.below(3_000_000_000).to_string();
+        let step = format!("APPLY `parsetime(timefmt({seconds},'{format}'),'{format}')`");
+        assert_eq!(last_value(data, &step), seconds, "{format}");
+    }
+}
+
+#[test]
+fn time_goes_on_after_the_year_9999() {
+    let data = &mut Data::with(1);
+    for (expression, expected) in [
+        ("parsetime('9999-12-31','%F')", "253402214400"),
+        ("timefmt(253402300800)", "10000-01-01T00:00:00Z"),
+        ("year(253402300800)", "10000"),
+        ("month(253402400800)", "253402300800"),
+        ("year(1e300)", "$-1"),
+    ] {
+        assert_eq!(last_value(data, &format!("APPLY {expression}")), expected);
+    }
+}
