@@ -199,3 +199,42 @@ fn each_acl_category_has_its_commands_of_redis_8() {
     }
     assert!(missing.is_empty(), "{missing:?}");
 }
+
+#[test]
+#[ignore = "starts servers"]
+fn filters_of_vector_sets_treat_all_pairs_of_values_as_redis_8_does() {
+    const VALUES: &str = r#"0 2 -1.5 1e999 "10" "9" "" "abc" true false null [] [2,"abc",null] {}"#;
+    const ENDS: [&str; 4] = ["}", r#","z":NaN}"#, r#","z":"\ud83d"}"#, r#","a":7}"#];
+    let servers = [
+        Server::start(1),
+        Server::run(Command::new(program("REDIS8_SERVER")), &[]),
+    ];
+    let mut clients = servers.each_ref().map(|server| connect(server.address()));
+    let mut ask_both = |start: &str, last: &str| {
+        let words = Vec::from_iter(start.split(' ').chain([last]).map(str::as_bytes));
+        clients.each_mut().map(|client| say(client, &words))
+    };
+    for one in VALUES.split(' ') {
+        for (other, end) in VALUES.split(' ').zip(ENDS.iter().cycle()) {
+            let attributes = format!(r#"{{"a":{one},"b":{other}{end}"#);
+            let added = ask_both(
+                &format!("VADD v VALUES 2 1 1 {attributes} SETATTR"),
+                &attributes,
+            );
+            assert_eq!(added, [Reply::Integer(1), Reply::Integer(1)]);
+        }
+    }
+    for operator in "< <= > >= == != in and or + - * / % **".split(' ') {
+        for form in [".a # .b", "(.a # .b) >= 1", "!.a # .b", ".a # .b # 2"] {
+            let filter = form.replace('#', operator);
+            let [ours, theirs] = ask_both("VSIM v VALUES 2 1 1 TRUTH COUNT 999 FILTER", &filter)
+                .map(|reply| {
+                    let Reply::Array(Some(names)) = reply else {
+                        panic!("{filter}: {reply:?}")
+                    };
+                    BTreeSet::from_iter(names.iter().map(|name| format!("{name:?}")))
+                });
+            assert_eq!(ours.symmetric_difference(&theirs).next(), None, "{filter}");
+        }
+    }
+}

@@ -1,6 +1,7 @@
 //! Expressions: those of FT.AGGREGATE and FT.CREATE, and the FILTER of VSIM. The two syntaxes differ,
-//! but share the tree and its evaluation.
+//! but share the parser and the tree.
 
+mod attributes;
 mod functions;
 mod parse;
 mod time;
@@ -11,11 +12,10 @@ use std::cell::Cell;
 use std::cmp::Ordering;
 
 use data::ordered::OrderedMap;
-use data::table::hash::HashSeed;
-use data::value::json::{self, Json, Kind};
 
-use crate::error::{Result, error, shown};
+use crate::error::{Result, error};
 use crate::settings::MAX_QUERY_BYTES;
+pub use attributes::AttributeFilter;
 pub(crate) use functions::position;
 pub(crate) use parse::{MATCHED_TERMS, Syntax};
 pub(crate) use value::{Matches, Value, number_text, of_ordered_bits, ordered_bits};
@@ -75,7 +75,7 @@ impl Reads {
         }
     }
 
-    /// For constants, and for the FILTER of an index or of VSIM. There an error counts as false, so a limit would drop matches in silence.
+    /// For constants, and for the FILTER of an index. There an error counts as false, so a limit would drop matches in silence.
     fn unlimited() -> Reads {
         Reads::for_row(usize::MAX)
     }
@@ -104,9 +104,6 @@ struct Scope<'a> {
     reads: &'a Reads,
     /// Bytes of the operands that enclosing calls and operators have evaluated, and still hold.
     held: usize,
-    /// The number that replaces a non-numeric text in `<`, `<=`, `>` or `>=` with a number. If
-    /// None, such a comparison is an error.
-    text_as_number: Option<f64>,
 }
 
 impl Scope<'_> {
@@ -167,7 +164,6 @@ impl Expression {
             row,
             reads,
             held: 0,
-            text_as_number: None,
         })
     }
 
@@ -248,24 +244,15 @@ impl Operator {
             Operator::And => (left.is_true() && right()?.is_true()).into(),
             Operator::Equal => is_equal(&*right()?).into(),
             Operator::Unequal => (!is_equal(&*right()?)).into(),
-            Operator::In => match (left, &*right()?) {
-                (_, Value::List(elements)) => elements.iter().any(is_equal).into(),
-                (Value::Text(part), Value::Text(whole)) => {
-                    memchr::memmem::find(whole, part).is_some().into()
-                }
-                _ => false.into(),
-            },
+            Operator::In => is_in(left, &*right()?, is_equal).into(),
             Operator::Order(admits) => {
                 let right = &*right()?;
-                let number = |it: &Value| it.number().or(scope.text_as_number);
                 let order = match (left.plain(), right.plain()) {
                     // As in Redis, NaN is neither above nor below a number.
                     (Value::Number(left), Value::Number(right)) => {
                         left.partial_cmp(right).or(Some(Ordering::Equal))
                     }
-                    _ => {
-                        compare(left, right).or_else(|| number(left)?.partial_cmp(&number(right)?))
-                    }
+                    _ => compare(left, right),
                 };
                 admits(order.ok_or("Error converting string to number")?).into()
             }
@@ -289,53 +276,11 @@ fn compare(one: &Value, other: &Value) -> Option<Ordering> {
     }
 }
 
-/// The FILTER of VSIM: a condition on the JSON attributes of an element.
-pub struct AttributeFilter {
-    expression: Expression,
-    names: Vec<Vec<u8>>,
-}
-
-impl AttributeFilter {
-    /// Parses the argument of FILTER.
-    ///
-    /// # Errors
-    /// The reply of VSIM.
-    pub fn parse(text: &[u8]) -> Result<AttributeFilter> {
-        let Condition { expression, names } = Expression::with_names(text, Syntax::Attributes)
-            .map_err(|_| {
-                error!(
-                    "ERR syntax error in FILTER expression near: {}",
-                    shown(text)
-                )
-            })?;
-        Ok(AttributeFilter { expression, names })
-    }
-
-    /// False also if the attributes are no JSON, or lack a member that the filter names.
-    pub fn accepts(&self, attributes: &[u8], seed: HashSeed) -> bool {
-        let Ok(root) = json::parse(attributes, seed) else {
-            return false;
-        };
-        let value = |json: Json<'_>| match json.kind() {
-            Kind::Object => None,
-            Kind::Array => Some(Value::List(
-                json.children().map(|(_, element)| element.into()).collect(),
-            )),
-            _ => Some(json.into()),
-        };
-        let row: Option<Vec<_>> = self
-            .names
-            .iter()
-            .map(|name| value(root.view().member(name)?.1))
-            .collect();
-        row.is_some_and(|row| {
-            let scope = Scope {
-                row: &row,
-                reads: &Reads::unlimited(),
-                held: 0,
-                text_as_number: Some(0.0),
-            };
-            self.expression.value_in(scope).is_ok_and(|it| it.is_true())
-        })
+/// True for an element of a list, and for a part of a text.
+fn is_in(part: &Value, whole: &Value, equals_part: impl Fn(&Value) -> bool) -> bool {
+    match (part, whole) {
+        (_, Value::List(elements)) => elements.iter().any(equals_part),
+        (Value::Text(part), Value::Text(whole)) => memchr::memmem::find(whole, part).is_some(),
+        _ => false,
     }
 }

@@ -145,3 +145,21 @@ fn time_goes_on_after_the_year_9999() {
         assert_eq!(last_value(data, &format!("APPLY {expression}")), expected);
     }
 }
+
+#[test]
+fn the_filter_of_a_vector_set_reads_only_the_members_that_it_names() {
+    let attributes =
+        br#"{"x":NaN,"y":{"a":["}\"",1]},"a":"10","\u0064":"2024\u002d05","n":null,"z":"\ud83d"}"#;
+    for (text, expected) in [
+        (".a > '9'", true),
+        (".n + 1 == 1", true),
+        (".d > '2024-04'", true),
+        (".d >= '2024-06'", false),
+        (".x or 1", false),
+    ] {
+        let filter = AttributeFilter::parse(text.as_bytes()).unwrap();
+        assert_eq!(filter.accepts(attributes, HashSeed(0)), expected, "{text}");
+        // No cut before the first valid member passes, or panics.
+        assert!((0..32).all(|len| !filter.accepts(&attributes[..len], HashSeed(0))));
+    }
+}
