@@ -6,8 +6,9 @@ use data::time::UnixMillis;
 use data::value::Type;
 use data::value::hash::Hash;
 
-use super::{Definition, Index};
+use super::{Definition, Index, Kind};
 use crate::arguments::{Arguments, float};
+use crate::document::Found;
 use crate::error::{Error, Result, error, shown};
 use crate::expression::{Condition, Expression, Syntax, Value};
 use crate::text::Language;
@@ -87,16 +88,22 @@ impl<'a> Addition<'a> {
         hash: &Hash,
         now: UnixMillis,
     ) -> Result<bool> {
-        let Some(condition @ Condition { names, .. }) = &self.condition else {
+        let Some(Condition { expression, names }) = &self.condition else {
             return Ok(true);
         };
-        match names.iter().find(|name| definition.field(name).is_none()) {
-            Some(name) => Err(error!(
-                "Property `{}` not loaded nor in pipeline",
-                shown(name)
-            )),
-            None => Ok(holds(condition, definition, self.key, hash, now)),
-        }
+        let value = |name: &Vec<u8>| {
+            let field = definition
+                .field(name)
+                .map(|number| &definition.fields[number])
+                .ok_or_else(|| error!("Property `{}` not loaded nor in pipeline", shown(name)))?;
+            let Some(found) = hash.get(&field.path, now).map(Found::Field) else {
+                return Ok(Value::Missing);
+            };
+            let number = found.number().filter(|_| field.kind == Kind::Numeric);
+            Ok(number.map_or_else(|| found.value(), Value::Number))
+        };
+        let row = names.iter().map(value).collect::<Result<Vec<_>>>()?;
+        Ok(expression.holds(&row) == Ok(true))
     }
 
     /// The HSET that writes the document. None if there is no field to write.
