@@ -110,7 +110,7 @@ impl<'a> Steps<'a> {
                 if words.take("MAX")
                     && let count @ 1.. = words.number()?
                 {
-                    self.arrangement().page = Some(Limit { offset: 0, count });
+                    self.arrangement().page.get_or_insert(Limit::DEFAULT).count = count;
                 }
             }
             b"GROUPBY" => {
@@ -357,7 +357,14 @@ fn reducer(
         b"STDDEV" => Reduction::Deviation,
         b"COUNT_DISTINCT" | b"COUNT_DISTINCTISH" => Reduction::CountDistinct,
         b"TOLIST" => Reduction::List,
-        b"QUANTILE" => Reduction::Quantile(words.number_in(0.0..=1.0)?),
+        b"QUANTILE" => {
+            let share = words.number_in(0.0..=1.0)?;
+            // The resolution of Redis's estimate has no effect here.
+            if words.peek().is_some() {
+                words.number_in(1..=1000_u32)?;
+            }
+            Reduction::Quantile(share)
+        }
         b"RANDOM_SAMPLE" => Reduction::Sample(words.number()?),
         b"FIRST_VALUE" if words.take("BY") => Reduction::First(Some(SortKey {
             column: builder.resolve(property(words.word()?), false)?,

@@ -163,3 +163,29 @@ fn the_filter_of_a_vector_set_reads_only_the_members_that_it_names() {
         assert!((0..32).all(|len| !filter.accepts(&attributes[..len], HashSeed(0))));
     }
 }
+
+#[test]
+fn white_space_in_a_tag_is_one_blank_unless_it_is_escaped() {
+    let data = &mut index_of(
+        "$.g AS g TAG",
+        &[r#"{"g":"new york"}"#, r#"{"g":"new  york"}"#],
+    );
+    assert_eq!(found(data, "`@g:{new \t york}`"), "0");
+    assert_eq!(found(data, r"`@g:{new\ \ york}`"), "1");
+}
+
+#[test]
+fn max_keeps_the_offset_of_a_limit() {
+    assert_eq!(
+        last_value(&mut Data::with(9), "LIMIT 3 5 SORTBY 1 @n MAX 1"),
+        "3"
+    );
+}
+
+#[test]
+fn quantile_takes_a_resolution() {
+    assert_eq!(
+        last_value(&mut Data::with(9), "GROUPBY 0 REDUCE QUANTILE 3 @n 0.5 100"),
+        "4"
+    );
+}

@@ -1,5 +1,7 @@
 //! Words, phrases, tags, and patterns for them.
 
+use std::borrow::Cow;
+
 use data::ordered::ColdSort;
 use data::typos::Typos;
 use smallvec::SmallVec;
@@ -356,7 +358,7 @@ impl<'a> Parser<'a> {
             }
             return Ok(());
         }
-        let text = self.plain_tag()?;
+        let text = &*with_single_blanks(self.plain_tag()?);
         let mut copied = 0;
         for sign in (1..text.len()).filter(|at| text[*at] == b'$' && text[at - 1] == b' ') {
             let end = word_end(text, sign + 1);
@@ -383,4 +385,24 @@ impl<'a> Parser<'a> {
         }
         self.cut(end)
     }
+}
+
+/// As in Redis, any white space without a backslash between the words of a tag stands for one blank.
+fn with_single_blanks(mut text: &[u8]) -> Cow<'_, [u8]> {
+    if !text.iter().any(u8::is_ascii_whitespace) {
+        return text.into();
+    }
+    let mut joined = Vec::with_capacity(text.len());
+    while let Some(&byte) = text.split_off_first() {
+        if byte.is_ascii_whitespace() {
+            joined.push(b' ');
+            text = text.trim_ascii_start();
+        } else {
+            joined.push(byte);
+            if byte == b'\\' {
+                joined.extend(text.split_off_first());
+            }
+        }
+    }
+    joined.into()
 }
