@@ -34,12 +34,16 @@ fn placed(lines: &str) -> String {
 
 impl Scene {
     fn new() -> Self {
+        Scene::of(|settings| HandDriven::new(CORES, settings))
+    }
+
+    fn of(start: impl FnOnce(Settings) -> HandDriven) -> Self {
         let mut settings = Settings::default();
         let parameter = catalogue::find(b"enable-debug-command").expect("the parameter exists");
         parameter
             .assign(&mut settings, &[b"yes"])
             .expect("the value is valid");
-        let mut server = HandDriven::new(CORES, settings);
+        let mut server = start(settings);
         let client = server.connect();
         assert_eq!(
             server.ask(client, "CONFIG SET save \"\" appendonly yes"),
@@ -118,8 +122,10 @@ fn each_write_on_two_keys_is_replayed_with_the_same_result() {
 
 #[test]
 fn a_served_move_is_replayed_with_the_same_result_at_whichever_hop_its_source_expires() {
-    for hops in 0..8 {
-        let mut scene = Scene::new();
+    // A core that is not busy is borrowed for all hops at once.
+    for seed in 0..24 {
+        let hops = seed % 3;
+        let mut scene = Scene::of(|settings| HandDriven::under_load(CORES, settings, seed));
         let worker = scene.server.connect();
         scene
             .server
@@ -133,7 +139,7 @@ fn a_served_move_is_replayed_with_the_same_result_at_whichever_hop_its_source_ex
         scene.server.hang(None);
         scene.server.settle();
         scene.server.take_text(scene.client);
-        scene.assert_replay_is_equal(&format!("after {hops} hops"));
+        scene.assert_replay_is_equal(&format!("seed {seed}"));
     }
 }
 
