@@ -145,9 +145,10 @@ impl<W: Write> Merge<W> {
     }
 
     fn indexes(&mut self, mut all: Vec<Definition>, bytes: &mut Vec<u8>) {
-        let differing = all
-            .iter()
-            .filter(|it| self.indexes.get(&it.name).is_some_and(|known| known != *it));
+        let differing = all.iter().filter(|index| {
+            let known = self.indexes.get(&index.name);
+            known.is_some_and(|known| known.without_epsilons() != index.without_epsilons())
+        });
         self.left_out.extend(differing.map(|it| {
             format!(
                 "another node's version of the index `{}`",

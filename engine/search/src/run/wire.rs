@@ -7,8 +7,6 @@
 //!
 //! A number has 8 bytes, in little-endian order. A string, a list and an option begin with their length.
 
-use std::borrow::Cow;
-
 use data::ids::IdSet;
 use data::key::slot::Slot;
 use data::table::hash::{HashSeed, hash};
@@ -22,7 +20,6 @@ use crate::filter::Statistics;
 use crate::index::Failures;
 use crate::pipeline::Row;
 use crate::plan::{Plan, Request};
-use crate::schema::{DEFAULT_EPSILON, Definition, Kind};
 
 /// Has to change with this format, and with the columns that a command gets.
 const REVISION: u64 = 1;
@@ -108,27 +105,15 @@ fn read_slots(reader: &mut Reader<'_>) -> Option<IdSet> {
     (words.len() <= usize::from(Slot::COUNT) / 64).then(|| IdSet::of_words(words))
 }
 
-/// Earlier releases drop the EPSILON of a schema, and have to arrive at the same fingerprint.
-fn without_epsilons(definition: &Definition) -> Cow<'_, Definition> {
-    let mut plain = Cow::Borrowed(definition);
-    for (number, field) in definition.fields.iter().enumerate() {
-        if let Kind::Vector(mut shape) = field.kind
-            && shape.epsilon != DEFAULT_EPSILON
-        {
-            shape.epsilon = DEFAULT_EPSILON;
-            plain.to_mut().fields[number].kind = Kind::Vector(shape);
-        }
-    }
-    plain
-}
-
 /// Differs if two nodes would make different plans of one command. Releases that know no strays thus ask for a later attempt.
 fn fingerprint(plan: &Plan, aim: Aim) -> u64 {
     let (mut bytes, terms) = (
         vec![plan.settings.dialect, plan.settings.scorer as u8],
         plan.legs.iter().flat_map(|it| &it.filter.terms),
     );
-    without_epsilons(&plan.index.definition)
+    plan.index
+        .definition
+        .without_epsilons()
         .creation()
         .iter()
         .flat_map(|it| it.as_args().iter())

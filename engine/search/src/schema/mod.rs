@@ -14,6 +14,8 @@ mod verbs;
 mod version;
 mod word_lists;
 
+use std::borrow::Cow;
+
 use data::ordered::OrderedSet;
 use data::value::Type;
 
@@ -107,6 +109,21 @@ impl Definition {
             self.is_json.into(),
             [&self.name[..], filter].into_iter().chain(prefixes),
         )
+    }
+
+    /// The form in which nodes compare an index. Earlier releases drop the EPSILON of a schema, so a node lacks it if it runs such
+    /// a release, or has loaded its snapshot.
+    pub fn without_epsilons(&self) -> Cow<'_, Definition> {
+        let mut plain = Cow::Borrowed(self);
+        for (number, field) in self.fields.iter().enumerate() {
+            if let Kind::Vector(mut shape) = field.kind
+                && shape.epsilon != DEFAULT_EPSILON
+            {
+                shape.epsilon = DEFAULT_EPSILON;
+                plain.to_mut().fields[number].kind = Kind::Vector(shape);
+            }
+        }
+        plain
     }
 
     /// Checks that all its features work here. Another server may have defined it.
