@@ -88,49 +88,30 @@ apply_ports() {
     fi
 }
 
-# read_access FILE [DEPTH]: sets `acl_file`, `default_user` and `file_password` from a configuration
-# file and those that it includes, or from an ACL file.
-read_access() {
-    local name rest
-    [ -f "$1" ] && [ -r "$1" ] && [ "${2:-0}" -lt 8 ] || return 0
-    while read -r name rest || [ -n "$name" ]; do
-        rest=${rest//[$'"\'\r']/}
-        case ${name,,} in
-            include) read_access "$rest" $((${2:-0} + 1)) ;;
-            aclfile) acl_file=$rest ;;
-            requirepass) file_password=$rest ;;
-            user) [[ $rest != default[[:space:]]* ]] || default_user=" ${rest//$'\t'/ } " ;;
-        esac
-    done <"$1"
+# Only the server knows what all its files and flags amount to, so it checks that none of them cancels the password of `variable`.
+require_password() {
+    export DARTER_PASSWORD_REQUIRED_BY=$variable
 }
 
-# apply_access PROGRAM ARGUMENT..
-apply_access() {
-    local word previous='' password=unset acl_file='' default_user='' file_password=''
-    read_access "${2:-}"
-    apply aclfile _ACLFILE
-    acl_file=${value:-$acl_file}
-    if lookup _OVERRIDES_FILE; then read_access "$value"; fi
+# apply_password PROGRAM ARGUMENT..
+apply_password() {
+    local word previous='' flag=unset
     for word; do
-        case $previous in
-            --requirepass) password=${word:+set} ;;
-            --aclfile) acl_file=$word ;;
-            --include) read_access "$word" ;;
-        esac
+        [ "$previous" != --requirepass ] || flag=${word:+set}
         previous=$word
     done
-    read_access "$acl_file"
-    if [ "$password" != set ] && lookup _PASSWORD DFLY_{requirepass,PASSWORD}; then
-        [ -n "$password" ] || fail "$variable is set, but an empty --requirepass overrides it"
-        if [[ -f $acl_file && -z $default_user ]]; then
-            fail "$variable has no effect beside an ACL file: add the user default to $acl_file"
-        elif [[ $default_user = *" nopass "* && $default_user = *" on "* ]]; then
-            fail "$variable has no effect, because a file gives the user default the rule nopass"
-        fi
+    if [ "$flag" != set ] && lookup _PASSWORD DFLY_{requirepass,PASSWORD}; then
+        [ -n "$flag" ] || fail "$variable is set, but an empty --requirepass overrides it"
         configure requirepass "$value"
-    elif [[ $password != set && -z $acl_file$default_user$file_password ]] && lookup_switch ALLOW_EMPTY_PASSWORD && [ "$value" = no ]; then
-        fail "$variable is no, but REDIS_PASSWORD is empty"
+        require_password
+    elif [ "$flag" != set ] && lookup_switch ALLOW_EMPTY_PASSWORD && [ "$value" = no ]; then
+        require_password
     fi
+}
+
+apply_access() {
+    local word
+    apply aclfile _ACLFILE
     if lookup _DISABLE_COMMANDS; then
         for word in ${value//,/ }; do configure rename-command "$word" ""; done
     fi
@@ -139,6 +120,7 @@ apply_access() {
 
 apply_persistence() {
     apply dir _DATA_DIR
+    directory=${value:-$directory}
     if lookup_switch _AOF_ENABLED; then configure appendonly "$value"; fi
     if lookup_switch _RDB_POLICY_DISABLED && [ "$value" = yes ]; then configure save ""; fi
     if lookup _RDB_POLICY; then
@@ -167,22 +149,45 @@ apply_replication() {
     apply replica-announce-port _REPLICA_PORT
 }
 
-# Without arguments, the variables and files of another image are all the configuration there is.
+# Without arguments, the variables of another image are all the configuration there is.
 # With arguments, they may come from an env_file that several services share.
 refuse_other_setups() {
-    local file remedy="run redis-sentinel with a configuration file"
+    local remedy="run redis-sentinel with a configuration file"
     refuse "use --cluster-enabled yes and redis-cli --cluster create" _NODES
     if ! lookup _REPLICATION_MODE; then
         for name in _{MASTER,PRIMARY}_{HOST,SET} _SENTINEL_{PASSWORD,QUORUM,TLS_ENABLED,ACLFILE}; do refuse "$remedy" "$name"; done
     fi
+}
+
+# has_only DIRECTORY PATTERN..: succeeds if each name in the directory matches one of the patterns.
+has_only() {
+    local pattern others=()
+    for pattern in lost+found "${@:2}"; do others+=(! -name "$pattern"); done
+    [ -d "$1" ] && [ -z "$(find "$1/" -mindepth 1 -maxdepth 1 "${others[@]}" -print -quit 2>&1)" ]
+}
+
+# check_mounts ARGUMENT..: reports the mounts that only another image uses by itself.
+check_mounts() {
+    local path report=fail words=" $* ${flags[*]} "
+    # A command or a file of the operator may use a mount in ways that this script can't see.
+    [[ $# = 0 && ${flags[0]:--} = -* && $words != *" --include"* ]] || report=note
     set +f
-    for file in /redis-stack.conf /opt/bitnami/*/{mounted-etc,etc}/*.conf /etc/keydb/keydb.conf; do
-        [ ! -e "$file" ] || fail "this image does not read $file by itself: give it as the command"
+    for path in /redis-stack.conf /opt/bitnami/*/{mounted-etc,etc}/*.conf /etc/keydb/keydb.conf; do
+        [[ ! -e $path || $words$lines = *"$path"* ]] || $report "this image does not read $path by itself: give it as the command"
     done
-    for file in /bitnami/*/data; do
-        [ ! -d "$file" ] || lookup _DATA_DIR || fail "this image does not use $file: mount it at /data, and set REDIS_AOF_ENABLED"
+    # A server that has saved here before may have a volume here, too.
+    [[ ! -e dump.rdb && ! -e appendonlydir ]] || report=note
+    for path in /bitnami/*/data /bitnami/{redis,valkey,keydb} /bitnami; do
+        [[ $path = */data && -d $path ]] || has_only "$path" || continue
+        [[ $words = *" --dir"[\ =]* || $path -ef . ]] || lookup _DATA_DIR ||
+            $report "this image does not use $path by itself: mount it at /data, and set REDIS_AOF_ENABLED"
     done
     set -f
+}
+
+# A read-only file, such as a mounted configuration, is no reason to refuse the start.
+give_to_redis() {
+    find "$1/" ! -user redis -execdir chown --no-dereference redis:redis {} + || note "some files in $1 keep their owner"
 }
 
 case ${1:--} in
@@ -202,7 +207,7 @@ if [ "${!#}" = - ]; then
 fi
 
 for name in ${DARTER_IGNORE_VARIABLES:-}; do unset "$name"; done
-lines='' applied='' flags=()
+lines='' applied='' flags=() directory=$PWD
 [ $# != 1 ] || [ -n "${DARTER_EXTRA_FLAGS:-}${input[*]}" ] || refuse_other_setups
 for name in REDIS_ARGS {REDIS,VALKEY,KEYDB}_EXTRA_FLAGS; do
     # shellcheck disable=SC2206 # The other images split at spaces, and know no quotes.
@@ -219,6 +224,7 @@ if [[ ${1##*/} = redis-sentinel || " $* ${flags[*]} " = *" --sentinel "* ]]; the
     # In a Sentinel's container, REDIS_PASSWORD is usually that of the monitored servers.
     apply requirepass _SENTINEL_PASSWORD
     [ -n "$value" ] || REDIS_PASSWORD='' apply requirepass REDIS_PASSWORD
+    [ -z "$value" ] || require_password
     [ -n "$value" ] || ! lookup _PASSWORD || note "$variable is not for a Sentinel: set REDIS_SENTINEL_PASSWORD or requirepass"
     apply aclfile _SENTINEL_ACLFILE
     apply_ports _SENTINEL
@@ -227,12 +233,14 @@ else
     for name in "${!DFLY_@}"; do
         [[ $name =~ ^DFLY_(requirepass|[A-Z]) ]] || refuse "use DARTER_EXTRA_FLAGS" "$name"
     done
-    apply_access "$@" "${flags[@]}"
+    apply_access
     apply_ports ''
     apply_persistence
     apply_replication
     apply include _OVERRIDES_FILE
+    apply_password "$@" "${flags[@]}"
 fi
+check_mounts "${@:2}" "${input[@]}"
 if [ -n "$lines" ]; then
     if [ ${#input[@]} != 0 ] || [ "${2:-}" = - ]; then
         fail "parameters on standard input can't be combined with$applied"
@@ -250,12 +258,15 @@ if [ "$EUID" = 0 ] && [ -z "${SKIP_DROP_PRIVS:-}" ]; then
         note "the server runs as root, because the container may not change its user"
         as_user=()
     elif [ -z "${SKIP_FIX_PERMS:-}" ]; then
-        # A read-only file, such as a mounted configuration, is no reason to refuse the start.
-        find /data ! -user redis -execdir chown --no-dereference redis:redis {} + || note "some files in /data keep their owner"
+        give_to_redis /data
+        # A directory that is shared, as /tmp, or has other files, as / or a mounted project, is not the server's own.
+        if [[ ! $directory -ef /data && ! -k $directory ]] && has_only "$directory" appendonlydir '*.'{rdb,aof,conf,toml,acl,log}{,'.*'}; then
+            give_to_redis "$directory"
+        fi
     fi
 fi
 # A cache needs no files, and `dir` may name another folder.
-"${as_user[@]}" test -w . || note "user $("${as_user[@]}" id -u) can't write to $PWD, so the server can't save there"
+"${as_user[@]}" test -w "$directory" || note "user $("${as_user[@]}" id -u) can't write to $directory, so the server can't save there"
 
 # Another mask than the usual one is the operator's choice.
 [ "$(umask)" != 0022 ] || umask 0077

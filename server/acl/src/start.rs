@@ -10,6 +10,12 @@ use config::Settings;
 use config::directive::{Directive, Fatal};
 use config::topic::security::ChannelsOfNewUsers;
 
+/// Environment variable in which the image or the chart names its setting that asks for a password.
+pub const PASSWORD_REQUIRED_BY: &str = "DARTER_PASSWORD_REQUIRED_BY";
+
+/// Rules that let a client do no more than check the server's health and log in.
+const HARMLESS_RULES: [&[u8]; 4] = [b"+ping", b"+auth", b"+hello", b"+quit"];
+
 /// Checks `user` lines, except for names of commands, which are not known yet.
 ///
 /// # Errors
@@ -87,6 +93,65 @@ pub fn users(settings: &Settings, lines: &[Directive]) -> Result<Users, String> 
         }
     }
     Ok(users)
+}
+
+/// Keeps files and flags from silently cancelling the password that `setting` asks for. `written` has the values of all
+/// `requirepass` lines.
+///
+/// # Errors
+/// Clients would need no password.
+pub fn require_password(
+    users: &mut Users,
+    settings: &Settings,
+    written: &[Vec<u8>],
+    setting: &str,
+) -> Result<(), String> {
+    let default = User::clone(users.default_user());
+    let aclfile = &settings.security.aclfile;
+    let remedy = if !aclfile.is_empty() {
+        let path = aclfile.as_path().display();
+        format!("give the user default the password in {path}")
+    } else if password(settings).is_some() {
+        "remove the line `user default` from the configuration".to_owned()
+    } else {
+        "set one, as requirepass is empty".to_owned()
+    };
+    let grants_access = |rule: &[u8]| rule.starts_with(b"+") && !HARMLESS_RULES.contains(&rule);
+    if default.is_open()
+        && default
+            .line()
+            .split(|byte| *byte == b' ')
+            .any(grants_access)
+    {
+        return Err(format!(
+            "{setting} asks for a password, but clients would need none: {remedy}"
+        ));
+    }
+    let Some(new) = password(settings).filter(|new| default.is_enabled() && !default.admits(new))
+    else {
+        return Ok(());
+    };
+    // A rewritten file repeats its `requirepass` in a `user` line. Any other password is the operator's choice: to replace it
+    // could give the rights of `default` to the clients of another user.
+    let repeated = written
+        .iter()
+        .find(|old| aclfile.is_empty() && default.admits(old));
+    let Some(old) = repeated else {
+        tracing::warn!(
+            "The password of {setting} has no effect, as the user default has its own. To use it, {remedy}"
+        );
+        return Ok(());
+    };
+    let removal = [b"<", old.as_slice()].concat();
+    let addition = [b">", new].concat();
+    users
+        .set(
+            default.name(),
+            &[removal.as_slice(), addition.as_slice()],
+            new_channels(settings),
+        )
+        .map_err(|_| format!("The password of {setting} can't replace the former one: {remedy}"))?;
+    Ok(())
 }
 
 fn message(name: &[u8], why: &SetError) -> String {

@@ -2,9 +2,11 @@
 
 use crate::start::Launched;
 use acl::start;
+use acl::users::Users;
 use bus::Node;
 use bus::exchange::Exchange;
 use config::Settings;
+use config::load::Deferred;
 use config::resources::automatic_cores;
 use config::topic::threads::{Threads, background_processors};
 use engine::id::Id;
@@ -46,8 +48,7 @@ fn run(launched: &mut Launched) -> Result<(), Ended> {
         true => sentinel::core_settings(&launched.loaded.settings),
         false => launched.loaded.settings.clone(),
     };
-    let users = start::users(&settings, &launched.loaded.deferred.users)
-        .map_err(|why| users_failed(&settings, why))?;
+    let users = first_users(&settings, &launched.loaded.deferred)?;
     let cores = match settings.threads.cores {
         0 => automatic_cores(available_cores()),
         cores => cores,
@@ -152,6 +153,16 @@ fn users_failed(settings: &Settings, why: String) -> Ended {
         true => Ended::Failed(why),
         false => Ended::bad_file(&settings.security.aclfile, why),
     }
+}
+
+fn first_users(settings: &Settings, deferred: &Deferred) -> Result<Users, Ended> {
+    let mut users =
+        start::users(settings, &deferred.users).map_err(|why| users_failed(settings, why))?;
+    let setting = std::env::var(start::PASSWORD_REQUIRED_BY).unwrap_or_default();
+    if !setting.is_empty() {
+        start::require_password(&mut users, settings, &deferred.passwords, &setting)?;
+    }
+    Ok(users)
 }
 
 fn new_process(

@@ -71,6 +71,8 @@ pub struct Deferred {
     pub renamed_commands: Vec<Directive>,
     /// `user name rule ..`.
     pub users: Vec<Directive>,
+    /// The values of all `requirepass` lines, also the overridden ones, which a `user` line may repeat.
+    pub passwords: Vec<Vec<u8>>,
     /// `sentinel option ..`, in Sentinel mode.
     pub sentinel: Vec<Directive>,
 }
@@ -182,6 +184,9 @@ impl Loader {
     }
 
     fn take(&mut self, directive: Directive) -> Result<(), Fatal> {
+        if directive.name.eq_ignore_ascii_case(b"requirepass") {
+            self.deferred.passwords.extend_from_slice(&directive.words);
+        }
         if let Some(row) = catalogue::find(&directive.name) {
             return self
                 .assign(row, &directive)

@@ -9,7 +9,7 @@
 
 use crate::orphans;
 use crate::start::prepare;
-use acl::start::password;
+use acl::start::{PASSWORD_REQUIRED_BY, password};
 use config::Settings;
 use config::command_line::Sources;
 use config::directive::Directive;
@@ -102,6 +102,8 @@ impl ChildSentinel {
         command.arg(&self.file).current_dir(&self.folder);
         command.args(["--sentinel", "--daemonize", "no", "--supervised", "no"]);
         command.env(PARENT, std::process::id().to_string());
+        // The server's password is not meant for its Sentinel.
+        command.env_remove(PASSWORD_REQUIRED_BY);
         command.stdin(Stdio::null());
         let mut pause = FIRST_PAUSE;
         loop {
