@@ -19,6 +19,9 @@ template:
       - name: {{ $job.script }}
         {{- include "darter.container" . | nindent 8 }}
           - {name: PODS, value: "{{ include "darter.pods" . }}"}
+          {{- if and (ne .Values.architecture "single") (ne $job.script "settle") }}
+          - {name: COPIES, value: "{{ int (get .Values .Values.architecture).replicasBeforeReply }}"}
+          {{- end }}
           {{- with $s3.endpoint }}
           - {name: AWS_ENDPOINT_URL_S3, value: {{ quote . }}}
           {{- end }}
@@ -48,8 +51,14 @@ template:
           {{- if $job.claim }}
           - {name: backups, mountPath: /backups}
           {{- end }}
+          {{- if eq $job.script "shrink" }}
+          - {name: installed, mountPath: /installed, readOnly: true}
+          {{- end }}
     volumes:
       {{- include "darter.volumes" (dict "root" . "optional" (eq $job.script "shrink")) | nindent 6 }}
+      {{- if eq $job.script "shrink" }}
+      - {name: installed, configMap: {name: {{ include "darter.name" . }}, optional: true}}
+      {{- end }}
       {{- with $job.claim }}
       - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
       {{- end }}

@@ -5,7 +5,7 @@ metadata:
   labels: {{- include "darter.labels" . | nindent 4 }}
 data:
   {{- include "darter.files" . | nindent 2 }}
-  {{- if eq .Values.architecture "cluster" }}
+  {{- if ne .Values.architecture "single" }}
   # A change of this alone restarts no pod.
   pods: "{{ include "darter.pods" . }}"
   {{- end }}

@@ -382,6 +382,41 @@ fn the_primary_may_be_the_first_or_the_last_to_change_the_parameter() {
     }
 }
 
+/// The chart's script `shrink` takes the votes from its last pods in this way.
+#[test]
+#[ignore = "starts processes"]
+fn a_member_that_leaves_with_its_name_in_capitals_is_not_invited_back() {
+    let [primary, guest, _member] = group(1);
+    let port = primary.server.address().port();
+    let lines = format!("replicaof 127.0.0.1 {port}\nreplica-announce-ip localhost");
+    let leaving = Node::start("group", 1, &lines);
+    until_counted(&primary.server, 3);
+    order(
+        &leaving.server,
+        "CONFIG SET replica-announce-ip LOCALHOST replicas-before-reply 0",
+    );
+    let online = format!(
+        "ip=LOCALHOST,port={},state=online",
+        leaving.server.address().port()
+    );
+    until("the replica is back", || {
+        primary.say("INFO replication").contains(&online)
+    });
+    // The invitation of another replica shows that the primary has looked at all of them.
+    order(&guest.server, "CONFIG SET replicas-before-reply 0");
+    let log = || fs::read_to_string(primary.scene.path("log")).unwrap();
+    let invitation = |node: &Node| {
+        format!(
+            ":{} lacks replicas-before-reply",
+            node.server.address().port()
+        )
+    };
+    until("the other replica is invited", || {
+        log().contains(&invitation(&guest))
+    });
+    assert!(!log().contains(&invitation(&leaving)));
+}
+
 #[test]
 #[ignore = "starts processes"]
 fn a_promoted_replica_without_the_parameter_is_followed_by_members() {
