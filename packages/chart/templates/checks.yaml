@@ -11,8 +11,8 @@
 {{- if and (.Values.tier).enabled (regexMatch "^0+[a-zA-Z]*$" .Values.maxmemory) }}
   {{- fail "tier needs maxmemory" }}
 {{- end }}
-{{- if and (.Values.restore).path (not (.Values.restore).existingClaim) }}
-  {{- fail "restore.path needs restore.existingClaim" }}
+{{- if and (.Values.restore).path (not (or (.Values.restore).existingClaim (.Values.restore).url)) }}
+  {{- fail "restore.path needs restore.existingClaim or restore.url" }}
 {{- end }}
 {{- if and .Values.auth.secondPassword .Values.auth.existingSecret }}
   {{- fail "With auth.existingSecret, put the second password into that Secret, under second-password" }}

@@ -13,6 +13,7 @@ VARIANTS = (
     "tls.existingSecret=mine",
     "auth.enabled=false,nameOverride=cache,acl.existingSecret=users,networkPolicy.enabled=true,networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8",
     "backup.schedule=@daily,backup.existingClaim=a,restore.existingClaim=a,extraVolumes[0].name=b,extraVolumeMounts[0].name=b,extraVolumeMounts[0].mountPath=/b",
+    "restore.url=s3://bucket/prefix,restore.path=monday",
     "tier.enabled=true,tier.size=1Ti,tier.storageClass=fast",
     "architecture=cluster,plainService.enabled=true,plainService.type=LoadBalancer,plainService.annotations.a=b",
     "sentinel.pods=5,cluster.shards=5,cluster.replicasPerShard=0,persistence.storageClass=fast",
