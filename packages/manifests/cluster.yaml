@@ -124,6 +124,22 @@ data:
         [ ! -e /acl/sentinel.acl ] || echo "include /acl/sentinel.acl"
     } >/run/darter/sentinel.conf
     
+    # The Sentinel has saved what share-password told it. That would override a Secret that has returned to its former password.
+    saved="^(sentinel|replaces [^ ]+) \"?(sentinel-pass|auth-pass\"? \"?${GROUP:-})\"?( |\$)"
+    if grep -Eqs "$saved" /data/sentinel.conf.state; then
+        sed -Ei "/$saved/d" /data/sentinel.conf.state
+        sync /data/sentinel.conf.state
+    fi
+    
+    if [ -n "$password" ]; then
+        export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
+        # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
+        if [ "$ARCHITECTURE" = sentinel ] && grep -Eis '^\s*user\s+"?default"?\s' /acl/sentinel.acl | grep -iw on | grep -iw nopass |
+            grep -Eiq '\s(\+@all|allcommands)(\s+[^-[:space:]]\S*)*\s*$'; then
+            fail "auth.enabled asks for a password, but sentinel.acl gives the user default all commands with nopass. Remove that line"
+        fi
+    fi
+    
     if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then
         : >/run/darter/password
         bash /etc/darter/share-password &
@@ -149,19 +165,34 @@ data:
         [ "$(REDISCLI_AUTH=$former cli "$1" -p "$2" <<<"acl setuser default $(quoted ">$password")")" = OK ]
     }
     
+    # A change closes the Sentinel's links, so one that has the password is left alone.
+    switch_sentinel() {
+        local used
+        used=$(cli "$1" -p 26379 sentinel config get sentinel-pass) && [ "$used" != "$(printf 'sentinel-pass\n%s' "$password")" ] || return 0
+        [ "$(cli "$1" -p 26379 <<<"sentinel set $GROUP auth-pass $word")" = OK ] &&
+            [ "$(cli "$1" -p 26379 <<<"sentinel config set sentinel-pass $word")" = OK ]
+    }
+    
+    switch_server() {
+        local used
+        if used=$(cli "$1" config get masterauth); then
+            [ "$used" != "$(printf 'masterauth\n%s' "$password")" ] || return 0
+            [ "$(cli "$1" <<<"config set masterauth $word")" = OK ] && echo "The pod at $1 logs in with the new password now"
+        elif [[ $password != "$former" && $used =~ ^(ERR|NOPERM) ]]; then
+            echo "The pod at $1 logs in with the former password until it restarts, so writes may pause then: $used"
+        fi
+    }
+    
     share() {
-        local address addresses port used word
+        local address addresses port word
         addresses=$(getent ahosts "$DOMAIN" | cut -d ' ' -f 1 | sort -u) || return
         word=$(quoted "$password")
         for address in $addresses; do
             for port in 6379 ${GROUP:+26379}; do accepts "$address" "$port" || return; done
         done
         for address in $addresses; do
-            used=$(cli "$address" config get masterauth) && [ "$used" != "$(printf 'masterauth\n%s' "$password")" ] || continue
-            [ -z "${GROUP:-}" ] || printf '%s\n' "sentinel set $GROUP auth-pass $word" "sentinel config set sentinel-pass $word" |
-                [ "$(cli "$address" -p 26379)" = $'OK\nOK' ] || return
-            [ "$(cli "$address" <<<"config set masterauth $word")" = OK ] || return
-            echo "The pod at $address logs in with the new password now"
+            [ -z "${GROUP:-}" ] || switch_sentinel "$address" || return
+            switch_server "$address" || return
         done
     }
     
@@ -199,6 +230,15 @@ data:
     all_lines() { printf '%s\n' "${views[@]}"; }
     follow() { ask "$me" cluster replicate "$1" >/dev/null && echo "This node replicates $1 now"; }
     
+    # An election needs a majority of the primaries. Only if all pods answer is it certain that the missing ones will never vote.
+    promote() {
+        local mode=force voters primaries
+        voters=$(printf '%s\n' "${owns[@]}" | grep -c .)
+        primaries=$(awk 'NF > 8' <<<"${views[$1]}" | wc -l)
+        ((${#ids[@]} < PODS || 2 * voters > primaries)) || mode=takeover
+        echo "$voters of $primaries primaries answer. CLUSTER FAILOVER ${mode^^} on $NAME-$1: $(ask "$1" cluster failover $mode)"
+    }
+    
     # Replicas that have restarted, too, would wait for their primary, whose data is gone.
     replace_lost_owner() {
         local id=${lost_owner%% *} pod best range
@@ -206,7 +246,7 @@ data:
             [ "${follows[pod]}" != "$id" ] || echo "$(ask "$pod" info replication | grep -oP '^master_repl_offset:\K\d+') $pod"
         done | sort -n | tail -n 1)
         if [ -n "$best" ]; then
-            ((SECONDS - ${orphaned_since:=$SECONDS} < 15)) || { orphaned_since=''; ask "${best##* }" cluster failover force; }
+            ((SECONDS - ${orphaned_since:=$SECONDS} < 15)) || { orphaned_since=''; promote "${best##* }"; }
         elif ((me == first && ${#ids[@]} == PODS)); then
             echo "No replica is left of $id. Its keys are lost, and this node takes its slots"
             ask "$me" cluster forget "$id" >/dev/null
@@ -321,7 +361,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 40e77f3dbbeaf56d36d456bb13e987a3224f4793333459a944da5981fdb2490b
+        darter/files: a67d27eabe544d74520856b70281499c2cc52c508f77c6348e4bc3045b142d84
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

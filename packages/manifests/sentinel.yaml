@@ -125,6 +125,22 @@ data:
         [ ! -e /acl/sentinel.acl ] || echo "include /acl/sentinel.acl"
     } >/run/darter/sentinel.conf
     
+    # The Sentinel has saved what share-password told it. That would override a Secret that has returned to its former password.
+    saved="^(sentinel|replaces [^ ]+) \"?(sentinel-pass|auth-pass\"? \"?${GROUP:-})\"?( |\$)"
+    if grep -Eqs "$saved" /data/sentinel.conf.state; then
+        sed -Ei "/$saved/d" /data/sentinel.conf.state
+        sync /data/sentinel.conf.state
+    fi
+    
+    if [ -n "$password" ]; then
+        export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
+        # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
+        if [ "$ARCHITECTURE" = sentinel ] && grep -Eis '^\s*user\s+"?default"?\s' /acl/sentinel.acl | grep -iw on | grep -iw nopass |
+            grep -Eiq '\s(\+@all|allcommands)(\s+[^-[:space:]]\S*)*\s*$'; then
+            fail "auth.enabled asks for a password, but sentinel.acl gives the user default all commands with nopass. Remove that line"
+        fi
+    fi
+    
     if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then
         : >/run/darter/password
         bash /etc/darter/share-password &
@@ -150,19 +166,34 @@ data:
         [ "$(REDISCLI_AUTH=$former cli "$1" -p "$2" <<<"acl setuser default $(quoted ">$password")")" = OK ]
     }
     
+    # A change closes the Sentinel's links, so one that has the password is left alone.
+    switch_sentinel() {
+        local used
+        used=$(cli "$1" -p 26379 sentinel config get sentinel-pass) && [ "$used" != "$(printf 'sentinel-pass\n%s' "$password")" ] || return 0
+        [ "$(cli "$1" -p 26379 <<<"sentinel set $GROUP auth-pass $word")" = OK ] &&
+            [ "$(cli "$1" -p 26379 <<<"sentinel config set sentinel-pass $word")" = OK ]
+    }
+    
+    switch_server() {
+        local used
+        if used=$(cli "$1" config get masterauth); then
+            [ "$used" != "$(printf 'masterauth\n%s' "$password")" ] || return 0
+            [ "$(cli "$1" <<<"config set masterauth $word")" = OK ] && echo "The pod at $1 logs in with the new password now"
+        elif [[ $password != "$former" && $used =~ ^(ERR|NOPERM) ]]; then
+            echo "The pod at $1 logs in with the former password until it restarts, so writes may pause then: $used"
+        fi
+    }
+    
     share() {
-        local address addresses port used word
+        local address addresses port word
         addresses=$(getent ahosts "$DOMAIN" | cut -d ' ' -f 1 | sort -u) || return
         word=$(quoted "$password")
         for address in $addresses; do
             for port in 6379 ${GROUP:+26379}; do accepts "$address" "$port" || return; done
         done
         for address in $addresses; do
-            used=$(cli "$address" config get masterauth) && [ "$used" != "$(printf 'masterauth\n%s' "$password")" ] || continue
-            [ -z "${GROUP:-}" ] || printf '%s\n' "sentinel set $GROUP auth-pass $word" "sentinel config set sentinel-pass $word" |
-                [ "$(cli "$address" -p 26379)" = $'OK\nOK' ] || return
-            [ "$(cli "$address" <<<"config set masterauth $word")" = OK ] || return
-            echo "The pod at $address logs in with the new password now"
+            [ -z "${GROUP:-}" ] || switch_sentinel "$address" || return
+            switch_server "$address" || return
         done
     }
     
@@ -184,6 +215,8 @@ data:
     sentinel down-after-milliseconds mymaster 5000
     sentinel failover-timeout mymaster 60000
     sentinel parallel-syncs mymaster 3
+  # A change of this alone restarts no pod.
+  pods: "3"
 
 ---
 # Source: darter/templates/services.yaml
@@ -254,7 +287,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 29aed2dc42ddaaf57649227b292fd53843a740d1c7d73bf1d50f0946422fe8ea
+        darter/files: c7583004ce05cfcc97f5b2371164c3525db4d429164f750b47045bdd78a6aee5
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

@@ -101,6 +101,22 @@ data:
         [ ! -e /acl/sentinel.acl ] || echo "include /acl/sentinel.acl"
     } >/run/darter/sentinel.conf
     
+    # The Sentinel has saved what share-password told it. That would override a Secret that has returned to its former password.
+    saved="^(sentinel|replaces [^ ]+) \"?(sentinel-pass|auth-pass\"? \"?${GROUP:-})\"?( |\$)"
+    if grep -Eqs "$saved" /data/sentinel.conf.state; then
+        sed -Ei "/$saved/d" /data/sentinel.conf.state
+        sync /data/sentinel.conf.state
+    fi
+    
+    if [ -n "$password" ]; then
+        export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
+        # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
+        if [ "$ARCHITECTURE" = sentinel ] && grep -Eis '^\s*user\s+"?default"?\s' /acl/sentinel.acl | grep -iw on | grep -iw nopass |
+            grep -Eiq '\s(\+@all|allcommands)(\s+[^-[:space:]]\S*)*\s*$'; then
+            fail "auth.enabled asks for a password, but sentinel.acl gives the user default all commands with nopass. Remove that line"
+        fi
+    fi
+    
     if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then
         : >/run/darter/password
         bash /etc/darter/share-password &
@@ -179,7 +195,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 4737cfc66de20eb801668bc97ffdc7b1ad2af42a1aeb907e5c986d37d999b86f
+        darter/files: 44eb1a3f904b7e2aed9fb932aec93526999c6ce39847e82f026481469574d0c1
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

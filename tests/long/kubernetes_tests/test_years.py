@@ -27,13 +27,14 @@ class Years:
 
     def test_new_password(self) -> None:
         release, new = self.release, f"{PASSWORD} 2"
-        release.passwords = [new, PASSWORD]
+        former = release.passwords[0]
+        release.passwords = [new, former]
         with writing(release):
             release.apply(auth={"password": new})
         release.passwords = [new]
         for pod in release.pods():
             for port in (6379, 26379) if release.architecture == "sentinel" else (6379,):
-                self.assertRaisesRegex(ReplyError, "WRONGPASS", release.ask, pod, "AUTH", PASSWORD, port=port)
+                self.assertRaisesRegex(ReplyError, "WRONGPASS", release.ask, pod, "AUTH", former, port=port)
 
     def test_more_pods_a_rollback_and_again_with_their_old_volumes(self) -> None:
         release, before, pods = self.release, dict(self.release.values), self.release.pods()
@@ -45,6 +46,22 @@ class Years:
                 release.values = dict(before)
                 shrink()
             self.assertEqual(release.pods(), pods)
+
+    def test_fewer_pods_right_after_an_edit_of_the_secret(self) -> None:
+        release, before = self.release, dict(self.release.values)
+        with writing(release):
+            release.apply(**self.larger)
+            release.settle()
+            new = self.edit_secret(f"{PASSWORD} 3")
+            release.values = before
+            release.apply(auth={"password": new})
+        release.passwords = [new]
+
+    def edit_secret(self, password: str) -> str:
+        """New pods see the password at once, and running ones about a minute later."""
+        self.release.passwords = [password, *self.release.passwords]
+        self.release.kubectl("patch", "secret", "darter", "-p", json.dumps({"stringData": {"password": password}}))
+        return password
 
     def prefer(self, pod: str) -> None:
         """Makes a pod the primary of a group, so that it has to hand over before it is removed."""
@@ -69,9 +86,32 @@ class Years:
 class GroupYears(Installed, Years):
     values, larger = {"architecture": "sentinel"} | QUICK, {"sentinel": {"pods": 5}}
 
+    def test_a_password_that_is_taken_back(self) -> None:
+        release, former = self.release, self.release.passwords[0]
+        with release.keeping_logs():
+            mistake = self.edit_secret("mistake")
+            until("the pods to use it", lambda: all(release.ask(pod, "CONFIG", "GET", "masterauth")[1] == mistake for pod in release.pods()))
+            self.edit_secret(former)
+            release.kubectl("delete", "pod", *release.pods())
+            release.passwords = [former]
+            release.settle()
+            until("a quorum", lambda: all(release.ask(pod, "SENTINEL", "CKQUORUM", "mymaster", port=26379) for pod in release.pods()))
+
 
 class ClusterYears(Installed, Years):
     values, larger = {"architecture": "cluster"} | QUICK, {"cluster": {"shards": 4}}
+
+    def test_most_primaries_lose_their_volumes(self) -> None:
+        release = self.release
+        with writing(release) as writers:
+            pods = release.primaries()[1:]
+        with release.keeping_logs():
+            for pod in pods:
+                release.ask(pod, "CONFIG", "SET", "shutdown-on-sigterm", "nosave now")
+                release.kubectl("delete", "pvc", f"data-{pod}", "--wait=false")
+            release.kubectl("delete", "pod", *pods)
+            release.settle()
+            self.assertEqual([writer.lost() for writer in writers], [set()] * len(writers))
 
 
 class ClusterWithoutReplicas(Installed):
