@@ -10,6 +10,8 @@ use crate::table::cell::prefetch;
 
 /// Most copies of other vectors that a walk keeps besides its width.
 const MAX_COPIES: usize = 2000;
+/// The width of the search in layer 1 for [`Walk::start_broadly`].
+const APPROACH_WIDTH: usize = 32;
 
 /// A node with its distance. Nearer ones are less.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,6 +67,8 @@ pub struct Walk {
     /// Nodes with the same vector as the one that led to them. In `best` they would leave no room for other directions.
     copies: Vec<Near>,
     seen: IdSet,
+    /// A walk in the layer above, at whose results this one begins.
+    approach: Option<Box<Walk>>,
 }
 
 impl Walk {
@@ -78,6 +82,7 @@ impl Walk {
             best: BinaryHeap::new(),
             copies: Vec::new(),
             seen: IdSet::default(),
+            approach: None,
         }
     }
 
@@ -86,6 +91,11 @@ impl Walk {
             layer,
             ..Walk::new(width, None)
         }
+    }
+
+    /// Lets it begin at several nodes. If the links were chosen by another distance, greedy steps often end in the wrong cluster.
+    pub fn start_broadly(&mut self) {
+        self.approach = Some(Walk::in_layer(self.layer + 1, APPROACH_WIDTH).into());
     }
 
     /// Number of nodes whose distances it has computed.
@@ -124,13 +134,23 @@ impl Walk {
         nodes: usize,
         mut accepts: impl FnMut(u32) -> bool,
     ) -> bool {
+        let mut starts = Vec::new();
+        if let Some(approach) = &mut self.approach {
+            // A closure's type would make the instances of this function endless.
+            let accepts_all: fn(u32) -> bool = |_| true;
+            if !approach.step(graph, space, target, nodes, accepts_all) {
+                return false;
+            }
+            starts.extend(approach.best.iter().map(|near| near.id()));
+            self.approach = None;
+        }
         if self.seen.is_empty()
             && let Some(start) = graph.descend(space, target, self.layer)
         {
             self.seen = IdSet::with_room(graph.end());
             self.seen.insert(start.id());
             self.offer(start, &mut accepts);
-            for &id in space.landmarks() {
+            for &id in starts.iter().chain(space.landmarks()) {
                 if graph.has(id, self.layer) && self.seen.insert(id) {
                     self.offer(Near::of(space, target, id), &mut accepts);
                 }

@@ -15,7 +15,7 @@ use data::ids::Column;
 use data::nearest::Space;
 use data::table::hash::{HashSeed, hash};
 
-use super::vectors::Vectors;
+use super::vectors::{MAX_EQUAL_RATIO, Vectors};
 use crate::Budget;
 use crate::schema::{Definition, Kind, Metric};
 
@@ -28,9 +28,8 @@ const CHUNK_BYTES: usize = 16 << 10;
 /// Higher ids are not restored, as the table of their new ids would be large however few they are.
 const MAX_ID: u32 = 1 << 30;
 /// Begins a graph whose links suit vectors of any length. It has the form of a node above [`MAX_ID`], which all releases skip.
+/// Without it, a graph for IP is restored only for vectors of equal length.
 const ANY_LENGTH_MARK: [u8; 17] = *b"\xff\xff\xff\xffanylngth\0\0\x01\0\0";
-/// A graph for IP without that mark is linked anew if the squares of two vectors differ by more than this factor.
-const MAX_UNMARKED_RATIO: f64 = 1.05;
 
 /// Equal for fields that can use each other's graphs. None for a field without vectors.
 pub(crate) fn label(definition: &Definition, field: usize) -> Option<u64> {
@@ -191,7 +190,7 @@ impl Restoration {
                 });
                 if !self.suits_any_length
                     && vectors.points.shape.metric == Metric::InnerProduct
-                    && self.max_square > self.min_square * MAX_UNMARKED_RATIO
+                    && self.max_square > self.min_square * MAX_EQUAL_RATIO
                 {
                     return true;
                 }

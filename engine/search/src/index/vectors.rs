@@ -32,6 +32,8 @@ const NODE_WORK: usize = 300;
 const MAX_LANDMARKS: usize = 8;
 /// For [`LinkSpace`], no vector has a smaller square, so that a vector of zeros has finite distances.
 const MIN_SQUARE: f64 = 1e-30;
+/// Vectors count as equally long while their squares differ by at most this factor.
+pub(super) const MAX_EQUAL_RATIO: f64 = 1.05;
 
 /// The vector of a query.
 pub(crate) struct Probe {
@@ -101,7 +103,7 @@ pub(crate) struct Points {
     /// By node.
     column: Column<Point>,
     uppers: Uppers,
-    /// Linked nodes with the longest vectors for IP, or the shortest for L2, the most extreme first. Such a vector
+    /// For IP: the linked nodes with the longest vectors, the longest first. Such a vector
     /// answers many queries, but has no more links than any other.
     landmarks: Vec<u32>,
 }
@@ -113,12 +115,10 @@ impl Points {
 
     /// One node for each length is enough, as the insertions of the others have begun there.
     fn offer_landmark(&mut self, node: u32) {
-        let sign = match self.shape.metric {
-            Metric::Cosine => return,
-            Metric::Euclidean => 1.0,
-            Metric::InnerProduct => -1.0,
-        };
-        let rank = |node: u32| sign * self.column[node].square;
+        if self.shape.metric != Metric::InnerProduct {
+            return;
+        }
+        let rank = |node: u32| -self.column[node].square;
         let order = |other: &u32| rank(*other).total_cmp(&rank(node));
         if rank(node).is_finite()
             && let Err(place) = self.landmarks.binary_search_by(order)
@@ -302,9 +302,9 @@ impl Space for Sketches<'_> {
     }
 }
 
-/// The distances by which nodes choose their links: for L2 and IP, the squared Euclidean distance divided by both lengths.
+/// The distances by which nodes choose their links: for IP, the squared Euclidean distance divided by both lengths.
 ///
-/// By the field's own metric, all nodes would want the same few neighbours: the longest vectors with IP, and the shortest with L2.
+/// By the inner product, all nodes would want the same few neighbours: the longest vectors.
 /// Links are mutual, so those nodes would be full, and have no links among each other. This distance grows only with the angle and
 /// with the ratio of the lengths, so it favours no length. For vectors of one length it has the order of the field's metric.
 struct LinkSpace<'a> {
@@ -322,7 +322,7 @@ impl Space for LinkSpace<'_> {
     #[inline]
     fn distance(&self, one: &Point, other: &Point) -> f32 {
         let shape = &self.points.shape;
-        if shape.metric == Metric::Cosine {
+        if shape.metric != Metric::InnerProduct {
             return self.points.sketches().distance(one, other);
         }
         let squared = match one.sketch.squared_distance(&other.sketch) {
@@ -624,6 +624,16 @@ impl Vectors {
     /// Invariant: the field has a graph.
     pub(crate) fn graph(&self) -> &Graph {
         self.graph.as_ref().expect("the field has a graph")
+    }
+
+    /// True if a sample shows that [`LinkSpace`] has another order than the field's metric.
+    pub(crate) fn has_unequal_lengths(&self) -> bool {
+        const SAMPLE: usize = 8;
+        let square = |node| self.points.point(node).square;
+        self.points.landmarks.first().is_some_and(|longest| {
+            let mut sample = self.graph().nodes().iter().take(SAMPLE);
+            sample.any(|node| square(node) * MAX_EQUAL_RATIO < square(*longest))
+        })
     }
 
     /// Begins to link a waiting vector.

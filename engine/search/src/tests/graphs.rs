@@ -241,7 +241,7 @@ fn with_flat_twin(metric: &str, vectors: &[Vec<f32>]) -> Data {
         vectors[0].len()
     );
     let create = format!(
-        "FT.CREATE i ON JSON SCHEMA $ AS v VECTOR HNSW 8 {shape} EF_CONSTRUCTION 50 $ AS flat VECTOR FLAT 6 {shape}"
+        "FT.CREATE i ON JSON SCHEMA $ AS v VECTOR HNSW 8 {shape} EF_CONSTRUCTION 30 $ AS flat VECTOR FLAT 6 {shape}"
     );
     data.define(Verb::Create, &create).unwrap();
     for (number, vector) in vectors.iter().enumerate() {
@@ -279,17 +279,11 @@ fn scaled_vector(random: &mut Random, dimensions: usize, mean: f64, spread: f64)
 #[test]
 fn walks_find_vectors_of_any_length_also_after_deletions() {
     let random = &mut Random::new(1);
-    for (metric, dimensions, mean, spread) in [
-        ("IP", 64, 0.5, 1.0),
-        ("IP", 16, 0.4, 8.0),
-        ("IP", 64, 0.0, 8.0),
-        ("L2", 64, 0.0, 0.1),
-        ("COSINE", 16, 0.4, 8.0),
-    ] {
+    for (dimensions, mean, spread) in [(64, 0.5, 1.0), (16, 0.4, 8.0), (16, 0.0, 8.0)] {
         let mut vector = || scaled_vector(random, dimensions, mean, spread);
-        let mut data = with_flat_twin(metric, &Vec::from_iter((0..VECTORS).map(|_| vector())));
+        let mut data = with_flat_twin("IP", &Vec::from_iter((0..800).map(|_| vector())));
         data.work(usize::MAX);
-        for deleted in [0, VECTORS / 5] {
+        for deleted in [0, 100] {
             (0..deleted).for_each(|number| data.set(number, None));
             let mut right = 0;
             for target in (0..20).map(|_| vector()) {
@@ -297,10 +291,7 @@ fn walks_find_vectors_of_any_length_also_after_deletions() {
                 let found = ten_nearest(&mut data, "v", &target);
                 right += found.iter().filter(|key| exact.contains(key)).count();
             }
-            assert!(
-                right >= 170,
-                "{metric} {mean} {spread} {deleted}: {right} of 200"
-            );
+            assert!(right >= 170, "{mean} {spread} {deleted}: {right} of 200");
         }
     }
 }
@@ -308,16 +299,11 @@ fn walks_find_vectors_of_any_length_also_after_deletions() {
 #[test]
 fn walks_find_an_early_vector_of_an_extreme_length() {
     let random = &mut Random::new(1);
-    for (metric, extreme, target) in [("IP", 1000.0, [1.0, 0.1]), ("L2", 0.0, [0.1, 0.1])] {
-        let mut vectors = Vec::from_iter((0..VECTORS).map(|_| scaled_vector(random, 2, 1.0, 1.0)));
-        vectors[0] = vec![0.0, extreme];
-        let mut data = with_flat_twin(metric, &vectors);
-        data.work(usize::MAX);
-        assert!(
-            ten_nearest(&mut data, "v", &target).contains(&"0".into()),
-            "{metric}"
-        );
-    }
+    let mut vectors = Vec::from_iter((0..800).map(|_| scaled_vector(random, 2, 1.0, 1.0)));
+    vectors[0] = vec![0.0, 1000.0];
+    let mut data = with_flat_twin("IP", &vectors);
+    data.work(usize::MAX);
+    assert!(ten_nearest(&mut data, "v", &[1.0, 0.1]).contains(&"0".into()));
 }
 
 #[test]

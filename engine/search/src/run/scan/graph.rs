@@ -163,8 +163,12 @@ fn decide(target: &Target, filter: Option<&mut Matcher<'_>>, scan: &Scan<'_>) ->
     if !pays(passing) {
         return Candidates::All;
     }
+    let mut walk = Walk::new(width, radius);
+    if vectors.has_unequal_lengths() {
+        walk.start_broadly();
+    }
     let walking = Walking {
-        walk: Walk::new(width, radius),
+        walk,
         needed,
         further: vectors.outside.clone(),
         met: IdSet::default(),
