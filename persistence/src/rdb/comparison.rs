@@ -13,7 +13,7 @@ use engine::value::stream::group::Group;
 use engine::value::stream::producers::Producers;
 use std::ops::Bound;
 
-/// Milliseconds by which the times of deliveries and consumers may differ. A copy in pieces computes them from idle times, which are
+/// Milliseconds by which the times of deliveries may differ. A copy in pieces computes them from idle times, which are
 /// late by the delay of a reply.
 const TIME_TOLERANCE: u64 = 2000;
 
@@ -32,14 +32,15 @@ pub fn are_equal(one: &[u8], other: &[u8], now: UnixMillis) -> bool {
     let (one, other) = (one.as_ref(), other.as_ref());
     one.value_type() == other.value_type()
         && rows(one, now).is_some_and(|found| rows(other, now) == Some(found))
-        && group_times(one)
+        && delivery_times(one)
             .iter()
-            .zip(group_times(other))
+            .zip(delivery_times(other))
             .all(|(one, other)| one.0.abs_diff(other.0) <= TIME_TOLERANCE)
 }
 
-/// The times from which the pending entries and the consumers of a stream count as idle. Workers take over jobs by them.
-fn group_times(value: ValueRef<'_>) -> Vec<UnixMillis> {
+/// The times from which the pending entries of a stream count as idle. Workers take over jobs by them.
+/// The times of consumers don't count: an empty read changes them, and is not replicated.
+fn delivery_times(value: ValueRef<'_>) -> Vec<UnixMillis> {
     let mut times = Vec::new();
     if let ValueRef::Stream(stream) = value {
         for group in stream.groups() {
@@ -48,9 +49,6 @@ fn group_times(value: ValueRef<'_>) -> Vec<UnixMillis> {
                 .iter()
                 .filter(|(_, entry)| !entry.is_released());
             times.extend(owned.map(|(_, entry)| entry.delivered));
-            let mut consumers = Vec::from_iter(group.consumers().iter());
-            consumers.cold_sort_by_key(|consumer| consumer.name());
-            times.extend(consumers.iter().map(|consumer| consumer.seen));
         }
     }
     times
