@@ -30,7 +30,12 @@ impl CoreSnapshots {
                 Purpose::Background | Purpose::Replicas | Purpose::Slots => {
                     running.transfer.give_up()
                 }
-                Purpose::Rewrite if is_wanted && !running.transfer.is_given_up() => {
+                // With an AOF no start reads the snapshot, and repeated flushes would let no rewrite end.
+                Purpose::Rewrite
+                    if is_wanted
+                        && !context.settings.append_only.appendonly
+                        && !running.transfer.is_given_up() =>
+                {
                     running.transfer.give_up();
                     storage.append_only.report().is_scheduled = true;
                 }
