@@ -20,6 +20,7 @@ pub(super) const PAUSE: Gate = Gate {
 fn is_hello(candidate: &Candidate<'_>) -> bool {
     candidate.row().flags.contains(Flags::PUBSUB)
         && candidate.args.is(1, "__sentinel__:hello")
+        && candidate.has_any(WRITES)
         && !candidate.is_queued()
 }
 
