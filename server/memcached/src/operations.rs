@@ -254,7 +254,13 @@ impl Execution<'_, '_, '_> {
             return Ok(());
         }
         let error = self.context.shard().out_of_memory().clone();
-        item::delete(self.context, self.key);
+        let may_be_item = self
+            .context
+            .peek_outline(self.key)
+            .is_some_and(|entry| matches!(entry.value_type(), Type::String | Type::Hash));
+        if may_be_item {
+            item::delete(self.context, self.key);
+        }
         Err(error)
     }
 
