@@ -176,3 +176,12 @@ fn exec_gives_equal_lifetimes_to_keys_and_fields_that_it_treats_alike() {
         assert_eq!(one, other, "{change}");
     }
 }
+
+#[test]
+fn the_lifetime_of_several_keys_begins_when_their_last_shard_is_ready() {
+    for slow in [1, 2] {
+        let mut scene = Scene::new();
+        scene.ask_beside(slow, &format!("MSETEX 2 {{1}} a {{2}} b PX {LIFETIME_MS}"));
+        assert_eq!(scene.ask("EXISTS {1} {2}"), ":2\r\n");
+    }
+}

@@ -91,7 +91,7 @@ fn gather(
     )
 }
 
-/// Gives all keys the expiry of one shard, so that they expire together.
+/// Gives all keys the expiry of the last shard to be ready, so that they expire together, and not before the reply.
 fn decide(
     args: &Args<'_>,
     payloads: &mut [Payload],
@@ -100,7 +100,12 @@ fn decide(
     let mut decision = parse(args).map(|_| Some(Ttl::Clear));
     for payload in payloads.iter_mut() {
         decision = match payload.take() {
-            Payload::Expiry(ttl) => decision.map(|so_far| so_far.and(Some(ttl))),
+            Payload::Expiry(ttl) => decision.map(|so_far| {
+                so_far.map(|earlier| match (earlier, ttl) {
+                    (Ttl::At(one), Ttl::At(other)) => Ttl::At(one.max(other)),
+                    _ => ttl,
+                })
+            }),
             Payload::Refused(error) => Err(error),
             _ => decision.map(|_| None),
         };
