@@ -191,6 +191,15 @@ impl Link {
         self.expected.pop_front()
     }
 
+    /// Lets the replies to a client's jobs be dropped, as if it had left.
+    pub(super) fn disown(&mut self, client: ClientId) {
+        for expected in &mut self.expected {
+            if expected.client == client {
+                expected.client = ClientId::NOBODY;
+            }
+        }
+    }
+
     /// Removes all jobs, as none of them will be answered.
     pub(super) fn take_expected(&mut self) -> VecDeque<Expected> {
         (self.bytes, self.queueing_error) = (0, None);

@@ -138,10 +138,14 @@ impl Forwarder {
             Event::Received(link, bytes, facts) => self.receive(link, bytes, facts, out),
             Event::Closed(link, why) => self.break_link(link, why, out),
             Event::Buffer(link, buffer) => self.links.give_buffer(link, buffer),
-            Event::Flush(facts) => self.flush(facts, out),
+            Event::Flush(facts) => {
+                self.check_shortcut(facts);
+                self.flush(facts, out);
+            }
             Event::Periodic(facts) => {
                 self.check_shortcut(facts);
                 self.check_links(out);
+                self.give_up_receipts(out);
                 self.feeds.touch();
                 if cfg!(debug_assertions) {
                     self.assert_invariants();

@@ -5,6 +5,7 @@
 //! Publishing all messages on the client's own node would not do: those of transactions on one key
 //! would lose the order of their writes.
 
+use super::Action;
 use engine::time::SteadyMillis;
 
 use super::clients::Client;
@@ -40,6 +41,21 @@ impl Forwarder {
                 .iter()
                 .next()
                 .is_none_or(|job| job.kind != JobKind::Receipt)
+    }
+
+    /// Lets the clients go on whose former node is silent. Their commands may be for healthy nodes.
+    pub(super) fn give_up_receipts(&mut self, out: &mut Vec<Action>) {
+        let overdue = self.clients.iter().filter_map(|client| {
+            let (number, job) = client.jobs.numbered().next()?;
+            let is_overdue = job.kind == JobKind::Receipt && self.now.0 - job.since.0 >= UNDER_WAY;
+            is_overdue.then_some((client.id, number, job.link))
+        });
+        for (client, number, link) in Vec::from_iter(overdue) {
+            if let Some(link) = link.and_then(|link| self.links.all.get_mut(&link)) {
+                link.disown(client);
+            }
+            self.finish(client, number, Outcome::made(Vec::new()), out);
+        }
     }
 
     pub(super) fn prepare_publishing(&mut self, sender: Sender<'_>, goal: &Goal) {

@@ -65,7 +65,13 @@ fn may_publish(core: &ServerCore, command: CommandId, args: &Args<'_>) -> bool {
             Some(ScriptBy::Digest) => Sha::parse(args.at(1))
                 .and_then(|sha| cache.get(sha))
                 .is_none_or(|script| has_name(&script.text)),
-            _ => true,
+            _ => core
+                .context
+                .process
+                .scripting
+                .libraries
+                .find(args.at(1))
+                .is_none_or(|(library, _)| has_name(&library.source)),
         }
 }
 

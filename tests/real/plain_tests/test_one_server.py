@@ -233,6 +233,15 @@ class InCluster(OneServer, PlainTest):
         # MIGRATE has a key on both nodes for a moment.
         self.compare_with_redis(self.moving(self.servers.move_by_keys), left_out="DBSIZE")
 
+    def test_a_frozen_node_delays_the_later_messages_of_its_publishers_only_briefly(self) -> None:
+        subscriber, client = self.connect(self.front), self.connect(self.front)
+        subscriber("SUBSCRIBE c")
+        client("MULTI", f"INCR {C}", "PUBLISH c 1", "EXEC")
+        with frozen(self.third):
+            self.assertEqual(client("PUBLISH c 2"), 1)
+            self.assertEqual(self.front.figure("total_forwarding_timeouts"), 0)
+        self.assertEqual(client(f"GET {C}"), "1")
+
     def test_a_weaker_wait_does_not_confirm_a_write(self) -> None:
         self.assertEqual(self.connect(self.front)(f"SET {C} 1", "WAIT 0 0", f"SET {A} 1", "WAIT 1 200"), 0)
 
@@ -257,6 +266,7 @@ class InGroup(OneServer, PlainTest):
     def switch(self) -> None:
         self.owner.ask("FAILOVER", "TO", "127.0.0.1", self.replica.port)
         until("the switch", lambda: self.replica.primary_port() is None)
+        until("one history", lambda: len({node.fields("INFO", "replication")["master_replid"] for node in self.servers.nodes}) == 1)
 
     def test_random_commands(self) -> None:
         self.servers.replicate(self.front)
