@@ -143,14 +143,6 @@ impl Connection {
             || self.is_replica()
     }
 
-    /// True if the socket is read whatever the budget is, and the input of all clients has outgrown `maxmemory`.
-    #[cold]
-    pub(super) fn hoards_input(&self, context: &CoreContext) -> bool {
-        let all = context.process.client_sizes.buffers.bytes(Buffer::Input);
-        self.awaits_element(context)
-            && (1..all).contains(&Buffer::Transactions.budget(&context.settings))
-    }
-
     /// True if the client has to be closed while [`Buffer::Pushes`] exceeds its `budget`.
     pub(super) fn hoards_pushes(&self, budget: u64, now: SteadyMillis) -> bool {
         let unread = self.client_size.buffers.bytes(Buffer::Pushes);
@@ -166,4 +158,11 @@ impl Connection {
         }
         hoards
     }
+}
+
+/// True if the input of all clients has outgrown `maxmemory`, so that not even waiting workers are read any further.
+#[cold]
+pub(super) fn is_input_exhausted(context: &CoreContext) -> bool {
+    let all = context.process.client_sizes.buffers.bytes(Buffer::Input);
+    (1..all).contains(&Buffer::Transactions.budget(&context.settings))
 }

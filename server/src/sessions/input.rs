@@ -7,6 +7,7 @@ mod large;
 
 use super::batch::{self, Batch};
 use super::budgets::Buffer;
+use super::budgets::is_input_exhausted;
 use super::{Connection, Hold};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -779,7 +780,6 @@ fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
     // A link carries the requests of many clients.
     let of_others = usize::from(connection.forwarding.is_link()) * MAX_LINK_BYTES;
     if waiting.saturating_sub(of_others) as u64 > context.settings.memory.client_query_buffer_limit
-        || waiting > READ_AHEAD && connection.hoards_input(context)
     {
         tracing::warn!(
             client = connection.id, peer = %connection.socket.peer, "Closing client that reached max query buffer length: {} qbuf={waiting}",
@@ -809,7 +809,7 @@ fn is_too_far_ahead(context: &CoreContext, connection: &Connection) -> bool {
             Hold::None => connection.input.is_ready,
             Hold::Closing => false,
             // A close arrives only after all input before it. Until then a worker that has left would take a job.
-            _ if connection.awaits_element(context) => false,
+            _ if connection.awaits_element(context) => is_input_exhausted(context),
             _ => !(connection.input.reads_last && connection.has_to_read()),
         }
 }
