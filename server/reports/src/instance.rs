@@ -2,7 +2,7 @@
 
 use config::load::Source;
 use engine::time::UnixMillis;
-use runtime::clock::Instant;
+use runtime::clock::{Instant, unix_now};
 use runtime::stopwatch::Rate;
 use std::sync::atomic::AtomicUsize;
 
@@ -10,6 +10,8 @@ use std::sync::atomic::AtomicUsize;
 pub struct Instance {
     /// Start time of the process.
     pub started: Instant,
+    /// The same on the wall clock.
+    started_at: UnixMillis,
     /// 40 random hexadecimal digits, new at every start.
     pub run_id: String,
     /// The absolute path of the running program.
@@ -28,6 +30,7 @@ impl Instance {
         let executable = std::env::current_exe().unwrap_or_default();
         Instance {
             started: Instant::now(),
+            started_at: unix_now(),
             run_id,
             executable: executable.display().to_string(),
             source,
@@ -37,11 +40,8 @@ impl Instance {
     }
 
     /// Time of the last successful snapshot, in seconds since 1970. As in Redis, the start of the server counts as one.
-    pub fn last_save(&self, saved: Option<UnixMillis>, now: UnixMillis) -> i64 {
-        match saved {
-            Some(at) => at.seconds(),
-            None => now.seconds() - self.started.elapsed().as_secs() as i64,
-        }
+    pub fn last_save(&self, saved: Option<UnixMillis>) -> i64 {
+        saved.unwrap_or(self.started_at).seconds()
     }
 
     /// Converts a time from units of the meter's clock to microseconds.

@@ -229,3 +229,15 @@ fn expired_keys_that_still_exist_are_reported() {
     server.cores.pass(200_000);
     assert_eq!(overdue(&mut server).as_deref(), Some("100.00"));
 }
+
+/// Scripts poll LASTSAVE to learn that a BGSAVE has ended.
+#[test]
+fn the_time_of_the_last_save_changes_only_with_a_save() {
+    let mut server = Server::start();
+    let first = server.ask(&["LASTSAVE"]);
+    server.cores.set_clock(500);
+    for _ in 0..4 {
+        server.cores.pass(300);
+        assert_eq!(server.ask(&["LASTSAVE"]), first);
+    }
+}

@@ -61,11 +61,8 @@ fn write_saves(report: &Report, text: &mut Text) {
         .filter(|running| matches!(running.purpose, Purpose::Background | Purpose::Replicas));
     text.switch("rdb_bgsave_in_progress", dump.is_some())
         .gauge("redis_rdb_bgsave_in_progress");
-    text.line(
-        "rdb_last_save_time",
-        report.instance.last_save(last.saved, report.now),
-    )
-    .gauge("redis_rdb_last_save_timestamp_seconds");
+    text.line("rdb_last_save_time", report.instance.last_save(last.saved))
+        .gauge("redis_rdb_last_save_timestamp_seconds");
     text.line(
         "rdb_last_bgsave_status",
         if last.has_failed { "err" } else { "ok" },

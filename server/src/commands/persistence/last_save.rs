@@ -28,6 +28,6 @@ pub(super) const LASTSAVE: Command = Command {
 fn last_save(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let context = &call.core.context;
     let saved = context.process.storage.saves.last().saved;
-    reply.integer(context.process.instance.last_save(saved, context.now));
+    reply.integer(context.process.instance.last_save(saved));
     Ok(Answered::Now)
 }
