@@ -106,15 +106,18 @@ impl<'a> Completion<'a> {
         self.starts.get(passed).filter(|start| may_have(start))?;
         let word = self.typos.word();
         let min_len = usize::from(summary.min_len);
+        let max_score = summary
+            .max_scores
+            .into_iter()
+            .fold(f32::NEG_INFINITY, f32::max);
         let score = if may_have(&self.whole) {
             f32::INFINITY
-        } else if summary.max_score >= 0.0 {
+        } else if max_score >= 0.0 {
             let edits = if may_have(word) { 0 } else { 1 };
-            lowered(
-                summary.max_score,
-                edits,
-                min_len.saturating_sub(self.typed_len),
-            )
+            (min_len..)
+                .zip(summary.max_scores)
+                .map(|(len, score)| lowered(score, edits, len.saturating_sub(self.typed_len)))
+                .fold(0.0, |best, score| if score > best { score } else { best })
         } else if summary.max_len < u16::MAX {
             // Typos and further bytes raise a negative score.
             let edits = if first.starts_with(word) && last.starts_with(word) {
@@ -126,7 +129,7 @@ impl<'a> Completion<'a> {
                 .typed_len
                 .abs_diff(summary.max_len.into())
                 .max(self.typed_len.abs_diff(min_len));
-            lowered(summary.max_score, edits, further_bytes)
+            lowered(max_score, edits, further_bytes)
         } else {
             0.0
         };

@@ -7,7 +7,9 @@ const MAX_WIDTH: usize = 31;
 /// A node with fewer summaries is merged with a neighbour.
 const MIN_WIDTH: usize = 10;
 /// Mean bytes of the tree for each suggestion.
-pub(super) const ENTRY_BYTES: usize = 32;
+pub(super) const ENTRY_BYTES: usize = 56;
+/// Number of lengths for which a summary has a score of their own.
+const LENGTHS: usize = 4;
 
 /// Describes one suggestion, or several with adjacent names.
 #[derive(Clone, Copy, Debug)]
@@ -15,10 +17,31 @@ pub(super) struct Summary {
     /// The ids of the first and the last name.
     pub first: u32,
     pub last: u32,
-    pub max_score: f32,
+    /// The highest score for each length from `min_len` on, as a longer text ranks lower. The last one covers all greater lengths.
+    pub max_scores: [f32; LENGTHS],
     /// Bytes of the texts. `u16::MAX` stands for any greater length, too.
     pub min_len: u16,
     pub max_len: u16,
+}
+
+impl Summary {
+    fn join(self, next: &Summary) -> Summary {
+        let min_len = self.min_len.min(next.min_len);
+        let mut max_scores = [f32::NEG_INFINITY; LENGTHS];
+        for part in [&self, next] {
+            for (place, score) in (usize::from(part.min_len - min_len)..).zip(part.max_scores) {
+                let highest = &mut max_scores[place.min(LENGTHS - 1)];
+                *highest = highest.max(score);
+            }
+        }
+        Summary {
+            first: self.first,
+            last: next.last,
+            max_scores,
+            min_len,
+            max_len: self.max_len.max(next.max_len),
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -37,11 +60,13 @@ impl Node {
     /// Adds to a root the suggestion that `entries` has just got.
     pub(super) fn insert(&mut self, entries: &Entries, id: u32, score: f32, len: usize) {
         let len = u16::try_from(len).unwrap_or(u16::MAX);
+        let mut max_scores = [f32::NEG_INFINITY; LENGTHS];
         // Adding zero turns -0 into 0, which ranks higher.
+        max_scores[0] = score + 0.0;
         let summary = Summary {
             first: id,
             last: id,
-            max_score: score + 0.0,
+            max_scores,
             min_len: len,
             max_len: len,
         };
@@ -104,14 +129,7 @@ impl Node {
     }
 
     fn summary(&self) -> Summary {
-        let join = |all: Summary, next: &Summary| Summary {
-            first: all.first,
-            last: next.last,
-            max_score: all.max_score.max(next.max_score),
-            min_len: all.min_len.min(next.min_len),
-            max_len: all.max_len.max(next.max_len),
-        };
-        self.summaries.iter().fold(self.summaries[0], join)
+        self.summaries.iter().fold(self.summaries[0], Summary::join)
     }
 
     /// Frees a leaf of a tree that is being dropped. Returns true if the node has no children left.
