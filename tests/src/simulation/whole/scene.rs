@@ -547,7 +547,12 @@ impl Scene {
     }
 
     fn check_nothing_left(&mut self) -> Result<(), Failure> {
-        for line in ["CLIENT KILL SKIPME yes", "FLUSHALL", "SCRIPT FLUSH"] {
+        for line in [
+            "CLIENT KILL SKIPME yes",
+            "FLUSHALL",
+            "FUNCTION FLUSH",
+            "SCRIPT FLUSH",
+        ] {
             self.ask(line);
         }
         // A tier frees one idle buffer in each period.
