@@ -422,3 +422,27 @@ fn limits_close_subscribers_before_each_has_a_copy_of_a_burst() {
         assert!(grown < 200 << 20, "{limit:?}: {grown}");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_transaction_that_crosses_maxmemory_runs_all_its_scripts() {
+    for (shebang, between) in [
+        ("", "SET a 1"),
+        ("#!lua\n", "SET a 1"),
+        ("", "CONFIG GET port"),
+    ] {
+        let server = Server::with_options(1, &["--maxmemory", "20mb"]);
+        let client = &mut connect(server.address());
+        let script = format!("{shebang}return redis.call('setrange', KEYS[1], 1000000, 'x')");
+        client.queue("MULTI");
+        for key in 0..40 {
+            client
+                .queue_words(&["EVAL", &script, "1", &key.to_string()])
+                .queue(between);
+        }
+        flush(client.queue("EXEC"));
+        assert_eq!(ask(client, "EXISTS 0 25 39"), Reply::Integer(3));
+        let reply = flush(client.queue_words(&["EVAL", &script, "1", "next"])).remove(0);
+        assert!(reply.to_string().contains("OOM"), "{reply}");
+    }
+}

@@ -354,30 +354,6 @@ fn a_restricted_user_may_check_each_command_with_few_arguments() {
 
 #[test]
 #[ignore = "starts the server"]
-fn a_transaction_that_crosses_maxmemory_runs_all_its_scripts() {
-    for (shebang, between) in [
-        ("", "SET a 1"),
-        ("#!lua\n", "SET a 1"),
-        ("", "CONFIG GET port"),
-    ] {
-        let server = Server::with_options(1, &["--maxmemory", "20mb"]);
-        let client = &mut connect(server.address());
-        let script = format!("{shebang}return redis.call('setrange', KEYS[1], 1000000, 'x')");
-        client.queue("MULTI");
-        for key in 0..40 {
-            client
-                .queue_words(&["EVAL", &script, "1", &key.to_string()])
-                .queue(between);
-        }
-        flush(client.queue("EXEC"));
-        assert_eq!(ask(client, "EXISTS 0 25 39"), Reply::Integer(3));
-        let reply = eval(client, &script, &["next"], &[]);
-        assert!(reply.to_string().contains("OOM"), "{reply}");
-    }
-}
-
-#[test]
-#[ignore = "starts the server"]
 fn many_clients_share_few_lua_machines() {
     let server = Server::spread(16);
     let script = "local t = {} for i = 1, 30000 do t[i] = i end return redis.call('mset', KEYS[1], #t, KEYS[2], 1)";
