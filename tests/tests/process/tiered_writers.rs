@@ -79,8 +79,11 @@ fn a_client_that_does_not_read_is_closed_when_it_holds_up_writers() {
         let keys = String::from_iter((first..2 * KEYS).step_by(41).map(|key| format!(" {key}")));
         format!("MGET{keys}")
     };
-    // The replies to the first reads fill the socket. They name few keys, so that few values are kept.
-    let filler = format!("MGET{}", " 0".repeat(3000));
+    // The first reply fills the socket. Its many cold values take all the client's room at once, so that the other reads stay deferred.
+    let filler = format!(
+        "MGET{}",
+        String::from_iter((0..3000).map(|key| format!(" {key}")))
+    );
     let log = overwrite_beside_late_reader(
         "tier-late-reader",
         &[filler, read(1), read(2), read(3), read(4)],
