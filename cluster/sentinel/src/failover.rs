@@ -25,6 +25,7 @@ use super::context::Context;
 use super::election::Tally;
 use super::event::{LinkId, SaveId};
 use super::group::Group;
+use super::info::Role;
 use super::link::Request;
 use super::notice;
 use super::peer::Peers;
@@ -94,6 +95,8 @@ pub(super) struct Failover {
     /// Start of the current step. Repetitions of the promotion count as one step.
     pub(super) since: SteadyMillis,
     pub(super) step: Step,
+    /// Process of the selected replica. A later one at its address may have other data.
+    run_id: Option<String>,
 }
 
 impl Failover {
@@ -180,6 +183,7 @@ impl Group {
             started: cx.now,
             since: cx.now,
             step: Step::Electing,
+            run_id: None,
         });
     }
 
@@ -346,6 +350,10 @@ impl Group {
             self.primary.request_news(&self.access, cx);
             return false;
         }
+        let run_id = self.replica(replica).and_then(|one| one.run_id.clone());
+        if let Some(failover) = &mut self.failover {
+            failover.run_id = run_id;
+        }
         self.emit_about_replica(notice::SELECTED, replica, cx);
         self.emit_about_replica(notice::PROMOTE, replica, cx);
         let step = if is_forced && self.request_handover(replica, cx) {
@@ -379,13 +387,17 @@ impl Group {
         is_repeated: bool,
         cx: &mut Context,
     ) -> bool {
+        if self.has_selected_restarted() {
+            self.delay_until_replica(cx);
+            return self.keep_primary("the selected replica has restarted", cx);
+        }
         let is_late = self.is_step_late(cx);
         let Some(replica) = self.replicas.iter_mut().find(|replica| replica.id == id) else {
             return self.abort(notice::REPLICA_TIMEOUT, cx);
         };
         let is_sent = cx.now >= at
             && replica.mistaken.is_none()
-            && replica.link.is_connected()
+            && replica.is_identified()
             && change_role(replica, &["NO", "ONE"], &self.access, cx);
         if is_sent {
             let link = replica.link.id();
@@ -420,6 +432,20 @@ impl Group {
             };
         }
         false
+    }
+
+    fn has_selected_restarted(&self) -> bool {
+        self.failover.as_ref().is_some_and(|failover| {
+            let replica = failover.selected().and_then(|id| self.replica(id));
+            failover.run_id.is_some() && replica.is_some_and(|one| one.run_id != failover.run_id)
+        })
+    }
+
+    /// Ends the failover, because a promotion would lose data.
+    pub(super) fn keep_primary(&mut self, why: &str, cx: &mut Context) -> bool {
+        let line = format!("{}: no replica is promoted: {why}", self.name);
+        cx.log_about(&self.primary.address, Level::Warning, line);
+        self.abort(notice::NO_GOOD_REPLICA, cx)
     }
 
     fn is_step_late(&self, cx: &Context) -> bool {
@@ -492,7 +518,14 @@ impl Group {
         if !is_expected || failover.selected() != Some(replica) {
             return;
         }
-        if matches!(failover.step, Step::HandingOver { .. }) {
+        let is_handover = matches!(failover.step, Step::HandingOver { .. });
+        // A server may start in this role. It has the data only if the primary has completed the handover to it.
+        let has_taken_over =
+            is_handover && self.primary.role == Role::Replica && !self.primary.hands_over;
+        if self.has_selected_restarted() && !has_taken_over {
+            return;
+        }
+        if is_handover {
             self.end_handover(replica, cx);
         }
         let save = cx.saves.need();

@@ -6,6 +6,7 @@ use replication::members::Report;
 use super::access::Access;
 use super::address::Address;
 use super::context::{Context, Owner};
+use super::event::LinkId;
 use super::identity::Identity;
 use super::info::{Info, Role};
 use super::link::{Link, Request};
@@ -63,6 +64,8 @@ pub(super) enum Reconf {
 pub(super) struct InfoText {
     pub(super) at: SteadyMillis,
     pub(super) text: Vec<u8>,
+    /// Connection on which it arrived.
+    link: Option<LinkId>,
 }
 
 /// Changes that a reply to INFO has shown.
@@ -225,7 +228,12 @@ impl Server {
         let now = cx.now;
         let is_first = self.info.is_none();
         let text = text.to_vec();
-        self.info = Some(InfoText { at: now, text });
+        let link = self.link.id();
+        self.info = Some(InfoText {
+            at: now,
+            text,
+            link,
+        });
         let is_rebooted =
             info.run_id.is_some() && self.run_id.is_some() && self.run_id != info.run_id;
         self.run_id = info.run_id.clone().or(self.run_id.take());
@@ -272,6 +280,15 @@ impl Server {
         self.priority = info.priority.unwrap_or(self.priority);
         self.offset = info.offset.unwrap_or(self.offset);
         self.is_announced = info.is_announced.unwrap_or(self.is_announced);
+    }
+
+    /// True if the last report has arrived on the present connection, so that it is about the process that would get a command.
+    pub(super) fn is_identified(&self) -> bool {
+        self.link.is_connected()
+            && self
+                .info
+                .as_ref()
+                .is_some_and(|info| info.link == self.link.id())
     }
 
     /// True if this replica has neither keys nor a link since its start.

@@ -180,3 +180,23 @@ fn servers_without_config_or_client_change_their_roles() {
         assert_eq!(world.fake(REPLICAS[1]).follows, Some(REPLICAS[0]));
     }
 }
+
+#[test]
+fn a_replica_that_restarts_after_its_selection_is_not_promoted() {
+    for follows in [Some(PRIMARY), None] {
+        let mut world = alone(IN_GROUP);
+        world.fake(2).errors.insert("SLAVEOF", "LOADING");
+        world.kill(PRIMARY);
+        world.run(4000);
+        assert!(world.fake(2).got("SLAVEOF NO ONE"));
+        *world.fake(2) = Fake::server(follows);
+        restart(
+            &mut world,
+            2,
+            "master_link_down_since_seconds:-1\r\nsentinel_group:m\r\n# Keyspace\r\n",
+        );
+        world.run(8000);
+        assert!(!world.fake(2).got("SLAVEOF NO ONE"));
+        assert_eq!(world.primary(), 3, "{follows:?}");
+    }
+}
