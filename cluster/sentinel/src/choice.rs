@@ -92,6 +92,16 @@ impl Group {
         purpose: Purpose,
         cx: &Context,
     ) -> Result<ServerId, Vec<(ServerId, Obstacle)>> {
+        self.best_among(purpose, &|_| true, cx)
+    }
+
+    /// As [`Group::best_replica`], among some of the replicas.
+    pub(super) fn best_among(
+        &self,
+        purpose: Purpose,
+        is_candidate: &dyn Fn(&Server) -> bool,
+        cx: &Context,
+    ) -> Result<ServerId, Vec<(ServerId, Obstacle)>> {
         if let Some(successor) = self.successor(cx) {
             return Ok(successor);
         }
@@ -110,6 +120,7 @@ impl Group {
         let suitable = obstacles.clone().filter(|(_, obstacle)| obstacle.is_none());
         let best = suitable
             .map(|(one, _)| one)
+            .filter(|one| is_candidate(one))
             .min_by_key(|one| self.rank(one));
         best.map(|best| best.id).ok_or_else(|| {
             obstacles

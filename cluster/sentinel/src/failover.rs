@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A planned switch, by `SENTINEL FAILOVER` while the primary works, lets the primary hand over its role with FAILOVER, which waits
-//! until the replica has all data. After an error the replica is promoted in the normal way, unless another switch is running.
+//! until the replica has all data. After an error a replica with a link is promoted in the normal way, unless another switch runs.
 //!
 //! Invariants:
 //! - Each failover has an epoch of its own, which becomes the epoch of the new configuration.
@@ -39,8 +39,6 @@ const FORCED_ELECTION: i64 = 1000;
 const LONGEST_SELECTION: i64 = 1000;
 /// Pause before a refused change of role, or the election of a planned switch, is repeated, in milliseconds.
 const REPEAT: i64 = 1000;
-/// Longest time for which a planned switch waits until the selected replica is connected to the primary, in milliseconds.
-const LONGEST_LINK: i64 = 5000;
 /// Longest time for which a new configuration waits for the disk, in milliseconds.
 pub(super) const SAVE_TIMEOUT: i64 = 2000;
 
@@ -343,13 +341,14 @@ impl Group {
             }
         };
         let is_forced = self.failover.as_ref().is_some_and(Failover::is_forced);
-        if is_forced && self.is_switching(cx) {
-            return self.yield_to_other_switch(cx);
-        }
-        if is_forced && self.awaits_link(replica, asked, cx) && cx.age(asked) <= LONGEST_LINK {
-            self.primary.request_news(&self.access, cx);
+        let target = if is_forced {
+            self.switch_target(replica, asked, cx)
+        } else {
+            Some(replica)
+        };
+        let Some(replica) = target else {
             return false;
-        }
+        };
         let run_id = self.replica(replica).and_then(|one| one.run_id.clone());
         if let Some(failover) = &mut self.failover {
             failover.run_id = run_id;

@@ -7,7 +7,7 @@ use data::time::SteadyMillis;
 use super::action::Level;
 use super::address::Address;
 use super::context::Context;
-use super::failover::{Failover, Step};
+use super::failover::{Failover, Purpose, Step};
 use super::group::Group;
 use super::info::Role;
 use super::link::Request;
@@ -15,12 +15,18 @@ use super::notice;
 use super::role::{abort_handover, finish_change};
 use super::server::{Server, ServerId};
 
-/// Longest pause of writes, in milliseconds.
+/// Longest wait for the link of a replica, and longest pause of writes, in milliseconds.
 const LONGEST: i64 = 10_000;
+/// Longest wait for the link of the best replica while another one has a link, in milliseconds. Replicas connect once a second.
+const LONGEST_PREFERENCE: i64 = 3000;
+/// Longest wait for a report of the primary, in milliseconds.
+const LONGEST_REPORT: i64 = 5000;
 /// Additional time for replies, in milliseconds.
 const MARGIN: i64 = 2000;
 /// Parts of the errors with which a server refuses FAILOVER during and after another one.
 const OTHER_SWITCH: [&str; 2] = ["already in progress", "when server is a replica"];
+/// Parts of the errors about a replica that has lost its link.
+const NO_LINK: [&str; 2] = ["FAILOVER target", "requires connected replicas"];
 
 impl Group {
     /// True if the primary is handing over its role on behalf of another Sentinel or a client, or has just done so.
@@ -51,12 +57,64 @@ impl Group {
         self.primary.listed.iter().find(is_it)
     }
 
-    /// True if a primary that works has no link to this replica yet, for example soon after the last switch, or has not
-    /// reported since the time `asked`: another switch may have ended the connection to it.
-    pub(super) fn awaits_link(&self, replica: ServerId, asked: SteadyMillis, cx: &Context) -> bool {
+    /// True if both servers report that this replica gets the stream of the primary.
+    fn is_online(&self, replica: ServerId, cx: &Context) -> bool {
+        let listed = self.listed(replica, cx);
+        listed.is_some_and(|name| self.primary.online.contains(name))
+            && self.replica(replica).is_some_and(|one| one.is_link_up)
+    }
+
+    /// True if the primary accepts writes that don't reach this replica.
+    fn is_left_behind(&self, replica: ServerId, cx: &Context) -> bool {
+        let primary = &self.primary;
+        let is_serving = self.can_hand_over()
+            && primary.is_identified()
+            && primary.responds(cx)
+            && !primary.is_loading;
+        // The primary may list it under an address that this Sentinel can't use.
+        let is_linked = |one: &Server| {
+            let is_own = self.is_online(replica, cx) || self.follows_primary(one, cx);
+            is_own && one.is_link_up && one.link.is_connected() && one.responds(cx)
+        };
+        is_serving && !self.replica(replica).is_some_and(is_linked)
+    }
+
+    /// The replica for a planned switch, whose selection began at the time `asked`. None if the switch has to wait, or has ended.
+    pub(super) fn switch_target(
+        &mut self,
+        best: ServerId,
+        asked: SteadyMillis,
+        cx: &mut Context,
+    ) -> Option<ServerId> {
+        if self.is_switching(cx) {
+            self.yield_to_other_switch(cx);
+            return None;
+        }
+        if !self.can_hand_over() {
+            return Some(best);
+        }
+        let waited = cx.age(asked);
+        let is_online = |one: &Server| self.is_online(one.id, cx);
+        let online = self.best_among(Purpose::Forced, &is_online, cx).ok();
+        let target = online.filter(|one| *one == best || waited > LONGEST_PREFERENCE);
+        // Another switch may have ended the connection to the primary.
         let info = self.primary.info.as_ref();
         let is_current = self.primary.link.is_connected() && info.is_some_and(|it| it.at >= asked);
-        self.can_hand_over() && (!is_current || self.listed(replica, cx).is_none())
+        if is_current && target.is_some() {
+            return target;
+        }
+        let longest = if is_current { LONGEST } else { LONGEST_REPORT };
+        if waited > longest && !self.is_left_behind(best, cx) {
+            return Some(best);
+        }
+        if waited > LONGEST {
+            self.keep_primary("none has a link to the primary", cx);
+            return None;
+        }
+        for server in std::iter::once(&mut self.primary).chain(&mut self.replicas) {
+            server.request_news(&self.access, cx);
+        }
+        None
     }
 
     /// Lets the primary hand over its role. Returns false if it is not in a state to do so.
@@ -87,10 +145,13 @@ impl Group {
         match reply {
             Value::Error(error) => {
                 let (replica, error) = (*replica, String::from_utf8_lossy(error).into_owned());
-                match OTHER_SWITCH.iter().any(|part| error.contains(part)) {
-                    true => self.yield_to_other_switch(cx),
-                    false => self.promote_after(replica, &error, cx),
-                };
+                if OTHER_SWITCH.iter().any(|part| error.contains(part)) {
+                    self.yield_to_other_switch(cx);
+                } else if NO_LINK.iter().any(|part| error.contains(part)) {
+                    self.keep_primary(&error, cx);
+                } else {
+                    self.promote_after(replica, &error, cx);
+                }
             }
             _ => {
                 *accepted = Some(cx.now);
@@ -136,8 +197,11 @@ impl Group {
         false
     }
 
-    /// Continues without the primary's help.
+    /// Continues without the primary's help, unless the replica has failed.
     fn promote_after(&mut self, replica: ServerId, why: &str, cx: &mut Context) -> bool {
+        if self.is_left_behind(replica, cx) {
+            return self.keep_primary("the selected one has no link to the primary", cx);
+        }
         let line = format!(
             "{}: the primary does not hand over its role, so the replica is promoted without: {why}",
             self.name

@@ -29,6 +29,9 @@ pub(super) struct Info {
     pub(super) role: Option<Role>,
     /// Hosts and ports of connected replicas, as the primary names them.
     pub(super) replicas: Vec<(String, u16)>,
+    /// Those of them that have their full copy.
+    pub(super) online: Vec<(String, u16)>,
+    pub(super) is_loading: bool,
     pub(super) primary_host: Option<String>,
     pub(super) primary_port: Option<u16>,
     pub(super) is_link_up: Option<bool>,
@@ -81,6 +84,7 @@ impl Info {
                     _ => None,
                 }
             }
+            "loading" => self.is_loading = value == "1",
             "master_host" => self.primary_host = Some(value.to_owned()),
             "master_port" => self.primary_port = value.parse().ok(),
             "master_link_status" => self.is_link_up = Some(value == "up"),
@@ -97,7 +101,13 @@ impl Info {
             "master_replid" => self.history = Some(value.to_owned()),
             "master_replid2" => self.former = Some(value.to_owned()),
             _ if name.starts_with("db") && value.starts_with("keys=") => self.has_keys = Some(true),
-            _ => self.replicas.extend(replica(name, value)),
+            _ => {
+                let replica = replica(name, value);
+                if value.contains(",state=online") {
+                    self.online.extend(replica.clone());
+                }
+                self.replicas.extend(replica);
+            }
         }
     }
 }

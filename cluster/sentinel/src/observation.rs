@@ -7,7 +7,7 @@ use super::group::Group;
 use super::info::{Info, Role};
 use super::link::{Pong, Request};
 use super::notice;
-use super::server::{Changes, ServerId};
+use super::server::{Changes, Server, ServerId};
 
 impl Group {
     /// Handles a reply to INFO.
@@ -52,15 +52,20 @@ impl Group {
         self.repair(id, cx);
     }
 
+    /// True if this server is a replica of the current primary, with or without a link.
+    pub(super) fn follows_primary(&self, server: &Server, cx: &Context) -> bool {
+        let follows = server.follows().filter(|_| server.role == Role::Replica);
+        follows.is_some_and(|it| cx.names.leads_to(&it, self.current_address()))
+    }
+
     /// A replica is no longer stale once it has had a link to the primary.
     fn note_link(&mut self, id: ServerId, cx: &Context) {
-        let primary = self.current_address().clone();
-        let Some(server) = self.server_mut(id).filter(|it| it.role == Role::Replica) else {
+        let is_right = self
+            .replica(id)
+            .is_some_and(|one| self.follows_primary(one, cx));
+        let Some(server) = self.replicas.iter_mut().find(|one| one.id == id) else {
             return;
         };
-        let is_right = server
-            .follows()
-            .is_some_and(|it| cx.names.leads_to(&it, &primary));
         // A link that has never been up is reported as down for -1 seconds.
         if is_right && (server.is_link_up || server.link_down >= 0) {
             server.is_stale = false;

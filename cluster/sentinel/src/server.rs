@@ -110,6 +110,9 @@ pub(super) struct Server {
     pub(super) has_left_members: bool,
     /// Replicas that this primary lists, by the names that it knows.
     pub(super) listed: Vec<(String, u16)>,
+    /// Those of them that have their full copy.
+    pub(super) online: Vec<(String, u16)>,
+    pub(super) is_loading: bool,
     /// Time of the last hello message to it.
     pub(super) greeted: Option<SteadyMillis>,
     pub(super) down: Down,
@@ -165,6 +168,8 @@ impl Server {
             member: None,
             has_left_members: false,
             listed: Vec::new(),
+            online: Vec::new(),
+            is_loading: false,
             greeted: None,
             down: Down::default(),
             reconf: Reconf::None,
@@ -258,6 +263,8 @@ impl Server {
         self.history.clone_from(&info.history);
         self.member.clone_from(&info.member);
         self.listed.clone_from(&info.replicas);
+        self.online.clone_from(&info.online);
+        self.is_loading = info.is_loading;
         if role == Role::Replica {
             self.record_replication(info, has_new_role, now);
         }

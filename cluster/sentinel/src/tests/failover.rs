@@ -600,3 +600,47 @@ fn a_primary_that_is_stuck_in_a_handover_follows_the_new_one() {
     assert_eq!(world.primary(), 2);
     assert_eq!(world.fake(PRIMARY).follows, Some(2));
 }
+
+#[test]
+fn a_planned_switch_ends_if_its_target_dies_before_it_has_caught_up() {
+    let mut world = handing_over();
+    world.kill(2);
+    world.fake(PRIMARY).lines = "";
+    world.run(2000);
+    world.fake(2).is_running = true;
+    world.run(5000);
+    assert!(!world.fake(2).got("SLAVEOF"));
+    assert_eq!(world.primary(), PRIMARY);
+}
+
+#[test]
+fn a_planned_switch_promotes_no_replica_that_awaits_its_full_copy() {
+    for (synced, expected) in [(None, PRIMARY), (Some(2), 2), (Some(3), 3)] {
+        let mut world = World::with_sentinels(&FAST);
+        world.run(11_000);
+        for port in REPLICAS {
+            world.fake(port).is_syncing = true;
+        }
+        assert_eq!(world.text("SENTINEL FAILOVER m"), "+OK");
+        world.run(7000);
+        assert_eq!(world.primary(), PRIMARY);
+        if let Some(port) = synced {
+            world.fake(port).is_syncing = false;
+        }
+        world.run(7000);
+        assert_eq!(world.primary(), expected);
+        let has_ended = world.has_event("-failover-abort-no-good-slave master m 127.0.0.1 1");
+        assert_eq!(has_ended, synced.is_none());
+    }
+}
+
+#[test]
+fn a_planned_switch_ends_if_the_primary_has_just_lost_the_target() {
+    let mut world = World::with_sentinels(&FAST);
+    world.run(11_000);
+    let error = "ERR FAILOVER target replica is not online.";
+    world.fake(PRIMARY).errors.insert("FAILOVER", error);
+    assert_eq!(world.text("SENTINEL FAILOVER m"), "+OK");
+    world.run(2000);
+    assert!(world.fake(PRIMARY).got("FAILOVER") && !world.fake(2).got("SLAVEOF"));
+}

@@ -17,6 +17,8 @@ pub(super) struct Fake {
     pub(super) pauses: bool,
     /// It accepts FAILOVER, but the replica does not take over.
     pub(super) has_slow_replica: bool,
+    /// It waits for its full copy.
+    pub(super) is_syncing: bool,
     /// Port of the primary that it follows.
     pub(super) follows: Option<u16>,
     pub(super) priority: i64,
@@ -48,6 +50,7 @@ impl Fake {
             is_silent: false,
             pauses: false,
             has_slow_replica: false,
+            is_syncing: false,
             follows,
             priority: 100,
             offset: 0,
@@ -104,9 +107,14 @@ fn info(fakes: &BTreeMap<u16, Fake>, port: u16) -> String {
             let replicas = fakes
                 .iter()
                 .filter(|(_, one)| one.follows == Some(port) && one.is_running);
-            for (number, (port, _)) in replicas.enumerate() {
+            for (number, (port, replica)) in replicas.enumerate() {
+                let state = if replica.is_syncing {
+                    "wait_bgsave"
+                } else {
+                    "online"
+                };
                 text += &format!(
-                    "slave{number}:ip=127.0.0.1,port={port},state=online,offset=1,lag=0\r\n"
+                    "slave{number}:ip=127.0.0.1,port={port},state={state},offset=1,lag=0\r\n"
                 );
             }
             text += "master_failover_state:no-failover\r\n";
@@ -115,7 +123,7 @@ fn info(fakes: &BTreeMap<u16, Fake>, port: u16) -> String {
             let is_up = fakes
                 .get(&primary)
                 .is_some_and(|one| one.is_running && one.follows.is_none());
-            let (status, down) = if is_up {
+            let (status, down) = if is_up && !fake.is_syncing {
                 ("up", "")
             } else {
                 ("down", "master_link_down_since_seconds:1\r\n")

@@ -117,6 +117,13 @@ impl Around {
             other.is_some_and(|other| rank(&other) < rank(&facts))
         });
         let mut better: Vec<usize> = better.collect();
+        // A planned switch prefers a replica whose link both ends report.
+        let is_online = |node: usize| {
+            let (own, listing) = (views[node].info, views[address.node()].info);
+            own.is_some_and(|(_, own)| own.is_link_up == Some(true))
+                && listing.is_some_and(|(_, listing)| listing.has_online(node))
+        };
+        better.retain(|other| is_online(*other) || !is_online(chosen));
         let followed = primary.and_then(|primary| views[primary].info?.1.primary);
         // No server has the old primary's address any more, so its last INFO can't be looked up. A replica that already reports
         // the role of a primary is then taken for its successor.

@@ -88,6 +88,8 @@ pub(in crate::sentinel) struct Facts {
     pub(in crate::sentinel) priority: Option<u32>,
     pub(in crate::sentinel) offset: Option<u64>,
     pub(in crate::sentinel) replicas: [Option<Address>; REPLICAS],
+    /// Which of them have their full copy.
+    pub(in crate::sentinel) online: [bool; REPLICAS],
 }
 
 impl Facts {
@@ -125,8 +127,15 @@ impl Facts {
         let address = host
             .zip(port)
             .and_then(|(host, port)| Address::read(host, port));
-        if let Some(free) = self.replicas.iter_mut().find(|it| it.is_none()) {
-            *free = address;
+        if let Some(free) = self.replicas.iter().position(Option::is_none) {
+            self.replicas[free] = address;
+            self.online[free] = fields.next() == Some("state=online");
         }
+    }
+
+    /// True if this primary lists the process as a replica that has its full copy.
+    pub(in crate::sentinel) fn has_online(&self, node: usize) -> bool {
+        let mut listed = self.replicas.iter().zip(self.online);
+        listed.any(|(address, is_online)| is_online && address.is_some_and(|it| it.node() == node))
     }
 }
