@@ -53,9 +53,10 @@ impl Server {
         write!(text, "connected_slaves:{}\r\n", self.replicas.len())?;
         for (number, replica) in self.replicas.iter().enumerate() {
             let Address { host, port } = replica.listed;
+            let state = replica.acked.map_or("send_bulk", |_| "online");
             write!(
                 text,
-                "slave{number}:ip={host},port={port},state=online,offset={offset},lag=0\r\n"
+                "slave{number}:ip={host},port={port},state={state},offset={offset},lag=0\r\n"
             )?;
         }
         let state = match &self.role {

@@ -21,7 +21,7 @@ pub(super) struct Attached {
     /// Its address in INFO.
     pub(super) listed: Address,
     /// Offset that it has confirmed; None while it loads a snapshot.
-    acked: Option<u64>,
+    pub(super) acked: Option<u64>,
     received_at: i64,
 }
 
@@ -349,6 +349,10 @@ impl Server {
             .any(|it| to.is_none_or(|to| to == it.listed))
         {
             return Answer::Error("ERR FAILOVER target HOST and PORT is not a replica.");
+        }
+        let is_online = |it: &Attached| to == Some(it.listed) && it.acked.is_some();
+        if to.is_some() && !self.replicas.iter().any(is_online) {
+            return Answer::Error("ERR FAILOVER target replica is not online.");
         }
         let until = around.now + timeout;
         *handover = Some(Handover {
