@@ -220,7 +220,14 @@ impl Group {
     fn is_stale(&self, replica: &Server) -> bool {
         let primary = &self.primary;
         let lacks_all = replica.is_blank() && primary.has_keys == Some(true);
-        !primary.is_outdated && (replica.is_stale || lacks_all)
+        // An absence must not favour a replica that has even less.
+        let has_no_more = |one: &Server| {
+            let is_trusted = one.absence.is_none() && !one.is_stale && !one.is_blank();
+            let is_rival = is_trusted && !one.down.is_down && one.priority != 0;
+            is_rival && one.history == replica.history && one.offset <= replica.offset
+        };
+        let has_missed = replica.absence.is_some() && !self.replicas.iter().any(has_no_more);
+        !primary.is_outdated && (replica.is_stale || has_missed || lacks_all)
     }
 
     /// Delays the promotion of a stale replica by the failover timeout. After a power cut, the primary often returns soon after it.

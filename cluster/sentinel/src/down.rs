@@ -5,6 +5,7 @@ use super::group::Group;
 use super::info::Role;
 use super::notice;
 use super::peer::{Peers, Voter};
+use super::server::Absence;
 
 /// Number of ask periods for which the opinion of another Sentinel counts.
 const OPINION_PERIODS: i64 = 5;
@@ -28,6 +29,7 @@ impl Group {
         let is_misplaced = at == 0 && self.is_primary_misplaced(cx);
         let down_after = self.options.down_after;
         let primary_replied = self.primary.link.valid();
+        let written = self.primary.written;
         let server = match at.checked_sub(1) {
             None => &mut self.primary,
             Some(replica) => &mut self.replicas[replica],
@@ -39,7 +41,11 @@ impl Group {
         if is_down {
             server.up_since = cx.now;
             let since = server.down.since.filter(|_| server.down.is_down);
-            server.is_stale |= since.is_some_and(|since| primary_replied > since);
+            if since.is_some_and(|since| primary_replied > since) {
+                let history = server.history.clone();
+                server.absence = Some(Absence { history, written });
+                server.is_stale = true;
+            }
         } else {
             server.is_script_killed = false;
         }

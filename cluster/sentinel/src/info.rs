@@ -39,6 +39,8 @@ pub(super) struct Info {
     pub(super) link_down_seconds: Option<i64>,
     pub(super) priority: Option<i64>,
     pub(super) offset: Option<u64>,
+    /// End of the stream of a primary.
+    pub(super) written: Option<u64>,
     pub(super) is_announced: Option<bool>,
     /// A handover by FAILOVER is in progress on this primary.
     pub(super) hands_over: Option<bool>,
@@ -92,6 +94,7 @@ impl Info {
             "slave_priority" => self.priority = value.parse().ok(),
             // A replica without data reports -1.
             "slave_repl_offset" => self.offset = Some(value.parse().unwrap_or(0)),
+            "master_repl_offset" => self.written = value.parse().ok(),
             "replica_announced" => self.is_announced = Some(value != "0"),
             "master_failover_state" => self.hands_over = Some(value != "no-failover"),
             "member_report" => self.member = value.parse().ok(),

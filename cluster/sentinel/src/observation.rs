@@ -58,7 +58,7 @@ impl Group {
         follows.is_some_and(|it| cx.names.leads_to(&it, self.current_address()))
     }
 
-    /// A replica is no longer stale once it has had a link to the primary.
+    /// A replica is no longer stale once it has had a link to the primary, and has the writes that it has missed.
     fn note_link(&mut self, id: ServerId, cx: &Context) {
         let is_right = self
             .replica(id)
@@ -69,6 +69,15 @@ impl Group {
         // A link that has never been up is reported as down for -1 seconds.
         if is_right && (server.is_link_up || server.link_down >= 0) {
             server.is_stale = false;
+            // The link may be from before its absence.
+            let primary = &self.primary;
+            server.absence.take_if(|absence| {
+                if server.history == primary.history {
+                    server.offset >= absence.written.min(primary.written)
+                } else {
+                    server.history != absence.history
+                }
+            });
         }
     }
 

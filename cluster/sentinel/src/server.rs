@@ -76,6 +76,15 @@ pub(super) struct Changes {
     pub(super) has_new_role: bool,
 }
 
+/// Last known state of a replica and its primary while only the replica was down.
+#[derive(Debug)]
+pub(super) struct Absence {
+    /// Replication ID of the replica.
+    pub(super) history: Option<String>,
+    /// End of the primary's stream.
+    pub(super) written: u64,
+}
+
 /// A monitored primary or replica.
 #[derive(Debug)]
 pub(super) struct Server {
@@ -99,6 +108,10 @@ pub(super) struct Server {
     pub(super) link_down: i64,
     pub(super) priority: i64,
     pub(super) offset: u64,
+    /// End of the stream of a primary.
+    pub(super) written: u64,
+    /// Set until this replica has the writes that it has missed.
+    pub(super) absence: Option<Absence>,
     pub(super) is_announced: bool,
     /// A handover by FAILOVER is in progress on this primary.
     pub(super) hands_over: bool,
@@ -162,6 +175,8 @@ impl Server {
             link_down: 0,
             priority: DEFAULT_PRIORITY,
             offset: 0,
+            written: 0,
+            absence: None,
             is_announced: true,
             hands_over: false,
             has_old_clients: false,
@@ -265,6 +280,7 @@ impl Server {
         self.listed.clone_from(&info.replicas);
         self.online.clone_from(&info.online);
         self.is_loading = info.is_loading;
+        self.written = info.written.unwrap_or(self.written);
         if role == Role::Replica {
             self.record_replication(info, has_new_role, now);
         }

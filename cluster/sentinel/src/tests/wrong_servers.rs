@@ -200,3 +200,23 @@ fn a_replica_that_restarts_after_its_selection_is_not_promoted() {
         assert_eq!(world.primary(), 3, "{follows:?}");
     }
 }
+
+#[test]
+fn a_replica_that_was_frozen_is_stale_until_it_has_caught_up() {
+    for lines in ["", "master_link_status:up\r\n"] {
+        for (offset, expected) in [(499, PRIMARY), (500, 2)] {
+            let mut world = alone(lines);
+            world.kill(3);
+            world.fake(2).is_silent = true;
+            world.fake(PRIMARY).lines = "master_repl_offset:500\r\n";
+            world.run(6000);
+            world.kill(PRIMARY);
+            world.fake(2).offset = offset;
+            world.wake(2);
+            world.run(10_000);
+            assert_eq!(world.primary(), expected, "{lines} {offset}");
+            world.run(20_000);
+            assert_eq!(world.primary(), 2);
+        }
+    }
+}

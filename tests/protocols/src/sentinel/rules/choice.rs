@@ -124,6 +124,11 @@ impl Around {
                 && listing.is_some_and(|(_, listing)| listing.has_online(node))
         };
         better.retain(|other| is_online(*other) || !is_online(chosen));
+        // One that was down and has less data may not have caught up since.
+        better.retain(|other| {
+            let view = views[*other];
+            view.gap_at == 0 || view.info.is_some_and(|(_, own)| own.offset >= facts.offset)
+        });
         let followed = primary.and_then(|primary| views[primary].info?.1.primary);
         // No server has the old primary's address any more, so its last INFO can't be looked up. A replica that already reports
         // the role of a primary is then taken for its successor.
