@@ -6,6 +6,9 @@ use super::hello::Hello;
 use super::notice;
 use super::peer::Voter;
 
+/// Time after which the name of an announced primary is looked up again, in milliseconds.
+const NAME_PERIOD: i64 = 10_000;
+
 impl Sentinel {
     /// Handles a hello message from a server's channel, or one that a Sentinel has sent directly.
     pub(super) fn take_hello(&mut self, message: &[u8]) {
@@ -25,6 +28,12 @@ impl Sentinel {
         };
         if let Some(voter) = group.voters.get_mut(&hello.id) {
             voter.received_at = self.cx.now;
+        }
+        if !group.servers().any(|one| one.address.is(&hello.primary)) {
+            // The sender will ask about the primary by this name, and only known addresses are compared.
+            let cx = &mut self.cx;
+            cx.names
+                .refresh(&hello.primary, NAME_PERIOD, cx.now, &mut cx.out);
         }
         group.learn_epoch(hello.epoch, &mut self.cx);
         group.learn_config(&hello, &mut self.cx);

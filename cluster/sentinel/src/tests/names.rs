@@ -99,3 +99,15 @@ fn a_sentinel_at_the_former_address_of_another_does_not_vote_for_that_one() {
         assert_eq!(world.primary() != PRIMARY, counts, "{found}");
     }
 }
+
+#[test]
+fn another_sentinel_may_know_the_primary_by_another_name() {
+    let mut world = World::with_named_primary();
+    world.run_with(&[OLD], 1000);
+    let hello = format!("PUBLISH __sentinel__:hello 127.0.0.1,101,{LOW},0,m,alias,1,0");
+    assert_eq!(world.text(&hello), ":1");
+    world.kill(PRIMARY);
+    world.run_with(&[OLD], 35_000);
+    let opinion = world.text("SENTINEL IS-MASTER-DOWN-BY-ADDR alias 1 0 *");
+    assert!(opinion.starts_with("*3 :1 "), "{opinion}");
+}
