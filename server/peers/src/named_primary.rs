@@ -330,7 +330,7 @@ fn names_another(
     !addresses(primary).is_ok_and(|found| found.iter().any(is_own))
 }
 
-/// True if the address is one that this server announces, or one of this machine with the server's port.
+/// True if the address is one that this server announces, or one of this machine that leads to it.
 fn is_here(primary: &Primary, settings: &Settings) -> bool {
     let own = &settings.replication;
     let port = match own.announce_port {
@@ -341,7 +341,27 @@ fn is_here(primary: &Primary, settings: &Settings) -> bool {
         return false;
     }
     let is_announced = own.announce_ip.as_ref() == Some(&primary.host) && primary.port == port;
-    is_announced || addresses(primary).is_ok_and(|found| found.iter().any(|it| is_local(it.ip())))
+    // Another server may have the same port on another address. A port that is only announced is that of a proxy.
+    let is_own = |address: &SocketAddr| {
+        is_local(address.ip())
+            && (!settings.listens_on(primary.port) || is_bound(address, settings))
+    };
+    is_announced || addresses(primary).is_ok_and(|found| found.iter().any(is_own))
+}
+
+/// True if `bind` includes this address of the machine.
+fn is_bound(address: &SocketAddr, settings: &Settings) -> bool {
+    settings.network.bind.0.iter().any(|bound| {
+        let bound = bound.as_bytes();
+        match bound.strip_prefix(b"-").unwrap_or(bound) {
+            b"*" | b"0.0.0.0" => address.is_ipv4(),
+            b"::*" | b"::" => address.is_ipv6(),
+            host => {
+                let (host, port) = (Text::from(host), address.port());
+                addresses(&Primary { host, port }).is_ok_and(|found| found.contains(address))
+            }
+        }
+    })
 }
 
 /// True if this machine has the address. A packet to an own address has this address as its source, too. None is sent.

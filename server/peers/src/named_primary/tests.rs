@@ -134,3 +134,21 @@ fn own_addresses_are_recognised() {
     assert!(is_here(&at("some.name", 7000), &settings));
     assert!(!is_here(&at("some.name", 7001), &settings));
 }
+
+#[test]
+fn the_same_port_on_another_address_of_the_machine_is_another_server() {
+    let mut settings = settings(&[]);
+    let primary = Primary {
+        host: "127.0.0.1".into(),
+        port: 6379,
+    };
+    for (bound, is_own) in [
+        ("127.0.0.2", false),
+        ("::*", false),
+        ("-127.0.0.1", true),
+        ("0.0.0.0", true),
+    ] {
+        settings.network.bind.0 = vec![bound.into()];
+        assert_eq!(is_here(&primary, &settings), is_own, "{bound}");
+    }
+}
