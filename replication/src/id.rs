@@ -4,11 +4,16 @@
 //! the first argument of PSYNC.
 
 use std::fmt;
+use std::ops::Range;
 
 use engine::id::Id;
 
-/// Digits of a [`GroupMark`]. The others still hold 128 random bits.
+/// Digits of a [`GroupMark`].
 const MARK_DIGITS: usize = 8;
+/// Digits that a history of a Sentinel's group inherits from the one that it continues.
+const FAMILY: Range<usize> = MARK_DIGITS..16;
+/// Digits that count the histories of a family, from a random start. The remaining ones still hold 80 random bits.
+const GENERATION: Range<usize> = 16..20;
 
 /// Random name of a history of data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -52,6 +57,27 @@ impl ReplicationId {
     /// True if a server of this group has created the ID.
     pub fn has_mark(&self, mark: GroupMark) -> bool {
         self.0.0.starts_with(&mark.0)
+    }
+
+    /// This ID as that of a history which continues `parent`. Snapshots and PSYNC name only one ID, so it has to show its descent.
+    pub fn after(mut self, parent: ReplicationId) -> Self {
+        if let Some(generation) = parent.generation() {
+            let next = format!("{:04x}", generation.wrapping_add(1));
+            self.0.0[FAMILY].copy_from_slice(&parent.0.0[FAMILY]);
+            self.0.0[GENERATION].copy_from_slice(next.as_bytes());
+        }
+        self
+    }
+
+    /// True if both histories have one origin, and more restarts and failovers have led to this one.
+    pub fn is_later_than(&self, other: ReplicationId) -> bool {
+        let generations = self.generation().zip(other.generation());
+        let distance = generations.map_or(0, |(own, other)| own.wrapping_sub(other));
+        self.0.0[FAMILY] == other.0.0[FAMILY] && (1..=u16::MAX / 2).contains(&distance)
+    }
+
+    fn generation(&self) -> Option<u16> {
+        u16::from_str_radix(self.as_str().get(GENERATION)?, 16).ok()
     }
 
     /// The digits as text.

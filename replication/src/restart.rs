@@ -202,6 +202,9 @@ impl Restart {
             (_, _, Holding::Uncounted) => return false,
             // The snapshot may be from before a failover, which keeps the offsets. Other replicas may be stale former primaries.
             (Gap::After(end), Some(it), Holding::Recent) => it.offset > end.end,
+            (Gap::After(end), Some(it), Holding::Keys | Holding::Unreported) => {
+                it.history.is_later_than(end.id) && it.offset > end.end
+            }
             (Gap::After(_), ..) => false,
             (Gap::Everything, _, Holding::Unreported) => request.is_some_and(|it| it.offset.0 > 0),
             (Gap::Everything, _, holding) => holding != Holding::Nothing,
@@ -291,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_of_another_history_is_outdated_only_by_a_recent_replica() {
+    fn a_snapshot_of_an_unrelated_history_is_outdated_only_by_a_recent_replica() {
         let (id, end) = (ReplicationId::from_random([1; 20]), ReplicationOffset(50));
         let mut restart = Restart::new(Gap::After(Former { id, end }), SteadyMillis(0));
         assert!(!ask(&mut restart, 1, Holding::Uncounted, 99, 0));
@@ -309,5 +312,20 @@ mod tests {
         assert_eq!(standing(&mut restart, 2, REUNION), Standing::Open);
         assert!(!ask(&mut restart, 2, Holding::Keys, 51, REUNION));
         assert_eq!(restart.standing(), Standing::Outdated);
+    }
+
+    #[test]
+    fn a_snapshot_is_outdated_by_a_later_history_but_not_by_an_earlier_one() {
+        let next = |parent| ReplicationId::from_random([7; 20]).after(parent);
+        let earlier = ReplicationId::from_random([0xff; 20]);
+        let (id, end) = (next(earlier), ReplicationOffset(50));
+        let (offset, now) = (ReplicationOffset(51), SteadyMillis(0));
+        for (history, is_admitted) in [(earlier, true), (next(id), false), (next(next(id)), false)]
+        {
+            let mut restart = Restart::new(Gap::After(Former { id, end }), now);
+            let request = Some(ResyncRequest { history, offset });
+            let admits = restart.admits((String::new(), 1), Holding::Keys, request, now);
+            assert_eq!(admits, is_admitted, "{history}");
+        }
     }
 }

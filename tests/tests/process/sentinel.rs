@@ -297,6 +297,14 @@ impl Pair {
         self.primary.restart();
     }
 
+    fn until_primary_is_outdated(&self) {
+        until("PING fails", || {
+            say(&self.primary, "PING")
+                .to_string()
+                .starts_with("-OUTDATED")
+        });
+    }
+
     fn until_replica_takes_over(&self) {
         let port = self.replica.address().port().to_string();
         until("a failover", || {
@@ -351,6 +359,23 @@ fn soak_a_replica_takes_over_from_a_primary_with_an_older_snapshot() {
     assert_eq!(ask(&mut client, "WAIT 1 0"), Reply::Integer(1));
     pair.restart_primary();
     pair.until_replica_takes_over();
+    assert_eq!(say(&pair.replica, "GET b").number(), Some(2));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn soak_a_restarted_replica_outdates_a_snapshot_from_before_an_earlier_restart() {
+    let mut pair = Pair::start("descent", Watcher::Darter, &["--replica-priority", "0"]);
+    let _ = connect(pair.primary.address()).ask("SHUTDOWN SAVE");
+    pair.primary.restart();
+    let mut client = connect(pair.primary.address());
+    assert!(ask(&mut client, "SET b 2").is_ok());
+    assert_eq!(ask(&mut client, "WAIT 1 0"), Reply::Integer(1));
+    pair.primary.kill();
+    let _ = connect(pair.replica.address()).ask("SHUTDOWN SAVE");
+    pair.replica.restart();
+    pair.primary.restart();
+    pair.until_primary_is_outdated();
     assert_eq!(say(&pair.replica, "GET b").number(), Some(2));
 }
 
@@ -420,11 +445,7 @@ fn soak_an_empty_primary_serves_if_no_replica_has_data() {
 fn soak_an_operator_can_let_an_empty_primary_serve() {
     let mut pair = Pair::start("overruled", Watcher::Darter, &["--replica-priority", "0"]);
     pair.restart_primary();
-    until("PING fails", || {
-        say(&pair.primary, "PING")
-            .to_string()
-            .starts_with("-OUTDATED")
-    });
+    pair.until_primary_is_outdated();
     assert!(say(&pair.primary, "REPLICAOF NO ONE").is_ok());
     until("the replica is empty", || {
         say(&pair.replica, "DBSIZE") == Reply::Integer(0)

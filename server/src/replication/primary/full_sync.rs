@@ -109,7 +109,7 @@ impl CoreReplication {
         }
         if primary.backlog().is_none() {
             // Without a backlog the offset has not counted all writes, so the history needs a new replication ID.
-            let id = state.new_id();
+            let id = state.next_id();
             state.history().begin_anew(id);
         }
         state.note(&primary);

@@ -186,7 +186,7 @@ fn forget_stream(context: &mut CoreContext) {
     }
     tracing::info!("Replication backlog freed after {ttl} seconds without connected replicas.");
     primary.drop_backlog();
-    let id = state.new_id();
+    let id = state.next_id();
     state.history().begin_anew(id);
     state.note(&primary);
     drop(primary);

@@ -345,7 +345,7 @@ fn recording_task(context: &CoreContext) -> Option<AtCut> {
 fn begin_own_history(context: &mut CoreContext) {
     lead_members(context);
     let state = &context.process.replication;
-    let id = state.new_id();
+    let id = state.next_id();
     let mut history = state.history();
     tracing::warn!(
         "Setting secondary replication ID to {}, valid up to offset: {}. New replication ID is {id}",

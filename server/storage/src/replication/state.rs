@@ -122,6 +122,17 @@ impl ReplicationState {
         self.guard.mark().map_or(id, |mark| id.with_mark(mark))
     }
 
+    /// Returns a new replication ID for a history that continues the present one. The caller must not hold that one's lock.
+    pub fn next_id(&self) -> ReplicationId {
+        let parent = self.history().id();
+        self.id_after(parent)
+    }
+
+    fn id_after(&self, parent: ReplicationId) -> ReplicationId {
+        let id = self.new_id();
+        self.guard.mark().map_or(id, |_| id.after(parent))
+    }
+
     /// Makes this server one of the group that `inquiry` is about. Must be called before the cores start.
     pub fn join_group(&self, inquiry: Inquiry) {
         self.sentinels.get_or_init(|| inquiry.sentinels.clone());
@@ -140,6 +151,8 @@ impl ReplicationState {
     /// `position`.
     pub fn restore_history(&self, position: Position, limit: u64, now: SteadyMillis) {
         let mut primary = self.primary();
+        let id = self.id_after(position.id);
+        self.history().begin_anew(id);
         self.history().restore(position.id, position.offset);
         primary.open_backlog(position.offset, limit);
         primary.begin(now);
