@@ -141,6 +141,8 @@ pub struct Restart {
     gap: Gap,
     since: SteadyMillis,
     is_open: bool,
+    /// A command that can write has run. Claims count only once the data is known to be unchanged.
+    may_have_changed: bool,
     /// Replicas that have asked, and have no more data.
     met: OrderedSet<ReplicaAddress>,
     claims: Claims,
@@ -153,6 +155,7 @@ impl Restart {
             gap,
             since: now,
             is_open: false,
+            may_have_changed: false,
             met: OrderedSet::new(),
             claims: Claims::default(),
         }
@@ -161,10 +164,26 @@ impl Restart {
     /// The current standing, which is never [`Standing::Trusted`]: the caller drops this state at the first write.
     pub fn standing(&self) -> Standing {
         match (self.claims.is_empty(), self.is_open) {
+            (false, _) if self.may_have_changed => Standing::Waiting,
             (false, _) => Standing::Outdated,
             (true, true) => Standing::Open,
             (true, false) => Standing::Waiting,
         }
+    }
+
+    /// True if the caller has to look whether the first write has happened.
+    pub fn may_have_changed(&self) -> bool {
+        self.may_have_changed
+    }
+
+    /// Records that a command which can write is about to run, if the standing allows that.
+    pub fn expect_write(&mut self) {
+        self.may_have_changed |= self.standing() == Standing::Open;
+    }
+
+    /// Records that the data was unchanged at a time when commands had to wait.
+    pub fn note_unchanged(&mut self) {
+        self.may_have_changed &= self.is_open;
     }
 
     /// Replicas with more data.
@@ -327,5 +346,17 @@ mod tests {
             let admits = restart.admits((String::new(), 1), Holding::Keys, request, now);
             assert_eq!(admits, is_admitted, "{history}");
         }
+    }
+
+    #[test]
+    fn a_claim_waits_until_the_data_is_known_to_be_unchanged() {
+        let mut restart = empty();
+        assert_eq!(standing(&mut restart, 0, REUNION), Standing::Open);
+        restart.expect_write();
+        assert!(!ask(&mut restart, 1, Holding::Keys, 0, REUNION));
+        assert_eq!(restart.standing(), Standing::Waiting);
+        restart.note_unchanged();
+        restart.expect_write();
+        assert_eq!(restart.standing(), Standing::Outdated);
     }
 }

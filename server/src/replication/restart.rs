@@ -90,14 +90,40 @@ pub(super) fn give_way(
     }
 }
 
-/// Trusts an open primary, because a client is about to write. Returns the standing, which another core may have changed.
-fn accept_write(context: &mut CoreContext) -> Standing {
+/// Records that a client may be about to write. If that `is_certain`, an open primary is trusted at once. Returns the standing,
+/// which another core may have changed.
+fn accept_write(context: &mut CoreContext, is_certain: bool) -> Standing {
     change(context, |state| {
-        if state.stage.standing() == Standing::Open {
+        if is_certain && state.stage.standing() == Standing::Open {
             state.stage = Stage::Trusted;
+        } else if let Stage::Restarted(restart) = &mut state.stage {
+            restart.expect_write();
         }
         state.stage.standing()
     })
+}
+
+/// Trusts this primary if a client has changed its data.
+fn look_for_write(context: &mut CoreContext) {
+    let was_waiting = match &context.process.replication.guard.lock().stage {
+        Stage::Restarted(restart) if restart.may_have_changed() => {
+            restart.standing() == Standing::Waiting
+        }
+        _ => return,
+    };
+    count_data(context, move |core, count| {
+        change(&mut core.context, |state| {
+            if let Stage::Restarted(restart) = &mut state.stage
+                && restart.may_have_changed()
+            {
+                if count.changes > state.first_changes {
+                    state.stage = Stage::Trusted;
+                } else if was_waiting {
+                    restart.note_unchanged();
+                }
+            }
+        });
+    });
 }
 
 /// Decides whether a replica gets data now.
@@ -157,7 +183,7 @@ fn run_without_link(context: &mut CoreContext) {
         // Clients may still wait from the time when this server was a primary.
         release_clients(context);
     }
-    count_keys(context, |core, has_keys| {
+    count_data(context, |core, Count { has_keys, .. }| {
         let replication = &core.context.process.replication;
         let report = replication.following.report().filter(|it| it.was_joined);
         let lost = report.and_then(|report| report.lost);
@@ -178,15 +204,16 @@ fn run_on_primary(context: &mut CoreContext) {
         }
         matches!(state.stage, Stage::Starting)
     });
+    look_for_write(context);
     if is_starting {
-        count_keys(context, begin_as_primary);
+        count_data(context, begin_as_primary);
     } else if context.process.replication.guard.standing() == Standing::Outdated {
         // Sentinels promote the replicas that an outdated primary lists, so only those with more data may remain.
         dismiss_replicas(context);
     }
 }
 
-fn begin_as_primary(core: &mut ServerCore, has_keys: bool) {
+fn begin_as_primary(core: &mut ServerCore, Count { has_keys, changes }: Count) {
     let start = Former {
         id: ReplicationId::NONE,
         end: ReplicationOffset::default(),
@@ -209,20 +236,33 @@ fn begin_as_primary(core: &mut ServerCore, has_keys: bool) {
     let now = context.steady;
     change(context, |state| {
         if matches!(state.stage, Stage::Starting) {
+            state.first_changes = changes;
             let restart = gap.map(|gap| Restart::new(gap, now));
             state.stage = restart.map_or(Stage::Trusted, Stage::Restarted);
         }
     });
 }
 
-/// Passes `then` whether any core has a key.
-fn count_keys(context: &mut CoreContext, then: fn(&mut ServerCore, bool)) {
+/// Summary of the data of one core, or of all.
+#[derive(Clone, Copy)]
+struct Count {
+    has_keys: bool,
+    /// Changes since the start, without expiries and evictions.
+    changes: u64,
+}
+
+/// Passes `then` the summary of all cores.
+fn count_data(context: &mut CoreContext, then: impl FnOnce(&mut ServerCore, Count) + 'static) {
     debug_assert_eq!(context.me(), ShardId(0));
-    let has_keys = |core: &mut ServerCore| {
-        let mut databases = core.context.engine.shard_ref().databases();
-        databases.next().is_some()
+    let count = |core: &mut ServerCore| {
+        let shard = core.context.engine.shard_ref();
+        let has_keys = shard.databases().next().is_some();
+        let changes = shard.changed_elements();
+        Count { has_keys, changes }
     };
-    context.ask_each(has_keys, move |core, found| {
-        then(core, found.contains(&true));
+    context.ask_each(count, move |core, counts| {
+        let has_keys = counts.iter().any(|count| count.has_keys);
+        let changes = counts.iter().map(|count| count.changes).sum();
+        then(core, Count { has_keys, changes });
     });
 }

@@ -477,6 +477,29 @@ fn a_replica_does_not_copy_a_stranger_at_the_address_of_its_primary() {
     assert_eq!(role(&stranger), "master");
 }
 
+#[test]
+#[ignore = "starts processes"]
+fn soak_only_a_change_of_data_lets_an_empty_primary_overwrite_its_replica() {
+    for writes in [false, true] {
+        let mut pair = Pair::start("first-write", Watcher::Darter, &["--replica-priority", "0"]);
+        let _ = connect(pair.replica.address()).ask("SHUTDOWN SAVE");
+        pair.restart_primary();
+        assert_eq!(say(&pair.primary, "EVAL return(7) 0"), Reply::Integer(7));
+        assert_eq!(say(&pair.primary, "DEL b"), Reply::Integer(0));
+        if writes {
+            assert!(say(&pair.primary, "SET a 2").is_ok());
+        }
+        pair.replica.restart();
+        if writes {
+            until_linked(&mut connect(pair.replica.address()));
+        } else {
+            pair.until_primary_is_outdated();
+        }
+        let expected = if writes { 2 } else { 1 };
+        assert_eq!(say(&pair.replica, "GET a").number(), Some(expected));
+    }
+}
+
 /// Workers of Celery end at the error UNBLOCKED, but reconnect after a closed connection.
 #[test]
 #[ignore = "starts processes"]

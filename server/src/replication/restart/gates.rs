@@ -7,6 +7,7 @@ use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::id::Known;
+use engine::command::spec::Run;
 use replication::restart::Standing;
 
 /// Replicas of Darter accept this code as a reply to their PING, and so keep reporting their data.
@@ -28,8 +29,10 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let row = candidate.row();
     // Messages are no data, and Sentinels publish on the connection that carries their PINGs.
     let uses_data = candidate.has_any(KEYSPACE) && !row.flags.contains(Flags::PUBSUB);
+    // FLUSHALL is meant for the keys of the replicas, too, even if there are none here.
+    let is_certain = row.flags.contains(Flags::WRITE) && matches!(row.run, Run::EveryShard { .. });
     let standing = match uses_data && candidate.has_any(WRITES) {
-        true => accept_write(&mut candidate.core.context),
+        true => accept_write(&mut candidate.core.context, is_certain),
         false => candidate.core.context.process.replication.guard.standing(),
     };
     match standing {

@@ -24,7 +24,8 @@ pub struct Guard {
 pub struct State {
     /// Progress since the start.
     pub stage: Stage,
-
+    /// Number of changes that the cores had counted before this primary served clients.
+    pub first_changes: u64,
     /// Passed to core 0, which continues it.
     pub inquiry: Option<Inquiry>,
     /// Number of replicas that the Sentinels consider up.
@@ -68,6 +69,7 @@ impl Guard {
         self.group.get_or_init(|| (name.clone(), mark));
         *self.lock() = State {
             stage: Stage::Starting,
+            first_changes: 0,
             expected: inquiry.expected_replicas(),
             is_primary_failing: inquiry.is_primary_failing(),
             inquiry: Some(inquiry),
