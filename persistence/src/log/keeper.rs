@@ -413,6 +413,22 @@ mod tests {
         assert_eq!(of_file.marks, [(7, expected.len())]);
     }
 
+    /// A replica that catches up from the file would otherwise get the EXEC of the backlog without its MULTI.
+    #[test]
+    fn files_keep_the_transaction_of_a_write_and_a_message() {
+        let (one, two, end) = (message(5, 1), message(6, 1), message(9, 0));
+        let mut keeper = Keeper::new(1);
+        let entries = [
+            (one, own(0), 0, "SET a 1"),
+            (one, Part::message(1), 0, "PUBLISH c one"),
+            (two, Part::message(0), 0, "PUBLISH c two"),
+            (two, Part::message(1), 0, "PUBLISH c three"),
+        ];
+        keeper.put(shipment(0, end, &entries));
+        let filed = keeper.take().for_files().bytes.to_vec();
+        assert_eq!(lines(&filed), ["MULTI", "SET a 1", "EXEC"]);
+    }
+
     /// Each reader gets whole transactions, and none around a single command.
     #[test]
     fn what_is_kept_from_a_reader_is_not_in_its_log() {

@@ -119,11 +119,16 @@ impl Writer {
             commands.nth(1).is_some()
         };
         let readers = [Reader::AppendOnlyFile, Reader::Replicas].into_iter();
-        let readers: Readers = readers.filter(gets_several).collect();
-        // Replicas can catch up from a file that lacks only messages, and the MULTI that these have made necessary.
+        let mut readers: Readers = readers.filter(gets_several).collect();
+        // Replicas can catch up from a file that lacks only messages.
         let changes_data = unit
             .iter()
             .any(|item| item.readers() != Readers::ALL && !item.part.is_message());
+        // They may change to a backlog after any byte of the file, so it has MULTI and EXEC if it has anything between them.
+        let is_filed = |item: &Item<'_>| !item.part.is_message() || item.db != unit[0].db;
+        if !changes_data && unit.iter().any(is_filed) {
+            readers = Readers::ALL;
+        }
         write_for(readers, changes_data, batch, |out| word(b"MULTI", out));
         unit.iter().for_each(|item| self.command(item, batch));
         write_for(readers, changes_data, batch, |out| word(b"EXEC", out));
