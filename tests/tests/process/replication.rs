@@ -134,6 +134,10 @@ fn the_append_only_file_replaces_a_short_backlog() {
         let end = Instant::now() + seconds() / 4;
         while Instant::now() < end {
             ask(&mut own, "PUBLISH channel message");
+            let write = format!("SET result {}", "x".repeat(2000));
+            for line in ["MULTI", &write, "PUBLISH channel done", "EXEC"] {
+                ask(&mut own, line);
+            }
         }
         if round == 1 {
             ask(&mut own, "BGREWRITEAOF");
@@ -151,6 +155,7 @@ fn the_append_only_file_replaces_a_short_backlog() {
     writers.stop();
     for replica in &mut replicas {
         assert_same(&mut own, replica);
+        assert_eq!(count(replica, "stats", "unexpected_error_replies"), 0);
     }
 }
 
