@@ -20,6 +20,8 @@ use crate::offset::ReplicationOffset;
 
 /// Largest number of stretches kept, which take 2.5 MiB.
 const MOST: usize = 1 << 16;
+/// Longest gap that is sent as empty lines, in bytes. A replica keeps them in memory until the next command.
+const LONGEST_SILENCE: u64 = 8 << 20;
 
 /// A part of the stream that is contiguous in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,6 +69,10 @@ pub enum Older {
     },
     /// Number of bytes that are in no file, as they change no data.
     Silence(u64),
+}
+
+fn silence(len: u64) -> Option<Older> {
+    (len <= LONGEST_SILENCE).then_some(Older::Silence(len))
 }
 
 /// Index of the replication stream in log files.
@@ -140,7 +146,7 @@ impl Trail {
 
     /// Finds the parts of the stream from `from` to `least` or the first offset after it at which the backlog can continue, and
     /// returns them with that offset. A gap between stretches can't be divided, as the stream may only be split between
-    /// commands. None if a part is unknown.
+    /// commands. None if a part is unknown, or a gap is too long.
     ///
     /// `least` must not exceed the offset that `Trail::needs` returns.
     pub fn lead(
@@ -157,7 +163,7 @@ impl Trail {
         let (mut older, mut at) = (Vec::new(), from);
         for (file, stretch) in self.stretches.range(first..) {
             if stretch.start > at {
-                older.push(Older::Silence(stretch.start - at));
+                older.push(silence(stretch.start - at)?);
                 at = stretch.start;
             }
             let end = stretch.end().min(least.max(at));
@@ -175,7 +181,7 @@ impl Trail {
         }
         // Nothing changed data after the last stretch: the gap reaches up to the next write, which is between two commands.
         let end = self.filed.filter(|filed| *filed >= least)?;
-        older.push(Older::Silence(end - at));
+        older.push(silence(end - at)?);
         Some((older, end))
     }
 }
@@ -288,6 +294,20 @@ mod tests {
         // The remaining file is empty.
         log.trail.keep_only(&last, &last);
         assert_eq!(log.trail.lead(at(4), at(6)), None);
+    }
+
+    #[test]
+    fn a_long_gap_needs_a_full_sync() {
+        let mut log = Log::default();
+        log.begin();
+        log.write(b"a");
+        let end = LONGEST_SILENCE as usize + 2;
+        log.stream.resize(end, b'.');
+        for next in ["", "b"] {
+            log.write(next.as_bytes());
+            assert_eq!(log.trail.lead(at(1), at(end)), None);
+            assert!(log.trail.lead(at(2), at(end)).is_some());
+        }
     }
 
     proptest! {
