@@ -441,3 +441,29 @@ fn a_failover_does_not_hold_the_connection_of_a_sentinel() {
         "waiting-for-sync"
     );
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn soak_a_replica_waits_for_a_save_that_outlasts_the_timeout() {
+    let (primary, mut at_primary) = start(false, 1);
+    let (_replica, mut at_replica) = start(false, 1);
+    ask(&mut at_primary, "DEBUG POPULATE 10000");
+    let slow = "CONFIG SET repl-diskless-sync no rdb-key-save-delay 100000 repl-timeout 3";
+    assert!(ask(&mut at_primary, slow).is_ok());
+    let port = primary.address().port();
+    ask(&mut at_replica, &format!("REPLICAOF 127.0.0.1 {port}"));
+    until("the save has outlasted the timeout", || {
+        let seconds = info(
+            &mut at_primary,
+            "persistence",
+            "rdb_current_bgsave_time_sec",
+        );
+        seconds.parse::<u64>().is_ok_and(|seconds| seconds >= 6)
+    });
+    ask(
+        &mut at_primary,
+        "CONFIG SET rdb-key-save-delay 0 repl-timeout 60",
+    );
+    until_linked(&mut at_replica);
+    assert_eq!(count(&mut at_primary, "stats", "sync_full"), 1);
+}

@@ -267,8 +267,8 @@ pub(crate) fn replica_has_room(context: &mut CoreContext, connection: &Connectio
     }
 }
 
-/// Keeps up the connection to a replica that gets no data at present: sends an empty line, or restarts its timeout if it
-/// shares a snapshot with slower replicas and waits for them.
+/// Keeps up the connection to a replica that gets no data at present: restarts its timeout while it waits for the file of
+/// its snapshot or for slower replicas. Before the snapshot it also gets an empty line.
 pub(super) fn keep_alive(context: &mut CoreContext, conn: ConnId) {
     let Some(connection) = context.connections.get(conn) else {
         return;
@@ -286,6 +286,7 @@ pub(super) fn keep_alive(context: &mut CoreContext, conn: ConnId) {
         // After the snapshot, an empty line would count as a byte of the stream, or hide the mark that ends the snapshot.
         Some(Supply::Nothing) if matches!(stage, Some(Stage::Confirms { .. } | Stage::Done)) => {}
         Some(Supply::Nothing) => {
+            replication.primary().restart_timeout(id, context.steady);
             context.with_connection(conn, None, |connection| {
                 connection.out.extend_from_slice(b"\n")
             });
