@@ -467,3 +467,21 @@ fn soak_a_replica_waits_for_a_save_that_outlasts_the_timeout() {
     until_linked(&mut at_replica);
     assert_eq!(count(&mut at_primary, "stats", "sync_full"), 1);
 }
+
+/// Redis before 7.0 can send a script instead of its effects.
+#[test]
+#[ignore = "starts processes"]
+fn a_replicated_script_runs_within_its_transaction() {
+    let (primary, mut at_primary) = start(false, 2);
+    let (_replica, mut at_replica) = start(false, 2);
+    follow(&mut at_replica, primary.address());
+    ask(&mut at_primary, "CONFIG SET repl-ping-replica-period 3600");
+    let script = "EVAL redis.call(ARGV[1],KEYS[1],2) 1 a APPEND";
+    for line in ["MULTI", "SET a 1", script, "APPEND a 3", "EXEC"] {
+        assert!(ask(&mut at_primary, &format!("DEBUG REPLICATE {line}")).is_ok());
+    }
+    until("all three have run", || {
+        ask(&mut at_replica, "STRLEN a").number() == Some(3)
+    });
+    assert_eq!(ask(&mut at_replica, "GET a").number(), Some(123));
+}

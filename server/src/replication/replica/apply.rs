@@ -330,8 +330,8 @@ fn apply_waiting(core: &mut ServerCore, applying: &mut Applying) -> bool {
     true
 }
 
-/// Splits a transaction of the stream: writes, messages and changes of functions form one transaction. Other commands
-/// follow it.
+/// Splits a transaction of the stream: writes, scripts, messages and changes of functions form one transaction. Other commands
+/// follow it, and change no data: the offset includes them while they wait.
 ///
 /// # Errors
 /// One of its commands can't run here. None of them runs then.
@@ -349,7 +349,7 @@ fn plan_exec(
             Admitted::Nothing => continue,
         };
         warn_of_rounding(json_source(context), &words.as_args());
-        match runs_alone(id) && !table().row(id).flags.contains(Flags::WRITE) {
+        match is_session(id) && !table().row(id).flags.contains(Flags::WRITE) {
             true => alone.push(Step::Alone(id, db, words)),
             false => data.push(queued(id, db, words)),
         }
