@@ -113,8 +113,28 @@ fn prepare_cut(context: &mut CoreContext, mut beginning: Beginning) {
             lock_and_cut(&mut core.context, beginning);
         }),
         false if has_history => lock_and_cut_history(context, beginning),
-        false => lock_and_cut(context, beginning),
+        false => {
+            if beginning.job.purpose.is_dump() && is_offset_compared(context) {
+                // Replicas that left before the backlog was freed must not look newer after a restart.
+                // The offset has not counted the writes since, so each snapshot is a history of its own.
+                let id = state.new_id();
+                beginning.position = Some(Position {
+                    id,
+                    offset: state.history().offset(),
+                    db: Default::default(),
+                    origin: None,
+                });
+            }
+            lock_and_cut(context, beginning)
+        }
     }
+}
+
+/// True if this server has an offset, which a restart would compare with those of its replicas.
+pub(crate) fn is_offset_compared(context: &CoreContext) -> bool {
+    let state = &context.process.replication;
+    (context.process.cluster.is_some() || state.guard.group().is_some())
+        && state.history().offset().0 > 0
 }
 
 /// Cuts the data of a primary. With all keys locked, it first completes the replication stream, so that the position in the

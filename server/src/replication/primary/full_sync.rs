@@ -111,6 +111,10 @@ impl CoreReplication {
             // Without a backlog the offset has not counted all writes, so the history needs a new replication ID.
             let id = state.next_id();
             state.history().begin_anew(id);
+            if crate::snapshot::save::is_offset_compared(context) {
+                // The copy has to look newer than the snapshots from the time without a backlog.
+                state.history().advance(1);
+            }
         }
         state.note(&primary);
         drop(primary);
