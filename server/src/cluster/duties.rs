@@ -78,11 +78,7 @@ impl CoreCluster {
                     node(&mut core.cluster).end_duty(&mut core.context, None)
                 });
             }
-            Duty::CheckKeys { is_from_log } => find_used_slots(context, move |core, slots| {
-                super::definitions::report(core);
-                let stored = Box::new(Stored { slots, is_from_log });
-                node(&mut core.cluster).end_duty(&mut core.context, Some(ToBus::Loaded(stored)));
-            }),
+            Duty::CheckKeys { is_from_log } => report_stored(context, is_from_log),
             Duty::Reply(asker, result) => {
                 reply_to_order(context, asker, result);
                 self.end_duty(context, None);
@@ -116,6 +112,22 @@ impl CoreCluster {
             },
         );
     }
+}
+
+fn report_stored(context: &mut CoreContext, is_from_log: bool) {
+    let is_written = |core: &mut ServerCore| core.context.engine.shard_ref().changed_elements() > 0;
+    context.ask_each(is_written, move |core, written| {
+        let has_writes = written.contains(&true);
+        find_used_slots(&mut core.context, move |core, slots| {
+            super::definitions::report(core);
+            let stored = Box::new(Stored {
+                slots,
+                is_from_log,
+                has_writes,
+            });
+            node(&mut core.cluster).end_duty(&mut core.context, Some(ToBus::Loaded(stored)));
+        });
+    });
 }
 
 fn reply_to_order(context: &mut CoreContext, asker: Asker, result: Result<String, String>) {

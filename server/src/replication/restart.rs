@@ -214,6 +214,8 @@ fn run_on_primary(context: &mut CoreContext) {
 }
 
 fn begin_as_primary(core: &mut ServerCore, Count { has_keys, changes }: Count) {
+    // Keys that the AOF has deleted again are not lost.
+    let has_keys = has_keys || (core.context.settings.append_only.appendonly && changes > 0);
     let start = Former {
         id: ReplicationId::NONE,
         end: ReplicationOffset::default(),

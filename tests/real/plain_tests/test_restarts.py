@@ -28,3 +28,8 @@ class StaleReplica(PlainTest):
         await_figure(self.primary, "repl_backlog_active", 0)
         self.primary.ask("SET", A, "new")
         self.assert_restart_keeps("new")
+
+    def test_an_aof_that_ends_without_keys(self) -> None:
+        self.lose_replica("--appendonly", "yes")
+        self.primary.ask("DEL", A)
+        self.assert_restart_keeps(None)
