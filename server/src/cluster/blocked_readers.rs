@@ -6,10 +6,15 @@ use super::core_state::CoreCluster;
 use crate::core::ServerCore;
 use crate::sessions::Connection;
 use bus::settings::endpoint_kind;
+use cluster::redirect::Refusal;
 use cluster::routing::{Spread, each_key};
 use cluster::slots::Slot;
+use cluster::view::View;
 use config::Settings;
+use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use engine::command::table::{CommandId, table};
 use runtime::net::ConnId;
 
 impl CoreCluster {
@@ -32,6 +37,23 @@ impl CoreCluster {
             client.socket.is_ipv6(),
         )))
     }
+}
+
+/// Refuses a waiting write on several slots if one of them is being moved. A command on another of
+/// these slots would serve it, and so write to the moving one without passing the gate.
+pub(super) fn refusal_across_slots(
+    view: &View,
+    command: CommandId,
+    args: &Args<'_>,
+) -> Option<Refusal<'static>> {
+    let mut is_moving = false;
+    if table().row(command).flags.contains(Flags::WRITE) && Spread::of(command, args).is_mixed {
+        each_key(command, args, |key| {
+            let slot = Slot::of(key);
+            is_moving |= view.paused.contains(slot) || view.is_open(slot);
+        });
+    }
+    is_moving.then_some(Refusal::TryAgain)
 }
 
 /// Routes the waits of `plain-port` again whose key is in an open slot and `may_have_left`, as the

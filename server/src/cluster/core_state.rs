@@ -1,6 +1,6 @@
 //! State of cluster mode on one core.
 
-use super::blocked_readers::reroute_waits;
+use super::blocked_readers::{refusal_across_slots, reroute_waits};
 use super::definitions::{self, CoreDefinitions};
 use super::lost_slots::delete_lost_keys;
 use super::open_slots::{OpenSlots, use_turns};
@@ -360,6 +360,7 @@ fn redirect_blocked(core: &mut ServerCore, view: &View, only: Option<ConnId>) {
                 refusal.get_or_insert(if view.is_ok { why } else { Refusal::Down });
             }
         });
+        let refusal = refusal.or_else(|| refusal_across_slots(view, command, args));
         refusal.map(|refusal| {
             CommandError::with(refusal.line(kind, client.socket.is_tls, client.socket.is_ipv6()))
         })

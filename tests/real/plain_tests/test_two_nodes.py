@@ -119,3 +119,28 @@ class TwoNodes(PlainTest):
             operator.send(f"CLUSTER SETSLOT {slot} NODE {successor}")
             time.sleep(slot % 10 / 20_000)
             self.assertCountEqual([writer(f"SET {key} 1") == "OK", operator.read() == "OK"], [True, False])
+
+    def test_a_waiting_command_does_not_write_to_an_open_slot(self) -> None:
+        writer, queue = self.connect(self.owner), tag_of(1)
+        writer(f"RPUSH {A} old")
+        self.clients[0].send(f"BLMOVE {queue} {A} LEFT RIGHT 0")
+        self.clients[1].send(f"BRPOPLPUSH {queue} {A} 0")
+        await_figure(self.owner, "blocked_clients", 2)
+        open_slot(THIRDS[0], self.owner, self.other, [A])
+        self.assertEqual(writer(f"RPUSH {queue} job job", f"LRANGE {A} 0 -1"), ["old"])
+        self.cluster.move_by_keys(THIRDS[0], self.owner, self.other)
+        for client in self.clients:
+            self.assertRegex(client.read(), "^-CROSSSLOT")
+        self.assertEqual(writer(f"LLEN {queue}"), 2)
+
+    def test_an_atomic_move_keeps_the_element_of_a_waiting_command(self) -> None:
+        writer, queue = self.connect(self.owner), tag_of(1)
+        operator = self.enterContext(contextlib.closing(Client(self.owner.port, PATIENCE)))
+        self.clients[0].send(f"BLMOVE {queue} {A} LEFT RIGHT 0")
+        await_figure(self.owner, "blocked_clients", 1)
+        self.assertEqual(operator(f"CLUSTER MIGRATESLOTS SLOTSRANGE {THIRDS[0]} {THIRDS[0]} NODE {self.other.id}"), "OK")
+        while {"failover-granted", "success", "failed"}.isdisjoint(map(str, operator("CLUSTER GETSLOTMIGRATIONS")[0])):
+            pass
+        writer(f"RPUSH {queue} job")
+        self.assertRegex(self.clients[0].read(), "^-CROSSSLOT")
+        self.assertEqual(writer(f"LLEN {queue}"), 1)
