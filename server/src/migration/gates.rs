@@ -32,7 +32,7 @@ pub(crate) const WRITE_BLOCK: Gate = Gate {
 fn may_change_blocked(core: &ServerCore, command: CommandId, args: &Args<'_>) -> bool {
     let keys = || found_at_all(table().row(command), args);
     let is_blocked = |key: &[u8]| core.migration.blocks.stop(key);
-    let is_blocked_script = core.migration.blocks.stop_scripts() && is_script(command);
+    // Any script may change a key without declaring it.
     may_write(&core.context, command, args)
-        && (is_blocked_script || keys().iter().any(|(at, _)| is_blocked(args.at(*at))))
+        && (is_script(command) || keys().iter().any(|(at, _)| is_blocked(args.at(*at))))
 }

@@ -8,8 +8,8 @@
 //!
 //! Deliberately, MIGRATE holds no key locks while it waits for the target. Commands that lock everything (FLUSHALL, KEYS, the
 //! cut of a snapshot) would wait for those locks, and all later commands would wait for them. Instead, commands that may change
-//! one of the keys are held back before they run, see [`peers::migrate::write_blocks`]. Expiry, FLUSHALL and scripts that do not declare their
-//! keys can still change the keys. The watch detects this, as WATCH does for clients; all writing scripts are held from then on.
+//! one of the keys are held back before they run, see [`peers::migrate::write_blocks`]. That includes all scripts that may
+//! write. Expiry, flushes and blocked commands can still change the keys. The watch detects this, as WATCH does for clients.
 //!
 //! Invariants:
 //! - A key is deleted only if the target has stored its current value. If the key has changed meanwhile, it is sent again. If

@@ -8,6 +8,7 @@ use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
 use crate::core::process::Process;
 use crate::sessions::Hold;
+use crate::sessions::admitted::{Stopped, close_gate};
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::effect::notice::Notified;
@@ -80,12 +81,11 @@ impl CoreMigration {
             return dump_keys(context, moving);
         }
         let block = WriteBlock {
-            stops_scripts: false,
             mover: moving.mover,
             keys: moving.options.keys.as_slice().into(),
         };
         let close = move |core: &mut ServerCore| core.migration.blocks.add(block.clone());
-        context.ask_each(close, |core, _| {
+        close_gate(context, Stopped::Writes, close, |core| {
             match core.migration.blocks.is_first(moving.mover) {
                 true => dump_keys(&mut core.context, moving),
                 false => core.migration.moves.at_blocks.push(moving),
@@ -231,12 +231,8 @@ fn delete_moved(core: &mut ServerCore, mut moving: Moving, watching: Watching, d
                 .taken
                 .iter()
                 .for_each(|number| moving.is_there[*number] = true);
-            let mover = moving.mover;
             match moving.rounds < MOST_ROUNDS {
-                true => core.context.ask_each(
-                    move |core| core.migration.blocks.extend_to_scripts(mover),
-                    |core, _| dump_keys(&mut core.context, moving),
-                ),
+                true => dump_keys(&mut core.context, moving),
                 false => end_moving(core, &moving, None, Err(CHANGING)),
             }
         });

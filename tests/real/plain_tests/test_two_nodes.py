@@ -144,3 +144,17 @@ class TwoNodes(PlainTest):
         writer(f"RPUSH {queue} job")
         self.assertRegex(self.clients[0].read(), "^-CROSSSLOT")
         self.assertEqual(writer(f"LLEN {queue}"), 1)
+
+    def test_a_script_does_not_consume_an_undeclared_key_that_is_being_sent(self) -> None:
+        mover, worker = (self.enterContext(contextlib.closing(Client(self.owner.port, PATIENCE))) for _ in range(2))
+        worker(f"SET {A} 1", f"RPUSH {A}jobs job")
+        open_slot(THIRDS[0], self.owner, self.other, [])
+        self.other.ask("CLIENT", "PAUSE", 1000 * PATIENCE, "WRITE")
+        mover.send(f"MIGRATE 127.0.0.1 {self.other.port} {A}jobs 0 {1000 * PATIENCE}")
+        await_figure(self.other, "blocked_clients", 1)
+        worker.send(f"EVAL \"return redis.call('lpop', '{A}jobs')\" 1 {A}")
+        self.clients[0](f"GET {A}")
+        self.other.ask("CLIENT", "UNPAUSE")
+        self.assertEqual(mover.read(), "OK")
+        self.assertRegex(worker.read(), "non local key")
+        self.assertEqual(self.clients[0](f"LPOP {A}jobs"), "job")

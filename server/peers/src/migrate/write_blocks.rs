@@ -15,8 +15,6 @@ pub struct WriteBlock {
     pub mover: Mover,
     /// Its keys.
     pub keys: Arc<[Box<[u8]>]>,
-    /// True once a key has changed in spite of the block. Any script may have done that, without declaring the key.
-    pub stops_scripts: bool,
 }
 
 /// All write blocks, oldest first. As with locks, a block applies to the key's name in all databases.
@@ -48,18 +46,6 @@ impl WriteBlocks {
         self.all.iter().any(|block| block.is_before(key))
     }
 
-    /// True if all scripts that may write are blocked.
-    #[inline]
-    pub fn stop_scripts(&self) -> bool {
-        self.all.iter().any(|block| block.stops_scripts)
-    }
-
-    /// Extends the block of `mover` to all scripts that may write.
-    pub fn extend_to_scripts(&mut self, mover: Mover) {
-        let own = self.all.iter_mut().filter(|block| block.mover == mover);
-        own.for_each(|block| block.stops_scripts = true);
-    }
-
     /// True if no earlier MIGRATE blocks a key of `mover`.
     pub fn is_first(&self, mover: Mover) -> bool {
         let own = self.all.iter().position(|block| block.mover == mover);
@@ -82,7 +68,6 @@ mod tests {
 
     fn block(mover: u64, keys: &[&str]) -> WriteBlock {
         WriteBlock {
-            stops_scripts: false,
             mover: (ShardId(0), mover),
             keys: keys.iter().map(|key| key.as_bytes().into()).collect(),
         }
