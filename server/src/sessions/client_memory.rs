@@ -179,7 +179,12 @@ impl CoreSessions {
     }
 
     fn update_size(&mut self, context: &CoreContext, connection: &mut Connection) {
-        let bytes = connection.memory();
+        // The buffers of a link count for its clients, on their own server. No client here could make up for them.
+        let bytes = if connection.forwarding.is_link() {
+            0
+        } else {
+            connection.memory()
+        };
         let class = class(connection, bytes);
         let buffers = BufferSizes::of(connection);
         self.buffers

@@ -158,3 +158,10 @@ class TwoNodes(PlainTest):
         self.assertEqual(mover.read(), "OK")
         self.assertRegex(worker.read(), "non local key")
         self.assertEqual(self.clients[0](f"LPOP {A}jobs"), "job")
+
+    def test_a_large_forwarded_reply_evicts_no_client_of_the_owner(self) -> None:
+        bystander, reader = self.clients
+        bystander(f"EVAL \"for i = 1, 8000 do redis.call('rpush', KEYS[1], string.rep('x', 1000)) end\" 1 {A}")
+        self.owner.set("maxmemory-clients", "2mb")
+        self.assertEqual(len(reader(f"LRANGE {A} 0 -1")), 8000)
+        self.assertEqual((self.owner.figure("evicted_clients"), bystander("PING")), (0, "PONG"))
