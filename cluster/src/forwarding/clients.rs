@@ -122,6 +122,8 @@ pub(super) struct Client {
     pub(super) cancelled: Option<UnblockReason>,
     /// True if the timeout of the blocked command has passed.
     pub(super) is_late: bool,
+    /// True after [`Event::GaveUp`](super::Event::GaveUp).
+    pub(super) has_given_up: bool,
     /// The last reason why a job had to wait.
     pub(super) obstacle: String,
     pub(super) writes: Writes,
@@ -202,6 +204,13 @@ impl Forwarder {
     /// The record of a client's writes.
     pub fn writes(&self, client: ClientId) -> Option<&Writes> {
         Some(&self.clients.get(client)?.writes)
+    }
+
+    pub(super) fn give_up(&mut self, id: ClientId) {
+        if let Some(client) = self.clients.get_mut(id) {
+            client.has_given_up = true;
+            self.agenda.add(id, self.now);
+        }
     }
 
     /// Closes the links of a client, which ends its waits. Replies on shared

@@ -21,6 +21,9 @@ pub enum Event<'a> {
     Joined(ClientId, Writes),
     /// A client has closed, or has gone to another core.
     Left(ClientId),
+    /// A client has closed its sending side after waiting for its jobs. It may repeat them on
+    /// another connection, so it is disconnected as soon as one would have to wait for an owner.
+    GaveUp(ClientId),
     /// A command for one server, which [`route`](super::Forwarder::route) has not held.
     Forward(Sender<'a>, Command),
     /// A command that was blocked on this server, which no longer owns its data.

@@ -106,6 +106,7 @@ impl Forwarder {
             }
             Event::Joined(client, writes) => self.clients.add(client, writes),
             Event::Left(client) => self.forget_client(client, out),
+            Event::GaveUp(client) => self.give_up(client),
             Event::Forward(sender, command) => self.submit(sender, Job::new(command, now)),
             Event::Displaced(sender, command) => {
                 let mut job = Job::new(command, now);
@@ -187,6 +188,11 @@ impl Forwarder {
         self.freshness = Freshness::default();
         for client in self.clients.iter_mut() {
             client.note_new_owners();
+            let has_moved =
+                |job: &Job| former.resolve(&job.goal) != self.topology.resolve(&job.goal);
+            if client.has_given_up && client.jobs.iter().any(has_moved) {
+                client.obstacle = "the owner has changed".to_owned();
+            }
             // The end of a shortcut changes only the way to the primary.
             if self.shortcut.is_none() {
                 client

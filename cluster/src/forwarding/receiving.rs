@@ -300,6 +300,7 @@ impl Forwarder {
         let (mut writers, mut closed) = (OrderedSet::new(), OrderedSet::new());
         for expected in jobs.into_iter().rev() {
             let client = self.clients.get_mut(expected.client);
+            let has_given_up = client.as_ref().is_some_and(|client| client.has_given_up);
             let Some(job) = client.and_then(|it| it.jobs.get(expected.job)) else {
                 continue;
             };
@@ -317,7 +318,7 @@ impl Forwarder {
                 out.push(Action::Count(Counter::Uncertain));
             }
             // Workers of job queues end at an error, but connect again.
-            if job.kind.blocks() || self.settings.disconnects_uncertain {
+            if job.kind.blocks() || has_given_up || self.settings.disconnects_uncertain {
                 closed.insert(expected.client);
             } else {
                 let outcome = Outcome::made(uncertain.clone());

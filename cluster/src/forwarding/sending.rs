@@ -115,6 +115,10 @@ impl Forwarder {
         let Some(client) = self.clients.get(id) else {
             return;
         };
+        if client.has_given_up && !client.obstacle.is_empty() {
+            self.forget_client(id, out);
+            return out.push(Action::Disconnect(id));
+        }
         if let Some(start) = client.parts.as_ref().and_then(|it| it.start())
             && self.now < start
         {

@@ -63,6 +63,11 @@ impl CoreForwarding {
         self.handle(context, Event::Cancelled(client_id(conn), why));
     }
 
+    /// Lets the commands of a client that has left run only while their owners accept them.
+    pub(crate) fn give_up(&mut self, context: &CoreContext, conn: ConnId) {
+        self.handle(context, Event::GaveUp(client_id(conn)));
+    }
+
     /// Handles the timeout of a forwarded command that is blocked.
     pub(crate) fn time_out(&mut self, context: &CoreContext, conn: ConnId) {
         self.handle(context, Event::TimedOut(client_id(conn)));

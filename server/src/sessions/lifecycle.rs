@@ -262,14 +262,21 @@ impl ServerCore {
             return;
         };
         connection.input.has_ended = true;
+        let has_given_up = connection.has_given_up(self.context.steady);
         // Its commands must not run after a failover, as it may have repeated them on another connection by then.
         if connection.forwarding.has_jobs()
             && !connection.has_to_read()
             && connection.idle(self.context.steady) >= GIVEN_UP_AFTER
         {
-            return self.kill(conn);
+            // Only the end of its link keeps the owner from taking an element for it.
+            if connection.blocked.is_some() {
+                return self.kill(conn);
+            }
+            if let Some(forwarding) = &mut self.forwarding {
+                forwarding.give_up(&self.context, conn);
+            }
         }
-        match connection.has_given_up(self.context.steady) {
+        match has_given_up {
             true => self.context.close_after_reply(conn),
             false => self.context.make_ready(conn),
         }

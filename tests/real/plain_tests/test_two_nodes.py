@@ -2,10 +2,11 @@
 
 import contextlib
 import random
+import socket
 import time
 
 from cluster_nodes import DARTER, PATIENCE, open_slot, until
-from common import THIRDS, A, Client, PlainTest, await_figure
+from common import THIRDS, A, Client, PlainTest, await_figure, forwarding, frozen
 from resp_link import ReplyError, tag_of
 
 
@@ -165,3 +166,15 @@ class TwoNodes(PlainTest):
         self.owner.set("maxmemory-clients", "2mb")
         self.assertEqual(len(reader(f"LRANGE {A} 0 -1")), 8000)
         self.assertEqual((self.owner.figure("evicted_clients"), bystander("PING")), (0, "PONG"))
+
+    def test_the_pipeline_of_a_client_that_has_left_outlasts_a_slow_owner(self) -> None:
+        client = self.clients[1]
+        self.other.set("shuffle-cores-us", 0)
+        client(f"GET {A}")
+        with frozen(self.owner):
+            with forwarding(self.other, 1):
+                client.send(*[f"INCR {A}", f"INCR {tag_of(THIRDS[2])}"] * 3)
+            time.sleep(0.2)
+            client.socket.shutdown(socket.SHUT_WR)
+            self.other.ask("PING")
+        self.assertEqual([client.read() for _ in range(6)], [1, 1, 2, 2, 3, 3])
