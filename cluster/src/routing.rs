@@ -152,7 +152,16 @@ fn check_sort(args: &Args<'_>, is_redis_8: bool) -> Result<(), CommandError> {
 
 /// The slot of all keys that a pattern of SORT can name, if they have one.
 fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
-    let fixed = pattern.split(|byte| *byte == b'*').next()?;
+    slot_before(b"*", pattern)
+}
+
+/// The same for a pattern of KEYS or SCAN.
+pub(crate) fn slot_of_glob(pattern: &[u8]) -> Option<Slot> {
+    slot_before(b"*?[\\", pattern)
+}
+
+fn slot_before(special: &[u8], pattern: &[u8]) -> Option<Slot> {
+    let fixed = pattern.split(|byte| special.contains(byte)).next()?;
     (fixed == pattern || hash_tag(fixed).len() < fixed.len()).then(|| Slot::of(fixed))
 }
 

@@ -7,13 +7,14 @@ use crate::slots::Slot;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::route::{Merge, Route as Class};
 use engine::command::table::{CommandId, table};
 use engine::keyspace::key::Key;
 use engine::order::script::ScriptShard;
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 
-use crate::routing::{Kind, LocalView, Spread, each_key};
+use crate::routing::{Kind, LocalView, Spread, each_key, slot_of_glob};
 
 const NOT_LOCAL: CommandError =
     CommandError::new("ERR Script attempted to access a non local key in a cluster node");
@@ -54,6 +55,8 @@ pub struct ScriptSlots {
     is_free: bool,
     /// True if even a single command may have keys of several slots (`cluster-cross-slot`, `plain-port`).
     mixes: bool,
+    /// True if its caller takes the cluster for one server.
+    is_of_plain_port: bool,
 }
 
 impl ScriptSlots {
@@ -86,6 +89,7 @@ impl ScriptSlots {
             first: Cell::new(declared),
             is_free: is_free || mixes,
             mixes,
+            is_of_plain_port: caller.is_of_plain_port(),
         }
     }
 
@@ -100,6 +104,12 @@ impl ScriptSlots {
         args: &Args<'_>,
         shard: Option<&ScriptShard<'_>>,
     ) -> Result<(), CommandError> {
+        if self.is_of_plain_port && self.needs_other_nodes(command, args) {
+            let name = table().full_name(command);
+            return Err(CommandError::with(format!(
+                "ERR '{name}' is not available on plain-port within a script, as it would cover only one node"
+            )));
+        }
         let kind = Kind::of(command);
         let spread = Spread::of(command, args);
         if spread.is_mixed && !self.mixes {
@@ -126,6 +136,24 @@ impl ScriptSlots {
             }
         });
         result.and_then(|()| kind.check(args, self.is_redis_8))
+    }
+
+    /// True if a command concerns all keys, or all that match a pattern, and other nodes may have some.
+    fn needs_other_nodes(&self, command: CommandId, args: &Args<'_>) -> bool {
+        let pattern = match Class::of(command) {
+            Class::Everywhere(Merge::Concat) => args.get(1),
+            Class::Everywhere(_) => None,
+            Class::Scan => (2..args.len())
+                .step_by(2)
+                .rfind(|at| args.is(*at, "match"))
+                .and_then(|at| args.get(at + 1)),
+            _ => return false,
+        };
+        let view = &self.view;
+        match pattern.and_then(slot_of_glob) {
+            Some(slot) => !view.mine.contains(slot) || view.is_open(slot),
+            None => view.mine.len() < view.owned() || !view.migrating.is_empty(),
+        }
     }
 
     #[inline]

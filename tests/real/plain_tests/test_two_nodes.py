@@ -178,3 +178,13 @@ class TwoNodes(PlainTest):
             client.socket.shutdown(socket.SHUT_WR)
             self.other.ask("PING")
         self.assertEqual([client.read() for _ in range(6)], [1, 1, 2, 2, 3, 3])
+
+    def test_a_script_does_not_take_one_node_for_all(self) -> None:
+        call = f'EVAL "return redis.call(unpack(ARGV))" 1 {A}'
+        for client in self.clients:
+            client(f"SET {A} 1")
+            for line in ("KEYS *", f"KEYS {tag_of(THIRDS[2])}*", "SCAN 0", f"SCAN 0 MATCH {A}* MATCH *", "DBSIZE", "RANDOMKEY", "FLUSHALL", "FLUSHDB"):
+                self.assertRegex(str(client(f"{call} {line}")), "only one node", line)
+            self.assertEqual(client(f"{call} KEYS {A}*"), [A])
+            self.assertIsInstance(client(f"{call} SCAN 0 COUNT 5 MATCH {A}*"), list)
+        self.assertEqual(self.owner.ask("EVAL", "return redis.call('dbsize')", 0), 1)
