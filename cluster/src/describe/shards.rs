@@ -3,12 +3,13 @@
 use engine::resp::reply::ReplyWriter;
 
 use super::overview::{EndpointKind, Overview};
-use crate::nodes::{GroupId, NodeInfo};
+use crate::nodes::{GroupId, NodeFlags, NodeInfo};
 
 /// Writes the reply to CLUSTER SHARDS: each group with its slots and nodes.
 pub fn shards(overview: &Overview, kind: EndpointKind, reply: &mut ReplyWriter<'_>) {
     let mut groups: Vec<(Option<GroupId>, Vec<&NodeInfo>)> = Vec::new();
-    for node in &overview.nodes {
+    let is_member = |node: &&NodeInfo| !node.flags.contains(NodeFlags::HANDSHAKE);
+    for node in overview.nodes.iter().filter(is_member) {
         match groups.iter_mut().find(|(group, _)| *group == node.group) {
             Some((_, nodes)) => nodes.push(node),
             None => groups.push((node.group, vec![node])),

@@ -151,3 +151,11 @@ fn links_have_a_direction() {
         )
     );
 }
+
+#[test]
+fn a_handshake_is_no_shard() {
+    let mut overview = overview();
+    overview.nodes[1].flags = NodeFlags::HANDSHAKE;
+    let text = reply(|out| shards(&overview, EndpointKind::Address, out));
+    assert!(text.starts_with("*1 ") && !text.contains(B), "{text}");
+}
