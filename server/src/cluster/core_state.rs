@@ -45,6 +45,8 @@ pub(crate) struct CoreCluster {
     pub(super) open_slots: OpenSlots,
     /// True if publishers wait until the bus thread has taken earlier messages.
     pub(super) has_held_publishers: bool,
+    /// On core 0: the last view that was sent to the cores. Others may have taken it before this one.
+    pub(crate) newest_view: Option<Arc<View>>,
     /// On core 0: number of views that not all cores have taken yet.
     pub(super) spreading: usize,
     /// On core 0: number of orders for which writes are paused.
@@ -81,6 +83,7 @@ impl CoreCluster {
             departures: Departures::default(),
             open_slots: OpenSlots::default(),
             has_held_publishers: false,
+            newest_view: None,
             spreading: 0,
             pausing_orders: 0,
             duties: VecDeque::new(),
@@ -122,6 +125,7 @@ impl CoreCluster {
 impl CoreCluster {
     fn spread_view(&mut self, context: &mut CoreContext, view: Arc<View>) {
         self.spreading += 1;
+        self.newest_view = Some(view.clone());
         crate::search::announce_view(context, &view);
         let take = move |core: &mut ServerCore| take_view(core, view.clone());
         context.ask_each(take, |core, _| {

@@ -188,3 +188,13 @@ class TwoNodes(PlainTest):
             self.assertEqual(client(f"{call} KEYS {A}*"), [A])
             self.assertIsInstance(client(f"{call} SCAN 0 COUNT 5 MATCH {A}*"), list)
         self.assertEqual(self.owner.ask("EVAL", "return redis.call('dbsize')", 0), 1)
+
+    def test_trimslots_does_not_overtake_the_start_of_an_import(self) -> None:
+        trimmer, importer = (self.enterContext(contextlib.closing(Client(self.other.port, PATIENCE))) for _ in range(2))
+        source = self.owner.id
+        for slot in range(10):
+            importer.send(f"CLUSTER SETSLOT {slot} IMPORTING {source}", "ASKING", f"SET {tag_of(slot)} 1")
+            for reply in trimmer.all(*[f"TRIMSLOTS RANGES 1 {slot} {slot}"] * 10):
+                self.assertRegex(reply, "^OK|is served by this node")
+            self.assertEqual([importer.read() for _ in range(3)], ["OK"] * 3)
+        self.assertEqual(self.other.ask("DBSIZE"), 10)

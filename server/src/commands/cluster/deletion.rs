@@ -2,6 +2,7 @@
 
 use super::{Done, require_cluster, served_slots};
 use crate::commands::call::{Answered, Call, Handler};
+use crate::core::ServerCore;
 use cluster::commands::deletion::{deletion_of, flushed_slot, trimmed_slots};
 use cluster::slots::SlotSet;
 use engine::command::args::Args;
@@ -11,6 +12,7 @@ use engine::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffec
 use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::{Databases, Release, Requires};
+use engine::order::ShardId;
 use engine::order::core::Queued;
 use engine::resp::reply::ReplyWriter;
 
@@ -79,35 +81,58 @@ pub(super) const FLUSHSLOT: Command = Command {
 fn trim(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     require_cluster(call)?;
     let slots = trimmed_slots(args)?;
-    let mut served = served_slots(call.core);
+    require_unserved(call.core, &slots)?;
+    let unit = deletion(call, &slots);
+    let (home, waiting) = (call.core.context.me(), call.waiting);
+    // Views begin on core 0. So its deletion precedes each write that a later view admits.
+    call.core.context.tell_one(ShardId(0), move |core| {
+        match require_unserved(core, &slots) {
+            Ok(()) => core.context.run_as_one(vec![unit], None, move |core, _| {
+                core.context
+                    .tell_one(home, move |core| core.reply_ok(waiting));
+            }),
+            Err(error) => core.context.tell_one(home, move |core| {
+                core.reply_to(waiting, |_, _| Err(error));
+            }),
+        }
+    });
+    Ok(Answered::Later)
+}
+
+fn require_unserved(core: &ServerCore, slots: &SlotSet) -> Result<(), CommandError> {
+    let mut served = served_slots(core);
+    let cluster = core.cluster.as_ref();
     // This node may already have the only copy of keys in slots that are arriving.
-    if let Some(cluster) = &call.core.cluster {
-        served.extend(cluster.view.importing.keys().copied());
-        served.extend(cluster.view.claiming.iter());
+    if let Some(view) = cluster.and_then(|cluster| cluster.newest_view.as_ref()) {
+        served = served
+            .union(&view.mine)
+            .union(&view.copied)
+            .union(&view.claiming);
+        served.extend(view.importing.keys().copied());
     }
     match slots.iter().find(|slot| served.contains(*slot)) {
         Some(slot) => Err(CommandError::with(format!(
             "ERR the slot {} is served by this node",
             slot.index()
         ))),
-        None => Ok(delete(call, &slots)),
+        None => Ok(()),
     }
 }
 
 fn flush(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     require_cluster(call)?;
-    Ok(delete(call, &flushed_slot(args)?))
-}
-
-fn delete(call: &mut Call<'_>, slots: &SlotSet) -> Answered {
-    let ((id, args), waiting) = (deletion_of(slots), call.waiting);
-    let unit = Queued {
-        command: Some(id),
-        db: call.connection.db,
-        args,
-    };
+    let (unit, waiting) = (deletion(call, &flushed_slot(args)?), call.waiting);
     call.core
         .context
         .run_as_one(vec![unit], None, move |core, _| core.reply_ok(waiting));
-    Answered::Later
+    Ok(Answered::Later)
+}
+
+fn deletion(call: &Call<'_>, slots: &SlotSet) -> Queued {
+    let (id, args) = deletion_of(slots);
+    Queued {
+        command: Some(id),
+        db: call.connection.db,
+        args,
+    }
 }
