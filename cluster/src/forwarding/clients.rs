@@ -11,7 +11,7 @@ use super::caching::{Cache, Tracking};
 use super::jobs::Jobs;
 use super::parts::Parts;
 use super::watch::Watch;
-use super::{Action, Forwarder, Writes};
+use super::{Action, Forwarder, Goal, Writes};
 
 /// ID of a client, which is never reused. Its lower 31 bits are a small index that no other client
 /// of the core has at the same time.
@@ -127,6 +127,8 @@ pub(super) struct Client {
     /// The last reason why a job had to wait.
     pub(super) obstacle: String,
     pub(super) writes: Writes,
+    /// Goal of the last command that may publish, until the next job.
+    pub(super) publishing: Option<Goal>,
 }
 
 impl Client {

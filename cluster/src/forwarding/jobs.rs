@@ -116,6 +116,8 @@ pub(super) struct Job {
     pub(super) redirection: Option<Redirection>,
     /// True if the texts of its scripts are sent along.
     pub(super) with_scripts: bool,
+    /// True if it may publish messages whose order has to be kept.
+    pub(super) publishes: bool,
 }
 
 impl Job {
@@ -130,6 +132,7 @@ impl Job {
             link: None,
             failures: 0,
             redirection: None,
+            publishes: false,
             // A refusal for a missing script would end the watch.
             with_scripts: command.kind.needs_watch() && command.kind != JobKind::Watch,
         }
@@ -241,6 +244,16 @@ impl Jobs {
     pub(super) fn push_waiting(&mut self, job: Job) {
         self.lane = Lane::Closed;
         self.push(job);
+    }
+
+    /// Adds a job that is sent before all waiting ones, which get new numbers.
+    pub(super) fn push_first(&mut self, job: Job) {
+        debug_assert!(
+            !self.has_sent(),
+            "3: a link knows its jobs by their numbers"
+        );
+        self.push_waiting(job);
+        self.queue.rotate_right(1);
     }
 
     /// Puts `other` in the place of these jobs, with new numbers, and returns these.

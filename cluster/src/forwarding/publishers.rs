@@ -31,11 +31,7 @@ impl Forwarder {
         else {
             return true;
         };
-        client
-            .writes
-            .publisher
-            .as_ref()
-            .is_none_or(|last| last.node == *node)
+        client.publishes_on(node)
             && client
                 .jobs
                 .iter()
@@ -59,44 +55,72 @@ impl Forwarder {
     }
 
     pub(super) fn prepare_publishing(&mut self, sender: Sender<'_>, goal: &Goal) {
-        let (Some(client), Ok(node)) =
-            (self.clients.of_sender(sender), self.topology.resolve(goal))
-        else {
+        let Some(client) = self.clients.of_sender(sender) else {
             return;
         };
-        if let Some(last) = client
-            .writes
-            .publisher
-            .as_ref()
-            .filter(|last| last.node != *node)
+        client.publishing = Some(goal.clone());
+        if let Ok(node) = self.topology.resolve(goal)
+            && (client.jobs.is_empty() || client.publishes_on(node))
+            && client.turn_to(node, self.now)
         {
-            if !client.jobs.is_empty() {
-                return;
-            }
-            if self.now.0 - last.used_at.0 < UNDER_WAY {
-                client.jobs.push_waiting(receipt_of(&last.node, self.now));
-                self.agenda.add(client.id, self.now);
-            }
+            self.agenda.add(client.id, self.now);
         }
-        client.writes.publisher = Some(Publisher {
-            node: node.clone(),
-            used_at: self.now,
-        });
+    }
+
+    /// True if a waiting job that publishes can't go to `node` yet, because its slot has moved there.
+    pub(super) fn awaits_receipt(&mut self, id: ClientId, number: u64, node: &Node) -> bool {
+        let Some(client) = self.clients.get_mut(id) else {
+            return false;
+        };
+        let node = self
+            .topology
+            .member(node, self.owners.view().and_then(|view| view.me));
+        let is_next = number == client.jobs.numbers().start && !client.jobs.has_sent();
+        if !is_next && !client.publishes_on(node) {
+            return true;
+        }
+        let awaits = client.turn_to(node, self.now);
+        if awaits {
+            self.agenda.add(id, self.now);
+        }
+        awaits
     }
 }
 
 impl Client {
+    /// True unless it has published on another node last.
+    fn publishes_on(&self, node: &Node) -> bool {
+        let last = self.writes.publisher.as_ref();
+        last.is_none_or(|last| last.node == *node)
+    }
+
+    /// Makes `node` the one on which it publishes. Returns true if it first needs a receipt of the former one.
+    fn turn_to(&mut self, node: &Node, now: SteadyMillis) -> bool {
+        let last = self.writes.publisher.replace(Publisher {
+            node: node.clone(),
+            used_at: now,
+        });
+        let former = last.filter(|last| last.node != *node && now.0 - last.used_at.0 < UNDER_WAY);
+        if let Some(former) = &former {
+            self.jobs.push_first(receipt_of(&former.node, now));
+        }
+        former.is_some()
+    }
+
     /// Handles the end of any job. A node that gives no receipt is gone or of an earlier release.
     #[inline]
     pub(super) fn update_publisher(&mut self, job: &Job, outcome: &Outcome<'_>, now: SteadyMillis) {
         let (Some(publisher), Some(origin)) = (&mut self.writes.publisher, outcome.origin) else {
             return;
         };
-        if publisher.node == origin.node {
+        if job.publishes || publisher.node == origin.node {
             publisher.used_at = now;
-        } else if job.kind == JobKind::Receipt && outcome.bytes() == b"+RECENT\r\n" {
+        } else if job.kind == JobKind::Receipt
+            && (outcome.bytes() == b"+RECENT\r\n" || !self.jobs.is_empty())
+        {
             // On the next node the messages may still be between the bus and the cores.
-            self.jobs.push_waiting(receipt_of(&publisher.node, now));
+            // A node that has only redirected the waiting job does not know of them.
+            self.jobs.push_first(receipt_of(&publisher.node, now));
         }
     }
 }

@@ -63,10 +63,14 @@ impl Forwarder {
     }
 
     /// Adds a job that the order of its client admits.
-    pub(super) fn submit(&mut self, sender: Sender<'_>, job: Job) {
+    pub(super) fn submit(&mut self, sender: Sender<'_>, mut job: Job) {
         let Some(client) = self.clients.of_sender(sender) else {
             return;
         };
+        job.publishes = client
+            .publishing
+            .take()
+            .is_some_and(|goal| goal == job.goal);
         let (id, jobs, now) = (client.id, &mut client.jobs, self.now);
         if !self.settings.is_ordered {
             jobs.waive_order();
@@ -138,6 +142,14 @@ impl Forwarder {
             if is_ordered && *lane.get_or_insert_with(|| node.clone()) != node {
                 break;
             }
+            let is_receipt = job.kind == JobKind::Receipt;
+            if is_ordered
+                && job.publishes
+                && let Ok(node) = &node
+                && self.awaits_receipt(id, number, node)
+            {
+                break;
+            }
             let is_separated = node == Err(NoOwner::Several);
             if is_separated
                 && !self.settings.is_overdue(since, self.now)
@@ -158,16 +170,10 @@ impl Forwarder {
                     }
                 }
             }
-            // Only the first job can be split.
-            if is_separated {
-                break;
-            }
-            if is_ordered
-                && self
-                    .clients
-                    .get(id)
-                    .is_some_and(|client| client.jobs.is_window_full())
-            {
+            let client = self.clients.get(id);
+            let is_full = is_ordered && client.is_some_and(|client| client.jobs.is_window_full());
+            // Only the first job can be split, and a receipt runs alone.
+            if is_separated || is_receipt || is_full {
                 break;
             }
         }

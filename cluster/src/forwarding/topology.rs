@@ -229,6 +229,18 @@ impl Topology {
         Ok(&self.nodes[usize::from(index.ok_or(NoOwner::Unknown)?)].0)
     }
 
+    /// The member that `node` stands for. A redirection may have another address for it.
+    pub(super) fn member<'a>(&'a self, node: &'a Node, me: Option<NodeId>) -> &'a Node {
+        let id_of = |node: &Node| match node {
+            Node::Here => me,
+            Node::At(address) => address.id,
+        };
+        let mut members = self.members.keys();
+        members
+            .find(|member| id_of(member) == id_of(node))
+            .unwrap_or(node)
+    }
+
     pub(super) fn is_owner(&self, node: &Node) -> bool {
         self.find(node).is_some()
     }
