@@ -14,7 +14,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster_nodes import DARTER, PATIENCE, until
+from cluster_nodes import DARTER, PATIENCE, open_slot, until
 from common import THIRDS, A, B, C, Client, PlainTest, await_figure, forwarding, frozen
 
 # `@` stands for a hash tag, and `#` for a number.
@@ -125,11 +125,14 @@ class OneServer:
         self.assertEqual(unaffected("PING"), ["pong", ""])
 
     def test_the_messages_of_a_client_keep_their_order(self) -> None:
+        self.check_order_of_messages("WATCH @;MULTI;PUBLISH c #;EXEC", "EVAL \"redis.call('publish', 'c', ARGV[1])\" 1 @ #")
+
+    def check_order_of_messages(self, *further_ways: str) -> None:
         dice = random.Random(os.environ.get("SEED", "1"))
         client, subscribers = self.connect(self.front), [self.connect(node) for node in self.servers.nodes]
         for subscriber in subscribers:
             subscriber("SUBSCRIBE c")
-        ways = ("PUBLISH c #", "MULTI;INCR @;PUBLISH c #;EXEC", "WATCH @;MULTI;PUBLISH c #;EXEC", "EVAL \"redis.call('publish', 'c', ARGV[1])\" 1 @ #")
+        ways = ("PUBLISH c #", "MULTI;INCR @;PUBLISH c #;EXEC", *further_ways)
         numbers = list(map(str, range(80)))
         steps = [dice.choice(ways).replace("@", dice.choice((A, B, C))).replace("#", number) for number in numbers]
         client(*";".join(steps).split(";"))
@@ -241,6 +244,12 @@ class InCluster(OneServer, PlainTest):
             self.assertEqual(client("PUBLISH c 2"), 1)
             self.assertEqual(self.front.figure("total_forwarding_timeouts"), 0)
         self.assertEqual(client(f"GET {C}"), "1")
+
+    def test_messages_keep_their_order_in_open_slots(self) -> None:
+        self.connect(self.front)(*(f"SET {tag}stays 0" for tag in (A, B, C)))
+        for slot, source, target in zip(THIRDS, (self.owner, self.front, self.third), (self.front, self.third, self.owner)):
+            open_slot(slot, source, target, [])
+        self.check_order_of_messages("MULTI;INCR @stays;PUBLISH c #;EXEC")
 
     def test_a_weaker_wait_does_not_confirm_a_write(self) -> None:
         self.assertEqual(self.connect(self.front)(f"SET {C} 1", "WAIT 0 0", f"SET {A} 1", "WAIT 1 200"), 0)
