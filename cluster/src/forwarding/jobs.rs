@@ -138,6 +138,13 @@ impl Job {
         }
     }
 
+    /// True for a blocked read of streams with `$`. Only its owner knows after which entry it waits.
+    pub(super) fn lacks_last_ids(&self) -> bool {
+        const WORD: &[u8] = b"\n$1\r\n$\r\n";
+        self.kind == JobKind::Blocking
+            && self.request.windows(WORD.len()).any(|bytes| bytes == WORD)
+    }
+
     fn memory(&self) -> usize {
         size_of::<Job>() + self.request.capacity()
     }

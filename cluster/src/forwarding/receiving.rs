@@ -304,7 +304,7 @@ impl Forwarder {
             let Some(job) = client.and_then(|it| it.jobs.get(expected.job)) else {
                 continue;
             };
-            if !job.writes && !writers.contains(&expected.client) {
+            if !job.writes && !job.lacks_last_ids() && !writers.contains(&expected.client) {
                 self.retry(
                     expected,
                     Setback::Unanswered,

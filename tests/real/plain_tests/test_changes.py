@@ -194,6 +194,17 @@ class Pair(PlainTest):
         self.assertEqual((reader.read(), self.client("GET n")), ("1", "1"))
         self.assertEqual(self.replica.figure("total_forwarding_uncertain"), 2)
 
+    def test_a_reader_of_streams_goes_on_only_from_a_known_entry(self) -> None:
+        by_id = self.connect(self.replica)
+        by_id.send("XREAD BLOCK 0 STREAMS log 0")
+        self.client.send("XREAD BLOCK 0 STREAMS log $")
+        await_figure(self.primary, "blocked_clients", 2)
+        self.kill_primary()
+        self.assertRaises(ConnectionResetError, self.client.read)
+        self.replica.ask("REPLICAOF", "NO", "ONE")
+        self.replica.ask("XADD", "log", 1, "f", "v")
+        self.assertEqual(by_id.read(), [["log", [["1-0", ["f", "v"]]]]])
+
     def test_later_writes_are_kept_from_a_silent_primary(self) -> None:
         # The replica moves both clients to one core, where they share a link.
         self.replica.set("local-client-shards", 1)
