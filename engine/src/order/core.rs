@@ -623,6 +623,7 @@ impl Core {
             is_refused: false,
             now: UnixMillis::default(),
             watched_until: None,
+            unread: Vec::new(),
             ran: 0,
             own: units.len(),
             units,
@@ -732,6 +733,9 @@ impl Core {
             Stage::OneHop | Stage::Turns | Stage::Settling => return,
             Stage::Walking => return self.walk_on(transaction, 0),
             _ if !transaction.clean || transaction.is_refused => return,
+            Stage::Locking if !transaction.unread.is_empty() => {
+                return self.gather_unread(transaction);
+            }
             Stage::Locking => usize::from(transaction.gathers_first()),
             Stage::Running { next, .. } => next,
         };

@@ -6,13 +6,16 @@
 //!
 //! Invariants:
 //! - No key expires between a command's read and its write. The log would have the deletion first, and a replica another
-//!   result. A single command reads with each grant, so it takes the earliest of their times instead.
+//!   result. A single command reads with each grant, before its time is known. So a shard puts these reads off until the next
+//!   hop if one of their keys can expire.
 //! - No watched key has expired at the time of its EXEC.
 //! - The command of a blocked client has the time at which a shard found it ready.
 
-use super::block::{Block, Op, ReplyTo, TransactionId};
+use super::block::{Block, Op, OpKind, ReplyTo, TransactionId};
 use super::core::Core;
-use super::transaction::Transaction;
+use super::participant::Participant;
+use super::transaction::{Stage, Transaction};
+use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
 
 /// The time of a hop's operations in a block.
@@ -36,18 +39,43 @@ impl Transaction {
         now: UnixMillis,
         watched_until: Option<UnixMillis>,
     ) {
-        let is_first_grant = self.now == UnixMillis::default();
-        self.now = if self.gathers_first() && !is_first_grant {
-            self.now.min(now)
-        } else {
-            self.now.max(now)
-        };
+        self.now = self.now.max(now);
         self.watched_until = earlier(self.watched_until, watched_until);
         self.clean &= self.watched_until.is_none_or(|expiry| self.now < expiry);
     }
 }
 
+impl Participant {
+    /// True if `op` gathers a key that has an expiry, or fields with one.
+    pub(super) fn gathers_expiring_key(&self, block: &Block, op: &Op) -> bool {
+        const END_OF_TIME: UnixMillis = UnixMillis(i64::MAX);
+        let OpKind::Gather { key, .. } = op.kind else {
+            return false;
+        };
+        let args = block.args(op);
+        let key = Key::new(args.at(key as usize), self.shard.seed());
+        self.shard.database(op.db).get(key).is_some_and(|entry| {
+            entry.expiry().is_some()
+                || entry.cold().map_or_else(
+                    || entry.has_due_fields(END_OF_TIME),
+                    |cold| cold.may_have_due_fields(END_OF_TIME),
+                )
+        })
+    }
+}
+
 impl Core {
+    /// Asks again for the gathers that shards have put off, now that the time is known.
+    pub(super) fn gather_unread(&mut self, transaction: &mut Transaction) {
+        for shard in std::mem::take(&mut transaction.unread) {
+            self.send_gathers(transaction, 0, Some(shard));
+        }
+        transaction.stage = Stage::Running {
+            next: 1,
+            gathering: true,
+        };
+    }
+
     /// Gives the transaction's time to the hop that was just collected.
     pub(super) fn freeze_time(&mut self, transaction: &Transaction) {
         for shard in &transaction.locked {

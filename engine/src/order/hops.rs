@@ -224,6 +224,7 @@ impl Core {
                 keep_for: Some(transaction.id),
                 everything: transaction.holds_all() || reaches.iter().any(is_reached),
                 is_undoable: transaction.is_undoable,
+                lacks_time: shards.len() > 1 && !transaction.caller.applies(),
                 watcher,
                 ..Group::watching(watching)
             };

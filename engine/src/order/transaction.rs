@@ -347,6 +347,8 @@ pub(super) struct Transaction {
     pub now: UnixMillis,
     /// The first expiry among its watched keys.
     pub watched_until: Option<UnixMillis>,
+    /// The shards that have put off their gathers until `now` is known.
+    pub unread: Vec<ShardId>,
     /// Number of commands that have run and were removed from `units`.
     pub ran: u32,
     pub units: Vec<Unit>,
@@ -386,8 +388,10 @@ impl Transaction {
             now,
             watched_until,
             is_tracked,
+            unread,
         } = *payload
         {
+            self.unread.extend(unread);
             self.take_time_of_grant(now, watched_until);
             // The invalidations of a script are sent when it commits, and must not follow its reply.
             self.settles |= self.is_undoable && (is_tracked || self.caller.tracks);

@@ -185,3 +185,11 @@ fn the_lifetime_of_several_keys_begins_when_their_last_shard_is_ready() {
         assert_eq!(scene.ask("EXISTS {1} {2}"), ":2\r\n");
     }
 }
+
+#[test]
+fn an_element_is_not_moved_into_a_list_that_has_expired_before_its_push() {
+    let mut scene = Scene::new();
+    scene.ask(&format!("RPUSH {{1}} old;PEXPIRE {{1}} {LIFETIME_MS}"));
+    scene.ask_beside(2, "RPUSH {2} job;LMOVE {2} {1} LEFT LEFT");
+    assert_eq!(scene.ask("LRANGE {1} 0 -1"), "*1\r\n$3\r\njob\r\n");
+}
