@@ -4,6 +4,7 @@ use config::{Settings, catalogue};
 use darter_tests::hand_driven::{ClientId, HandDriven};
 use darter_tests::sample_calls::{repeatable_commands, sample_calls_with_options};
 use engine::command::flags::Flags;
+use engine::command::spec::Run;
 use engine::command::table::table;
 use engine::key::placement::Placement;
 
@@ -93,8 +94,18 @@ fn writes_on_two_keys() -> Vec<String> {
     calls
 }
 
+/// True if the command is decided in one place. The parts of the others have the times of their shards.
+fn has_steps(call: &str) -> bool {
+    let name = call.split(' ').next().expect("a call has a name");
+    let command = table().top(name.as_bytes()).expect("the table has it");
+    matches!(
+        table().row(command).run,
+        Run::ReadThenWrite(_) | Run::Follow(_)
+    )
+}
+
 #[test]
-fn each_write_on_two_keys_is_replayed_with_the_same_result() {
+fn each_write_on_two_keys_has_the_time_of_its_slow_shard_and_is_replayed_alike() {
     let mut scene = Scene::new();
     let mut cases = 0;
     for call in writes_on_two_keys() {
@@ -109,11 +120,18 @@ fn each_write_on_two_keys_is_replayed_with_the_same_result() {
             continue;
         };
         for (expiring, slow) in [("{1}", 2), ("{2}", 1)] {
-            scene.ask(&format!(
-                "DEL {{1}} {{2}};{fill};PEXPIRE {expiring} {LIFETIME_MS}"
-            ));
-            scene.ask_beside(slow, &call);
-            scene.assert_replay_is_equal(&format!("{call}, in which {expiring} expires"));
+            let case = format!("{call}, in which {expiring} expires");
+            let reset = format!("DEL {{1}} {{2}};{fill}");
+            let lines = format!("{call};TYPE {{1}};TYPE {{2}}");
+            scene.ask(&format!("{reset};DEL {expiring}"));
+            let expected = scene.ask(&lines);
+            scene.ask(&format!("{reset};PEXPIRE {expiring} {LIFETIME_MS}"));
+            let replies = scene.ask_beside(slow, &lines);
+            assert!(
+                !has_steps(&call) || replies == expected,
+                "{case}: {replies:?} instead of {expected:?}"
+            );
+            scene.assert_replay_is_equal(&case);
             cases += 1;
         }
     }
