@@ -98,6 +98,8 @@ pub(super) struct Wait {
     pub(super) state: State,
     /// Set if the command has to end unless it is served first.
     pub(super) leaves: Option<UnblockReason>,
+    /// True if its deadline has passed before it was in its queues.
+    is_overdue: bool,
     /// It is refused as soon as a key is ready for it.
     is_barred: bool,
     /// True while its client wants to move to another core.
@@ -123,6 +125,7 @@ impl Wait {
             may_block: is_local,
             state: State::Asked,
             leaves: None,
+            is_overdue: false,
             is_barred: false,
             is_moving: false,
         }
@@ -272,6 +275,15 @@ impl Core {
         }
         self.attach_wait(id);
         true
+    }
+
+    /// Ends a command whose deadline has passed. One that is not in its queues yet goes on until it is, as an element may
+    /// have arrived in time since its last look.
+    pub fn time_out(&mut self, id: WaiterId) {
+        match self.waits.get_mut(&id) {
+            Some(wait) if wait.is_looking() => wait.is_overdue = true,
+            _ => _ = self.leave(id, UnblockReason::Timeout),
+        }
     }
 
     /// Permissions of a blocked client were revoked, or given back. It stays blocked, and is refused with [`REFUSED`] as soon as
@@ -478,7 +490,8 @@ impl Core {
             }
         }
         wait.state = State::Waiting;
-        let leaves = wait.leaves.take();
+        let timeout = wait.is_overdue.then_some(UnblockReason::Timeout);
+        let leaves = wait.leaves.take().or(timeout);
         if wait.is_barred {
             self.report_barred(id);
         }

@@ -95,3 +95,32 @@ fn no_reply_reports_a_write_that_depends_on_a_pending_one() {
         assert_eq!(server.take_text(first), "$1\r\n1\r\n", "{writes}");
     }
 }
+
+#[test]
+fn a_wait_beside_a_hanging_core_times_out_only_if_nothing_has_arrived() {
+    // Core 2 holds `a`, and neither `b` nor `c`.
+    for (wait, write, end) in [
+        ("BLPOP b c 0.05", "RPUSH c job", "job\r\n"),
+        ("BLPOP a c 0.05", "PING", "*-1\r\n"),
+        ("BLPOP b c 0.05", "PING", "*-1\r\n"),
+        ("BLMOVE c b LEFT LEFT 0.05", "RPUSH c job", "job\r\n"),
+        ("BLMOVE c {c}2 LEFT LEFT 0.05", "RPUSH c job", "job\r\n"),
+        ("BZPOPMIN b c 0.05", "ZADD c 7 job", "7\r\n"),
+        (
+            "XREAD BLOCK 50 STREAMS b c $ $",
+            "XADD c 1 f job",
+            "job\r\n",
+        ),
+    ] {
+        let mut server = HandDriven::new(3, Settings::default());
+        let [worker, producer] = [(); 2].map(|()| server.connect());
+        server.hang(Some(2));
+        assert_eq!(server.ask(worker, wait), "");
+        assert_ne!(server.ask(producer, write), "", "{wait}");
+        server.pass(100);
+        server.hang(None);
+        server.settle();
+        let reply = server.take_text(worker);
+        assert!(reply.ends_with(end), "{wait}: {reply:?}");
+    }
+}

@@ -310,6 +310,7 @@ impl ServerCore {
                             forwarding.time_out(&self.context, conn);
                         }
                     }
+                    Awaited::Keys(waiter) => self.context.engine.time_out(waiter),
                     awaited => _ = self.cancel_wait(conn, awaited, UnblockReason::Timeout),
                 }
             }
