@@ -135,6 +135,7 @@ impl Client {
                 }
             }
             1 => drop(core.leave(waiter, UnblockReason::Unblocked)),
+            2 => core.time_out(waiter),
             _ => drop(core.leave(waiter, UnblockReason::Timeout)),
         }
     }
