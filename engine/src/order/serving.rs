@@ -62,9 +62,14 @@ impl Participant {
 
     /// Serves at the changed keys that `holder` has locked, or else at the free ones. The commands are logged after `place`.
     fn serve_keys_of(&mut self, holder: Option<Holder>, place: LogPosition, now: UnixMillis) {
+        let mut at = if holder.is_some() {
+            0
+        } else {
+            self.skip_locked_keys()
+        };
         // Keys after these are changed by served clients, and so are tied to keys that may be used.
-        let mut earlier = self.shard.waiting.touched_len();
-        let (mut at, mut rank) = (0, 0);
+        let mut earlier = self.shard.waiting.touched_len() - at;
+        let mut rank = 0;
         while let Some(touched) = self.shard.waiting.touched(at) {
             let lock = || self.lock_key(&touched.name.key);
             let may_serve = match holder {
@@ -85,6 +90,19 @@ impl Participant {
                 Look::Later => at += 1,
             }
         }
+    }
+
+    /// The index of the first changed key that is not locked. A long transaction does not pay for its earlier keys again.
+    fn skip_locked_keys(&mut self) -> usize {
+        let mut at = self.shard.waiting.locked_touched;
+        while !self.locks.is_empty()
+            && let Some(touched) = self.shard.waiting.touched(at)
+            && self.locks.is_held(self.lock_key(&touched.name.key))
+        {
+            at += 1;
+        }
+        self.shard.waiting.locked_touched = at;
+        at
     }
 
     /// Ties the keys of a command on this shard alone before it looks at them, if it has several.
@@ -422,6 +440,7 @@ impl Participant {
             self.serve_keys_of(Some(holder), place, now);
         }
         self.locks.withdraw(holder, next);
+        self.shard.waiting.locked_touched = 0;
     }
 
     /// The lock of a key.

@@ -215,6 +215,8 @@ struct Room {
 pub struct WaitTable {
     rooms: ByPartition<Room>,
     touched: VecDeque<Touched>,
+    /// Number of the first touched keys that were found locked. They need no look until locks are released.
+    pub(crate) locked_touched: usize,
     /// Number of seats in all rooms.
     seats: usize,
     /// Sum of [`Room::distant`].
@@ -326,6 +328,7 @@ impl WaitTable {
 
     /// Removes a key from the changed ones, as it has served all clients that it can.
     pub fn check_off(&mut self, index: usize) {
+        self.locked_touched -= usize::from(index < self.locked_touched);
         if let Some(Touched { name, .. }) = self.touched.remove(index)
             && let Some(queue) = self.rooms.at_key(&name.key).queues.get_mut(&name)
         {

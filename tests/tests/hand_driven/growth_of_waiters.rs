@@ -235,3 +235,36 @@ fn memory_follows_the_wait_and_not_the_waiters() {
 fn work_follows_the_wait_and_not_the_waiters() {
     with_counter("work_follows_the_wait_and_not_the_waiters", check_all);
 }
+
+/// The cost of an EXEC that begins with `first`, and pushes five jobs for each of `workers` clients.
+fn cost_of_fan_out(meter: &dyn Fn() -> u64, shards: u16, first: &str, workers: usize) -> u64 {
+    let mut server = HandDriven::new(shards, Settings::default());
+    let producer = server.connect();
+    let mut lines = format!("MULTI\r\n{first}");
+    for number in 0..workers {
+        let worker = server.connect();
+        server.ask(worker, &format!("BLPOP jobs:{number} 0"));
+        lines += &format!("\r\nRPUSH jobs:{number} job").repeat(5);
+    }
+    server.ask(producer, &lines);
+    let before = meter();
+    server.ask(producer, "EXEC");
+    let cost = meter() - before;
+    assert_eq!(server.ask(producer, "LLEN jobs:0"), ":4\r\n");
+    cost
+}
+
+#[test]
+#[ignore = "needs valgrind"]
+fn work_follows_the_commands_of_an_exec_under_locks() {
+    with_counter(
+        "work_follows_the_commands_of_an_exec_under_locks",
+        |meter| {
+            for (shards, first) in [(1, "EVAL return 0"), (2, "RENAME a b")] {
+                let [few, many] =
+                    [FEW, 10 * FEW].map(|workers| cost_of_fan_out(meter, shards, first, workers));
+                assert!(many < 20 * few, "{first}: from {few} to {many}");
+            }
+        },
+    );
+}
