@@ -111,6 +111,7 @@ impl Participant {
         let over: Vec<SnapshotReservation> =
             self.snapshot_reservations.extract_if(.., is_over).collect();
         if !over.is_empty() {
+            self.shard.meter.start();
             self.end(over.iter().map(|kept| kept.holder), now);
         }
     }
