@@ -113,13 +113,11 @@ pub(crate) fn wanted_pieces(row: &Command, key: &KeyUse<'_>, value: ValueRef<'_>
     wants
 }
 
-/// True if a command may move the value of such a key: to another name, or to another shard that reads it. It then has to wait
-/// until a snapshot has saved all of the value. Changes in place keep the old value for the snapshot, and so do overwriting and
+/// True if a command may move the value of such a key to another name. It then has to wait
+/// until a snapshot has saved all of the value. Changes in place keep the old value for the snapshot, and so do loans, overwriting and
 /// deletion, see [`crate::keyspace::walk`].
 pub(crate) fn takes_elsewhere(row: &Command, spec: &KeySpec) -> bool {
-    let renames =
-        row.acl.contains(Acl::KEYSPACE) && spec.flags.contains(KeyFlags::RW | KeyFlags::DELETE);
-    let lends = row.acl.intersects(Acl::SET | Acl::SORTEDSET) && spec.flags.contains(KeyFlags::RO);
-    (renames || lends)
-        && (row.flags.intersects(Flags::WRITE | Flags::MAY_REPLICATE) || row.run.steps().is_some())
+    row.acl.contains(Acl::KEYSPACE)
+        && row.flags.contains(Flags::WRITE)
+        && spec.flags.contains(KeyFlags::RW | KeyFlags::DELETE)
 }

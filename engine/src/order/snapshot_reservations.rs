@@ -1,4 +1,4 @@
-//! Locks on large values that a snapshot has saved only in part. Only commands that would move or copy such a value
+//! Locks on large values that a snapshot has saved only in part. Only commands that would move such a value
 //! elsewhere have to wait, see [`takes_elsewhere`].
 //!
 //! The shard reserves the key for the snapshot when the first such command arrives. That command and all later ones on
@@ -105,8 +105,10 @@ impl Participant {
     /// Releases the keys whose values the snapshot has saved.
     fn release_snapshot_reservations(&mut self, now: UnixMillis) {
         let (shard, seed) = (&self.shard, self.shard.seed());
+        // The borrower may be waiting for a command that waits here. That one then saves its value at once.
+        let is_stuck = shard.walk_awaits_loan();
         let is_over = |kept: &mut SnapshotReservation| {
-            !shard.is_kept_for_walk(kept.db, Key::new(&kept.key, seed))
+            is_stuck || !shard.is_kept_for_walk(kept.db, Key::new(&kept.key, seed))
         };
         let over: Vec<SnapshotReservation> =
             self.snapshot_reservations.extract_if(.., is_over).collect();

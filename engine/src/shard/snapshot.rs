@@ -43,6 +43,11 @@ impl Shard {
         self.is_walking && databases.any(Database::is_within_entry)
     }
 
+    /// See [`Database::awaits_loan`].
+    pub(crate) fn walk_awaits_loan(&self) -> bool {
+        self.databases.in_use().any(Database::awaits_loan)
+    }
+
     /// See [`Database::is_kept_for_walk`].
     #[inline]
     pub fn is_kept_for_walk(&self, db: DbIndex, key: Key<'_>) -> bool {

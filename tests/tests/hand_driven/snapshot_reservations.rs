@@ -1,4 +1,4 @@
-//! A command that takes a large value out of its key waits for the snapshot, and does not save the value in one piece.
+//! A command that moves a large value waits for the snapshot, and one that borrows it does not. Neither saves the value in one piece.
 
 use engine::command::args::OwnedArgs;
 use engine::command::table::table;
@@ -28,6 +28,23 @@ impl Sink for NotBegun {
 
     fn piece(&mut self, _: EntryMut<'_>) -> bool {
         panic!("a command saves the value");
+    }
+
+    fn end(self: Box<Self>) {}
+}
+
+/// A snapshot that never gets to the end of its first value.
+struct Endless;
+
+impl Sink for Endless {
+    fn entry(&mut self, _: EntryMut<'_>) {}
+
+    fn is_long(&self, _: Entry<'_>) -> bool {
+        true
+    }
+
+    fn piece(&mut self, _: EntryMut<'_>) -> bool {
+        true
     }
 
     fn end(self: Box<Self>) {}
@@ -66,17 +83,17 @@ fn submit(core: &mut Core, line: &str) {
 }
 
 #[test]
-fn only_commands_that_move_or_lend_a_value_wait_for_the_snapshot() {
+fn only_commands_that_move_a_value_wait_for_the_snapshot() {
     server::commands::register(&data_commands::rows());
     let placement = Placement::even(2);
     let holder = placement.of_key(b"b");
     assert_eq!((holder, placement.of_key(b"a")), (ShardId(0), ShardId(1)));
     let members = Vec::from_iter((0..1000).map(|number| format!("m{number}"))).join(" ");
     for (call, waits) in [
-        ("SINTER b #", true),
-        ("SINTERCARD 2 b #", true),
-        ("ZDIFF 2 # b", true),
-        ("SUNIONSTORE # b", true),
+        ("SINTER b #", false),
+        ("SINTERCARD 2 b #", false),
+        ("ZDIFF 2 # b", false),
+        ("SUNIONSTORE # b", false),
         ("RENAME b #", true),
         ("COPY b #", false),
         ("SISMEMBER b #", false),
@@ -95,4 +112,26 @@ fn only_commands_that_move_or_lend_a_value_wait_for_the_snapshot() {
             );
         }
     }
+}
+
+#[test]
+fn no_command_waits_for_a_snapshot_that_waits_for_a_lent_value() {
+    server::commands::register(&data_commands::rows());
+    let shard = Shard::new(HashSeed(1), 1, Limits::default());
+    let links = LinkDirectory::new(Partitioning::even(2));
+    let mut core = Core::new(ShardId(0), Placement::even(2), shard, links);
+    let members = Vec::from_iter((0..1000).map(|number| format!("m{number}"))).join(" ");
+    for key in ["b", "{b}moved"] {
+        submit(&mut core, &format!("SADD {key} {members}"));
+    }
+    core.shard().begin_snapshot(|_| Box::new(Endless));
+    // This puts `b` first into the snapshot's queue.
+    submit(&mut core, "SINTERCARD 1 b");
+    core.walk_some(Default::default());
+    submit(&mut core, "RENAME {b}moved a");
+    core.walk_some(Default::default());
+    assert!(core.has_snapshot_reservations());
+    submit(&mut core, "SINTER b a");
+    core.walk_some(Default::default());
+    assert!(!core.has_snapshot_reservations());
 }

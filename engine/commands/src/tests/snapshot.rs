@@ -12,6 +12,7 @@ use engine::keyspace::key::{HashSeed, Key};
 use engine::keyspace::walk::Sink;
 use engine::limits::Limits;
 use engine::random::Random;
+use engine::shard::context::{Caller, ShardContext};
 use engine::shard::{DbIndex, Shard};
 use engine::time::UnixMillis;
 use engine::value::hash::{NewExpiry, Rules};
@@ -333,6 +334,16 @@ fn walk(shard: &mut Shard, steps: usize) {
     }
 }
 
+/// Walks while the value of `key` is on another core.
+fn walk_during_loan(shard: &mut Shard, key: &[u8], steps: usize) {
+    let mut context = ShardContext::new(shard, DbIndex(0), NOW, Caller::default());
+    let loan = context.lend(key, |_| true).expect("each type is accepted");
+    walk(context.shard(), steps);
+    if let Some(loan) = loan {
+        context.take_back(key, loan);
+    }
+}
+
 pub(super) fn finish(shard: &mut Shard) {
     while shard.walk_some() {}
     assert!(!shard.is_walking());
@@ -516,5 +527,21 @@ fn popping_nearly_all_members_leaves_the_snapshot_whole() {
     film.begin(&mut shard);
     run(&mut shard, "SPOP set 199");
     finish(&mut shard);
+    assert_eq!(digest(film.take().0), digest(cut));
+}
+
+#[test]
+fn a_set_that_is_always_lent_is_saved_piece_by_piece() {
+    let (mut shard, film) = (shard(), Film::default());
+    for member in 0..3000 {
+        run(&mut shard, &format!("SADD set m{member}"));
+    }
+    let cut = image(&shard);
+    film.begin(&mut shard);
+    let loans = (0..10_000).position(|_| {
+        walk_during_loan(&mut shard, b"set", 3);
+        !shard.is_walking()
+    });
+    assert!(loans.is_some_and(|loans| loans > 1), "{loans:?}");
     assert_eq!(digest(film.take().0), digest(cut));
 }

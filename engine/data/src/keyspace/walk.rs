@@ -8,7 +8,8 @@
 //! Entries that the sink considers long are passed in pieces, one entry after the other. Meanwhile commands may change
 //! them if their value supports point-in-time reads ([`crate::value::past`]), and may delete them: a deleted entry is
 //! stored here until it has been passed. A command that needs such a value elsewhere either waits (see `Walk::prioritize`)
-//! or makes the entry be passed completely at once.
+//! or makes the entry be passed completely at once. A value that is only lent keeps its place in the queue, and the walk
+//! waits there for its return.
 //!
 //! The walk skips cold entries. Afterwards the owner of the database reads all cold values in the order of their file, and
 //! offers each. Of a cold entry that changes before, a note stays here.
@@ -20,7 +21,7 @@
 //!   order of keys.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::cold::Extent;
@@ -108,6 +109,10 @@ pub(super) struct Walk {
     long: VecDeque<Long>,
     /// True if a part of the first queued entry has been passed to the sink.
     has_begun: bool,
+    /// Keys of the queued entries whose values are lent.
+    lent: BTreeSet<Box<[u8]>>,
+    /// True if the last step did nothing, as the value of the first queued entry was lent.
+    pub has_missed_step: bool,
     /// Expiry at the cut of queued entries whose expiry has changed since. Entries that have begun are not recorded.
     expiries: BTreeMap<Box<[u8]>, Option<UnixMillis>>,
     sink: Option<Box<dyn Sink>>,
@@ -143,6 +148,8 @@ impl Walk {
             cursor: 0,
             long: VecDeque::new(),
             has_begun: false,
+            lent: BTreeSet::new(),
+            has_missed_step: false,
             expiries: BTreeMap::new(),
             sink: Some(sink),
             gone_bytes: 0,
@@ -344,6 +351,29 @@ impl Walk {
     /// True if a part of an entry has been passed to the sink and other parts are missing.
     pub(super) fn is_within_entry(&self) -> bool {
         self.has_begun
+    }
+
+    /// Queues a long entry that leaves the table for a while, as the cursor may pass its place meanwhile.
+    pub(super) fn begin_loan(&mut self, key: &[u8]) {
+        if !self.long.iter().any(|long| long.is_there_as(key)) {
+            self.long.push_back(Long::There(key.into()));
+        }
+        self.lent.insert(key.into());
+    }
+
+    /// Marks an entry that has returned as still to be passed, if it was so before its loan.
+    pub(super) fn end_loan(&mut self, entry: &mut EntryMut<'_>, epoch: bool) {
+        if self.lent.remove(entry.key()) {
+            entry.set_epoch(!epoch);
+        }
+    }
+
+    /// The key of the first queued entry, if its value is lent.
+    pub(super) fn awaited_loan(&self) -> Option<&[u8]> {
+        match self.long.front()? {
+            Long::There(key) if self.lent.contains(key) => Some(&key[..]),
+            Long::There(_) | Long::Gone(..) => None,
+        }
     }
 
     /// Removes the first long entry from the queue. The caller passes it to [`Walk::hand_piece_over`].

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Database;
 use crate::key::slot::Slot;
 use crate::keyspace::cold::Extent;
-use crate::keyspace::entry::EntryMut;
+use crate::keyspace::entry::{Detached, EntryBox, EntryMut};
 use crate::keyspace::field_wheel::FieldWheel;
 use crate::keyspace::key::Key;
 use crate::keyspace::walk::{Long, Sink, Walk};
@@ -70,12 +70,46 @@ impl Database {
         }
     }
 
+    /// As [`Database::remove`], but a snapshot saves a long value after its return. The caller must put it back unchanged, and
+    /// then call [`Database::end_loan`].
+    pub fn begin_loan(&mut self, key: Key<'_>) -> Option<Detached> {
+        if !self.is_kept_for_walk(key) || self.get(key)?.may_have_pieces() {
+            return self.remove(key);
+        }
+        self.for_walk(key, |walk, entry, _| walk.begin_loan(entry.key()));
+        self.take(key).map(EntryBox::detach)
+    }
+
+    /// Tells the snapshot that a lent value is back. A missed step is made up for at once, as the next loan may be waiting.
+    pub fn end_loan(&mut self, key: Key<'_>) {
+        let Some(walk) = &self.walk else {
+            return;
+        };
+        let owes_step = walk.has_missed_step && walk.awaited_loan() == Some(key.bytes());
+        self.for_walk(key, Walk::end_loan);
+        if owes_step {
+            self.walk_some();
+        }
+    }
+
+    /// True if the snapshot can't go on before a lent value is back.
+    pub fn awaits_loan(&self) -> bool {
+        self.walk
+            .as_ref()
+            .is_some_and(|walk| walk.awaited_loan().is_some())
+    }
+
     /// Continues the snapshot with some entries, usually those of one bucket, or with a piece of a long entry. Returns
     /// true if there is more.
     pub fn walk_some(&mut self) -> bool {
         let Some(mut walk) = self.walk.take() else {
             return false;
         };
+        walk.has_missed_step = walk.awaited_loan().is_some();
+        if walk.has_missed_step {
+            self.walk = Some(walk);
+            return true;
+        }
         if let Some(long) = walk.take_long() {
             self.hand_piece_over(&mut walk, long);
             self.walk = Some(walk);
