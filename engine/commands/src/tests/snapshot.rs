@@ -438,7 +438,8 @@ proptest! {
             if !is_whole || at > lasts {
                 run(&mut shard, line);
             }
-            walk(&mut shard, *steps);
+            let lent = ["hash", "set", "zset", "missing"][at % 4];
+            walk_during_loan(&mut shard, lent.as_bytes(), *steps);
         }
         finish(&mut shard);
         prop_assert_eq!(digest(film.take().0), digest(at_cut));
