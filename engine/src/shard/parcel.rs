@@ -44,7 +44,7 @@ impl Parcel {
 #[derive(Debug)]
 pub enum Loan {
     /// A copy of a small value.
-    Copy(Value),
+    Copy(Parcel),
     /// A large value, moved out of its shard. It must be returned with [`ShardContext::take_back`].
     ///
     /// [`ShardContext::take_back`]: crate::shard::context::ShardContext::take_back
@@ -54,9 +54,16 @@ pub enum Loan {
 impl Loan {
     /// The value.
     pub fn value(&self) -> ValueRef<'_> {
-        match self {
-            Loan::Copy(value) => value.as_ref(),
-            Loan::Taken(parcel) => parcel.value.as_ref(),
-        }
+        self.parcel().value.as_ref()
+    }
+
+    /// A copy of the value with its expiry, for another key.
+    pub fn copy(&self) -> Parcel {
+        Parcel::new(self.value().to_owned(), self.parcel().expiry)
+    }
+
+    fn parcel(&self) -> &Parcel {
+        let (Loan::Copy(parcel) | Loan::Taken(parcel)) = self;
+        parcel
     }
 }

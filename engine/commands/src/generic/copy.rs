@@ -1,7 +1,7 @@
 //! COPY: copies a value to another key, in the same or another database.
 
 use super::target_db::target_db;
-use crate::lending::give_back;
+use crate::lending::{give_back, lend};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -15,8 +15,7 @@ use engine::limits::Limits;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::shard::context::ShardContext;
-use engine::shard::parcel::{Loan, Parcel};
-use engine::value::ValueRef;
+use engine::shard::parcel::Parcel;
 
 const SOURCE: usize = 1;
 const TARGET: usize = 2;
@@ -109,34 +108,16 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
             Payload::Nothing
         };
     }
+    if !options.replace && !is_target_here {
+        // The copy waits until the target is known to be absent.
+        return lend(context, source, |_| true);
+    }
     if context.read(source).is_none() || is_refused(context) {
         return Payload::Nothing;
     }
-    // A value that leaves its key during a snapshot is saved at once, which costs as much as the copy.
-    let may_lend = !options.replace && !is_target_here && !context.shard().is_walking();
-    match context.peek(source) {
-        // The copy waits until the target is known to be absent.
-        Some(entry) if may_lend && is_costly_to_copy(entry.value()) => {
-            context.detach(source).map_or(Payload::Nothing, |parcel| {
-                Payload::Lent(Loan::Taken(parcel))
-            })
-        }
-        Some(entry) => Payload::Value(Parcel::new(entry.value().to_owned(), entry.expiry())),
-        None => Payload::Nothing,
-    }
-}
-
-/// True for a large value whose copy shares nothing with it.
-fn is_costly_to_copy(value: ValueRef<'_>) -> bool {
-    value.is_large()
-        && matches!(
-            value,
-            ValueRef::Set(_)
-                | ValueRef::SortedSet(_)
-                | ValueRef::Hash(_)
-                | ValueRef::List(_)
-                | ValueRef::Stream(_)
-        )
+    context.peek(source).map_or(Payload::Nothing, |entry| {
+        Payload::Value(Parcel::new(entry.value().to_owned(), entry.expiry()))
+    })
 }
 
 /// Stores the copy unless the target's payload is [`Payload::Present`], which means that it exists and `REPLACE` is missing.
@@ -155,13 +136,12 @@ fn decide(
             *target = Payload::Value(parcel);
             true
         }
-        (Payload::Lent(Loan::Taken(parcel)), present) => {
+        (Payload::Lent(loan), present) => {
             let is_absent = matches!(present, Payload::Nothing);
             if is_absent {
-                *target =
-                    Payload::Value(Parcel::new(parcel.value.as_ref().to_owned(), parcel.expiry));
+                *target = Payload::Value(loan.copy());
             }
-            *source = Payload::Lent(Loan::Taken(parcel));
+            *source = Payload::Lent(loan);
             is_absent
         }
         _ => false,

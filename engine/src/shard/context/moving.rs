@@ -75,7 +75,7 @@ impl ShardContext<'_> {
         if value.is_large() && !matches!(value, ValueRef::String(_)) {
             Ok(self.detach_for_loan(key).map(Loan::Taken))
         } else {
-            Ok(Some(Loan::Copy(value.to_owned())))
+            Ok(Some(Loan::Copy(Parcel::copy(entry))))
         }
     }
 
