@@ -35,12 +35,10 @@ bitflags::bitflags! {
         const AWAITS_LOCKS = 1 << 12;
         /// A write that is common at keys with blocked clients, and never makes one ready.
         const UNBLOCKS_NOBODY = 1 << 13;
-        /// Sets the expiry of its key, or of fields, to its second argument.
-        const EXPIRES = 1 << 14;
-        /// That argument is in seconds, not in milliseconds.
-        const EXPIRES_IN_SECONDS = 1 << 15 | Self::EXPIRES.bits();
-        /// That argument is a Unix time, not a duration.
-        const EXPIRES_AT = 1 << 16 | Self::EXPIRES.bits();
+        /// Sets or removes a lifetime, or writes only if its key is absent. A transaction with it has one time on all shards.
+        const TIMED = 1 << 14;
+        /// The same, but only in a call with optional arguments.
+        const TIMED_BY_OPTIONS = 1 << 15;
         /// Only the nodes of a cluster send it. It acts for any of their clients, so its user needs FORWARD and all keys.
         const FROM_NODES = 1 << 17;
         /// May change the user, name or library by which reports name the client.
@@ -49,8 +47,6 @@ bitflags::bitflags! {
         const AUDITED = 1 << 19;
         /// `audit-log` leaves it out, as servers or libraries send it all the time.
         const ROUTINE = 1 << 20;
-        /// Changes the expiry of a key or of fields only if they have not expired yet.
-        const RENEWS = 1 << 21;
         /// Copies many elements from the first of its keys that exists, and ignores what is gathered from later keys.
         const TAKES_FIRST_KEY = 1 << 22;
     }

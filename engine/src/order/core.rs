@@ -597,7 +597,7 @@ impl Core {
         }
         let shards = self.shards_of(&transaction, watching.as_ref());
         let ends_together =
-            shards.len() > 1 && (watching.is_some() || transaction.needs_one_time(request.now));
+            shards.len() > 1 && (watching.is_some() || transaction.needs_one_time());
         if has_steps || is_linked || ends_together {
             self.lock(&mut transaction, &shards, watching.as_ref());
         } else {

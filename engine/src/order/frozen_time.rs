@@ -14,7 +14,9 @@
 use super::block::{Block, Op, OpKind, ReplyTo, TransactionId};
 use super::core::Core;
 use super::participant::Participant;
-use super::transaction::{Stage, Transaction};
+use super::transaction::{Stage, Transaction, Unit};
+use crate::command::spec::Arity;
+use crate::command::traits::Traits;
 use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
 
@@ -32,7 +34,23 @@ pub(super) fn earlier(one: Option<UnixMillis>, other: Option<UnixMillis>) -> Opt
     one.into_iter().chain(other).min()
 }
 
+impl Unit {
+    fn is_timed(&self) -> bool {
+        self.row().is_some_and(|row| {
+            row.has(Traits::TIMED)
+                || row.has(Traits::TIMED_BY_OPTIONS)
+                    && matches!(row.arity, Arity::AtLeast(least) if self.args.as_args().len() > least)
+        })
+    }
+}
+
 impl Transaction {
+    /// True if its commands must wait for all locks. In one hop, an idle shard would renew a key whose twin a busy shard
+    /// finds expired, or give a blocked client an element that expires before the transaction ends.
+    pub(super) fn needs_one_time(&self) -> bool {
+        !self.caller.applies() && self.units.iter().any(Unit::is_timed)
+    }
+
     /// Takes the time at which a shard has granted its locks, and the first expiry of the watched keys there.
     pub(super) fn take_time_of_grant(
         &mut self,

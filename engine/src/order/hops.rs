@@ -212,7 +212,7 @@ impl Core {
         }
         transaction.stage = Stage::Locking;
         transaction.locked = shards.to_vec();
-        if watching.is_none() && transaction.locks_only_for_turns(self.shard_ref().wall_clock) {
+        if watching.is_none() && transaction.locks_only_for_turns() {
             transaction.begin_turns(self.me());
         }
         for shard in shards {

@@ -36,7 +36,6 @@ pub mod runs;
 mod scattered;
 pub mod script;
 mod serving;
-mod short_lifetimes;
 pub mod single_exec;
 pub mod slow;
 mod snapshot_reservations;

@@ -169,10 +169,10 @@ impl Transaction {
 
     /// True if it has locks only for the sake of blocked clients. Then its commands and the first turns travel with the
     /// requests for the locks, unless keys are watched.
-    pub(super) fn locks_only_for_turns(&self, clock: fn() -> UnixMillis) -> bool {
+    pub(super) fn locks_only_for_turns(&self) -> bool {
         !self.linked.is_empty()
             && !self.units.iter().any(|unit| unit.plan.has_hops())
-            && !self.needs_one_time(clock())
+            && !self.needs_one_time()
     }
 }
 

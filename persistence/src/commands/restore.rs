@@ -16,7 +16,7 @@ use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::number::integer;
 use engine::command::relation::{RULE_ACROSS_SLOTS, Relation, Widens};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use engine::command::traits::Requires;
+use engine::command::traits::{Requires, Traits};
 use engine::effect::event::Event;
 use engine::effect::log_form::deletion;
 use engine::effect::notice::Notified;
@@ -84,6 +84,7 @@ const COMPLEXITY: &str = "O(N) with N bytes of the value; O(N*log(N)) for a sort
 pub(super) const RESTORE: Command = Command {
     head: Head::write("restore", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
+        .with(Traits::TIMED)
         .requires(Requires::ForPayload(3))
         .relating(RELATION),
     arity: Arity::AtLeast(4),
@@ -109,6 +110,7 @@ pub(super) const RESTORE: Command = Command {
 pub(super) const RESTORE_ASKING: Command = Command {
     head: Head::write("restore-asking", Needs::Outline, Route::Refused)
         .effect(EFFECT)
+        .with(Traits::TIMED)
         .requires(Requires::ForPayload(3))
         .relating(RELATION),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::ASKING),

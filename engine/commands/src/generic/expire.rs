@@ -28,8 +28,7 @@ const EFFECT: WriteEffect = WriteEffect::in_place(Some(CHECK));
 pub(super) const EXPIRE: Command = row(
     Head::write("expire", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
-        .with(Traits::RENEWS)
-        .with(Traits::EXPIRES_IN_SECONDS),
+        .with(Traits::TIMED),
     "1.0.0",
     "Sets the time until a key expires, in seconds",
     &[
@@ -43,8 +42,7 @@ pub(super) const EXPIRE: Command = row(
 pub(super) const PEXPIRE: Command = row(
     Head::write("pexpire", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
-        .with(Traits::RENEWS)
-        .with(Traits::EXPIRES),
+        .with(Traits::TIMED),
     "2.6.0",
     "Sets the time until a key expires, in milliseconds",
     &[
@@ -58,8 +56,7 @@ pub(super) const PEXPIRE: Command = row(
 pub(super) const EXPIREAT: Command = row(
     Head::write("expireat", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
-        .with(Traits::RENEWS)
-        .with(Traits::EXPIRES_AT.union(Traits::EXPIRES_IN_SECONDS)),
+        .with(Traits::TIMED),
     "1.2.0",
     "Sets the Unix time at which a key expires, in seconds",
     &[
@@ -73,8 +70,7 @@ pub(super) const EXPIREAT: Command = row(
 pub(super) const PEXPIREAT: Command = row(
     Head::write("pexpireat", Needs::Outline, Route::ByKey)
         .effect(EFFECT)
-        .with(Traits::RENEWS)
-        .with(Traits::EXPIRES_AT)
+        .with(Traits::TIMED)
         .requires(Requires::ForOptions(release_of_options)),
     "2.6.0",
     "Sets the Unix time at which a key expires, in milliseconds",

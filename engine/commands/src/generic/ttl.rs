@@ -65,7 +65,7 @@ pub(super) const PERSIST: Command = Command {
     ..row(
         Head::write("persist", Needs::Outline, Route::ByKey)
             .effect(WriteEffect::in_place(None))
-            .with(Traits::RENEWS),
+            .with(Traits::TIMED),
         docs("2.2.0", "Removes the expiration of a key"),
         persist,
     )

@@ -29,8 +29,7 @@ const EFFECT: WriteEffect = WriteEffect::in_place(Some(CHECK));
 pub(super) const HEXPIRE: Command = row(
     Head::write("hexpire", Needs::Value, Route::ByKey)
         .effect(EFFECT)
-        .with(Traits::RENEWS)
-        .with(Traits::EXPIRES_IN_SECONDS),
+        .with(Traits::TIMED),
     "Sets the time until fields of a hash expire, in seconds",
     &[
         Argument::key(),
@@ -44,8 +43,7 @@ pub(super) const HEXPIRE: Command = row(
 pub(super) const HPEXPIRE: Command = row(
     Head::write("hpexpire", Needs::Value, Route::ByKey)
         .effect(EFFECT)
-        .with(Traits::RENEWS)
-        .with(Traits::EXPIRES),
+        .with(Traits::TIMED),
     "Sets the time until fields of a hash expire, in milliseconds",
     &[
         Argument::key(),
@@ -59,9 +57,7 @@ pub(super) const HPEXPIRE: Command = row(
 pub(super) const HEXPIREAT: Command = row(
     Head::write("hexpireat", Needs::Value, Route::ByKey)
         .effect(EFFECT)
-        .with(Traits::RENEWS)
-        .with(Traits::EXPIRES_IN_SECONDS)
-        .with(Traits::EXPIRES_AT),
+        .with(Traits::TIMED),
     "Sets the Unix time at which fields of a hash expire, in seconds",
     &[
         Argument::key(),
@@ -75,8 +71,7 @@ pub(super) const HEXPIREAT: Command = row(
 pub(super) const HPEXPIREAT: Command = row(
     Head::write("hpexpireat", Needs::Value, Route::ByKey)
         .effect(EFFECT)
-        .with(Traits::RENEWS)
-        .with(Traits::EXPIRES_AT),
+        .with(Traits::TIMED),
     "Sets the Unix time at which fields of a hash expire, in milliseconds",
     &[
         Argument::key(),

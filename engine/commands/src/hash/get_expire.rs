@@ -23,7 +23,7 @@ pub(super) const HGETEX: Command = Command {
         .effect(WriteEffect::in_place(Some(|args, _| {
             parse(args, UnixMillis::default()).map(drop)
         })))
-        .with(Traits::RENEWS),
+        .with(Traits::TIMED),
     arity: Arity::AtLeast(5),
     keys: &[
         KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE).note("RW and UPDATE because it changes the TTL")

@@ -19,7 +19,7 @@ pub(super) const EVENT: Event = Event::hash("hpersist");
 pub(super) const HPERSIST: Command = Command {
     head: Head::write("hpersist", Needs::Value, Route::ByKey)
         .effect(WriteEffect::in_place(Some(CHECK)))
-        .with(Traits::RENEWS),
+        .with(Traits::TIMED),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
     docs: Docs::new(

@@ -12,7 +12,7 @@ use engine::command::common_arguments::FIELDS_AND_VALUES;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use engine::command::traits::{Release, Requires};
+use engine::command::traits::{Release, Requires, Traits};
 use engine::effect::event::Event;
 use engine::effect::log_form::ShardLog;
 use engine::resp::reply::ReplyWriter;
@@ -24,6 +24,7 @@ use engine::value::hash::{Hash, NewExpiry};
 
 pub(super) const HSETEX: Command = Command {
     head: Head::write("hsetex", Needs::Value, Route::ByKey)
+        .with(Traits::TIMED)
         .effect(WriteEffect::in_place(Some(|args, _| {
             Options::parse(args, UnixMillis::default()).map(drop)
         })))

@@ -11,6 +11,7 @@ use engine::command::error::CommandError;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::long_double::LongDouble;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::command::traits::Traits;
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::{ShardContext, Ttl};
@@ -24,9 +25,11 @@ const INFINITE_VALUE: CommandError = CommandError::new("ERR value cannot be Infi
 const OVERFLOW: CommandError = CommandError::new("ERR applied increment would overflow");
 
 pub(super) const INCREX: Command = Command {
-    head: Head::write("increx", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(Some(
-        |args, _| Options::parse(args).map(drop),
-    ))),
+    head: Head::write("increx", Needs::Value, Route::ByKey)
+        .with(Traits::TIMED_BY_OPTIONS)
+        .effect(WriteEffect::by_copy(Some(|args, _| {
+            Options::parse(args).map(drop)
+        }))),
     arity: Arity::AtLeast(2),
     docs: Docs::new(
         "string",

@@ -18,7 +18,7 @@ use engine::time::UnixMillis;
 pub(super) const GETEX: Command = Command {
     head: Head::write("getex", Needs::Value, Route::ByKey)
         .effect(WriteEffect::in_place(Some(|args, _| parse(args).map(drop))))
-        .with(Traits::RENEWS),
+        .with(Traits::TIMED),
     arity: Arity::AtLeast(2),
     keys: &[
         KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE).note("RW and UPDATE because it changes the TTL")

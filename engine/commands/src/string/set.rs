@@ -26,6 +26,7 @@ pub(super) const SET: Command = Command {
         .effect(WriteEffect::by_copy(Some(|args, _| {
             SetOptions::parse(args, 3).map(drop)
         })))
+        .with(Traits::TIMED_BY_OPTIONS)
         .find_keys(find_keys)
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(3),
@@ -210,7 +211,9 @@ fn log_with_expiry(
 }
 
 pub(super) const SETNX: Command = Command {
-    head: Head::write("setnx", Needs::Outline, Route::ByKey).effect(WriteEffect::by_copy(None)),
+    head: Head::write("setnx", Needs::Outline, Route::ByKey)
+        .with(Traits::TIMED)
+        .effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::OW.union(KeyFlags::INSERT))],
     docs: Docs::new(
@@ -243,7 +246,7 @@ fn setnx(
 pub(super) const SETEX: Command = Command {
     head: Head::write("setex", Needs::Outline, Route::ByKey)
         .effect(WriteEffect::by_copy(None))
-        .with(Traits::EXPIRES_IN_SECONDS),
+        .with(Traits::TIMED),
     arity: Arity::Exactly(4),
     keys: &[KeySpec::at(1, KeyFlags::OW_UPDATE)],
     docs: Docs::new(
@@ -267,7 +270,7 @@ pub(super) const SETEX: Command = Command {
 pub(super) const PSETEX: Command = Command {
     head: Head::write("psetex", Needs::Outline, Route::ByKey)
         .effect(WriteEffect::by_copy(None))
-        .with(Traits::EXPIRES),
+        .with(Traits::TIMED),
     docs: Docs::new(
         "string",
         "2.6.0",
@@ -302,7 +305,9 @@ fn store_for(
 }
 
 pub(super) const GETSET: Command = Command {
-    head: Head::write("getset", Needs::Value, Route::ByKey).effect(WriteEffect::by_copy(None)),
+    head: Head::write("getset", Needs::Value, Route::ByKey)
+        .with(Traits::TIMED)
+        .effect(WriteEffect::by_copy(None)),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
     docs: Docs::new(
