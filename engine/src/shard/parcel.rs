@@ -43,7 +43,7 @@ impl Parcel {
 /// A value that another shard reads.
 #[derive(Debug)]
 pub enum Loan {
-    /// A copy of a small value.
+    /// A copy of a small value, or one that shares the memory of a large one.
     Copy(Parcel),
     /// A large value, moved out of its shard. It must be returned with [`ShardContext::take_back`].
     ///

@@ -72,7 +72,7 @@ impl ShardContext<'_> {
         if !accepts(value) {
             return Err(CommandError::WRONG_TYPE);
         }
-        if value.is_large() && !matches!(value, ValueRef::String(_)) {
+        if value.is_large() && !shares_with_copies(value) {
             Ok(self.detach_for_loan(key).map(Loan::Taken))
         } else {
             Ok(Some(Loan::Copy(Parcel::copy(entry))))
@@ -132,4 +132,16 @@ impl ShardContext<'_> {
         // The write to the new key counts the elements.
         self.counts(0);
     }
+}
+
+/// True if a copy of a large value shares its memory, so that the value need not leave its key.
+fn shares_with_copies(value: ValueRef<'_>) -> bool {
+    !matches!(
+        value,
+        ValueRef::Set(_)
+            | ValueRef::SortedSet(_)
+            | ValueRef::Hash(_)
+            | ValueRef::List(_)
+            | ValueRef::Stream(_)
+    )
 }
