@@ -2,7 +2,7 @@
 //!
 //! Invariant: a segment is reused only when it has no live bytes, no pin, and no snapshot has yet to scan it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::{Record, UNIT};
 use crate::key::partition::{ByPartition, Partition, Partitioning};
@@ -38,7 +38,7 @@ struct Segment {
     generation: u32,
     /// Bytes that were appended; 0 while the segment is free.
     filled: u32,
-    /// Bytes of records that something refers to, counted for each reference.
+    /// Bytes of records that something refers to.
     live: u32,
     /// Number of reads and writes that are not over.
     pins: u32,
@@ -105,6 +105,8 @@ struct Table {
     spare: BTreeSet<u32>,
     /// Free segments that take none.
     holes: BTreeSet<u32>,
+    /// For the address of each record with several references, the number of those beyond the first.
+    further_references: BTreeMap<u64, u64>,
     usage: Usage,
     /// Start of the next search for a segment to compact.
     hand: usize,
@@ -282,13 +284,20 @@ impl Segments {
         None
     }
 
+    /// Adds a reference to a record that has one.
     pub(super) fn retain(&mut self, extent: Extent) {
-        self.change(locate(extent).0, |segment| {
-            segment.live += bytes_of(extent) as u32
-        });
+        let further = &mut self.table_mut(extent.partition).further_references;
+        *further.entry(extent.address).or_default() += 1;
     }
 
     pub(super) fn release(&mut self, extent: Extent) {
+        let further = &mut self.table_mut(extent.partition).further_references;
+        if let Some(count) = further.remove(&extent.address) {
+            if count > 1 {
+                further.insert(extent.address, count - 1);
+            }
+            return;
+        }
         self.change(locate(extent).0, |segment| {
             let left = segment.live.checked_sub(bytes_of(extent) as u32);
             segment.live = left.expect("a reference ends once");

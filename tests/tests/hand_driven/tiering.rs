@@ -134,6 +134,19 @@ fn a_waiting_read_delays_nothing_and_sees_the_values_of_its_position() {
 }
 
 #[test]
+fn waiting_commands_add_no_live_bytes() {
+    let value = "x".repeat(10_000);
+    with_cold(&format!("MSET a {value} b {value}"), |scene| {
+        let live_bytes = scene.server.tier_figures().live_bytes;
+        scene.begin_waiting(&format!("{}APPEND b x", "GETRANGE a 0 0; ".repeat(60)));
+        assert_eq!(scene.server.tier_figures().live_bytes, live_bytes);
+        assert_eq!(scene.end_waiting(), "x ".repeat(60) + ":10001");
+        assert_eq!(scene.ask("DEL a b"), ":2");
+        assert_eq!(scene.server.tier_figures().live_bytes, 0);
+    });
+}
+
+#[test]
 fn a_waiting_write_delays_only_its_own_key() {
     with_cold("SET {k}a 9", |scene| {
         scene.begin_waiting("INCR {k}a");
