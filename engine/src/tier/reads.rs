@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - Each request ends in exactly one [`Arrival`]. Until then its segments are pinned.
-//! - Requests wait for the disk alone, never for each other's results. So the bounds can't cause a deadlock.
+//! - Requests wait for the disk or for [`Delays`], never for each other's results. So the bounds can't cause a deadlock.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -60,11 +60,35 @@ enum Lane {
     Sweeps,
 }
 
+/// The reads that may not begin now, as memory is full.
+#[derive(Clone, Copy)]
+pub(crate) struct Delays {
+    pub(crate) large_values: bool,
+    /// Reads of values that stay in memory afterwards.
+    pub(crate) promotions: bool,
+}
+
 #[derive(Default)]
 struct Queue {
     waiting: VecDeque<Part>,
+    /// Promotions whose turn came while they were delayed.
+    delayed: VecDeque<Part>,
     reads: usize,
     bytes: usize,
+}
+
+impl Queue {
+    fn has_resumable(&self, delays: Delays) -> bool {
+        !delays.promotions && !self.delayed.is_empty()
+    }
+
+    fn pop(&mut self, delays: Delays) -> Option<Part> {
+        if self.has_resumable(delays) {
+            self.delayed.pop_front()
+        } else {
+            self.waiting.pop_front()
+        }
+    }
 }
 
 struct Request {
@@ -82,6 +106,7 @@ struct Part {
     extent: Extent,
     lane: Lane,
     is_repeat: bool,
+    promotes: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -161,6 +186,11 @@ impl Reads {
 
     /// Begins a request. Invariant: the caller keeps its item or segment in use until it has handled the arrival.
     pub(crate) fn request(&mut self, store: &mut Store, purpose: Purpose) {
+        self.request_with(store, purpose, false);
+    }
+
+    /// As [`Reads::request`]. With `promotes`, the value stays in memory afterwards.
+    pub(crate) fn request_with(&mut self, store: &mut Store, purpose: Purpose, promotes: bool) {
         let (source, lane) = match purpose {
             Purpose::Value(extent) if store.size_of(extent) < LARGE => {
                 (store.source(extent), Lane::SmallValues)
@@ -187,6 +217,7 @@ impl Reads {
                 extent,
                 lane,
                 is_repeat: false,
+                promotes,
             });
         }
         let missing = extents.len();
@@ -210,27 +241,33 @@ impl Reads {
         queue.reads < self.depth && queue.bytes < MOST_BYTES
     }
 
-    fn next_lane(&self, delays_large: bool) -> Option<Lane> {
-        let is_delayed =
-            |lane| lane == Lane::LargeValues && (delays_large || self.decoding >= MOST_DECODING);
+    fn next_lane(&self, delays: Delays) -> Option<Lane> {
+        let is_delayed = |lane| {
+            lane == Lane::LargeValues && (delays.large_values || self.decoding >= MOST_DECODING)
+        };
         let mut lanes = [Lane::SmallValues, Lane::LargeValues, Lane::Sweeps].into_iter();
         lanes.find(|lane| {
-            !self.queues[*lane as usize].waiting.is_empty()
+            let queue = &self.queues[*lane as usize];
+            (!queue.waiting.is_empty() || queue.has_resumable(delays))
                 && self.is_open(*lane)
                 && !is_delayed(*lane)
         })
     }
 
-    pub(crate) fn has_work(&self, delays_large: bool) -> bool {
-        !self.arrived.is_empty() || self.next_lane(delays_large).is_some()
+    pub(crate) fn has_work(&self, delays: Delays) -> bool {
+        !self.arrived.is_empty() || self.next_lane(delays).is_some()
     }
 
     /// Begins the reads that the bounds allow.
-    pub(crate) fn advance(&mut self, store: &mut Store, delays_large: bool) {
-        while let Some(lane) = self.next_lane(delays_large)
-            && let Some(part) = self.queues[lane as usize].waiting.pop_front()
+    pub(crate) fn advance(&mut self, store: &mut Store, delays: Delays) {
+        while let Some(lane) = self.next_lane(delays)
+            && let Some(part) = self.queues[lane as usize].pop(delays)
         {
             if !self.requests.contains_key(&part.request) {
+                continue;
+            }
+            if part.promotes && delays.promotions {
+                self.queues[lane as usize].delayed.push_back(part);
                 continue;
             }
             if let Some(bytes) = store.buffered(part.extent) {
@@ -364,6 +401,7 @@ impl Reads {
                     == self.queues[lane as usize].reads
             {
                 late.extend(self.queues[lane as usize].waiting.drain(..));
+                late.extend(self.queues[lane as usize].delayed.drain(..));
             }
         }
         late.sort_unstable_by_key(|part| part.request);

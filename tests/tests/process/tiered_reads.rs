@@ -1,5 +1,6 @@
 //! Large reads from a tier are answered by default, and cost no keys. The log names what the tier can't bound.
 
+use darter_tests::real::filling::settle;
 use darter_tests::real::replicas::{count, until};
 use darter_tests::real::{Reply, Scene, Server};
 
@@ -85,4 +86,37 @@ fn a_large_hash_is_named_before_memory_is_full() {
     until_logged(&log, "profiles");
     for_each(client, 0..KEYS, |job| format!("RPUSH queue {}", value(job)));
     assert_eq!(until_logged(&log, "only as a whole"), 1);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn pipelines_of_commands_that_lock_do_not_bring_all_values_back() {
+    const HASHES: u64 = 1200;
+    let server = Server::with_options(2, &options(&["--tier-max-size", "1gb"]));
+    let client = &mut connect(&server);
+    let body = value(0).repeat(25);
+    for key in 0..HASHES {
+        let words = ["HSET", &key.to_string(), "tag", "1", "body", &body];
+        settle(client.queue_words(&words));
+    }
+    assert!(ask(client, "CLIENT TRACKING ON").is_ok());
+    for command in ["HEXISTS", "HDEL"] {
+        // Quick replies widen the window of the pipeline.
+        for key in 0..4000 {
+            client.queue(&format!("HEXISTS missing{key} tag"));
+        }
+        settle(client);
+        for key in 0..HASHES {
+            client.queue(&format!("{command} {key} tag"));
+        }
+        let replies = client.flush().expect("the server answers");
+        assert!(replies.iter().all(|reply| *reply == Reply::Integer(1)));
+        assert_within_formula(&server, &[]);
+    }
+    // The values of a transaction can't leave, so it must not wait for room.
+    client.queue("MULTI");
+    for key in 0..HASHES / 4 {
+        client.queue(&format!("HDEL {key} body"));
+    }
+    settle(client.queue("EXEC"));
 }

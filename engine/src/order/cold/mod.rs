@@ -40,7 +40,7 @@ use crate::keyspace::{DbIndex, Key};
 use crate::resp::args::Args;
 use crate::shard::Shard;
 use crate::shard::known_key::KeyHash;
-use crate::shard::tiering::{Offloading, Unavailable};
+use crate::shard::tiering::{Offloading, Unavailable, tier_of};
 use crate::tier::piece_reads::PieceId;
 use crate::time::UnixMillis;
 use crate::value::piece::Want;
@@ -477,6 +477,7 @@ impl Core {
         } = &mut self.participant;
         if paused.is_some() {
             // Its undo record may refer to any value.
+            tier_of(&mut shard.tier).note_offloading_blocked();
             return Offloading::Waits;
         }
         cold.gathered

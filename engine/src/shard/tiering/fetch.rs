@@ -32,7 +32,8 @@ impl Shard {
         let tier = tier_of(&mut self.tier);
         let fetch = tier.fetches.entry(extent).or_insert_with(|| {
             tier.store.retain(extent);
-            tier.reads.request(&mut tier.store, Purpose::Value(extent));
+            tier.reads
+                .request_with(&mut tier.store, Purpose::Value(extent), promotes);
             tier.counts.reads += 1;
             tier.counts.read_bytes += tier.store.size_of(extent) as u64;
             Fetch {

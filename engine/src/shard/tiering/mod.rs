@@ -8,6 +8,7 @@ mod exchange;
 mod fetch;
 mod offload;
 mod open_series;
+mod pacing;
 mod pieces;
 mod reassignment;
 mod shedding;
@@ -163,6 +164,7 @@ pub struct Tier {
     inherited: Vec<Account>,
     fetches: HashMap<Extent, fetch::Fetch, foldhash::fast::RandomState>,
     hand: offload::Hand,
+    pacing: pacing::Pacing,
     sweeps: sweeps::Sweeps,
     warnings: warnings::Warnings,
     /// Number of jobs that were taken, and have not ended.
@@ -188,6 +190,7 @@ impl Tier {
             .end_late(self.store.clock, self.policy.timeout);
         self.reads.release_unused();
         self.store.tend();
+        self.review_pacing();
         self.inherited.retain(|account| account.load(Relaxed) > 0);
         self.fetches
             .shrink_to(crate::spares::room_for(self.fetches.len()));
@@ -214,19 +217,14 @@ impl Tier {
             self.store.tidy();
             self.begin_compaction();
         }
-        let delays_large = self.delays_large_reads();
-        self.reads.advance(&mut self.store, delays_large);
-    }
-
-    /// Large values must not return faster than others leave.
-    fn delays_large_reads(&self) -> bool {
-        self.policy.memory == Fill::Exceeded && !self.store.has_room() && !self.is_failing()
+        let delays = self.delays();
+        self.reads.advance(&mut self.store, delays);
     }
 
     /// True if there is a job to take, or a result to handle.
     pub fn has_work(&self) -> bool {
         !self.store.jobs.is_empty()
-            || self.reads.has_work(self.delays_large_reads())
+            || self.reads.has_work(self.delays())
             || self.piece_reads.borrow().has_work()
     }
 
@@ -291,6 +289,7 @@ impl Shard {
             loaded: Account::default(),
             inherited: Vec::new(),
             hand: Default::default(),
+            pacing: Default::default(),
             sweeps: Default::default(),
             warnings: Default::default(),
             running_jobs: 0,

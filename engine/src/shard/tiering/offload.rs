@@ -168,6 +168,7 @@ impl Tier {
             });
         }
         self.hand.has_moved = true;
+        self.pacing.note_offloaded();
         if is_unsaved {
             self.add_to_scan(extent);
         }
@@ -251,6 +252,7 @@ impl Tier {
     fn end_lap(&mut self, shards: &Eviction, now: UnixMillis) -> Offloading {
         self.hand.decide(shards, now);
         self.hand.open_series.end_lap();
+        self.pacing.end_lap();
         if self.policy.is_always
             && self.store.unwritten() == 0
             && std::mem::take(&mut self.hand.has_moved)
