@@ -95,7 +95,7 @@ pub(super) struct Compression {
     recent_long_values: VecDeque<u64>,
     /// The compressed value that was read last.
     copy: Option<PlainCopy>,
-    /// The last key that a write of this tick has made plain while memory was overfull.
+    /// The last key that a write has made plain while memory was overfull.
     expanded: Option<(DbIndex, Box<[u8]>)>,
 }
 
@@ -444,15 +444,31 @@ impl Shard {
         self.database_mut(db).get_mut(key)
     }
 
-    /// To be called before a write leaves a plain value at `key`. From about 5 % above `maxmemory`, compresses that of the
+    /// The bytes of all shards above which memory is **overfull**: about 5 % above `maxmemory`. It also applies after compression
+    /// is turned off, as the plain data may not fit.
+    #[inline]
+    pub(super) fn expansion_limit(&self) -> Option<u64> {
+        if let Some(threshold) = self.compression_threshold() {
+            return Some(threshold.saturating_add(threshold / 8));
+        }
+        let limit = self.limits.max_memory;
+        (limit > 0 && self.tier.is_none() && self.backlogs().has_compressed.load(Relaxed))
+            .then_some(limit.saturating_add(limit / 20))
+    }
+
+    /// Exchanges figures with the other shards first, which may be expanding values in the same tick.
+    fn is_overfull(&mut self) -> bool {
+        self.expansion_limit().is_some_and(|limit| {
+            self.publish_growth();
+            self.used_memory() > limit
+        })
+    }
+
+    /// To be called before a write leaves a plain value at `key`. If memory is overfull, compresses that of the
     /// previous call. A transaction, a script or a batch of a log could otherwise expand all data within one tick.
     #[cold]
     pub(super) fn limit_expansion(&mut self, db: DbIndex, key: Key<'_>) {
-        let Some(threshold) = self.compression_threshold() else {
-            return;
-        };
-        self.publish_growth();
-        if self.used_memory().saturating_sub(threshold) > threshold / 8
+        if self.is_overfull()
             && let Some((last_db, last_key)) =
                 self.compression.expanded.replace((db, key.bytes().into()))
             && (last_db != db || *last_key != *key.bytes())
@@ -476,12 +492,13 @@ impl Shard {
     #[cold]
     pub(super) fn read_compressed(&mut self, db: DbIndex, key: Key<'_>) -> Option<Entry<'_>> {
         self.stats.compressed_reads += 1;
+        let is_overfull = self.limits.compress != Compress::Always && self.is_overfull();
         let used = self.used_memory();
         let least_reads = match self.compression_threshold() {
             Some(bytes) if used > bytes - bytes / 8 => HOT_READS,
             _ => 0,
         };
-        let has_room = self.room() == Room::Available;
+        let has_room = !is_overfull && self.room() == Room::Available;
         let mut entry = self.database_mut(db).get_to_resize(key)?;
         let (len, stored) = (entry.entry().outline().len, entry.entry().allocated());
         if entry.count_compressed_read() >= least_reads && has_room {

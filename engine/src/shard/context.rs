@@ -715,7 +715,7 @@ impl<'a> ShardContext<'a> {
         event: Event,
     ) {
         // RENAME, MOVE and COPY store the plain form of a compressed value.
-        if matches!(value, NewValue::Owned(_)) && self.shard.compression_threshold().is_some() {
+        if matches!(value, NewValue::Owned(_)) && self.shard.expansion_limit().is_some() {
             let key = self.key(key);
             self.shard.limit_expansion(self.db, key);
         }

@@ -309,29 +309,67 @@ fn a_long_bitmap_stays_plain_beside_a_long_text() {
 #[test]
 #[ignore = "starts the server"]
 fn short_writes_in_one_transaction_do_not_expand_all_values() {
-    const HASHES: u64 = 600;
     let (primary, mut client) = start(2, "");
     let (replica, mut follower) = start(2, "");
     follow(&mut follower, primary.address());
-    let text = "hello,world;".repeat(16_000);
-    for key in 0..HASHES {
-        assert_eq!(
-            ask(&mut client, &format!("HSET {key} text {text}")),
-            Reply::Integer(1)
-        );
-        if key % 20 == 0 {
-            ask(&mut client, "WAIT 1 0");
-        }
-    }
+    fill_with_long_hashes(&mut client, 1);
     for write in ["HINCRBY # n 1", "RENAME # {#}new"] {
-        client.queue("MULTI");
-        for key in 0..HASHES {
-            client.queue(&write.replace('#', &key.to_string()));
-        }
-        settle(&mut client);
-        assert_eq!(ask(&mut client, "EXEC").elements().len() as u64, HASHES);
+        in_one_transaction(&mut client, write);
         ask(&mut client, "WAIT 1 0");
         assert_within_formula(&primary, &[]);
         assert_within_formula(&replica, &[]);
+    }
+}
+
+/// Number of hashes of [`fill_with_long_hashes`], whose texts have over four times the limit.
+const LONG_HASHES: u64 = 600;
+
+fn fill_with_long_hashes(client: &mut Client, replicas: u32) {
+    let text = "hello,world;".repeat(16_000);
+    for key in 0..LONG_HASHES {
+        settle(client.queue_words(&["HSET", &key.to_string(), "n", "1", "text", &text]));
+        if key % 20 == 0 {
+            ask(client, &format!("WAIT {replicas} 0"));
+        }
+    }
+}
+
+/// Runs a command for each long hash, with `#` in the place of the key.
+fn in_one_transaction(client: &mut Client, command: &str) {
+    client.queue("MULTI");
+    for key in 0..LONG_HASHES {
+        client.queue(&command.replace('#', &key.to_string()));
+    }
+    settle(client);
+    assert_eq!(ask(client, "EXEC").elements().len() as u64, LONG_HASHES);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn reads_do_not_expand_all_values_of_a_replica() {
+    let (primary, mut client) = start(1, "");
+    let (replica, mut reader) = start(1, "");
+    follow(&mut reader, primary.address());
+    fill_with_long_hashes(&mut client, 1);
+    ask(&mut client, "WAIT 1 0");
+    let script = format!(
+        "for read = 0, 16 * {LONG_HASHES} - 1 do redis.call('hget', math.floor(read / 16), 'n') end"
+    );
+    reader.set_patience(std::time::Duration::from_secs(120));
+    settle(reader.queue_words(&["EVAL_RO", &script, "0"]));
+    assert_within_formula(&replica, &[]);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn writes_do_not_expand_all_values_after_compression_is_turned_off() {
+    let (server, mut client) = start(2, "");
+    fill_with_long_hashes(&mut client, 0);
+    store(&mut client, "CONFIG SET maxmemory-compression", "no");
+    for write in ["HDEL # n", "RENAME # {#}new"] {
+        for key in 0..LONG_HASHES {
+            store(&mut client, &write.replace('#', &key.to_string()), "");
+        }
+        assert_within_formula(&server, &[]);
     }
 }
