@@ -28,10 +28,10 @@ use crate::limits::Compress;
 use crate::order::ShardId;
 use crate::packed::element::Element;
 use crate::time::UnixMillis;
+use crate::value::ValueRef;
 use crate::value::collection::Collection;
 use crate::value::hash::Hash;
 use crate::value::string::StringRef;
-use crate::value::{Encoding, ValueRef};
 
 /// Bytes of the values that are compressed. A smaller one gains too little, and a larger one takes too long.
 const SIZES: std::ops::RangeInclusive<usize> = 200..=1 << 20;
@@ -143,9 +143,9 @@ fn looks_like_bitmap(bytes: &[u8]) -> bool {
     probes.filter(|byte| matches!(byte, 0..=8 | 0xf8..)).count() > PROBES / 8
 }
 
-/// True for a hash table of a few fields without expiries, at least half of whose bytes look compressible.
+/// True for a hash table of a few fields, at least half of whose bytes look compressible.
 fn is_compressible_table(hash: &Hash) -> bool {
-    if !hash.is_table() || hash.len() > MAX_TABLE_FIELDS || hash.next_expiry().is_some() {
+    if !hash.is_table() || hash.len() > MAX_TABLE_FIELDS {
         return false;
     }
     let mut all_bytes = 0;
@@ -165,9 +165,7 @@ fn is_compressible_table(hash: &Hash) -> bool {
 fn is_compressible(database: &Database, entry: Entry<'_>, when: Compress) -> bool {
     let bytes = match entry.hot_value() {
         Some(ValueRef::String(StringRef::Raw(bytes) | StringRef::Embedded(bytes))) => Some(bytes),
-        Some(value @ ValueRef::Hash(hash)) if value.encoding() == Encoding::Listpack => {
-            hash.listpack().map(|pack| pack.bytes())
-        }
+        Some(ValueRef::Hash(hash)) if !hash.is_table() => hash.listpack().map(|pack| pack.bytes()),
         Some(ValueRef::Hash(hash)) if is_compressible_table(hash) => None,
         // A larger document is a tree, of which commands use only a small part.
         Some(ValueRef::Json(_)) if entry.allocated() <= LONG_BYTES => None,
@@ -422,6 +420,7 @@ impl Shard {
         let (bytes, dictionary) = compressor.compress(plain.value());
         let is_long = plain.allocated() > LONG_BYTES;
         self.stats.compression_input += plain.allocated() as u64;
+        database.make_alarm_exact(key);
         let mut entry = database.get_to_resize(key)?;
         entry.set_compressed(bytes, dictionary);
         self.stats.compression_output += entry.entry().allocated() as u64;

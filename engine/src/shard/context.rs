@@ -374,7 +374,7 @@ impl<'a> ShardContext<'a> {
                 let stats = &mut self.shard.stats;
                 stats.hits += u64::from(is_there);
                 stats.misses += u64::from(!is_there);
-                self.shard.database(self.db).get(key)
+                self.shard.readable(self.db, key)
             }
             Look::Alive(entry) if entry.is_compressed() => {
                 stats.hits += 1;
@@ -633,8 +633,10 @@ impl<'a> ShardContext<'a> {
             self.outlives_fields(key);
             self.shard
                 .expire_named_fields(self.db, key, self.due_by, &mut fields.into_iter());
-            let database = self.shard.database_mut(self.db);
-            return database.get_mut(key).map(EntryMut::handle);
+            return self
+                .shard
+                .expand_for_write(self.db, key)
+                .map(EntryMut::handle);
         }
         if !self.caller.no_touch {
             let (old, new) = (

@@ -268,6 +268,14 @@ impl Shard {
     ) -> usize {
         self.command_time = now;
         self.keep_for_queries(db, key);
+        if self
+            .database(db)
+            .get(key)
+            .is_some_and(|entry| entry.is_compressed())
+        {
+            self.limit_expansion(db, key);
+            self.database_mut(db).expand_due_hash(key);
+        }
         let needs_names = self.log.is_read || self.reports_fields();
         let entry = self.database_mut(db).get_mut(key);
         let Some(ValueMut::Hash(hash)) = entry.and_then(EntryMut::into_value_mut) else {

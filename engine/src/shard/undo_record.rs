@@ -257,7 +257,7 @@ impl Shard {
             return;
         };
         let database = &self.databases[db.0 as usize];
-        match database.get(key).map(|entry| entry.value()) {
+        match database.get(key).and_then(|entry| entry.hot_value()) {
             Some(ValueRef::Hash(hash)) if hash.is_table() => {
                 hash.for_each_due(now, most, &mut |name| {
                     record.keep_field(db, key, hash, name)

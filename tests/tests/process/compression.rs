@@ -373,3 +373,35 @@ fn writes_do_not_expand_all_values_after_compression_is_turned_off() {
         assert_within_formula(&server, &[]);
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn fields_of_compressed_hashes_expire() {
+    let (_server, mut client) = start(2, "--compress-always yes");
+    for text in ["short".to_owned(), document(1)] {
+        store(&mut client, "DEBUG SET-ACTIVE-EXPIRE", "0");
+        for key in 0..3 {
+            client.queue("MULTI");
+            client.queue(&format!("HSET {key} first 1 second 1 text {text}"));
+            client.queue(&format!("HPEXPIRE {key} 1 FIELDS 1 first"));
+            client.queue(&format!("HPEXPIRE {key} 400 FIELDS 1 second"));
+            settle(client.queue("EXEC"));
+        }
+        until("they are compressed", || {
+            count(&mut client, "memory", "compressed_keys") == 3
+        });
+        store(&mut client, "DEBUG SLEEP", "0.01");
+        for read in [
+            "HEXISTS 0 first",
+            "EVAL return(redis.call('hexists',KEYS[1],'first')) 1 1",
+        ] {
+            assert_eq!(ask(&mut client, read), Reply::Integer(0));
+        }
+        store(&mut client, "DEBUG SET-ACTIVE-EXPIRE", "1");
+        until("all expire", || {
+            count(&mut client, "stats", "expired_subkeys") == 6
+        });
+        assert_eq!(bytes(ask(&mut client, "HGET 2 text")), text.as_bytes());
+        settle(client.queue("FLUSHALL").queue("CONFIG RESETSTAT"));
+    }
+}

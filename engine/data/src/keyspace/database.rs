@@ -593,12 +593,29 @@ impl Database {
 
     /// Schedules a hash again whose due fields the caller could not delete yet.
     pub fn fields_stay_due(&mut self, key: Key<'_>) {
-        if let Some(at) = self.get(key).and_then(|entry| entry.cold()?.alarm) {
+        if let Some(at) = self.get(key).and_then(|entry| entry.stored_alarm()) {
             return self.wake_for_fields(key, at);
         }
         let hash = self.get_to_touch(key).and_then(field_wheel::hash);
         if let Some(at) = hash.and_then(Collection::take_alarm) {
             self.wake_for_fields(key, at);
+        }
+    }
+
+    /// Moves the alarm of a plain hash to its next field expiry, if it is at another time.
+    pub fn make_alarm_exact(&mut self, key: Key<'_>) {
+        if let Some(hash) = self.get_to_touch(key).and_then(field_wheel::hash)
+            && hash.alarm() != hash.next_expiry()
+        {
+            hash.set_alarm(None);
+            self.fields_stay_due(key);
+        }
+    }
+
+    /// Makes a compressed hash with due fields plain. Its position may have left the wheel, so the caller schedules it again.
+    pub fn expand_due_hash(&mut self, key: Key<'_>) {
+        if let Some(hash) = self.get_mut(key).and_then(field_wheel::hash) {
+            hash.set_alarm(None);
         }
     }
 

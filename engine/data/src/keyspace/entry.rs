@@ -334,8 +334,19 @@ impl<'a> Entry<'a> {
     /// True if the value is a hash in memory with fields that have expired at `now`.
     #[inline]
     pub fn has_due_fields(&self, now: UnixMillis) -> bool {
-        self.header().kind() == Kind::Hash
-            && matches!(self.value(), ValueRef::Hash(hash) if hash.has_due(now))
+        match self.header().kind() {
+            Kind::Hash => matches!(self.value(), ValueRef::Hash(hash) if hash.has_due(now)),
+            Kind::Compressed => self.compressed_field_expiry().is_some_and(|at| at <= now),
+            _ => false,
+        }
+    }
+
+    /// The alarm of a cold or compressed hash with expiring fields.
+    pub(super) fn stored_alarm(&self) -> Option<UnixMillis> {
+        if self.is_compressed() {
+            return self.compressed_field_expiry();
+        }
+        self.cold()?.alarm
     }
 
     /// Memory in bytes of the key, its value and its share of the table.

@@ -88,7 +88,7 @@ impl FieldWheel {
     /// Inserts a swept position again if it is the valid one of this entry. Returns true if the entry is a hash with
     /// expiring fields.
     pub(super) fn put_back(&mut self, due: &Due, entry: EntryMut<'_>) -> bool {
-        if let Some(alarm) = cold_alarm(&entry) {
+        if let Some(alarm) = entry.entry().stored_alarm() {
             if due.is_for(alarm) || alarm <= self.wheel.time_of(due.key) {
                 self.wheel.put_back(due, alarm);
             }
@@ -120,7 +120,7 @@ impl FieldWheel {
         found: &mut Option<Box<[u8]>>,
     ) {
         let key: Box<[u8]> = entry.key().into();
-        match cold_alarm(&entry) {
+        match entry.entry().stored_alarm() {
             Some(alarm) if alarm <= now && found.is_none() => return *found = Some(key),
             // An entry may be visited twice.
             Some(_) if found.as_ref() == Some(&key) => {}
@@ -155,8 +155,4 @@ pub(super) fn hash(entry: EntryMut<'_>) -> Option<&mut Hash> {
         Some(ValueMut::Hash(hash)) => Some(hash),
         _ => None,
     }
-}
-
-fn cold_alarm(entry: &EntryMut<'_>) -> Option<UnixMillis> {
-    entry.entry().cold()?.alarm
 }

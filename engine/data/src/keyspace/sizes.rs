@@ -57,7 +57,7 @@ impl SizeClass {
             Type::List => SizedType::List,
             Type::Set => SizedType::Set,
             Type::SortedSet => SizedType::SortedSet,
-            Type::Hash => of_hash(entry.cold().is_some_and(|cold| cold.alarm.is_some())),
+            Type::Hash => of_hash(entry.stored_alarm().is_some()),
             Type::Array => return SizeClass::new(SizedType::Array, 0),
             Type::Stream
             | Type::Json

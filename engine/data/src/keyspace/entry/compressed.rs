@@ -1,12 +1,13 @@
 //! A compressed value, which is stored within its entry like a short string.
 //!
 //! ```text
-//! length | address of its dictionary 8 | number of reads 1 | outline 5 | compressed bytes
+//! length | address of its dictionary 8 | flag and number of reads 1 | outline 5 | next field expiry 8, if flagged | compressed bytes
 //! ```
 //!
 //! Invariants:
 //! - The entry owns a reference to its dictionary. So it can be expanded wherever it goes, and a dictionary ends with its last value.
 //! - Compressing and expanding are no changes of the key: snapshots and watchers don't learn of them.
+//! - The alarm of a compressed hash is its next field expiry.
 
 use std::ptr;
 use std::sync::Arc;
@@ -17,11 +18,14 @@ use super::{Entry, EntryBox, EntryMut};
 use crate::keyspace::cold::{OUTLINE_BYTES, Outline};
 use crate::keyspace::slabs::Slabs;
 use crate::table::cell::prefetch;
-use crate::value::{NewValue, Value};
+use crate::time::UnixMillis;
+use crate::value::{NewValue, Value, ValueRef};
 
 const READS_AT: usize = 8;
 const OUTLINE_AT: usize = READS_AT + 1;
-const BYTES_AT: usize = OUTLINE_AT + OUTLINE_BYTES;
+const REST_AT: usize = OUTLINE_AT + OUTLINE_BYTES;
+const HAS_FIELD_EXPIRY: u8 = 0x80;
+const MAX_READS: u8 = 0x7f;
 
 /// Restores compressed values.
 pub trait Expander: Send + Sync {
@@ -66,6 +70,14 @@ impl<'a> Entry<'a> {
         Outline::from_bytes(&self.compressed_bytes()[OUTLINE_AT..])
     }
 
+    /// The earliest expiry of the fields of a compressed hash. Invariant: the value is compressed.
+    #[cold]
+    pub(super) fn compressed_field_expiry(&self) -> Option<UnixMillis> {
+        let bytes = self.compressed_bytes();
+        let time = *bytes[REST_AT..].first_chunk::<8>()?;
+        (bytes[READS_AT] & HAS_FIELD_EXPIRY != 0).then_some(UnixMillis(i64::from_le_bytes(time)))
+    }
+
     /// Returns a copy of the value. Invariant: it is not cold.
     pub fn copy_value(&self) -> Value {
         if !self.is_compressed() {
@@ -77,15 +89,17 @@ impl<'a> Entry<'a> {
             .for_each(|line| prefetch(line.as_ptr()));
         // SAFETY: the entry owns a reference to the dictionary.
         let Dictionary(expander) = unsafe { &*self.dictionary() };
-        expander.expand(
-            &self.compressed_bytes()[BYTES_AT..],
-            self.compressed_outline(),
-        )
+        let start = REST_AT + self.compressed_field_expiry().map_or(0, |_| 8);
+        expander.expand(&self.compressed_bytes()[start..], self.compressed_outline())
     }
 
     /// Returns a copy of the entry that can be read. Invariant: the value is not cold.
     pub fn plain_copy(&self) -> PlainCopy {
-        let mut value = NewValue::Owned(self.copy_value());
+        let mut value = self.copy_value();
+        if let Value::Hash(hash) = &mut value {
+            hash.set_alarm(self.stored_alarm());
+        }
+        let mut value = NewValue::Owned(value);
         PlainCopy(self.repack(
             self.expiry(),
             self.mark(),
@@ -104,14 +118,20 @@ impl<'a> Entry<'a> {
 }
 
 impl EntryMut<'_> {
-    /// Replaces a plain value by the `bytes` from which `dictionary` restores it. Invariant: no snapshot saves it in pieces.
+    /// Replaces a plain value by the `bytes` from which `dictionary` restores it. Invariant: no snapshot saves it in pieces,
+    /// and a hash has had [`crate::keyspace::Database::make_alarm_exact`].
     pub fn set_compressed(&mut self, bytes: &[u8], dictionary: Arc<Dictionary>) {
         let entry = self.entry();
         let address = Arc::into_raw(dictionary).expose_provenance() as u64;
+        let field_expiry = match entry.value() {
+            ValueRef::Hash(hash) => hash.next_expiry().map(|at| at.0.to_le_bytes()),
+            _ => None,
+        };
         let body = [
             &address.to_le_bytes()[..],
-            &[0],
+            &[field_expiry.map_or(0, |_| HAS_FIELD_EXPIRY)],
             &entry.outline().to_bytes(),
+            field_expiry.as_slice().as_flattened(),
             bytes,
         ]
         .concat();
@@ -132,13 +152,14 @@ impl EntryMut<'_> {
         drop(self.exchange(plain));
     }
 
-    /// Counts a read of a compressed value. Returns the number of all since it was compressed, up to 255.
+    /// Counts a read of a compressed value. Returns the number of all since it was compressed, up to 127.
     pub fn count_compressed_read(&mut self) -> u8 {
         let entry = self.entry();
-        let reads = entry.compressed_bytes()[READS_AT].saturating_add(1);
+        let byte = entry.compressed_bytes()[READS_AT];
+        let reads = ((byte & MAX_READS) + 1).min(MAX_READS);
         let (start, _) = entry.run_at(entry.value_at());
         // SAFETY: this is the byte that was just read.
-        unsafe { self.writer(start + READS_AT) }.bytes(&[reads]);
+        unsafe { self.writer(start + READS_AT) }.bytes(&[(byte & HAS_FIELD_EXPIRY) | reads]);
         reads
     }
 }
