@@ -313,7 +313,13 @@ fn short_writes_in_one_transaction_do_not_expand_all_values() {
     let (replica, mut follower) = start(2, "");
     follow(&mut follower, primary.address());
     fill_with_long_hashes(&mut client, 1);
-    for write in ["HINCRBY # n 1", "RENAME # {#}new"] {
+    for write in [
+        "HINCRBY # n 1",
+        "HEXPIRE # 9999 FIELDS 1 n",
+        "HPERSIST # FIELDS 1 n",
+        "HPEXPIRE # 1 FIELDS 1 n",
+        "RENAME # {#}new",
+    ] {
         in_one_transaction(&mut client, write);
         ask(&mut client, "WAIT 1 0");
         assert_within_formula(&primary, &[]);
