@@ -191,3 +191,18 @@ fn a_search_keeps_few_of_the_pieces_after_its_match() {
     );
     crate::budgets::assert_within_formula(&server, &[]);
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn the_ends_of_many_short_lists_do_not_fill_memory() {
+    let server = Server::with_options(2, &options(&[]));
+    let client = &mut connect(&server);
+    let job = value(0).repeat(15);
+    for key in 0..200 {
+        client.queue_words(&["RPUSH", &key.to_string(), &job, &job, &job, &job, &job]);
+        assert_eq!(
+            client.flush().expect("the server answers"),
+            [Reply::Integer(5)]
+        );
+    }
+}

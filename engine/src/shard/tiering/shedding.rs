@@ -21,6 +21,8 @@ const FEW_NODES: usize = 3;
 const DIVIDED_FROM: usize = 16 << 20;
 /// The index of cold cells takes about one part in this many of their bytes.
 const INDEX_SHARE: u64 = 25;
+/// A value of medium size leaves as a whole if more than one part in this many would stay.
+const ENDS_SHARE: usize = 16;
 
 /// The values that are giving up pieces.
 #[derive(Default)]
@@ -56,12 +58,17 @@ impl Tier {
         }
     }
 
+    /// True if a value of this size moves as a whole at little cost.
+    fn is_medium(&self, bytes: usize) -> bool {
+        bytes < self.largest_node().min(DIVIDED_FROM)
+    }
+
     /// True for an array or sketch of medium size. In pieces its index and its ends would stay, and many such values would fill memory.
     pub(super) fn keeps_whole(&self, value: ValueRef<'_>) -> bool {
         value.divisible().is_some()
             && !value.may_have_pieces()
             && !self.policy.is_always
-            && value.collection_bytes() < self.largest_node().min(DIVIDED_FROM)
+            && self.is_medium(value.collection_bytes())
     }
 
     /// True if even the index of these cells would exceed `maxmemory`. They then stay hot, where blank pages are not allocated.
@@ -86,6 +93,9 @@ impl Tier {
                 Middle::Hot(0) => false,
                 Middle::Hot(_) if policy.is_always || bytes as u64 > policy.max_memory / 2 => true,
                 // Its ends and groups would stay in memory for good.
+                Middle::Hot(movable) if self.is_medium(bytes) && !value.may_have_pieces() => {
+                    is_large && movable >= bytes - bytes / ENDS_SHARE
+                }
                 Middle::Hot(movable) => is_large && movable >= bytes / 2,
             }
     }
