@@ -201,7 +201,7 @@ impl Execution<'_, '_, '_> {
         let is_joined = matches!(mode, Mode::Append | Mode::Prepend);
         // A plain `set` replaces a value of any type.
         let old = if mode == Mode::Set && request.compare.is_none() {
-            self.check_room()?;
+            self.check_room(data)?;
             None
         } else {
             self.facts()?
@@ -249,11 +249,12 @@ impl Execution<'_, '_, '_> {
     }
 
     /// Refuses a plain `set` if memory is full. The old value must not be served in place of the new one.
-    fn check_room(&mut self) -> Done {
-        if self.context.shard().room() != Room::Exhausted {
+    fn check_room(&mut self, data: &[u8]) -> Done {
+        let shard = self.context.shard();
+        if shard.room() != Room::Exhausted && !shard.can_never_fit(data.len().max(self.key.len())) {
             return Ok(());
         }
-        let error = self.context.shard().out_of_memory().clone();
+        let error = shard.out_of_memory().clone();
         let may_be_item = self
             .context
             .peek_outline(self.key)

@@ -44,6 +44,8 @@ use crate::time::UnixMillis;
 use adaptive::{Evidence, Worth};
 use ledger::Figures;
 
+/// Size in bytes up to which a value is left to eviction, however small the limit is.
+pub const SMALL_VALUE: u64 = 64 << 10;
 /// Largest change of a shard's memory that it does not publish at once, in bytes.
 const LARGEST_STEP: u64 = 16 << 10;
 /// Largest number of turns that a shard may owe.
@@ -210,6 +212,13 @@ impl Shard {
     #[inline]
     pub fn has_memory_limit(&self) -> bool {
         self.limits.max_memory > 0 && !self.is_relieved
+    }
+
+    /// True if a value of this size would stay over the limit after all other keys are evicted.
+    pub fn can_never_fit(&self, bytes: usize) -> bool {
+        bytes as u64 > SMALL_VALUE
+            && self.has_memory_limit()
+            && bytes as u64 + self.eviction.ledger.reserve() > self.limits.max_memory
     }
 
     /// True if keys are evicted when memory is full.

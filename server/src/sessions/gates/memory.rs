@@ -3,12 +3,11 @@
 use super::flags::may_write;
 use super::{Candidate, Gate, Stop, When};
 use crate::core::context::CoreContext;
-use crate::core::eviction::reserve;
 use crate::sessions::Hold;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::traits::Traits;
-use engine::shard::eviction::{OUT_OF_MEMORY, Room};
+use engine::shard::eviction::{OUT_OF_MEMORY, Room, SMALL_VALUE};
 
 /// Refuses commands that need memory if nothing can be evicted, and holds writers that outrun eviction.
 pub(super) const MEMORY: Gate = Gate {
@@ -16,14 +15,11 @@ pub(super) const MEMORY: Gate = Gate {
     check,
 };
 
-/// Size in bytes below which a value is left to eviction, however small the limit is.
-pub(super) const SMALL: u64 = 64 << 10;
-
 /// The usual case of [`MEMORY`], in which it admits any command with these arguments.
 #[inline]
 pub(super) fn has_room_for(context: &CoreContext, args: &Args<'_>) -> bool {
     context.engine.shard_ref().room() == Room::Available
-        && args.iter().all(|word| word.len() as u64 <= SMALL)
+        && args.iter().all(|word| word.len() as u64 <= SMALL_VALUE)
 }
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
@@ -54,16 +50,13 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
 
 /// True if the command would store an argument that stays over the limit after all other keys are evicted.
 fn can_never_fit(candidate: &Candidate<'_>) -> bool {
-    let context = &candidate.core.context;
-    let limit = context.engine.shard_ref().limits.max_memory;
-    let largest = limit
-        .saturating_sub(reserve(context.process.threads.cores))
-        .max(SMALL);
+    let shard = candidate.core.context.engine.shard_ref();
     candidate.row().flags.contains(Flags::DENYOOM)
         && candidate
             .args
             .iter()
-            .any(|word| word.len() as u64 > largest)
+            .any(|word| shard.can_never_fit(word.len()))
+        && !memcached::is_plain_set(candidate.args)
 }
 
 /// True if the command takes memory: by itself, or by one of its transaction's commands. Redis 7.2 also counts the queue of MULTI.

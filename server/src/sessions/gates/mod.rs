@@ -230,7 +230,10 @@ impl ServerCore {
         len: usize,
     ) -> GateSet {
         let active = self.active_gates(connection);
-        let has_room = || len as u64 <= memory::SMALL && memory::has_room_for(&self.context, first);
+        let has_room = || {
+            len as u64 <= engine::shard::eviction::SMALL_VALUE
+                && memory::has_room_for(&self.context, first)
+        };
         match active.has(OF_CACHE) && has_room() {
             true => GateSet(active.0 & !OF_CACHE.0),
             false => active,
