@@ -345,7 +345,13 @@ impl Execution<'_, '_, '_> {
         };
         let mut digits = itoa::Buffer::new();
         let digits = digits.format(result);
-        let facts = self.put(digits.as_bytes(), flags, expiry);
+        // A number that is computed from a stale one is stale, too.
+        let stale = old.filter(|old| old.mark == Some(Mark::Stale));
+        let mut facts =
+            self.put_marked(digits.as_bytes(), flags, expiry, stale.map(|_| Mark::Stale));
+        if stale.is_some_and(|old| old.token.is_won) {
+            facts.token = self.change_token(true);
+        }
         self.renew();
         // The creation of a counter is reported even to a quiet request.
         if !request.is_meta || request.has(b'q') && old.is_some() {
