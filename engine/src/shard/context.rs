@@ -294,6 +294,17 @@ impl<'a> ShardContext<'a> {
         self.shard.database(self.db).get(key).is_some()
     }
 
+    /// Ends a read of a hash with expired fields. Where these are kept, it may stay compressed.
+    #[cold]
+    #[inline(never)]
+    fn read_due_hash(&mut self, key: Key<'_>) -> Option<Entry<'_>> {
+        let is_there = self.outlives_fields(key);
+        let stats = &mut self.shard.stats;
+        stats.hits += u64::from(is_there);
+        stats.misses += u64::from(!is_there);
+        self.shard.readable(self.db, key)
+    }
+
     /// The entry of `key`, without counting a hit or changing its access bits.
     pub fn peek(&mut self, key: &[u8]) -> Option<Entry<'_>> {
         let key = self.key(key);
@@ -369,13 +380,7 @@ impl<'a> ShardContext<'a> {
             },
         );
         match found {
-            Look::Alive(entry) if entry.has_due_fields(due_by) => {
-                let is_there = self.outlives_fields(key);
-                let stats = &mut self.shard.stats;
-                stats.hits += u64::from(is_there);
-                stats.misses += u64::from(!is_there);
-                self.shard.readable(self.db, key)
-            }
+            Look::Alive(entry) if entry.has_due_fields(due_by) => self.read_due_hash(key),
             Look::Alive(entry) if entry.is_compressed() => {
                 stats.hits += 1;
                 self.shard.read_compressed(self.db, key)
