@@ -1,5 +1,6 @@
 //! Encodes the basic elements of the RDB format: lengths, numbers and strings.
 
+use std::io;
 use std::ops::Range;
 
 use super::format::Version;
@@ -11,6 +12,48 @@ use engine::value::string::{IntBuffer, StringRef, parse_int};
 const SHORT: usize = 20;
 /// Maximum length of the text of a 32-bit integer.
 const LONGEST_INTEGER: usize = 11;
+/// Longer strings take so long to compress that a writer may leave it to another thread.
+const QUICKLY_COMPRESSED: usize = 32 << 10;
+
+/// The strings of a buffer that are still to be compressed. The buffer is valid without that.
+#[derive(Debug, Default)]
+pub struct Postponed(Vec<PlainString>);
+
+#[derive(Debug)]
+struct PlainString {
+    /// Offset of the encoded length.
+    start: usize,
+    text: Range<usize>,
+}
+
+impl Postponed {
+    /// Passes the buffer `bytes` to `append`, with these strings compressed.
+    ///
+    /// # Errors
+    /// The first error of `append`.
+    pub fn compress(
+        &self,
+        bytes: &[u8],
+        mut append: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut done = 0;
+        for string in &self.0 {
+            let mut packed = Vec::new();
+            if Writer::new(&mut packed, Version::V10, true).compressed(&bytes[string.text.clone()])
+            {
+                if done < string.start {
+                    append(&bytes[done..string.start])?;
+                }
+                append(&packed)?;
+                done = string.text.end;
+            }
+        }
+        if done < bytes.len() {
+            append(&bytes[done..])?;
+        }
+        Ok(())
+    }
+}
 
 /// Appends encoded elements to a buffer.
 pub struct Writer<'a> {
@@ -19,6 +62,7 @@ pub struct Writer<'a> {
     compresses: bool,
     /// True if the whole output stays in memory, as a payload does.
     is_in_memory: bool,
+    postponed: Option<&'a mut Postponed>,
 }
 
 impl<'a> Writer<'a> {
@@ -29,7 +73,14 @@ impl<'a> Writer<'a> {
             version,
             compresses,
             is_in_memory: false,
+            postponed: None,
         }
+    }
+
+    /// Lists long strings in `postponed`, if it is given, instead of compressing them.
+    pub(crate) fn postponing(mut self, postponed: Option<&'a mut Postponed>) -> Self {
+        self.postponed = postponed.filter(|_| self.compresses);
+        self
     }
 
     /// Declares that the output is not passed on in parts, which enables [`Writer::sparse_string`].
@@ -166,11 +217,18 @@ impl<'a> Writer<'a> {
             _ => None,
         };
         let is_short = number.is_some_and(|number| self.short_integer(number));
-        if is_short || (self.compresses && bytes.len() > SHORT && self.compressed(bytes)) {
+        let postpones = bytes.len() > QUICKLY_COMPRESSED && self.postponed.is_some();
+        let compresses = self.compresses && bytes.len() > SHORT && !postpones;
+        if is_short || (compresses && self.compressed(bytes)) {
             return;
         }
+        let start = self.len();
         self.number(bytes.len() as u64);
+        let text = self.len()..self.len() + bytes.len();
         self.raw(bytes);
+        if postpones && let Some(postponed) = &mut self.postponed {
+            postponed.0.push(PlainString { start, text });
+        }
     }
 
     /// Writes an integer as a string.

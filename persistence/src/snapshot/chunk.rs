@@ -16,7 +16,7 @@ use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
 use crate::rdb::values;
 use crate::rdb::values::pieces::{Pieces, is_long, stream_without_entries};
-use crate::rdb::writer::Writer;
+use crate::rdb::writer::{Postponed, Writer};
 use crate::tier::Stored;
 
 /// Size at which a chunk is sent, in bytes.
@@ -44,6 +44,8 @@ pub struct Encoding {
     pub version: Version,
     /// True if long strings are compressed.
     pub compresses: bool,
+    /// True if the longest of them are left to the receiver of the chunks, as clients wait for the core.
+    pub postpones: bool,
     /// Usage data to store with each key.
     pub usage: Usage,
 }
@@ -75,6 +77,8 @@ pub enum Part {
 pub struct Chunk {
     /// Encoded entries, preceded by the selection of their database unless the chunk continues a long entry.
     pub bytes: Vec<u8>,
+    /// The strings in `bytes` that the receiver should compress.
+    pub postponed: Postponed,
     /// Number of keys. A long entry counts in its last chunk.
     pub keys: u64,
     /// Origin of the chunk.
@@ -122,10 +126,24 @@ pub trait Outlet: Send {
     fn fail(&mut self) {}
 }
 
+/// The content of a chunk that was not sent yet.
+#[derive(Default)]
+struct Draft {
+    bytes: Vec<u8>,
+    postponed: Postponed,
+}
+
+impl From<Vec<u8>> for Draft {
+    fn from(bytes: Vec<u8>) -> Self {
+        let postponed = Postponed::default();
+        Draft { bytes, postponed }
+    }
+}
+
 /// A long entry that is being encoded.
 struct Open {
     pieces: Pieces,
-    bytes: Vec<u8>,
+    draft: Draft,
     has_left: bool,
 }
 
@@ -135,7 +153,7 @@ pub struct ChunkMaker<O: Outlet> {
     encoding: Encoding,
     source: Source,
     /// Complete entries that were not sent yet, and their number.
-    bytes: Vec<u8>,
+    draft: Draft,
     keys: u64,
     open: Option<Open>,
     /// True after a cold node could not be read. No further chunk is sent.
@@ -153,7 +171,7 @@ impl<O: Outlet> ChunkMaker<O> {
             db,
             encoding,
             source,
-            bytes: Vec::new(),
+            draft: Draft::default(),
             keys: 0,
             open: None,
             has_failed: false,
@@ -170,16 +188,16 @@ impl<O: Outlet> ChunkMaker<O> {
     }
 
     /// Returns a buffer that begins with the selection of the database.
-    fn begin(&mut self) -> Vec<u8> {
+    fn begin(&mut self) -> Draft {
         let bytes = self.room();
         self.select_in(bytes)
     }
 
-    fn select_in(&self, mut bytes: Vec<u8>) -> Vec<u8> {
+    fn select_in(&self, mut bytes: Vec<u8>) -> Draft {
         let mut writer = Writer::new(&mut bytes, self.encoding.version, false);
         writer.raw(&[opcode::SELECT_DB]);
         writer.number(self.db.into());
-        bytes
+        bytes.into()
     }
 
     fn begin_entry(&mut self) {
@@ -189,43 +207,44 @@ impl<O: Outlet> ChunkMaker<O> {
             } else {
                 self.room()
             };
-            self.bytes = self.select_in(bytes);
+            self.draft = self.select_in(bytes);
         }
     }
 
     fn end_entry(&mut self) {
         self.keys += 1;
         self.outlet.note_key();
-        if self.bytes.len() >= FULL
-            || self.has_own_buffer && self.bytes.len() >= self.outlet.max_unsent()
+        if self.draft.bytes.len() >= FULL
+            || self.has_own_buffer && self.draft.bytes.len() >= self.outlet.max_unsent()
         {
             self.flush();
         } else if self.has_own_buffer {
-            self.outlet.note_own_buffer(self.bytes.capacity());
+            self.outlet.note_own_buffer(self.draft.bytes.capacity());
         }
     }
 
     fn flush(&mut self) {
         if self.has_own_buffer {
-            self.has_own_buffer = self.bytes.len() < FULL;
+            self.has_own_buffer = self.draft.bytes.len() < FULL;
             // From now on it takes the place of one of the outlet's buffers.
             self.outlet.note_own_buffer(0);
             drop(self.outlet.buffer());
         }
-        let (bytes, keys) = (
-            std::mem::take(&mut self.bytes),
+        let (draft, keys) = (
+            std::mem::take(&mut self.draft),
             std::mem::take(&mut self.keys),
         );
-        self.send(bytes, keys, Part::Whole);
+        self.send(draft, keys, Part::Whole);
     }
 
-    fn send(&mut self, bytes: Vec<u8>, keys: u64, part: Part) {
+    fn send(&mut self, draft: Draft, keys: u64, part: Part) {
         if self.has_failed {
             return;
         }
         let source = self.source;
         self.outlet.take(Chunk {
-            bytes,
+            bytes: draft.bytes,
+            postponed: draft.postponed,
             keys,
             source,
             part,
@@ -237,9 +256,9 @@ impl<O: Outlet> ChunkMaker<O> {
         &mut self,
         pieces: &mut Pieces,
         mut entry: EntryMut<'_>,
-        bytes: &mut Vec<u8>,
+        draft: &mut Draft,
     ) -> bool {
-        let written = pieces.write_next(entry.reborrow(), &mut self.encoding.writer(bytes));
+        let written = pieces.write_next(entry.reborrow(), &mut self.encoding.writer(draft));
         written.unwrap_or_else(|_| {
             entry.end_past_read();
             self.has_failed = true;
@@ -250,39 +269,40 @@ impl<O: Outlet> ChunkMaker<O> {
 
     /// Begins a long entry: writes everything that precedes its elements.
     fn open(&mut self, entry: Entry<'_>) -> Open {
-        let mut bytes = self.begin();
+        let mut draft = self.begin();
         if self.outlet.needs_groups_first()
             && let Some(empty) = stream_without_entries(entry, self.encoding.version)
         {
-            bytes.push(opcode::AUX);
-            self.encoding.writer(&mut bytes).string(&empty);
+            draft.bytes.push(opcode::AUX);
+            self.encoding.writer(&mut draft).string(&empty);
         }
-        let pieces = self.encoding.begin_pieces(entry, &mut bytes);
+        let pieces = self.encoding.begin_pieces(entry, &mut draft);
         let has_left = false;
         Open {
             pieces,
-            bytes,
+            draft,
             has_left,
         }
     }
 }
 
 impl Encoding {
-    fn writer(self, bytes: &mut Vec<u8>) -> Writer<'_> {
-        Writer::new(bytes, self.version, self.compresses)
+    fn writer(self, draft: &mut Draft) -> Writer<'_> {
+        Writer::new(&mut draft.bytes, self.version, self.compresses)
+            .postponing(self.postpones.then_some(&mut draft.postponed))
     }
 
     /// Encodes a complete entry.
-    fn write(self, entry: Entry<'_>, bytes: &mut Vec<u8>) {
-        let mut writer = self.writer(bytes);
+    fn write(self, entry: Entry<'_>, draft: &mut Draft) {
+        let mut writer = self.writer(draft);
         let layout = values::layout(entry.value(), self.version);
         write_head(entry.into(), layout, self.usage, &mut writer);
         values::write(entry.value(), &mut writer);
     }
 
     /// Encodes an entry with a cold value, which is decoded only if the version needs another layout.
-    fn write_cold(self, head: Head<'_>, stored: &Stored<'_>, bytes: &mut Vec<u8>) -> Option<()> {
-        let mut writer = self.writer(bytes);
+    fn write_cold(self, head: Head<'_>, stored: &Stored<'_>, draft: &mut Draft) -> Option<()> {
+        let mut writer = self.writer(draft);
         if !stored.suits(self.version) {
             let value = stored.value(HashSeed(0))?;
             write_head(
@@ -303,8 +323,8 @@ impl Encoding {
     }
 
     /// Writes everything that precedes the elements of a long entry.
-    fn begin_pieces(self, entry: Entry<'_>, bytes: &mut Vec<u8>) -> Pieces {
-        let mut writer = self.writer(bytes);
+    fn begin_pieces(self, entry: Entry<'_>, draft: &mut Draft) -> Pieces {
+        let mut writer = self.writer(draft);
         let layout = Pieces::layout(entry, self.version);
         write_head(entry.into(), layout, self.usage, &mut writer);
         Pieces::begin(entry, &mut writer)
@@ -321,12 +341,12 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
             entry.begin_past_read();
         }
         if entry.entry().past_read_left().is_some() {
-            let mut pieces = self.encoding.begin_pieces(entry.entry(), &mut self.bytes);
-            let mut bytes = std::mem::take(&mut self.bytes);
-            while self.write_piece(&mut pieces, entry.reborrow(), &mut bytes) {}
-            self.bytes = bytes;
+            let mut pieces = self.encoding.begin_pieces(entry.entry(), &mut self.draft);
+            let mut draft = std::mem::take(&mut self.draft);
+            while self.write_piece(&mut pieces, entry.reborrow(), &mut draft) {}
+            self.draft = draft;
         } else {
-            self.encoding.write(entry.entry(), &mut self.bytes);
+            self.encoding.write(entry.entry(), &mut self.draft);
         }
         self.end_entry();
     }
@@ -352,13 +372,13 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
             drop(self.outlet.buffer());
             let mut value = bytes.into_owned();
             value.truncate(len);
-            self.send(value, 1, Part::Last);
+            self.send(value.into(), 1, Part::Last);
             self.outlet.note_key();
             return true;
         }
         self.begin_entry();
         self.encoding
-            .write_cold(head, &stored, &mut self.bytes)
+            .write_cold(head, &stored, &mut self.draft)
             .map(|()| self.end_entry())
             .is_some()
     }
@@ -382,12 +402,12 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
     fn piece(&mut self, entry: EntryMut<'_>) -> bool {
         let open = self.open.take();
         let mut open = open.unwrap_or_else(|| self.open(entry.entry()));
-        let has_more = self.write_piece(&mut open.pieces, entry, &mut open.bytes);
+        let has_more = self.write_piece(&mut open.pieces, entry, &mut open.draft);
         match (has_more, open.has_left) {
-            (false, true) => self.send(open.bytes, 1, Part::Last),
-            (false, false) => self.send(open.bytes, 1, Part::Whole),
-            (true, has_left) if open.bytes.len() >= FULL => {
-                let full = std::mem::replace(&mut open.bytes, self.room());
+            (false, true) => self.send(open.draft, 1, Part::Last),
+            (false, false) => self.send(open.draft, 1, Part::Whole),
+            (true, has_left) if open.draft.bytes.len() >= FULL => {
+                let full = std::mem::replace(&mut open.draft, self.room().into());
                 self.send(full, 0, if has_left { Part::Middle } else { Part::First });
                 open.has_left = true;
                 self.open = Some(open);

@@ -445,6 +445,7 @@ mod tests {
             maker.take(
                 &Chunk {
                     bytes: bytes[range].to_vec(),
+                    postponed: Default::default(),
                     keys: 0,
                     source,
                     part,

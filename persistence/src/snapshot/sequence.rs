@@ -64,6 +64,7 @@ mod tests {
         let (bytes, keys) = (vec![byte], 0);
         Chunk {
             bytes,
+            postponed: Default::default(),
             keys,
             source,
             part,

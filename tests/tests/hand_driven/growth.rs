@@ -655,6 +655,7 @@ fn a_slot_move_holds_the_value_of_a_module_once() {
     const BYTES: i64 = 1_000_000;
     let chunk = |part, bytes| Chunk {
         bytes,
+        postponed: Default::default(),
         keys: 0,
         source: Source {
             shard: 0,

@@ -65,11 +65,12 @@ fn filled() -> Shard {
     shard
 }
 
-fn saved(shard: &mut Shard, compresses: bool) -> Vec<u8> {
+fn begin_snapshot(shard: &mut Shard, compresses: bool) -> Chunks {
     let chunks = Chunks::default();
     let encoding = Encoding {
         version: Version::V10,
         compresses,
+        postpones: true,
         usage: Usage::None,
     };
     shard.begin_snapshot(|db| {
@@ -79,6 +80,11 @@ fn saved(shard: &mut Shard, compresses: bool) -> Vec<u8> {
         };
         Box::new(ChunkMaker::new(db.0, source, encoding, chunks.clone()))
     });
+    chunks
+}
+
+fn saved(shard: &mut Shard, compresses: bool) -> Vec<u8> {
+    let chunks = begin_snapshot(shard, compresses);
     while shard.walk_some() {}
     let disk = MemoryDisk::default();
     let target = Target {
@@ -102,7 +108,11 @@ fn saved(shard: &mut Shard, compresses: bool) -> Vec<u8> {
     let mut file = SnapshotFile::create(&disk, target, &header).expect("the disk has space");
     let mut sequence = Sequence::default();
     for chunk in chunks.0.lock().expect("the lock is not poisoned").drain(..) {
-        let append = |chunk: Chunk| file.append(&chunk.bytes);
+        let append = |chunk: Chunk| {
+            chunk
+                .postponed
+                .compress(&chunk.bytes, |bytes| file.append(bytes))
+        };
         sequence.take(chunk, append).expect("the disk has space");
     }
     file.finish().expect("the disk has space");
@@ -398,4 +408,25 @@ fn dictionaries_are_read_and_written_in_the_form_of_redisearch() {
     assert_eq!(header.bytes(), b"REDIS0012");
     header.dictionaries = dictionaries;
     assert_eq!(header.bytes(), start);
+}
+
+#[test]
+fn a_step_copies_one_large_value_and_leaves_its_compression_to_the_writer() {
+    const LEN: usize = 150_000;
+    let mut source = shard();
+    for number in 0..20 {
+        let key = format!("{{tag}}{number}");
+        source.load(0, key.as_bytes(), text(&vec![number; LEN]), None, 0);
+    }
+    let (chunks, mut count) = (begin_snapshot(&mut source, true), 0);
+    while source.walk_some() {
+        let sent = std::mem::take(&mut *chunks.0.lock().expect("the lock is not poisoned"));
+        assert!(sent.len() <= 1 && sent.iter().all(|chunk| chunk.bytes.len() > LEN));
+        count += sent.len();
+    }
+    assert_eq!(count, 20);
+    let (file, mut loaded) = (saved(&mut source, true), shard());
+    assert!(file.len() < LEN, "{}", file.len());
+    assert_eq!(load(&file, &mut loaded).ok(), Some(20));
+    assert!(same(&source, &loaded));
 }

@@ -119,6 +119,7 @@ impl Job {
         Encoding {
             version: self.version(settings),
             compresses: settings.snapshot.rdbcompression.is_on && self.purpose != Purpose::Slots,
+            postpones: !self.purpose.keeps_locks(),
             usage,
         }
     }

@@ -187,7 +187,7 @@ fn pass_on(
     let mut sequence = Sequence::default();
     for chunk in &mut *body.chunks {
         sequence.take(chunk, |chunk| {
-            let result = append(&chunk.bytes);
+            let result = chunk.postponed.compress(&chunk.bytes, &mut append);
             transfer.written(chunk);
             result
         })?;

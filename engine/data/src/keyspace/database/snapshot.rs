@@ -14,6 +14,9 @@ use crate::memory::Allocated;
 use crate::time::UnixMillis;
 use crate::value::piece::Piece;
 
+/// Memory of saved entries, in bytes, at which a step ends within its bucket.
+const STEP_BYTES: usize = 32 << 10;
+
 impl Database {
     /// Starts a snapshot: the current entries are passed to `sink` step by step. Invariant: no other snapshot is
     /// running.
@@ -195,17 +198,24 @@ impl Database {
         }
     }
 
-    /// Passes the entries of the next bucket to the snapshot. Returns the next cursor.
+    /// Passes the entries of the next bucket to the snapshot. Returns the next cursor, or the same if some are left.
     fn step(&mut self, cursor: u64, walk: &mut Walk) -> u64 {
         let (seed, epoch) = (self.seed, self.epoch);
-        Database::step_tables(&mut self.chunks, cursor, |table, from| {
+        let mut bytes = 0;
+        let next = Database::step_tables(&mut self.chunks, cursor, |table, from| {
             let mut visited = false;
             let next = table.scan_step_mut(from, seed, &mut |mut entry| {
                 visited = true;
-                walk.pass(&mut entry, epoch);
+                if bytes < STEP_BYTES && entry.epoch() != epoch {
+                    walk.pass(&mut entry, epoch);
+                    if entry.epoch() == epoch {
+                        bytes += entry.entry().allocated();
+                    }
+                }
             });
             (next, visited)
-        })
+        });
+        if bytes < STEP_BYTES { next } else { cursor }
     }
 
     /// Memory in bytes of removed entries that are kept only until the running snapshot has saved them.
