@@ -318,6 +318,26 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(32))]
+        #[test]
+        fn postponed_compression_gives_the_same_bytes(
+            shapes in prop::collection::vec((0..2 * QUICKLY_COMPRESSED, prop_oneof![Just(2_u16), Just(256)]), 0..5),
+            compresses in any::<bool>(),
+        ) {
+            let write = |writer: &mut Writer<'_>| {
+                let mut random = engine::random::Random::new(1);
+                for &(len, symbols) in &shapes {
+                    writer.string(&Vec::from_iter((0..len).map(|_| random.below(symbols.into()) as u8)));
+                }
+            };
+            let (mut bytes, mut postponed, mut file) = (Vec::new(), Postponed::default(), Vec::<u8>::new());
+            write(&mut Writer::new(&mut bytes, Version::V10, compresses).postponing(Some(&mut postponed)));
+            postponed.compress(&bytes, |part| io::Write::write_all(&mut file, part)).expect("it is in memory");
+            prop_assert!(file == written(compresses, write));
+        }
+    }
+
+    proptest! {
         #[test]
         fn strings_and_numbers_survive_a_round_trip(
             text in prop_oneof![
