@@ -576,3 +576,42 @@ proptest! {
         prop_assert_eq!(again, Ok(content(&value)));
     }
 }
+
+#[test]
+fn pending_entries_are_written_in_pieces_while_they_change() {
+    let mut group = Group::new(b"g", StreamId::MIN, None);
+    for number in 1..=500 {
+        let (consumer, _) = group.visit(&[number as u8 % 3], UnixMillis(1));
+        group.deliver(StreamId::new(number, 0), consumer, UnixMillis(1));
+    }
+    let mut stream = Stream::default();
+    stream.add_group(group);
+    let value = Value::Stream(Box::new(stream));
+    let mut whole = Vec::new();
+    values::write(
+        value.as_ref(),
+        &mut Writer::new(&mut whole, Version::V10, false),
+    );
+    let (mut database, key) = (Database::new(HashSeed(1)), Key::new(b"key", HashSeed(1)));
+    database.put(key, NewValue::Owned(value), None, 0);
+    let mut entry = database.get_mut(key).expect("it was put there");
+    entry.begin_past_read();
+    let mut body = Vec::new();
+    let mut writer = Writer::new(&mut body, Version::V10, false);
+    let mut pieces = Pieces::begin(entry.entry(), &mut writer);
+    for number in (1..=500).rev() {
+        let before = writer.len();
+        let has_more = pieces.write_next(entry.reborrow(), &mut writer);
+        assert!(writer.len() - before < 256);
+        if !has_more.expect("it is in memory") {
+            break;
+        }
+        let Some(engine::value::ValueMut::Stream(stream)) = entry.reborrow().into_value_mut()
+        else {
+            panic!("it is a stream");
+        };
+        let group = stream.group_mut(b"g").expect("it was added");
+        group.acknowledge(StreamId::new(number, 0));
+    }
+    assert_eq!(body, whole);
+}

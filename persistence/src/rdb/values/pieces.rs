@@ -58,6 +58,7 @@ pub struct Pieces {
     least: Option<i64>,
     /// The end of a stream.
     tail: Tail,
+    group: stream::GroupPosition,
     /// The cold nodes that come next.
     cold: Preview,
     /// Their first ids, in a stream.
@@ -220,7 +221,8 @@ fn write_some(value: &mut ValueMut<'_>, pieces: &mut Pieces, writer: &mut Writer
             members.read_past(&mut |member, score| sorted_set::write_member(member, score, writer))
         }
         ValueMut::Stream(stream) => {
-            stream.read_past(&mut |part| stream::write_part(part, tail, writer))
+            stream.offer_past_group(|group| pieces.group.write_some(group, tail, writer))
+                || stream.read_past(&mut |part| stream::write_part(part, tail, writer))
         }
     }
 }

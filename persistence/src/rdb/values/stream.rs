@@ -35,6 +35,8 @@ use engine::value::stream::stored::Counters;
 const UNKNOWN: u64 = u64::MAX;
 /// Size in bytes of an id that is not stored as two numbers.
 const RAW_ID: usize = 16;
+/// Number of pending entries or consumers that a step writes.
+const AT_ONCE: usize = if cfg!(test) { 2 } else { 1024 };
 
 pub(super) fn layout(version: Version) -> ValueType {
     match version {
@@ -80,64 +82,146 @@ pub(super) fn write_part(part: Part<'_>, tail: &mut Tail, writer: &mut Writer<'_
             writer.number(summary.counters.entries_added);
             writer.number(summary.groups as u64);
         }
-        Part::Group(group) => write_group(group, tail, writer),
+        Part::Group(group) => {
+            let mut position = GroupPosition::default();
+            while !position.write_some(group, tail, writer) {}
+        }
         Part::Producers(producers) => tail.add_producers(producers),
     }
 }
 
-fn write_group(group: &Group, tail: &mut Tail, writer: &mut Writer<'_>) {
-    writer.string(group.name());
-    write_id(group.last_delivered, writer);
-    writer.number(group.entries_read.unwrap_or(UNKNOWN));
-    writer.number(group.pending().len() as u64);
-    for (id, pending) in group.pending().iter() {
-        writer.raw(&raw_id(id));
-        writer.millis(pending.delivered.0);
-        writer.number(pending.deliveries);
-    }
-    let (layout, released) = (layout(writer.version()), group.released());
-    if layout == ValueType::StreamListpacks2 {
-        tail.times.add(group);
-    }
-    if layout == ValueType::StreamListpacks5 {
-        write_consumers(group, &[], writer);
-        return write_raw_ids(&released, writer);
-    }
-    if !released.is_empty() {
-        tail.add_released(group, &released);
-    }
-    write_consumers(group, &released, writer);
+/// The next part of a group that is written in steps.
+#[derive(Debug, Default)]
+pub(super) enum GroupPosition {
+    #[default]
+    Head,
+    Pending(StreamId),
+    Consumers(ConsumerPosition),
 }
 
-/// Writes the consumers of a group. [`STAND_IN`] gets the entries `released`, and is added if necessary.
-fn write_consumers(group: &Group, released: &[StreamId], writer: &mut Writer<'_>) {
-    let write_head =
-        |name, seen: UnixMillis, active: Option<UnixMillis>, writer: &mut Writer<'_>| {
-            writer.string(name);
-            writer.millis(seen.0);
-            if has_active_times(layout(writer.version())) {
-                writer.millis(active.map_or(-1, |at| at.0));
+impl GroupPosition {
+    /// Takes a step. Returns true if the group is complete; the position is then that of a new one.
+    pub(super) fn write_some(
+        &mut self,
+        group: &Group,
+        tail: &mut Tail,
+        writer: &mut Writer<'_>,
+    ) -> bool {
+        match self {
+            GroupPosition::Head => {
+                writer.string(group.name());
+                write_id(group.last_delivered, writer);
+                writer.number(group.entries_read.unwrap_or(UNKNOWN));
+                writer.number(group.pending().len() as u64);
+                *self = GroupPosition::Pending(StreamId::MIN);
             }
-        };
-    let consumers = group.consumers();
-    let adds_stand_in = !released.is_empty() && consumers.find(STAND_IN).is_none();
-    writer.number(consumers.len() as u64 + u64::from(adds_stand_in));
-    if adds_stand_in {
-        write_head(STAND_IN, UnixMillis(0), None, writer);
-        write_raw_ids(released, writer);
-    }
-    for consumer in consumers.iter() {
-        write_head(consumer.name(), consumer.seen, consumer.active, writer);
-        let further = if consumer.name() == STAND_IN {
-            released
-        } else {
-            &[]
-        };
-        writer.number((consumer.pending.len() + further.len()) as u64);
-        let own = consumer.pending.iter().map(|(id, ())| id);
-        for id in own.chain(further.iter().copied()) {
-            writer.raw(&raw_id(id));
+            GroupPosition::Pending(from) => {
+                let mut rest = group.pending().iter_from(*from);
+                for (id, pending) in rest.by_ref().take(AT_ONCE) {
+                    writer.raw(&raw_id(id));
+                    writer.millis(pending.delivered.0);
+                    writer.number(pending.deliveries);
+                }
+                *self = match rest.next() {
+                    Some((id, _)) => GroupPosition::Pending(id),
+                    None => GroupPosition::Consumers(ConsumerPosition::begin(group, tail, writer)),
+                };
+            }
+            GroupPosition::Consumers(position) => {
+                if position.write_some(group, writer) {
+                    if layout(writer.version()) == ValueType::StreamListpacks5 {
+                        write_raw_ids(&group.released(), writer);
+                    }
+                    *self = GroupPosition::Head;
+                    return true;
+                }
+            }
         }
+        false
+    }
+}
+
+/// The next part of a group's consumers.
+#[derive(Debug, Default)]
+pub(super) struct ConsumerPosition {
+    index: usize,
+    /// The next pending entry, if that consumer was begun.
+    from: Option<StreamId>,
+    /// The entries that [`STAND_IN`] gets.
+    released: Vec<StreamId>,
+}
+
+impl ConsumerPosition {
+    /// Writes the number of consumers, and [`STAND_IN`] if it has to be added.
+    fn begin(group: &Group, tail: &mut Tail, writer: &mut Writer<'_>) -> Self {
+        let layout = layout(writer.version());
+        if layout == ValueType::StreamListpacks2 {
+            tail.times.add(group);
+        }
+        let released = if layout == ValueType::StreamListpacks5 {
+            Vec::new()
+        } else {
+            group.released()
+        };
+        if !released.is_empty() {
+            tail.add_released(group, &released);
+        }
+        let consumers = group.consumers();
+        let adds_stand_in = !released.is_empty() && consumers.find(STAND_IN).is_none();
+        writer.number(consumers.len() as u64 + u64::from(adds_stand_in));
+        if adds_stand_in {
+            write_consumer_head(STAND_IN, UnixMillis(0), None, writer);
+            write_raw_ids(&released, writer);
+        }
+        ConsumerPosition {
+            released,
+            ..Self::default()
+        }
+    }
+
+    /// Takes a step. Returns true after the last consumer.
+    fn write_some(&mut self, group: &Group, writer: &mut Writer<'_>) -> bool {
+        let end = writer.len() + AT_ONCE * RAW_ID;
+        for consumer in group.consumers().iter().skip(self.index) {
+            if writer.len() >= end {
+                return false;
+            }
+            let further: &[StreamId] = if consumer.name() == STAND_IN {
+                &self.released
+            } else {
+                &[]
+            };
+            if self.from.is_none() {
+                write_consumer_head(consumer.name(), consumer.seen, consumer.active, writer);
+                writer.number((consumer.pending.len() + further.len()) as u64);
+            }
+            let mut rest = consumer
+                .pending
+                .iter_from(self.from.unwrap_or(StreamId::MIN));
+            for (id, ()) in rest.by_ref().take(AT_ONCE) {
+                writer.raw(&raw_id(id));
+            }
+            self.from = rest.next().map(|(id, ())| id);
+            if self.from.is_some() {
+                return false;
+            }
+            further.iter().for_each(|id| writer.raw(&raw_id(*id)));
+            self.index += 1;
+        }
+        true
+    }
+}
+
+fn write_consumer_head(
+    name: &[u8],
+    seen: UnixMillis,
+    active: Option<UnixMillis>,
+    writer: &mut Writer<'_>,
+) {
+    writer.string(name);
+    writer.millis(seen.0);
+    if has_active_times(layout(writer.version())) {
+        writer.millis(active.map_or(-1, |at| at.0));
     }
 }
 

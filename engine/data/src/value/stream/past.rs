@@ -53,6 +53,18 @@ struct Past {
     producers: Option<Arc<Producers>>,
 }
 
+impl Past {
+    /// See [`Ahead::read_next`]. `groups` are those of the present.
+    fn offer_group(&mut self, groups: &[Group], mut reader: impl FnMut(&Group) -> bool) {
+        let after = |at: Option<&Box<[u8]>>| {
+            let is_passed = |group: &Group| at.is_some_and(|at| group.name() <= &**at);
+            let next = groups.get(groups.partition_point(is_passed));
+            next.map(|group| (group.name().into(), group))
+        };
+        self.groups.read_next(after, |_, group| reader(group));
+    }
+}
+
 /// Point-in-time read of a stream, if one is active. A clone of the stream has none.
 #[derive(Debug, Default)]
 pub(super) struct KeptPast(Option<Box<Past>>);
@@ -222,6 +234,18 @@ impl Stream {
         taken
     }
 
+    /// Shows the next part of the point-in-time read to `reader` if it is a group, and returns false otherwise. The group
+    /// stays the next part until `reader` returns true.
+    pub fn offer_past_group(&mut self, reader: impl FnMut(&Group) -> bool) -> bool {
+        match &mut self.past.0 {
+            Some(past) if past.summary.is_none() && past.groups.left > 0 => {
+                past.offer_group(&self.groups, reader);
+                true
+            }
+            _ => false,
+        }
+    }
+
     /// Passes the next part of the point-in-time read to `reader`: nodes ordered by id, the summary, then groups ordered
     /// by name. Returns true if there are more; otherwise the read has ended.
     pub fn read_past(&mut self, reader: &mut dyn FnMut(Part<'_>)) -> bool {
@@ -238,14 +262,7 @@ impl Stream {
         } else if let Some(summary) = past.summary.take() {
             reader(Part::Summary(summary));
         } else if past.groups.left > 0 {
-            let groups = |at: Option<&Box<[u8]>>| {
-                let is_passed = |group: &Group| at.is_some_and(|at| group.name() <= &**at);
-                let next = self.groups.partition_point(is_passed);
-                self.groups
-                    .get(next)
-                    .map(|group| (group.name().into(), group))
-            };
-            past.groups.read_next(groups, |_, group| {
+            past.offer_group(&self.groups, |group| {
                 reader(Part::Group(group));
                 true
             });
