@@ -426,3 +426,20 @@ fn snapshots_in_the_background_count_as_forks() {
         assert_eq!(count(&mut client, "stats", "total_forks"), forks, "{line}");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn an_element_above_the_memory_limit_of_snapshots_is_saved() {
+    let folder = folder("large-element");
+    let (_server, mut client) = ours(1, &folder);
+    ok(&mut client, &[b"HSET", b"h", b"f", &vec![b'x'; 8 << 20]]);
+    assert!(
+        ask(
+            &mut client,
+            "CONFIG SET snapshot-memory-limit 1mb rdbcompression no"
+        )
+        .is_ok()
+    );
+    ok(&mut client, &[b"SAVE"]);
+    let _ = std::fs::remove_dir_all(folder);
+}

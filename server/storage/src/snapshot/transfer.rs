@@ -120,6 +120,8 @@ pub struct Transfer {
     in_flight: AtomicUsize,
     /// Bytes in flight that belong to long entries, by core.
     of_entries: Box<[Count]>,
+    /// Capacity of the largest chunk above [`LARGEST_SPARE`], by core.
+    largest: Box<[Count]>,
     /// Number of databases that each core has yet to finish.
     open_pipes: Box<[Count]>,
     /// Buffers of written chunks for reuse, by core.
@@ -151,6 +153,7 @@ impl Transfer {
             is_too_large: AtomicBool::new(false),
             in_flight: AtomicUsize::new(0),
             of_entries: (0..cores).map(|_| Count::default()).collect(),
+            largest: (0..cores).map(|_| Count::default()).collect(),
             open_pipes: (0..cores).map(|_| Count::default()).collect(),
             spare: (0..cores).map(|_| Mutex::default()).collect(),
             makers: AtomicU32::new(0),
@@ -234,7 +237,15 @@ impl Transfer {
         // Each shard needs buffers even on a fast disk. They are not counted, as the buffers of
         // many shards alone would exceed a small limit.
         let of_walks = self.spare.len() * MOST_SPARE * ROOM;
-        let total = self.memory.total().saturating_sub(of_walks as u64);
+        // An element is copied as a whole, so each shard also needs room for its largest.
+        let largest = self
+            .largest
+            .iter()
+            .map(|bytes| bytes.0.load(Ordering::Relaxed));
+        let total = self
+            .memory
+            .total()
+            .saturating_sub(of_walks as u64 + largest.sum::<u64>());
         let is_too_large = self.most_memory > 0 && total > self.most_memory;
         if is_too_large && !self.is_too_large.swap(true, Ordering::Relaxed) {
             tracing::warn!(
@@ -422,6 +433,8 @@ impl Outlet for Pipe {
         if chunk.bytes.capacity() > LARGEST_SPARE {
             // Frees the unused capacity, as the chunk may wait for a long time.
             chunk.bytes.shrink_to_fit();
+            let largest = &self.transfer.largest[self.core].0;
+            largest.fetch_max(chunk.bytes.capacity() as u64, Ordering::Relaxed);
         }
         self.transfer.sent(&chunk);
         self.transfer.chunks[self.core].add_one();
