@@ -279,3 +279,27 @@ fn a_failed_sync_ends_a_server_with_appendfsync_always() {
         scene.log()
     );
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn the_aof_stays_off_if_its_folder_is_unusable() {
+    let scene = Scene::new("stays-off");
+    let server = Server::by(bound_by_permissions(), 2, &words(&scene.options(&[])));
+    let client = &mut connect(&server);
+    let turn_on = |client: &mut Client| answer(client, &[b"CONFIG", b"SET", b"appendonly", b"yes"]);
+    let is_refused = |client: &mut Client| {
+        turn_on(client).contains("Unable to turn on AOF")
+            && answer(client, &[b"INFO", b"persistence"]).contains("aof_enabled:0")
+    };
+    let folder = scene.data().join("appendonlydir");
+    std::fs::write(&folder, "").expect("the file can be written");
+    assert!(is_refused(client));
+    std::fs::remove_file(&folder).expect("the file exists");
+    std::fs::create_dir(&folder).expect("the directory can be created");
+    for mode in [0, 0o555] {
+        allow(&folder, mode);
+        assert!(is_refused(client), "{mode:o}");
+    }
+    allow(&folder, 0o755);
+    assert_eq!(turn_on(client), "OK");
+}

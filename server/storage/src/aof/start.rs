@@ -134,6 +134,22 @@ pub fn target(settings: &Settings) -> Target {
     }
 }
 
+/// Checks that the file can be turned on: its folder is sound, is used by no other server, and takes new files. Errors: the
+/// message for the log.
+pub fn check_folder(storage: &Storage, settings: &Settings) -> Result<(), String> {
+    // A writer thread knows the manifest, and may be replacing it.
+    if !storage.append_only.has_writer() {
+        load::manifest(storage, settings)?;
+    }
+    create_and_hold(storage, settings)?;
+    let name = format!("temp-rewriteaof-{}.aof", std::process::id());
+    let probe = load::folder(settings).file(&name);
+    let created = storage.disk.create(&probe).map(drop);
+    // If this fails, the next start deletes the file.
+    let _ = storage.disk.remove(&probe);
+    created.map_err(|error| cannot_begin(settings, error))
+}
+
 /// Starts the writer thread for a folder with this manifest. Creates the folder if it does not exist. Errors: the message with
 /// which the process exits.
 pub fn open_writer(storage: &Arc<Storage>, manifest: Manifest) -> Result<(), String> {
