@@ -20,10 +20,18 @@ pub(super) struct Databases {
     unchanged_bytes: usize,
     /// Time of the last pass of expiry.
     time: UnixMillis,
+    /// Index of the database that a snapshot has chosen last. No other one has a partly saved entry.
+    walked: Option<usize>,
 }
 
 /// Stands for an index after several databases were borrowed for changes.
 const SEVERAL: usize = usize::MAX;
+
+/// Order of the databases in a snapshot. A partly saved entry comes first, as the sink takes one entry at a time. Cold values
+/// come last.
+pub(super) fn walk_rank(database: &Database) -> impl Ord + use<> {
+    (!database.is_within_entry(), database.awaits_cold())
+}
 
 impl Databases {
     /// Takes vacant databases.
@@ -34,6 +42,7 @@ impl Databases {
             changed: SEVERAL,
             unchanged_bytes: 0,
             time: UnixMillis::default(),
+            walked: None,
         }
     }
 
@@ -82,6 +91,22 @@ impl Databases {
         })
     }
 
+    /// The database with which a snapshot goes on. It stays with one, as a search for each step would cost keys times databases.
+    pub(super) fn next_to_walk(&mut self) -> Option<&mut Database> {
+        let is_walking = |index: &usize| self.all[*index].is_walking();
+        let same = self
+            .walked
+            .filter(|index| is_walking(index) && !self.all[*index].awaits_cold());
+        self.walked = same.or_else(|| {
+            let indexes = self.in_use.iter().map(|db| db.0 as usize);
+            indexes
+                .filter(is_walking)
+                .min_by_key(|index| walk_rank(&self.all[*index]))
+        });
+        self.changed = SEVERAL;
+        self.all.get_mut(self.walked?)
+    }
+
     /// All databases, for changes that leave vacant ones vacant.
     pub(super) fn all_mut(&mut self) -> std::slice::IterMut<'_, Database> {
         self.changed = SEVERAL;
@@ -105,6 +130,7 @@ impl Databases {
         self.turn_to(one);
         self.turn_to(other);
         self.all.swap(one, other);
+        self.walked = None;
         self.changed = SEVERAL;
     }
 

@@ -3,6 +3,7 @@
 //!
 //! Invariant: a snapshot begins only after the previous one has ended on this shard, even if that was cancelled.
 
+use super::databases::walk_rank;
 use super::tiering::tier_of;
 use super::{DbIndex, Shard};
 use crate::keyspace::Retired;
@@ -67,13 +68,12 @@ impl Shard {
 
     /// Saves some entries, or a part of one. Returns true if there are more.
     pub fn walk_some(&mut self) -> bool {
-        // A database with a partly saved entry comes first, as the sink takes one entry at a time. Then come the former
-        // databases, as their memory can be freed afterwards. Cold values come last.
+        // Among equals the former databases come first, as their memory can be freed afterwards.
         let aside = self.set_aside.iter_mut().rev();
         let walked = aside
-            .chain(self.databases.in_use_mut())
+            .chain(self.databases.next_to_walk())
             .filter(|db| db.is_walking());
-        let next = walked.min_by_key(|db| (!db.is_within_entry(), db.awaits_cold()));
+        let next = walked.min_by_key(|db| walk_rank(db));
         self.is_walking = next.is_some();
         let mut saved = Vec::new();
         match next {
