@@ -30,7 +30,11 @@ impl Writer {
         };
         let ending = self.ending.take_if(has_begun);
         let awaits = &self.storage.append_only.awaits_mark;
-        awaits.store(self.ending.is_some(), Ordering::Relaxed);
+        // The cores ask each other without a pause meanwhile, which does not help while the disk refuses writes.
+        awaits.store(
+            self.ending.is_some() && self.failed_at.is_none(),
+            Ordering::Relaxed,
+        );
         let Some(Ending { mark, base, done }) = ending else {
             return;
         };
