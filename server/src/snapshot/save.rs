@@ -39,6 +39,8 @@ struct Beginning {
     transfer: Arc<Transfer>,
     /// Replication position at the cut, if the server has a replication history.
     position: Option<Position>,
+    /// Sources of the function libraries at the cut.
+    functions: Vec<Vec<u8>>,
     began: Began,
     then: Then,
 }
@@ -98,6 +100,7 @@ pub fn begin_save(
         job,
         transfer,
         position: None,
+        functions: Vec::new(),
         began: Box::new(began),
         then: Box::new(then),
     };
@@ -165,6 +168,9 @@ fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: 
     if beginning.job.purpose.is_dump() && context.process.storage.loading.keeps_clients() {
         beginning.transfer.give_up();
     }
+    if beginning.job.form.content != Content::Nothing {
+        beginning.functions = context.process.scripting.libraries.sources();
+    }
     let (sender, chunks) = mpsc::channel();
     let has_keys = beginning.job.form.content == Content::Everything;
     let cut = Cutting {
@@ -204,6 +210,7 @@ fn start_writer(
         job,
         transfer,
         position,
+        functions,
         began,
         then,
     } = beginning;
@@ -212,8 +219,7 @@ fn start_writer(
     context.process.storage.saves.was_cut(transfer.cut().keys());
     // After its last snapshot a replica must acknowledge no more writes.
     let is_paused = context.process.replication.following.is_replica() && position.is_some();
-    // The header takes the functions before the stream can change them.
-    let header = snapshot_header(context, &job, &transfer, position);
+    let header = snapshot_header(context, &job, &transfer, position, functions);
     if is_paused && job.purpose != Purpose::Final {
         resume_stream(context);
     }
@@ -232,6 +238,7 @@ fn snapshot_header(
     job: &Job,
     transfer: &Transfer,
     position: Option<Position>,
+    functions: Vec<Vec<u8>>,
 ) -> Header {
     let since = since_epoch();
     let mut aux = vec![
@@ -261,10 +268,6 @@ fn snapshot_header(
         let version = transfer.cut().catalog.version();
         aux.push((schema::Version::AUX_FIELD, version.to_string()));
     }
-    let functions = match job.form.content {
-        Content::Nothing => Vec::new(),
-        Content::Everything | Content::Functions => context.process.scripting.libraries.sources(),
-    };
     let dictionaries = match job.form.content {
         Content::Everything => transfer.cut().catalog.dictionaries().clone(),
         Content::Nothing | Content::Functions => schema::WordLists::default(),
