@@ -68,13 +68,17 @@ pub fn load(
     path: &Path,
     duplicates: Duplicates,
 ) -> Result<Brought, LoadFault> {
-    let storage = loader.storage;
+    begin(loader.storage, path);
+    let result = load_front(loader, path, duplicates);
+    loader.storage.loading.end();
+    result
+}
+
+/// Begins the load of a file, whose progress INFO shows.
+pub(super) fn begin(storage: &Storage, path: &Path) {
     // If the file can't be read, `load_front` reports it, and the load ends for the clients, too.
     let size = storage.disk.size(path).unwrap_or(0);
     storage.loading.begin(Began::now(size), Destination::Data);
-    let result = load_front(loader, path, duplicates);
-    storage.loading.end();
-    result
 }
 
 /// Loads the snapshot at the beginning of a file, after which other data may follow. The caller starts and ends the load in

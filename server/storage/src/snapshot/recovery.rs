@@ -194,6 +194,7 @@ fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<u6
     let storage = loader.storage;
     let settings = loader.settings;
     let (path, began) = (settings.snapshot.dbfilename.as_path(), Instant::now());
+    load::begin(storage, path);
     match load_front(loader, path, Duplicates::Refuse) {
         Ok(brought) => {
             let position = brought.position.position();
