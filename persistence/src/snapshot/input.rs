@@ -53,6 +53,16 @@ pub fn is_empty_or_mark(rest: impl Read) -> io::Result<bool> {
     Ok(bytes.is_empty() || bytes.len() == MARK_BYTES && bytes.iter().all(u8::is_ascii_hexdigit))
 }
 
+/// The content of a file that may be compressed.
+///
+/// # Errors
+/// The file can't be read, or its compression is unknown.
+pub fn unpacked(file: impl Read) -> Result<impl Read, LoadFault> {
+    let mut start = Vec::new();
+    let rest = Input::open(file, &mut start)?;
+    Ok(Cursor::new(start).chain(rest))
+}
+
 impl<R: Read> Input<R> {
     /// Finds the form of a file. The bytes of the snapshot that this takes go to the empty `buffer`.
     pub(super) fn open(mut file: R, buffer: &mut Vec<u8>) -> Result<Self, LoadFault> {

@@ -22,4 +22,5 @@ pub mod reader;
 pub mod sequence;
 pub mod stream;
 
+pub use input::unpacked;
 pub use load_fault::LoadFault;

@@ -291,7 +291,7 @@ impl<R: Read> SnapshotReader<R> {
     }
 
     /// Number of bytes parsed so far.
-    fn parsed(&self) -> u64 {
+    pub fn parsed(&self) -> u64 {
         self.before + self.at as u64
     }
 

@@ -443,3 +443,21 @@ fn an_element_above_the_memory_limit_of_snapshots_is_saved() {
     ok(&mut client, &[b"SAVE"]);
     let _ = std::fs::remove_dir_all(folder);
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_compressed_snapshot_becomes_a_plain_base() {
+    let folder = folder("plain-base");
+    let plain = b"REDIS0010\xfe\0\0\x01k\x01v\xff\0\0\0\0\0\0\0\0";
+    // A zstd frame with one raw block.
+    let len = plain.len() as u8;
+    let head = [0x28, 0xb5, 0x2f, 0xfd, 0x20, len, len * 8 + 1, 0, 0];
+    std::fs::write(folder.join("dump.rdb"), [&head[..], plain].concat())
+        .expect("it can be written");
+    let options = [&options(&folder)[..], &["--appendonly", "yes"]].concat();
+    let (_server, mut client) = ready(Server::with_options(1, &options));
+    assert_eq!(bytes(ask(&mut client, "GET k")), b"v");
+    let base = std::fs::read(folder.join("appendonlydir/appendonly.aof.1.base.rdb"));
+    assert_eq!(base.expect("there is a base"), plain);
+    let _ = std::fs::remove_dir_all(folder);
+}

@@ -13,9 +13,9 @@ use persistence::aof::manifest::Manifest;
 use persistence::aof::translation::translate;
 use persistence::disk::{Disk, store};
 use persistence::rdb::format::Version;
-use persistence::snapshot::LoadFault;
 use persistence::snapshot::file::{SnapshotFile, Target};
 use persistence::snapshot::header::Header;
+use persistence::snapshot::{LoadFault, unpacked};
 use runtime::clock::unix_now;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -102,7 +102,7 @@ pub fn adopt_snapshot(
     let adopt = || -> Result<Manifest, LoadFault> {
         if wanted.aof_use_rdb_preamble {
             // Bytes after its `length`, as `redis-cli --rdb -` leaves them, would be read as commands.
-            store(disk, disk.open(snapshot)?.take(length), &temp)?;
+            store(disk, unpacked(disk.open(snapshot)?)?.take(length), &temp)?;
         } else {
             let second = wanted
                 .aof_timestamp_enabled

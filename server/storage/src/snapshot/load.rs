@@ -52,6 +52,8 @@ pub struct Brought {
     pub functions: Vec<Vec<u8>>,
     /// Offset in the file at which the snapshot ends.
     pub end: u64,
+    /// Length of the snapshot, unpacked if the file is compressed.
+    pub length: u64,
     /// Replication position in the header.
     pub position: position::Read,
     /// The server that wrote it.
@@ -288,6 +290,7 @@ impl<'p> Router<'p> {
                     // The dictionaries are still to be sent, and without indexes also the version.
                     self.send_catalog()?;
                     self.brought.end = reader.offset();
+                    self.brought.length = reader.parsed();
                     break;
                 }
             }

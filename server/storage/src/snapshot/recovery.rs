@@ -189,7 +189,7 @@ fn unread_log(storage: &Storage, settings: &Settings) -> Option<Manifest> {
     }
 }
 
-/// Returns the length of the snapshot in bytes. Its file may be longer.
+/// Returns the length of the unpacked snapshot in bytes. Its file may be longer.
 fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<u64, String> {
     let storage = loader.storage;
     let settings = loader.settings;
@@ -212,7 +212,7 @@ fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<u6
             }
             let seconds = began.elapsed().as_secs_f64();
             tracing::info!(file = %path.display(), "DB loaded from disk: {seconds:.3} seconds");
-            Ok(brought.end)
+            Ok(brought.length)
         }
         // The file was deleted after the server had found it.
         Err(LoadFault::Disk(error)) if error.kind() == ErrorKind::NotFound => Ok(0),
