@@ -184,7 +184,11 @@ impl Script {
             self.command(&[b"SELECT", raw.db.to_string().as_bytes()]);
         }
         match (raw.portion, raw.layout.is_stream()) {
-            (Portion::Whole, _) => self.value(&raw.key, &raw.decode()?),
+            (Portion::Whole, _) => match raw.decode() {
+                // A load skips such a key, too.
+                Err(fault) if fault.kind == FaultKind::Empty => return Ok(()),
+                value => self.value(&raw.key, &value?),
+            },
             (Portion::FirstNodes, true) => {
                 self.value(&raw.key, &next_groups(ahead)?);
                 return self.nodes(raw);
@@ -355,5 +359,13 @@ mod tests {
         let (result, disk) = translated(&whole[..whole.len() - 12]);
         assert!(result.is_err());
         assert!(disk.size(Path::new("to")).is_err());
+    }
+
+    #[test]
+    fn an_empty_collection_is_skipped() {
+        let (result, disk) = translated(b"REDIS0010\xfe\0\x02\x01s\0\xff\0\0\0\0\0\0\0\0");
+        result.expect("a load accepts the data");
+        let bytes = disk.read(Path::new("to")).expect("it exists");
+        assert!(bytes.ends_with(b"SELECT\r\n$1\r\n0\r\n"));
     }
 }
