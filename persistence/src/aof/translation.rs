@@ -187,10 +187,10 @@ impl Script {
             (Portion::Whole, _) => match raw.decode() {
                 // A load skips such a key, too.
                 Err(fault) if fault.kind == FaultKind::Empty => return Ok(()),
-                value => self.value(&raw.key, &value?),
+                value => self.value(&raw.key, &value?)?,
             },
             (Portion::FirstNodes, true) => {
-                self.value(&raw.key, &next_groups(ahead)?);
+                self.value(&raw.key, &next_groups(ahead)?)?;
                 return self.nodes(raw);
             }
             (Portion::FirstNodes | Portion::Nodes, _) => return self.nodes(raw),
@@ -217,21 +217,21 @@ impl Script {
                 parts::begin(raw.layout, &mut reader)?
             };
             parts::append(&mut part, &mut reader)?;
-            self.value(&raw.key, &part);
+            self.value(&raw.key, &part)?;
         }
         Ok(())
     }
 
-    fn value(&mut self, key: &[u8], value: &Value) {
+    fn value(&mut self, key: &[u8], value: &Value) -> io::Result<()> {
         match value.as_ref() {
             ValueRef::String(string) => self.command(&[b"SET", key, &string.to_vec()]),
             ValueRef::List(list) => {
                 let elements = list.iter(End::Front);
-                self.add([b"RPUSH", key], elements.map(|element| [element.to_vec()]));
+                self.add([b"RPUSH", key], elements.map(|element| [element.to_vec()]))?;
             }
             ValueRef::Set(set) => {
                 let members = set.iter();
-                self.add([b"SADD", key], members.map(|member| [member.to_vec()]));
+                self.add([b"SADD", key], members.map(|member| [member.to_vec()]))?;
             }
             ValueRef::SortedSet(sorted_set) => {
                 let members = sorted_set.iter();
@@ -240,13 +240,13 @@ impl Script {
                 self.add(
                     [b"ZADD", key],
                     words.map(|(score, member)| [score, member.to_vec()]),
-                );
+                )?;
             }
-            ValueRef::Hash(hash) => self.hash(key, hash),
+            ValueRef::Hash(hash) => self.hash(key, hash)?,
             ValueRef::Paged(Paged {
                 contents: Contents::Array(array),
                 ..
-            }) => self.array(key, array),
+            }) => self.array(key, array)?,
             ValueRef::Json(document) => {
                 self.command(&[b"JSON.SET", key, b"$", &document.root.view().to_text()])
             }
@@ -262,29 +262,32 @@ impl Script {
                 self.command(&[b"RESTORE", key, b"0", &payload]);
             }
         }
+        Ok(())
     }
 
-    fn array(&mut self, key: &[u8], array: &Array) {
+    fn array(&mut self, key: &[u8], array: &Array) -> io::Result<()> {
         let elements = array.elements(0, MAX_INDEX);
         self.add(
             [b"ARMSET", key],
             elements.map(|found| [found.index.to_string().into_bytes(), found.element.to_vec()]),
-        );
+        )?;
         if array.cursor > 0 {
             self.command(&[b"ARSEEK", key, array.cursor.to_string().as_bytes()]);
         }
+        Ok(())
     }
 
-    fn hash(&mut self, key: &[u8], hash: &Hash) {
+    fn hash(&mut self, key: &[u8], hash: &Hash) -> io::Result<()> {
         // Includes expired fields: the server that loads the file deletes them.
         let fields = hash.iter(UnixMillis(i64::MIN));
         let pairs = fields.map(|(name, value)| [name.to_vec(), value.to_vec()]);
-        self.add([b"HSET", key], pairs);
+        self.add([b"HSET", key], pairs)?;
         hash.for_each_timed(&mut |name, _, expiry| {
             let Some(at) = expiry else { return };
             let (at, name) = (at.0.to_string(), name.to_vec());
             self.command(&[b"HPEXPIREAT", key, at.as_bytes(), b"FIELDS", b"1", &name]);
         });
+        Ok(())
     }
 
     /// Adds all elements, each of `WORDS` words, in commands of up to [`AT_ONCE`] elements.
@@ -292,14 +295,17 @@ impl Script {
         &mut self,
         head: [&[u8]; 2],
         mut elements: impl Iterator<Item = [Vec<u8>; WORDS]>,
-    ) {
+    ) -> io::Result<()> {
         loop {
             let some: Vec<Vec<u8>> = elements.by_ref().take(AT_ONCE).flatten().collect();
             if some.is_empty() {
-                return;
+                return Ok(());
             }
             let some = some.iter().map(Vec::as_slice);
             self.command(&head.into_iter().chain(some).collect::<Vec<_>>());
+            if self.bytes.len() >= BLOCK {
+                self.write()?;
+            }
         }
     }
 }
