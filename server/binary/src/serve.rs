@@ -59,6 +59,7 @@ fn run(launched: &mut Launched) -> Result<(), Ended> {
     let tier_files =
         storage::tier::file::create_all(&settings, if is_sentinel { 0 } else { cores })?;
     let listening = listeners::open(&settings).map_err(|why| why.0)?;
+    launched.prepared.write_pidfile();
     sentinel::reap_orphans()?;
     let child = launched.child.take();
     let known = child.map_or(Ok(None), ChildSentinel::start)?;

@@ -34,8 +34,24 @@ pub struct Prepared {
     pub supervisor: Supervisor,
     /// Signals that request a shutdown.
     pub signals: ShutdownSignals,
+    pidfile_path: Option<std::path::PathBuf>,
     /// PID file. It is removed when dropped, so it must be dropped last.
     pub pidfile: Option<PidFile>,
+}
+
+impl Prepared {
+    /// Writes the PID file. The listeners must be open, so that a second start leaves the file of the running server alone.
+    pub fn write_pidfile(&mut self) {
+        let Some(path) = &self.pidfile_path else {
+            return;
+        };
+        match PidFile::write(path.clone()) {
+            Ok(pidfile) => self.pidfile = Some(pidfile),
+            Err(error) => {
+                tracing::warn!(file = %path.display(), "Failed to write PID file: {error}");
+            }
+        }
+    }
 }
 
 /// Reasons why the process ends without running a server.
@@ -83,7 +99,7 @@ impl Ended {
     }
 }
 
-/// Moves the process to the background if the configuration says so, and sets up its log, signals and PID file.
+/// Moves the process to the background if the configuration says so, and sets up its log and signals.
 /// [`crash::install`] explains `survives_bus_error`.
 ///
 /// # Safety
@@ -121,18 +137,11 @@ pub unsafe fn prepare(
     {
         tracing::debug!("Transparent huge pages stay on: {error}");
     }
-    let pidfile =
-        PidFile::of(general, background).and_then(|path| match PidFile::write(path.clone()) {
-            Ok(pidfile) => Some(pidfile),
-            Err(error) => {
-                tracing::warn!(file = %path.display(), "Failed to write PID file: {error}");
-                None
-            }
-        });
     Ok(Prepared {
         supervisor,
         signals,
-        pidfile,
+        pidfile_path: PidFile::of(general, background),
+        pidfile: None,
     })
 }
 

@@ -303,3 +303,16 @@ fn the_aof_stays_off_if_its_folder_is_unusable() {
     allow(&folder, 0o755);
     assert_eq!(turn_on(client), "OK");
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_second_start_leaves_the_pid_file_alone() {
+    let scene = Scene::new("second-start");
+    let server = Server::with_options(1, &words(&scene.options(&["--pidfile", "pid"])));
+    connect(&server);
+    let read = || std::fs::read(scene.data().join("pid")).expect("the file exists");
+    let (before, port) = (read(), server.address().port().to_string());
+    let options = scene.options(&["--pidfile", "pid", "--bind", "127.0.0.1", "--port", &port]);
+    assert_eq!(run_to_end_by(bound_by_permissions(), &words(&options)).0, 1);
+    assert_eq!(read(), before);
+}
