@@ -76,7 +76,8 @@ pub(super) fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>)
             Err(fault) => end(core, Err(CommandError::with(fault.to_string()))),
         });
     };
-    let Some(settings) = with_aof else {
+    // During DEBUG PAUSE-CRON no result of a thread is taken.
+    let Some(settings) = with_aof.filter(|_| !call.core.cron.paused) else {
         apply(context);
         return Ok(Answered::Later);
     };
